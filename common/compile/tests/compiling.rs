@@ -1,18 +1,13 @@
 //! Rows to snapshots: what is served, what is refused, what is shared.
 
-#[path = "compiling/authorizers.rs"]
 mod authorizers;
-#[path = "compiling/caching.rs"]
 mod caching;
-mod fixture;
-#[path = "compiling/functions.rs"]
 mod functions;
-#[path = "compiling/vpc_links.rs"]
 mod vpc_links;
 
 use std::sync::Arc;
 
-use fixture::{ApiFixture, LOOKUP_KEY, dry, entries_of, generation};
+use crate::fixture::{ApiFixture, LOOKUP_KEY, dry, entries_of, generation};
 use prost::Message as _;
 use sluice_compile::{
     Captures, Changed, CompiledIntegration, LogLevel, MapRows, MethodVerb, RowChange, Snapshot, ValueSource, Verb,
@@ -55,7 +50,7 @@ fn served(snapshot: &Snapshot, stage: &str, verb: Verb, path: &str) -> Option<St
 #[test]
 fn a_deployed_stage_is_served_and_anything_else_is_not() {
     let mut rows = MapRows::default();
-    rows.deploy(&ApiFixture::pets().entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&ApiFixture::pets().entries(), &crate::fixture::stage("prod", "d1"));
     let (snapshot, broken) = full(&rows);
     assert_eq!(broken, 0);
     assert_eq!(served(&snapshot, "prod", Verb::Get, "/pets/7"), Some("backend.example:80".into()));
@@ -67,10 +62,10 @@ fn a_deployed_stage_is_served_and_anything_else_is_not() {
 fn a_change_of_one_method_takes_over_all_others() {
     let mut api = ApiFixture::of_routes(1_100);
     let mut rows = MapRows::default();
-    rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
     let (before, _) = full(&rows);
     api.method("/group7/sub7/{id}", "GET").method_integration.as_mut().unwrap().uri = Some("http://new/".into());
-    let changes = rows.deploy(&api.entries(), &fixture::stage("prod", "d2"));
+    let changes = rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d2"));
     let (after, broken) = next(&rows, changes, &before);
     assert!(broken.is_empty(), "{broken:?}");
     assert_eq!(served(&after, "prod", Verb::Get, "/group7/sub7/1"), Some("new:80".into()));
@@ -90,7 +85,7 @@ fn a_changed_throttle_of_a_stage_recompiles_no_route() {
     for (_, method) in api.methods.iter_mut().step_by(2) {
         method.method_integration.as_mut().unwrap().uri = Some("http://${stageVariables.backend}/".into());
     }
-    let mut stage = fixture::stage("prod", "d1");
+    let mut stage = crate::fixture::stage("prod", "d1");
     stage.variables.insert("backend".into(), "b1".into());
     let mut rows = MapRows::default();
     rows.deploy(&api.entries(), &stage);
@@ -127,11 +122,11 @@ fn a_changed_throttle_of_a_stage_recompiles_no_route() {
 fn a_broken_deployment_keeps_what_was_served_and_is_reported_until_it_is_mended() {
     let mut api = ApiFixture::pets();
     let mut rows = MapRows::default();
-    rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
     let (good, _) = full(&rows);
     api.method("/pets/{id}", "GET").method_integration.as_mut().unwrap().r#type = "AWS_PROXY".into();
-    let mut changes = rows.deploy(&api.entries(), &fixture::stage("prod", "d2"));
-    changes.push(rows.put_stage(&fixture::stage("fresh", "d2")));
+    let mut changes = rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d2"));
+    changes.push(rows.put_stage(&crate::fixture::stage("fresh", "d2")));
     let (kept, broken) = next(&rows, changes, &good);
     assert_eq!(served(&kept, "prod", Verb::Get, "/pets/7"), Some("backend.example:80".into()));
     assert!(kept.stage("api1", "fresh").unwrap().serving.is_none());
@@ -143,8 +138,8 @@ fn a_broken_deployment_keeps_what_was_served_and_is_reported_until_it_is_mended(
     assert_eq!(broken.len(), 2, "a snapshot reports what is broken also when the change was elsewhere");
 
     api.method("/pets/{id}", "GET").method_integration.as_mut().unwrap().r#type = "HTTP_PROXY".into();
-    let mut changes = rows.deploy(&api.entries(), &fixture::stage("prod", "d3"));
-    changes.push(rows.put_stage(&fixture::stage("fresh", "d3")));
+    let mut changes = rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d3"));
+    changes.push(rows.put_stage(&crate::fixture::stage("fresh", "d3")));
     let (mended, broken) = next(&rows, changes, &unrelated);
     assert!(broken.is_empty());
     assert!(mended.stage("api1", "fresh").unwrap().serving.is_some());
@@ -154,7 +149,7 @@ fn a_broken_deployment_keeps_what_was_served_and_is_reported_until_it_is_mended(
 fn a_missing_document_breaks_its_api_until_it_comes() {
     let entries = ApiFixture::pets().entries();
     let mut rows = MapRows::default();
-    rows.deploy(&entries, &fixture::stage("prod", "d1"));
+    rows.deploy(&entries, &crate::fixture::stage("prod", "d1"));
     let digest = entries.iter().find(|entry| entry.table == Table::Method).unwrap().digest;
     let lost = rows.clone();
     rows.remove(Table::Content, digest.as_bytes());
@@ -169,9 +164,9 @@ fn a_missing_document_breaks_its_api_until_it_comes() {
 #[test]
 fn stages_come_and_go() {
     let mut rows = MapRows::default();
-    rows.deploy(&ApiFixture::pets().entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&ApiFixture::pets().entries(), &crate::fixture::stage("prod", "d1"));
     let (before, _) = full(&rows);
-    let added = rows.put_stage(&fixture::stage("dev", "d1"));
+    let added = rows.put_stage(&crate::fixture::stage("dev", "d1"));
     let (both, _) = next(&rows, vec![added], &before);
     let api = |name: &str| both.stage("api1", name).unwrap().serving.as_ref().unwrap().main.api.clone();
     assert!(Arc::ptr_eq(&api("dev"), &api("prod")), "stages of one deployment share it");
@@ -185,17 +180,17 @@ fn a_stage_puts_its_variables_into_uris() {
     let mut api = ApiFixture::pets();
     api.method("/pets/{id}", "GET").method_integration.as_mut().unwrap().uri =
         Some("http://${stageVariables.host}/v".into());
-    let mut stage = fixture::stage("prod", "d1");
+    let mut stage = crate::fixture::stage("prod", "d1");
     stage.variables.insert("host".into(), "blue:81".into());
     let mut rows = MapRows::default();
     rows.deploy(&api.entries(), &stage);
-    rows.put_stage(&fixture::stage("bare", "d1"));
+    rows.put_stage(&crate::fixture::stage("bare", "d1"));
     let (snapshot, broken) = full(&rows);
     assert_eq!(broken, 0);
     assert_eq!(served(&snapshot, "prod", Verb::Get, "/pets/7"), Some("blue:81".into()));
     let bare = served(&snapshot, "bare", Verb::Get, "/pets/7").unwrap();
     assert_eq!(bare, "misconfigured: the stage has no variable host");
-    let refused = dry(&api.entries(), Some(&fixture::stage("bare", "d1")), None).unwrap_err();
+    let refused = dry(&api.entries(), Some(&crate::fixture::stage("bare", "d1")), None).unwrap_err();
     let at = "stages[\"bare\"].resources[\"/pets/{id}\"].methods[\"GET\"].methodIntegration.uri";
     assert_eq!(refused.iter().next().unwrap().at, at);
     assert!(dry(&api.entries(), Some(&stage), None).is_ok());
@@ -204,8 +199,8 @@ fn a_stage_puts_its_variables_into_uris() {
 #[test]
 fn a_canary_serves_its_share_with_its_own_variables() {
     let mut rows = MapRows::default();
-    rows.deploy(&ApiFixture::pets().entries(), &fixture::stage("prod", "d1"));
-    let mut stage = fixture::stage("prod", "d1");
+    rows.deploy(&ApiFixture::pets().entries(), &crate::fixture::stage("prod", "d1"));
+    let mut stage = crate::fixture::stage("prod", "d1");
     stage.variables.insert("v".into(), "main".into());
     stage.canary_settings = Some(CanarySettings {
         percent_traffic: Some(25.0),
@@ -227,7 +222,7 @@ fn throttles_of_a_stage_are_those_of_the_method_before_those_for_all() {
         throttling_burst_limit: Some(burst),
         ..MethodSetting::default()
     };
-    let mut stage = fixture::stage("prod", "d1");
+    let mut stage = crate::fixture::stage("prod", "d1");
     stage.method_settings.insert("*/*".into(), setting(10.0, 1));
     stage.method_settings.insert("~1pets~1{id}/GET".into(), setting(20.0, 2));
     stage.method_settings.insert("~1any/POST".into(), setting(30.0, 3));
@@ -256,7 +251,7 @@ fn what_is_logged_of_a_method_is_its_own_before_that_of_all() {
         ..MethodSetting::default()
     };
     let log = |settings: Vec<(&str, MethodSetting)>, verb, path| {
-        let mut stage = fixture::stage("prod", "d1");
+        let mut stage = crate::fixture::stage("prod", "d1");
         stage.method_settings = settings.into_iter().map(|(place, setting)| (place.to_owned(), setting)).collect();
         let mut rows = MapRows::default();
         rows.deploy(&ApiFixture::pets().entries(), &stage);
@@ -286,7 +281,7 @@ fn half_a_throttle_of_a_method_is_made_whole_by_the_one_for_all_else_by_one_seco
         ..MethodSetting::default()
     };
     let limit = |every: Option<MethodSetting>, own: MethodSetting| {
-        let mut stage = fixture::stage("prod", "d1");
+        let mut stage = crate::fixture::stage("prod", "d1");
         stage.method_settings.extend(every.map(|every| ("*/*".to_owned(), every)));
         stage.method_settings.insert("~1pets/GET".into(), own);
         let mut rows = MapRows::default();
@@ -309,8 +304,8 @@ fn half_a_throttle_of_a_method_is_made_whole_by_the_one_for_all_else_by_one_seco
 #[test]
 fn keys_are_found_by_hash_and_admitted_by_plan() {
     let mut rows = MapRows::default();
-    rows.deploy(&ApiFixture::pets().entries(), &fixture::stage("prod", "d1"));
-    rows.put_stage(&fixture::stage("other", "d1"));
+    rows.deploy(&ApiFixture::pets().entries(), &crate::fixture::stage("prod", "d1"));
+    rows.put_stage(&crate::fixture::stage("other", "d1"));
     let throttle = |rate, burst| ThrottleSettings { rate_limit: Some(rate), burst_limit: Some(burst) };
     let on_method =
         [("/pets/{id}/GET".to_owned(), ThrottleSettings { rate_limit: Some(3.0), burst_limit: None })].into();
@@ -448,7 +443,7 @@ fn a_mock_answer_is_ready_to_send() {
     let response = IntegrationResponse { status_code: "204".into(), ..IntegrationResponse::default() };
     mock.integration_responses = [("204".to_owned(), response)].into();
     let mut rows = MapRows::default();
-    rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
     let (snapshot, _) = full(&rows);
     let stage = snapshot.stage("api1", "prod").unwrap().serving.clone().unwrap();
     let route = stage.route(&stage.main, Verb::Options, "/mock", &mut Captures::new()).unwrap();
@@ -475,7 +470,7 @@ fn a_sealed_credential_is_opened_with_the_key_of_its_configuration_and_costs_its
     method.method_integration.as_mut().unwrap().request_parameters.extend([parameter]);
     assert!(key.seal(method).is_empty());
     let mut rows = MapRows::default();
-    rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
     let set = |snapshot: &Snapshot| {
         let stage = snapshot.stage("api1", "prod")?.serving.as_ref()?;
         let route = stage.route(&stage.main, Verb::Get, "/pets", &mut Captures::new())?;

@@ -1,10 +1,8 @@
 //! A defect of this program while it compiles: it costs the stage that met it.
 
-mod fixture;
-
 use std::sync::Arc;
 
-use fixture::{ApiFixture, LOOKUP_KEY, generation};
+use crate::fixture::{ApiFixture, LOOKUP_KEY, generation};
 use sluice_compile::{Broken, COMPILE_PANICKED, Changed, MapRows, RowChange, Rows, Snapshot, compile};
 use sluice_model::Revision;
 use sluice_proto::raft::Table;
@@ -44,14 +42,14 @@ fn deployment(snapshot: &Snapshot, stage: &str) -> Option<String> {
 fn a_stage_whose_compiling_panics_keeps_its_form_and_is_reported_until_another_is_deployed() {
     let mut api = ApiFixture::pets();
     let mut rows = MapRows::default();
-    rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
-    rows.put_stage(&fixture::stage("steady", "d1"));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
+    rows.put_stage(&crate::fixture::stage("steady", "d1"));
     let (good, broken) = compile(&Poisoned(&rows), &LOOKUP_KEY, Revision::new(generation(), 1), Changed::All, None);
     assert!(broken.is_empty());
 
     api.add(POISON, &["GET"]);
-    let mut changes = rows.deploy(&api.entries(), &fixture::stage("prod", "d2"));
-    changes.push(rows.put_stage(&fixture::stage("fresh", "d2")));
+    let mut changes = rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d2"));
+    changes.push(rows.put_stage(&crate::fixture::stage("fresh", "d2")));
     let (kept, broken) = next(&rows, changes, &Arc::new(good));
     let serving = ["prod", "steady", "fresh"].map(|stage| deployment(&kept, stage));
     assert_eq!(serving, [Some("d1".to_owned()), Some("d1".to_owned()), None]);
@@ -64,8 +62,8 @@ fn a_stage_whose_compiling_panics_keeps_its_form_and_is_reported_until_another_i
         compile(&Poisoned(&rows), &LOOKUP_KEY, Revision::new(generation(), 3), Changed::All, Some(&kept));
     assert_eq!((deployment(&whole, "prod"), broken.len()), (Some("d1".to_owned()), 1), "compiling all contains it too");
 
-    let mut changes = rows.deploy(&ApiFixture::pets().entries(), &fixture::stage("prod", "d3"));
-    changes.push(rows.put_stage(&fixture::stage("fresh", "d3")));
+    let mut changes = rows.deploy(&ApiFixture::pets().entries(), &crate::fixture::stage("prod", "d3"));
+    changes.push(rows.put_stage(&crate::fixture::stage("fresh", "d3")));
     let (mended, broken) = next(&rows, changes, &kept);
     assert!(broken.is_empty(), "{broken:?}");
     assert_eq!(

@@ -1,12 +1,8 @@
 //! The route index against a matcher that looks at every route.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod fixture;
-
 use std::collections::BTreeSet;
 
-use fixture::{ApiFixture, dry};
+use crate::fixture::{ApiFixture, dry};
 use proptest::prelude::*;
 use sluice_compile::{Captures, CompiledApi, Verb};
 

@@ -1,12 +1,8 @@
 //! Models as validators: what AWS says of bodies, as data; schemas that are wrong; schemas and bodies that are hostile.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-
 use std::collections::BTreeMap;
 
-use fixture::{ApiFixture, dry};
+use crate::fixture::{ApiFixture, dry};
 use proptest::prelude::*;
 use serde::Deserialize;
 use serde_json::{Value, json};

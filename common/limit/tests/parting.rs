@@ -1,7 +1,5 @@
 //! What a node held does not stay behind when it is out of use, whatever message is lost.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::sync::Arc;
 
 use sluice_limit::{Fate, Isolation, Ledger, Link, Node, Purse, Report, Rule, Saying, Sessions, Wallet, Word};

@@ -1,7 +1,5 @@
 //! What is written of an API is the API when it is read: any that the model holds, in both formats, as JSON and as YAML.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{collections::BTreeMap, path::Path};
 
 use proptest::{option, prelude::*, sample::select};

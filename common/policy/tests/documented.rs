@@ -1,7 +1,5 @@
 //! Policies as AWS's guides show them, and what they say.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
 use std::borrow::Cow;
 
 use serde_json::{Value, json};

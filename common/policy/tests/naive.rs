@@ -1,7 +1,5 @@
 //! Random policies and requests, judged also by an evaluator that is too simple to be wrong.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
 use std::{borrow::Cow, collections::BTreeMap};
 
 use proptest::{prelude::*, sample::select};

@@ -1,7 +1,5 @@
 //! Whatever a template says, it is parsed and rendered within bounds of time, memory and stack.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::thread;
 
 use proptest::prelude::*;

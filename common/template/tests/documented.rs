@@ -3,8 +3,6 @@
 //! Each folder of `documented/` is a case: `template.vtl`, the request (as [`Sample`] reads it), the text, and the overrides where
 //! there are any.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{fmt::Write as _, fs, path::Path};
 
 use sluice_template::{Budget, Overrides, Sample, Stopped, Template};

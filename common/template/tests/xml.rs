@@ -1,7 +1,5 @@
 //! XML in templates: the mapping that `deploy/docs/requests.md` describes, there and back.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use proptest::prelude::*;
 use sluice_template::{Budget, Exchange, Parameters, Stopped, Template};
 

@@ -1,15 +1,10 @@
 //! The access log: what its lines say of requests that were answered, refused, or have failed.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::collections::BTreeMap;
 
-use fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::rig::{HOST, Rig, on_a_core};
 use http_body_util::BodyExt as _;
-use rig::{HOST, Rig, on_a_core};
 use sluice_integrate::RequestBody;
 
 const KEY: &str = "enabled-key-000000000";

@@ -1,16 +1,12 @@
 //! Authorizers: what their functions are asked, how often, and what that lets through.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::Poll;
 
-use fixture::{Api, Board, Rows, logged, mock, stage};
+use crate::fixture::{Api, Board, Rows, logged, mock, stage};
+use crate::rig::{HOST, Rig, on_a_core};
 use futures_util::poll;
 use http::request::Builder;
 use http::{Request, Response};
@@ -18,7 +14,6 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use rig::{HOST, Rig, on_a_core};
 use serde_json::{Value, json};
 use sluice_model::limits::AUTHORIZER_CALLS_MAX;
 use tokio::net::TcpListener;

@@ -1,14 +1,9 @@
 //! No other spelling of a request goes around a limit or a key.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
-use fixture::{Api, Board, Rows, limited_stage, mock, stage};
+use crate::fixture::{Api, Board, Rows, limited_stage, mock, stage};
+use crate::rig::{HOST, Rig, on_a_core};
 use http::Request;
 use http::request::Builder;
-use rig::{HOST, Rig, on_a_core};
 
 const KEY: &str = "enabled-key-000000000";
 const OTHER_KEY: &str = "other-key-00000000000";

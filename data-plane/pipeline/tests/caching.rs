@@ -1,16 +1,11 @@
 //! Answers that a stage keeps: what is kept, and what is said of it.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::net::SocketAddr;
 
-use fixture::{Api, Board, Rows, proxy, stage};
+use crate::fixture::{Api, Board, Rows, proxy, stage};
+use crate::rig::{HOST, Rig, field, on_a_core};
 use http::request::Builder;
 use http_body_util::BodyExt as _;
-use rig::{HOST, Rig, field, on_a_core};
 use sluice_integrate::RequestBody;
 use sluice_pipeline::tally::CacheResult;
 use sluice_proto::model::{Integration, MethodSetting, Stage};

@@ -1,13 +1,8 @@
 //! What traffic cores hand over of requests that have ended: events, and what lines of the access log are found by.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
-use fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::rig::{HOST, Rig, on_a_core};
 use http_body_util::BodyExt as _;
-use rig::{HOST, Rig, on_a_core};
 use sluice_integrate::RequestBody;
 use sluice_pipeline::Events;
 use sluice_pipeline::tally::ThrottledBy;

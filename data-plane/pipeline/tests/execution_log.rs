@@ -1,13 +1,8 @@
 //! The execution log: what a stage that asks for it is told of its requests, and what it is not.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
-use fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::rig::{HOST, Rig, on_a_core};
 use http_body_util::BodyExt as _;
-use rig::{HOST, Rig, on_a_core};
 use sluice_integrate::RequestBody;
 use sluice_proto::model::{Integration, IntegrationResponse, MethodSetting, Stage};
 

@@ -1,13 +1,8 @@
 //! What somebody is told who watches a request: which phase decided, and why.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
-use fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::rig::{HOST, Rig, field, on_a_core};
 use http::Request;
-use rig::{HOST, Rig, field, on_a_core};
 use serde_json::json;
 
 const KEY: &str = "enabled-key-000000000";

@@ -1,19 +1,14 @@
 //! Phases against fakes: limits, snapshots and what is counted, without sockets.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fixture::{Api, Board, Rows, limited_stage, mock, stage};
+use crate::fixture::{Api, Board, Rows, limited_stage, mock, stage};
+use crate::rig::{HOST, Rig, on_a_core};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
-use rig::{HOST, Rig, on_a_core};
 use sluice_compile::{KeyUsage, ThrottleId};
 use sluice_integrate::{FaultKind, RequestBody};
 use sluice_limit::Shortage;

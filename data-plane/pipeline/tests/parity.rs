@@ -1,14 +1,10 @@
 //! What AWS answers, as data: each case is a request to one small set of APIs and the response that is expected.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
 use http_body_util::BodyExt as _;
 use serde::Deserialize;
 use sluice_integrate::{RequestBody, SystemRoots, UpstreamSettings, UpstreamTls, Upstreams};

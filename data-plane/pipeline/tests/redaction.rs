@@ -1,18 +1,13 @@
 //! Ways by which a secret could get into a log, each taken by a request.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::rig::{HOST, Rig, on_a_core};
 use http::request::Builder;
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
-use rig::{HOST, Rig, on_a_core};
 use sluice_integrate::RequestBody;
 use sluice_proto::model::{Integration, IntegrationResponse, MethodSetting, Stage};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -1,22 +1,17 @@
 //! Functions in Rust, as `lambda_http` has them: it reads the events that are made here, and makes the answers that are read.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::net::SocketAddr;
 
+use crate::fixture::{Api, Board, Rows, stage};
+use crate::rig::{HOST, Rig, on_a_core};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use fixture::{Api, Board, Rows, stage};
 use http_body_util::{BodyExt as _, Full};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use lambda_http::request::{LambdaRequest, RequestContext};
 use lambda_http::{Adapter, Body, Context, Error, LambdaEvent, Request, RequestExt as _, Response, Service as _};
-use rig::{HOST, Rig, on_a_core};
 use serde_json::{Value, json};
 use sluice_integrate::RequestBody;
 use sluice_proto::model::Integration;

@@ -1,25 +1,20 @@
 //! Callers with tokens of a user pool, for which an issuer on this machine stands.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::fixture::{Api, Board, Rows, mock, stage};
+use crate::rig::{HOST, Rig, field, on_a_core};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use fixture::{Api, Board, Rows, mock, stage};
 use futures_util::future::join_all;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use rig::{HOST, Rig, field, on_a_core};
 use ring::{rand::SystemRandom, rsa, signature};
 use serde_json::{Value, json};
 use sluice_integrate::RequestBody;

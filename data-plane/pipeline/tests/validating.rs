@@ -1,16 +1,11 @@
 //! Validators through the journey of a request: what is refused, in which words, and what goes on.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-mod fixture;
-mod rig;
-
 use std::sync::Arc;
 
-use fixture::{Api, Board, Rows, mock, stage};
+use crate::fixture::{Api, Board, Rows, mock, stage};
+use crate::rig::{HOST, Rig, on_a_core};
 use http::Request;
 use http_body_util::BodyExt as _;
-use rig::{HOST, Rig, on_a_core};
 use sluice_integrate::RequestBody;
 
 const PET: &str = r#"{"type":"object","required":["name"],"properties":{"name":{"type":"string","maxLength":3}}}"#;

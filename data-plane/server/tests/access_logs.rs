@@ -1,18 +1,12 @@
 //! Access logs of a node on loopback: known traffic has exactly its lines, and a file that cannot be written costs lines alone.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use fixture::{Api, Board, Rows, logged, mock, proxy};
-use rig::{Backend, Client, blocking, field, get, operations, settings, wait_until};
+use crate::fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::rig::{Backend, Client, blocking, field, get, operations, settings, wait_until};
 use sluice_data::{DataNode, Settings};
 use sluice_proto::model::Integration;
 

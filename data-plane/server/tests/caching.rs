@@ -1,13 +1,7 @@
 //! The cache of a node, through its sockets: who waits for whom, and what goes on without it.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
-use fixture::{Api, Board, Rows, proxy, stage};
-use rig::{Backend, Client, blocking, operations, settings, wait_until};
+use crate::fixture::{Api, Board, Rows, proxy, stage};
+use crate::rig::{Backend, Client, blocking, operations, settings, wait_until};
 use sluice_data::DataNode;
 use sluice_proto::model::{MethodSetting, Stage};
 

@@ -1,17 +1,11 @@
 //! What a node's HTTP engines must not be made to send or to take, seen through its sockets.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
+use crate::rig::frames::{WINDOW_UPDATE, Wire};
+use crate::rig::{Backend, Client, blocking, field, get, node, settings};
 use bytes::Bytes;
 use http::{Method, Request};
 use http_body_util::{BodyExt as _, Empty};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rig::frames::{WINDOW_UPDATE, Wire};
-use rig::{Backend, Client, blocking, field, get, node, settings};
 use sluice_data::Settings;
 
 /// The status, the announced length and the body of an HTTP/2 exchange.
@@ -114,7 +108,7 @@ async fn an_http2_client_that_takes_nothing_of_its_response_is_dropped() {
     let answer = sender.send_request(request).await.unwrap();
     assert_eq!(answer.status(), 200);
     // The answer's body is not read: the connection ends all the same, and not because the client lets go of it.
-    let ended = tokio::time::timeout(rig::PATIENCE, driven).await.expect("the node drops the connection");
+    let ended = tokio::time::timeout(crate::rig::PATIENCE, driven).await.expect("the node drops the connection");
     drop((answer, sender, ended));
     node.shutdown().await;
 }

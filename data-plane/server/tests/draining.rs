@@ -1,14 +1,8 @@
 //! What a node still owes its clients when it is told to stop.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::net::TcpStream;
 
-use rig::{Backend, Client, blocking, field, frames, node, settings, wait_until};
+use crate::rig::{Backend, Client, blocking, field, frames, node, settings, wait_until};
 
 const HOST: &str = "pets.execute-api.localhost";
 

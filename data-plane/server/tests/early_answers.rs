@@ -1,17 +1,11 @@
 //! Answers that come before the client has sent its request: the client has them whole, and its connection or stream ends
 //! in order.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
-use rig::script::{Then, hasty};
-use rig::{Backend, Client, blocking, field, frames, get, node, settings};
+use crate::rig::script::{Then, hasty};
+use crate::rig::{Backend, Client, blocking, field, frames, get, node, settings};
 
 /// Begins an upload of which only the first bytes are sent.
 fn begin_upload(client: &mut Client, length: usize) {

@@ -1,13 +1,7 @@
 //! Requests whose end is in doubt: none of them hides a second one from the gateway, or shows one to a backend.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
-use rig::recorder::Recorder;
-use rig::{Backend, Client, blocking, field, frames, node, settings};
+use crate::rig::recorder::Recorder;
+use crate::rig::{Backend, Client, blocking, field, frames, node, settings};
 
 /// What of a request would be another one, if its end were elsewhere.
 const SMUGGLED: &str = "GET /dev/smuggled HTTP/1.1\r\nHost: pets.execute-api.localhost\r\n\r\n";

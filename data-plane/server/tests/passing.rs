@@ -1,18 +1,12 @@
 //! What goes through a node as it is, and what does not, seen on both of its sides.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use fixture::{Api, Board, Rows, mock, proxy, stage};
-use rig::script::{Then, hasty, listening, read_head};
-use rig::{Backend, Client, PATIENCE, blocking, field, frames, get, node, settings};
+use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::rig::script::{Then, hasty, listening, read_head};
+use crate::rig::{Backend, Client, PATIENCE, blocking, field, frames, get, node, settings};
 use sluice_data::DataNode;
 use sluice_proto::model::Integration;
 

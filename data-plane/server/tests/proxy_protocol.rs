@@ -1,16 +1,10 @@
 //! PROXY headers: whose are believed, what follows from them, and what comes behind them.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use rig::tls::{Certificates, TlsClient};
-use rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
+use crate::rig::tls::{Certificates, TlsClient};
+use crate::rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
 use rustls::version::TLS13;
 use sluice_data::{DataNode, Settings};
 
@@ -152,7 +146,7 @@ async fn limits_of_an_address_are_those_of_whom_the_proxy_names() {
 #[tokio::test(flavor = "multi_thread")]
 async fn proxy_headers_without_a_trusted_proxy_are_refused_at_the_start() {
     let settings = Settings { trusted_proxies: Vec::new(), ..behind_a_proxy() };
-    let board = rig::board("127.0.0.1:1".parse().unwrap());
+    let board = crate::rig::board("127.0.0.1:1".parse().unwrap());
     let said = DataNode::start_with(settings, board).await.unwrap_err().to_string();
     assert!(said.contains("trusted_proxies"), "{said}");
 }

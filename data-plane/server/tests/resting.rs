@@ -1,16 +1,10 @@
 //! Connections that are idle for a while: they hold no buffers, and go on where they were.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rig::tls::{Certificates, TlsClient};
-use rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
+use crate::rig::tls::{Certificates, TlsClient};
+use crate::rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
 use rustls::version::{TLS12, TLS13};
 use sluice_data::Settings;
 

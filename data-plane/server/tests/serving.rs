@@ -1,18 +1,12 @@
 //! A node on loopback, seen through its sockets.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use crate::rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
 use sluice_data::{DataNode, PathAddresses, Settings};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -300,13 +294,13 @@ async fn a_connection_ends_in_order_behind_the_last_request_that_it_may_have() {
     })
     .await;
     node.shutdown().await;
-    let node = rig::node(Settings { limits_requests: 1, ..settings() }, backend.address).await;
+    let node = crate::rig::node(Settings { limits_requests: 1, ..settings() }, backend.address).await;
     let address = node.http();
     blocking(move || {
-        let mut wire = rig::frames::Wire::connect(address);
+        let mut wire = crate::rig::frames::Wire::connect(address);
         wire.get("pets.execute-api.localhost", "/dev/mock");
         let mut kinds = Vec::new();
-        while !kinds.contains(&rig::frames::GOAWAY) || !kinds.contains(&rig::frames::DATA) {
+        while !kinds.contains(&crate::rig::frames::GOAWAY) || !kinds.contains(&crate::rig::frames::DATA) {
             kinds.push(wire.next().kind);
         }
     })
@@ -319,7 +313,7 @@ async fn many_nodes_live_in_one_process_and_a_taken_port_is_named() {
     let backend = Backend::start();
     let (one, other) = (node(settings(), backend.address).await, node(settings(), backend.address).await);
     let taken = Settings { listen_http: one.http(), ..settings() };
-    let refused = DataNode::start_with(taken, rig::board(backend.address)).await.unwrap_err().to_string();
+    let refused = DataNode::start_with(taken, crate::rig::board(backend.address)).await.unwrap_err().to_string();
     assert!(refused.contains(&one.http().to_string()), "{refused}");
     let (first, second, ops) = (one.http(), other.http(), other.operations());
     blocking(move || {

@@ -1,14 +1,8 @@
 //! How connections lie on the cores of a node, whatever the kernel chose.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::net::SocketAddr;
 
-use rig::{Backend, Client, blocking, get, node, operations, settings, wait_until};
+use crate::rig::{Backend, Client, blocking, get, node, operations, settings, wait_until};
 use sluice_data::Settings;
 
 const CORES: usize = 4;

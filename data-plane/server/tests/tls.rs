@@ -1,21 +1,15 @@
 //! Clients over TLS: what is agreed on, which certificate they are shown, and what becomes of those that never finish.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::fixture::{Api, Board, Rows, mock, stage};
+use crate::rig::tls::{Certificates, TlsClient};
+use crate::rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
 use bytes::Bytes;
-use fixture::{Api, Board, Rows, mock, stage};
 use http_body_util::{BodyExt as _, Empty};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rig::tls::{Certificates, TlsClient};
-use rig::{Backend, Client, blocking, field, get, node, operations, settings, wait_until};
 use rustls::ProtocolVersion;
 use rustls::pki_types::ServerName;
 use rustls::version::{TLS12, TLS13};
@@ -228,7 +222,7 @@ async fn a_node_that_stops_finishes_what_is_in_flight_over_tls() {
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_that_name_no_usable_certificate_are_refused_by_name() {
     let certificates = Certificates::new(&["gateway.test"]);
-    let board = rig::board("127.0.0.1:1".parse().unwrap());
+    let board = crate::rig::board("127.0.0.1:1".parse().unwrap());
     let refused = async |settings: Settings| {
         DataNode::start_with(settings, Arc::clone(&board) as _).await.unwrap_err().to_string()
     };

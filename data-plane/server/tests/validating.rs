@@ -1,13 +1,7 @@
 //! Validated bodies through a node's sockets: what passes reaches the backend byte for byte, however it was framed.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
-mod rig;
-
-use fixture::{Api, Board, Rows, mock, proxy, stage};
-use rig::{Backend, Client, blocking, field, operations, settings, wait_until};
+use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
+use crate::rig::{Backend, Client, blocking, field, operations, settings, wait_until};
 use sluice_data::{DataNode, Settings};
 use sluice_proto::model::Integration;
 

@@ -1,7 +1,5 @@
 //! Dependencies: used where they are listed, said why, listed once, and of the kind that `deny.toml` allows.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,

@@ -2,7 +2,7 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-use crate::{
+use super::{
     Outcome,
     scenario::{Balance, Scenario},
     world,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sluice_limit::{Fate, Levels, Link, Node, Purse, Rest, Rule, Wallet};
 
-use crate::{
+use super::{
     measure::Measure,
     world::{nanos, seconds},
 };

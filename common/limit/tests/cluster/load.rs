@@ -2,7 +2,7 @@
 
 use rand::{RngExt as _, rngs::StdRng};
 
-use crate::{
+use super::{
     scenario::{Balance, Scenario},
     world::TROUBLE_MS,
 };

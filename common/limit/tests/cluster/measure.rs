@@ -1,6 +1,6 @@
 //! What a run is judged by: the same requests at one ideal bucket.
 
-use crate::scenario::Scenario;
+use super::scenario::Scenario;
 
 /// Milliseconds at the beginning in which requests may wait more.
 const WARM_UP_MS: u64 = 3_000;

@@ -1,6 +1,6 @@
 //! The loads and troubles by which this limiter was chosen, and what the model of it refused wrongly when it was designed.
 
-use crate::{
+use super::{
     Outcome, RUNS,
     scenario::{Balance, Scenario, Trouble},
     world,

@@ -8,7 +8,7 @@ use sluice_limit::{
     timing::{IDLE, LINK, REPORT_EVERY, SHARE_EVERY},
 };
 
-use crate::{
+use super::{
     gateway::Gateway,
     load::Load,
     measure::{Measure, Outcome},

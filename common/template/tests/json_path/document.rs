@@ -1,6 +1,6 @@
 //! Documents, strict ones and ones that are not quite JSON.
 
-use crate::Dice;
+use super::Dice;
 
 /// How deep lists and objects lie in each other.
 const DEPTH: usize = 4;

@@ -1,6 +1,6 @@
 //! Paths that Jayway 2.0 knows. What it refuses or gets wrong, and later versions do not, stands in `cases.txt`.
 
-use crate::{Dice, document::NAMES};
+use super::{Dice, document::NAMES};
 
 /// Values in filters. None has an operator in it, which 2.0 would take for one.
 const VALUES: [&str; 20] = [

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sluice_template::{List, Map, Number, Value, json, json_path::JsonPath};
 
-use crate::Dice;
+use super::Dice;
 
 fn written(value: &Value) -> String {
     let mut text = String::new();

@@ -1,6 +1,6 @@
 //! Where this crate differs from the oracle on purpose.
 
-use crate::{
+use super::{
     case::{Answer, Case},
     oracle::Oracle,
     shrink::Difference,

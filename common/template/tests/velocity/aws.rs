@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::case::{Answer, Case};
+use super::case::{Answer, Case};
 
 #[derive(Deserialize)]
 struct File {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-use crate::{
+use super::{
     case::Case,
     grammar::{Form, Grammar, Piece},
 };

@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use crate::{
+use super::{
     case::{Answer, Case},
     java::Classes,
 };

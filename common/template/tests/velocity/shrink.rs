@@ -2,7 +2,7 @@
 
 use std::mem::{Discriminant, discriminant};
 
-use crate::{
+use super::{
     case::{Answer, Case},
     oracle::Oracle,
 };

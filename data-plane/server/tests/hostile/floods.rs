@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use sluice_data::Settings;
 
-use crate::bystander::notices_nothing;
+use super::bystander::notices_nothing;
 use crate::rig::flood::Aim;
 use crate::rig::frames::{
     CONTINUATION, DATA, END_HEADERS, END_STREAM, GET, GOAWAY, HEADERS, POST, PREFACE, SETTINGS, WINDOW_UPDATE, Wire,

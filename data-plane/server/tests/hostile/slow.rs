@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use sluice_data::{DataNode, Settings};
 
-use crate::bystander::notices_nothing;
+use super::bystander::notices_nothing;
 use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
 use crate::rig::frames::{self, HEADERS, PREFACE, encoded};
 use crate::rig::recorder::Recorder;

@@ -1,23 +1,17 @@
 //! What a node on loopback tells an OpenTelemetry receiver, which takes nothing that is not as it should be.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
-#[path = "../../../pipeline/tests/fixture/mod.rs"]
-mod fixture;
 mod receiver;
-#[path = "../rig/mod.rs"]
-mod rig;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::fixture::{Api, Board, Rows, logged, mock, proxy};
+use crate::rig::tls::Certificates;
+use crate::rig::{Backend, Client, blocking, field, get, operations, settings, wait_until};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use receiver::{Receiver, attribute};
-use rig::tls::Certificates;
-use rig::{Backend, Client, blocking, field, get, operations, settings, wait_until};
 use sluice_data::{DataNode, OtlpSignal, Settings};
 use sluice_proto::model::Stage;
 

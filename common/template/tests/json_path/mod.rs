@@ -1,8 +1,6 @@
 //! JSON and JSONPath of mapping templates: cases that stand in `cases.txt`, made ones against the real libraries in Java, and texts
 //! of any kind, at which nothing may panic.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod cases;
 mod document;
 mod jayway;
@@ -13,7 +11,7 @@ use std::{collections::BTreeMap, env, fmt::Write as _};
 
 use sluice_template::{json, json_path::JsonPath};
 
-use crate::jayway::{Question, show};
+use self::jayway::{Question, show};
 
 /// Differences that are shown.
 const SHOWN_MAX: usize = 20;

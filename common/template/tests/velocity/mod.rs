@@ -1,11 +1,9 @@
 //! Mapping templates against Java: Velocity 1.7 with Jayway's JSONPath, set as AWS has them, render the same cases, and the
 //! bytes are compared.
 //!
-//! Cases come from the grammar in `grammar.txt`, one for each seed; `SEED=7,8 cargo test -p sluice-template --test velocity --
+//! Cases come from the grammar in `grammar.txt`, one for each seed; `SEED=7,8 cargo test -p sluice-template --test template --
 //! --nocapture the_seed_of_the_environment` shows some of them. Differences that are meant stand in `accepted.rs`. What AWS itself
 //! documents or was seen to do stands in `aws.toml`, and runs without Java too.
-
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod accepted;
 mod aws;
@@ -25,7 +23,7 @@ use std::{
     thread,
 };
 
-use crate::{
+use self::{
     accepted::{ACCEPTED, ACCEPTED_MAX},
     generate::{Counts, case},
     grammar::Grammar,

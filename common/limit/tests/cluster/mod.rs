@@ -2,8 +2,6 @@
 //!
 //! The nodes and the coordinator are those that ship. A run that misses its goal prints the scenario, which runs it again.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod fairness;
 mod gateway;
 mod load;

@@ -1,0 +1,7 @@
+//! Integration tests of the limiter, linked as one binary.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod cluster;
+mod parting;
+mod promise;

@@ -1,0 +1,6 @@
+//! Integration tests of IAM policies, linked as one binary.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod documented;
+mod naive;

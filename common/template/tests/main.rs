@@ -1,0 +1,9 @@
+//! Integration tests of mapping templates, linked as one binary.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod bounds;
+mod documented;
+mod json_path;
+mod velocity;
+mod xml;

@@ -1,0 +1,19 @@
+//! Integration tests of the request pipeline, linked as one binary.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod access_log;
+mod authorizing;
+mod bypass;
+mod caching;
+mod counting;
+mod execution_log;
+mod explaining;
+mod fixture;
+mod journey;
+mod parity;
+mod redaction;
+mod rig;
+mod rust_functions;
+mod user_pools;
+mod validating;

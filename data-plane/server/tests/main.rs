@@ -1,0 +1,23 @@
+//! Integration tests of a data node on loopback, linked as one binary.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod access_logs;
+mod caching;
+mod conforming;
+mod draining;
+mod early_answers;
+#[path = "../../pipeline/tests/fixture/mod.rs"]
+mod fixture;
+mod framing;
+mod hostile;
+mod passing;
+mod proxy_protocol;
+mod resting;
+mod rig;
+mod serving;
+mod settings;
+mod spreading;
+mod telling;
+mod tls;
+mod validating;

@@ -1,0 +1,7 @@
+//! Checks of the repository's structure, linked as one binary.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod dependencies;
+mod structure;
+mod variables;
