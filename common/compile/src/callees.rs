@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message as _;
-use sluice_model::{CredentialKey, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
 use sluice_proto::{
     model::{Authorizer, Integration, Method, Stage},
     raft::Table,
@@ -33,6 +33,8 @@ pub struct Callees {
     pub pools: UserPools,
     /// What calls are signed with.
     pub credentials: Credentials,
+    /// The cluster's account ID and region.
+    pub account: AwsAccount,
 }
 
 impl Callees {
@@ -45,6 +47,7 @@ impl Callees {
             functions: Functions::of(rows.rows(Table::Function).map(|(_, row)| row)),
             pools: UserPools::of(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
             credentials: Credentials::of(rows.rows(Table::Credential).map(|(_, row)| row), key),
+            account: AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
         }
     }
 }

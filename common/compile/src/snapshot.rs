@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ahash::AHashMap;
-use sluice_model::{Diagnostics, Revision, part::LookupHash};
+use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
 
 use crate::{
     callees::Callees,
@@ -98,6 +98,11 @@ impl Snapshot {
     /// Returns the functions that data nodes run, sorted by name.
     pub fn local_functions(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
         self.callees.functions.local()
+    }
+
+    /// Returns the cluster's account ID and region.
+    pub fn aws_account(&self) -> &AwsAccount {
+        &self.callees.account
     }
 
     /// Returns the plan with this id.

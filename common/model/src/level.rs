@@ -11,13 +11,14 @@ use sluice_proto::model::{
     IamRole, IamUser, Method, Model, RequestValidator, Resource, RestApi, Stage, UsagePlan, UsagePlanKey, VpcLink,
 };
 
-/// The newest feature level that this release knows: what nodes say of themselves.
+/// The newest feature level that this release supports, which its nodes report to the leader.
 ///
-/// A build with the feature `next-level` stands for the release after this one: it knows one level more, and a command of it,
-/// so that tests can upgrade a cluster.
-pub const LEVEL: u32 = if cfg!(feature = "next-level") { FIRST + 1 } else { FIRST };
-/// The level of the first release, which every node knows.
+/// A build with the feature `next-level` simulates the following release for upgrade tests: it supports one more level.
+pub const LEVEL: u32 = if cfg!(feature = "next-level") { SECOND + 1 } else { SECOND };
+/// The level of release 0.1.0, which every node supports.
 pub const FIRST: u32 = 1;
+/// The level of every field, table and command added since release 0.1.0.
+pub const SECOND: u32 = 2;
 
 /// A document that carries the level it needs.
 pub trait Leveled {
@@ -37,13 +38,16 @@ pub fn leveled<D: Leveled>(mut document: D) -> D {
     document
 }
 
-/// Documents all of whose fields are of the first level. One that gains a field at a later level gets an impl of its own,
-/// which asks for that level where the field is used.
-macro_rules! of_the_first_level {
-    ($($document:ident),+) => {
-        $(impl Leveled for $document {
+/// Implements [`Leveled`] for a document. The optional predicate returns whether the document uses anything of level 2.
+macro_rules! impl_leveled {
+    ($document:ident) => {
+        impl_leveled!($document, |_| false);
+    };
+    ($document:ident, $needs_second:expr) => {
+        impl Leveled for $document {
             fn level_needed(&self) -> u32 {
-                FIRST
+                let needs_second: fn(&Self) -> bool = $needs_second;
+                if needs_second(self) { SECOND } else { FIRST }
             }
 
             fn level(&self) -> u32 {
@@ -53,33 +57,31 @@ macro_rules! of_the_first_level {
             fn level_mut(&mut self) -> &mut u32 {
                 &mut self.level
             }
-        })+
+        }
     };
 }
 
-of_the_first_level!(
-    Account,
-    Alarm,
-    ApiKey,
-    Authorizer,
-    Credential,
-    Deployment,
-    Function,
-    GatewayResponse,
-    IamAccessKey,
-    IamPolicy,
-    IamRole,
-    IamUser,
-    Method,
-    Model,
-    RequestValidator,
-    Resource,
-    RestApi,
-    Stage,
-    UsagePlan,
-    UsagePlanKey,
-    VpcLink
-);
+impl_leveled!(Account, |account| account.account_id.is_some() || account.region.is_some());
+impl_leveled!(Alarm);
+impl_leveled!(ApiKey);
+impl_leveled!(Authorizer);
+impl_leveled!(Credential);
+impl_leveled!(Deployment);
+impl_leveled!(Function);
+impl_leveled!(GatewayResponse);
+impl_leveled!(IamAccessKey);
+impl_leveled!(IamPolicy);
+impl_leveled!(IamRole);
+impl_leveled!(IamUser);
+impl_leveled!(Method);
+impl_leveled!(Model);
+impl_leveled!(RequestValidator);
+impl_leveled!(Resource);
+impl_leveled!(RestApi);
+impl_leveled!(Stage);
+impl_leveled!(UsagePlan);
+impl_leveled!(UsagePlanKey);
+impl_leveled!(VpcLink);
 
 #[cfg(test)]
 mod tests {

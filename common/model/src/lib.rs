@@ -4,6 +4,7 @@
 //! path of its field. Absent: what needs more than one document (references, routes: `sluice-compile` and `sluice-state`).
 
 pub mod alarm;
+pub mod aws_account;
 pub mod check;
 pub mod credential;
 pub mod day;
@@ -18,6 +19,7 @@ pub mod part;
 pub mod revision;
 pub mod target;
 
+pub use aws_account::AwsAccount;
 pub use credential::CredentialKey;
 pub use diagnostic::{Diagnostic, Diagnostics, Severity};
 pub use digest::{Digest, RowHash, RowHasher, StateDigest};

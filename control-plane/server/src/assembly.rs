@@ -1,6 +1,10 @@
 //! The assembly of a control node: all wiring, read top-down.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use sluice_admin::{AdminSettings, Services, SoftState};
 use sluice_alarm::Watch;
@@ -8,11 +12,11 @@ use sluice_identity::{
     Credentials, Dialer, Door, Identity, IdentityFailure, Listener, Plaintext, Port, Renewal, Revoked,
 };
 use sluice_observe::{Keepers, Observer, ObserverSettings};
-use sluice_proto::raft::{FoundCluster, Node};
+use sluice_proto::raft::{Command, FoundCluster, Node, RaiseLevel, command};
 use sluice_raft::{Raft, RaftFailure, RaftSettings};
 use sluice_sync::{DirectoryServer, Fleet, HealthServer, LimitServer, SyncServer};
 use sluice_telemetry::Metrics;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::{
     ControlNode, Settings, StartFailure,
@@ -24,6 +28,9 @@ use crate::{
     parts::{OfDataNodes, Stops, Wiring},
     sessions::FleetSessions,
 };
+
+/// Timeout for raising the feature level of a new cluster.
+const RAISE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Assembles and starts a node that knows its cluster.
 pub(crate) async fn assemble(
@@ -149,8 +156,18 @@ impl Listeners {
 
 /// Founds the cluster, or finds that an earlier start did and was cut off before it could say so.
 async fn found(raft: &Raft, first: FoundCluster) -> Result<(), StartFailure> {
+    let stamp = first.stamp.clone();
     match raft.initialize(first).await {
-        Ok(()) | Err(RaftFailure::NotPristine) => Ok(()),
+        Ok(()) => {
+            // A cluster starts at level 1. Its only node supports more, and the first client should not have to wait for the
+            // leader's periodic check, which remains the fallback.
+            let raise = command::Kind::RaiseLevel(RaiseLevel { stamp, level: sluice_model::LEVEL });
+            if let Err(error) = raft.propose(Command { kind: Some(raise) }, Instant::now() + RAISE_TIMEOUT).await {
+                warn!(%error, "could not raise the feature level of the new cluster");
+            }
+            Ok(())
+        }
+        Err(RaftFailure::NotPristine) => Ok(()),
         Err(failure) => Err(failure.into()),
     }
 }

@@ -34,7 +34,7 @@ pub fn level_of(command: &Command) -> u32 {
             | Kind::SettleUsage(_)
             | Kind::GrantUsage(_),
         ) => level::FIRST,
-        Some(Kind::Probe(_)) => level::FIRST + 1,
+        Some(Kind::Probe(_)) => level::SECOND + 1,
         None => LEVEL + 1,
     }
 }

@@ -1,7 +1,7 @@
 //! What stages call by its name, beside their own API: VPC links, functions and credentials.
 
 use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed};
-use sluice_model::{CredentialKey, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
 use sluice_proto::{
     model::Stage,
     raft::{RowRef, Table},
@@ -35,10 +35,12 @@ impl<T: Tables> Planner<'_, T> {
 pub(super) fn callees<T: Tables>(view: &View<T>, key: &CredentialKey) -> Callees {
     let rows = |table: Table| view.list::<&str>(table, &[], None, usize::MAX - 1).items;
     let (links, functions, credentials) = (rows(Table::VpcLink), rows(Table::Function), rows(Table::Credential));
+    let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
     Callees {
         links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)),
         functions: Functions::of(functions.iter().map(|(_, stored)| &*stored.bytes)),
-        pools: UserPools::of(view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes).as_deref()),
+        pools: UserPools::of(account.as_deref()),
+        account: AwsAccount::from_row(account.as_deref()),
         credentials: Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key),
     }
 }

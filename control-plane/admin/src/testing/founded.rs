@@ -6,7 +6,7 @@ use std::{
 };
 
 use sluice_identity::{ClusterKey, FoundingRequest, Keyring, Sealer, found};
-use sluice_proto::raft::{Command, FoundCluster, Stamp, command};
+use sluice_proto::raft::{Command, FoundCluster, RaiseLevel, Stamp, command};
 
 use super::{Inner, MemoryReplica, soft_state};
 use crate::{
@@ -47,7 +47,9 @@ fn founded_by(found: FoundCluster, cluster_key: ClusterKey) -> Admin<MemoryRepli
         past: None,
     };
     let replica = MemoryReplica { inner: Arc::new(Mutex::new(inner)) };
+    let raise = RaiseLevel { stamp: found.stamp.clone(), level: sluice_model::LEVEL };
     replica.apply(&Command { kind: Some(command::Kind::FoundCluster(found)) });
+    replica.apply(&Command { kind: Some(command::Kind::RaiseLevel(raise)) });
     admin(
         replica,
         soft_state(),
