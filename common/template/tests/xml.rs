@@ -1,4 +1,4 @@
-//! XML in templates: the mapping that `deploy/docs/requests.md` describes, there and back.
+//! XML in templates: the mapping that `deploy/docs/mappings.md` describes, there and back.
 
 use proptest::prelude::*;
 use sluice_template::{Budget, Exchange, Parameters, Stopped, Template};

@@ -12,30 +12,6 @@ use sluice_telemetry::{
 
 use crate::args::Cli;
 
-/// The documents, by their path from the root.
-const DOCUMENTS: &[&str] = &[
-    "README.md",
-    "deploy/docs/operating.md",
-    "deploy/docs/clients.md",
-    "deploy/docs/backup.md",
-    "deploy/docs/containers.md",
-    "deploy/docs/operators.md",
-    "deploy/docs/cluster.md",
-    "deploy/docs/import.md",
-    "deploy/docs/files.md",
-    "deploy/docs/requests.md",
-    "deploy/docs/functions.md",
-    "deploy/docs/caching.md",
-    "deploy/docs/alarms.md",
-    "deploy/docs/access-logs.md",
-    "deploy/docs/execution-logs.md",
-    SETTINGS,
-    METRICS,
-    "deploy/docs/messages.md",
-    MONITORING,
-    "deploy/docs/tracing.md",
-    "deploy/CHANGELOG.md",
-];
 const SETTINGS: &str = "deploy/docs/reference.md";
 const METRICS: &str = "deploy/docs/metrics.md";
 const MONITORING: &str = "deploy/docs/monitoring.md";
@@ -43,8 +19,8 @@ const MONITORING: &str = "deploy/docs/monitoring.md";
 #[test]
 fn every_command_line_that_is_shown_is_taken() {
     let mut seen = 0;
-    for document in DOCUMENTS {
-        for line in shell_lines(&read(document)) {
+    for document in documents() {
+        for line in shell_lines(&read(&document)) {
             for words in commands(&line) {
                 let Some(program) = program(&words) else { continue };
                 seen += 1;
@@ -124,6 +100,13 @@ fn every_bound_that_is_counted_is_explained() {
     let explained: BTreeSet<&str> =
         section.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
     assert_eq!(explained, known, "{METRICS} and the programs name different bounds");
+}
+
+/// Paths of all pages of the manual, relative to the repository root.
+fn documents() -> Vec<String> {
+    let pages = std::fs::read_dir("../../deploy/docs").expect("the manual exists");
+    let pages = pages.flatten().map(|page| format!("deploy/docs/{}", page.file_name().display()));
+    pages.chain(["README.md".to_owned(), "deploy/CHANGELOG.md".to_owned()]).collect()
 }
 
 fn read(document: &str) -> String {

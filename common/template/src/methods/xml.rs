@@ -1,4 +1,4 @@
-//! XML to values and back, which AWS does not offer. Users read of it in `deploy/docs/requests.md`.
+//! XML to values and back, which AWS does not offer. Users read of it in `deploy/docs/mappings.md`.
 //!
 //! An element is its text, or null where it is empty; with attributes or children it is an object: `@name` for an attribute, `#text`
 //! for text, the name of a child for that child, for several of one name a list of them. Names keep their prefixes.
