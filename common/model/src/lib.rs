@@ -18,6 +18,7 @@ pub mod nearest;
 pub mod part;
 pub mod revision;
 pub mod target;
+pub mod text;
 
 pub use aws_account::AwsAccount;
 pub use credential::CredentialKey;
