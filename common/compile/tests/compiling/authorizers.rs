@@ -12,7 +12,7 @@ fn judged() -> ApiFixture {
     let authorizer = |id: &str, uri: &str| Authorizer {
         level: 1,
         id: id.into(),
-        api_id: fixture::API.into(),
+        api_id: crate::fixture::API.into(),
         name: format!("named-{id}"),
         r#type: "TOKEN".into(),
         authorizer_uri: Some(uri.into()),
@@ -28,7 +28,7 @@ fn judged() -> ApiFixture {
 }
 
 fn stage(function: &str) -> Stage {
-    Stage { variables: [("judge".to_owned(), function.to_owned())].into(), ..fixture::stage("prod", "d1") }
+    Stage { variables: [("judge".to_owned(), function.to_owned())].into(), ..crate::fixture::stage("prod", "d1") }
 }
 
 fn function(name: &str, port: u16) -> Vec<u8> {

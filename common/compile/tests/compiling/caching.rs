@@ -11,7 +11,7 @@ fn stage(settings: &[(&str, MethodSetting)]) -> Stage {
     Stage {
         cache_cluster_enabled: Some(true),
         method_settings: settings.iter().map(|(place, setting)| ((*place).to_owned(), setting.clone())).collect(),
-        ..fixture::stage("prod", "d1")
+        ..crate::fixture::stage("prod", "d1")
     }
 }
 

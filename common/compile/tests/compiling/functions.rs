@@ -42,7 +42,7 @@ fn a_method_calls_the_function_that_its_stage_names_where_it_is_now() {
     api.method("/pets", "GET").method_integration = Some(integration("AWS_PROXY", "${stageVariables.function}"));
     let stage = |name: &str| {
         let variables = [("function".to_owned(), name.to_owned())].into();
-        Stage { variables, ..fixture::stage("prod", "d1") }
+        Stage { variables, ..crate::fixture::stage("prod", "d1") }
     };
     let port = |snapshot: &Snapshot| called(snapshot).map(|invocation| invocation.backend.uri.origin.port);
     let mut rows = MapRows::default();

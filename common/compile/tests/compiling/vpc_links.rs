@@ -11,8 +11,10 @@ fn a_method_behind_a_vpc_link_has_the_targets_that_the_link_has_now() {
     let integration = api.method("/pets", "GET").method_integration.as_mut().unwrap();
     integration.connection_type = Some("VPC_LINK".into());
     integration.connection_id = Some("${stageVariables.link}".into());
-    let stage =
-        |link: &str| Stage { variables: [("link".to_owned(), link.to_owned())].into(), ..fixture::stage("prod", "d1") };
+    let stage = |link: &str| Stage {
+        variables: [("link".to_owned(), link.to_owned())].into(),
+        ..crate::fixture::stage("prod", "d1")
+    };
     let link = |id: &str, targets: &[&str]| {
         let target_arns = targets.iter().map(|target| (*target).to_owned()).collect();
         VpcLink { level: 1, id: id.into(), name: id.into(), target_arns, ..VpcLink::default() }.encode_to_vec()
