@@ -80,7 +80,7 @@ fn a_call_has_the_shorter_time_of_the_function_s_and_the_integration_s() {
         api.method("/pets", "GET").method_integration = Some(integration(kind, "one:live"));
         let mut rows = MapRows::default();
         rows.put(Table::Function, b"one", function("one", "https://b", timeout));
-        rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
+        rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
         let invocation = called(&full(&rows).0).unwrap();
         assert_eq!((invocation.backend.timeout, invocation.ends_with), (Duration::from_secs(expected), ends_with));
     }
@@ -95,7 +95,7 @@ fn the_calls_of_a_function_are_signed_with_its_credential_for_the_region_of_its_
     let function = Function { level: 1, function_name, endpoint, credential, ..Function::default() };
     let mut rows = MapRows::default();
     rows.put(Table::Function, b"one", function.encode_to_vec());
-    rows.deploy(&api.entries(), &fixture::stage("prod", "d1"));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
     let (without, _) = full(&rows);
     assert_eq!(called(&without).unwrap_err(), "there is no credential \"shop\"");
     let credential_source = Some("Environment".to_owned());
