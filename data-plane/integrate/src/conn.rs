@@ -8,6 +8,7 @@ use std::io;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::AsyncReadExt as _;
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 use crate::counters::{Counters, add, less};
 use crate::fault::{Fault, FaultKind};
 use crate::io::Io;
+use crate::resolve::ResolvedAddress;
 use crate::response::{Asked, Head, HeadReader};
 use crate::upload::{Upload, UploadStopped};
 
@@ -23,6 +25,8 @@ use crate::upload::{Upload, UploadStopped};
 const HEAD_READ_BYTES: usize = 8 * 1024;
 /// Most interim responses before a final one.
 const INTERIM_MAX: u32 = 16;
+/// How long before a backend's announced keep-alive timeout its connection is retired; at most half of that timeout.
+const KEEP_ALIVE_MARGIN: Duration = Duration::from_secs(1);
 
 /// A connection that is busy with at most one exchange.
 #[derive(Debug)]
@@ -33,8 +37,10 @@ pub(crate) struct Conn {
     heads: HeadReader,
     /// It has carried an exchange before.
     pub(crate) reused: bool,
-    /// When it was last put into the pool.
-    pub(crate) idle_since: Instant,
+    /// The time after which the connection must not be reused.
+    pub(crate) expires: Option<Instant>,
+    /// `None` if the address did not come from the backend's host name.
+    peer: Option<ResolvedAddress>,
     _open: Open,
 }
 
@@ -47,15 +53,23 @@ pub(crate) struct Failed {
 }
 
 impl Conn {
-    pub(crate) fn new(io: Io, open: Open) -> Self {
+    pub(crate) fn new(io: Io, peer: Option<ResolvedAddress>, open: Open) -> Self {
         Self {
             io,
             buffer: BytesMut::new(),
             heads: HeadReader::default(),
             reused: false,
-            idle_since: Instant::now(),
+            expires: None,
+            peer,
             _open: open,
         }
+    }
+
+    /// Whether an idle connection can carry another request.
+    pub(crate) fn is_reusable(&mut self, now: Instant) -> bool {
+        self.expires.is_none_or(|expires| now <= expires)
+            && self.peer.as_ref().is_none_or(ResolvedAddress::is_current)
+            && self.io.is_quiet()
     }
 
     /// Sends what it can of `upload`, and returns the head of the final response as soon as it is there.
@@ -97,6 +111,10 @@ impl Conn {
             };
             attempt.received += count as u64;
             if let Some(head) = self.next_final_head(&mut attempt.interim, asked, head_bytes_max)? {
+                // Measured from the head: the backend's idle timer can start long before a slow client has read the body.
+                self.expires = head
+                    .keep_alive_timeout
+                    .map(|timeout| Instant::now() + timeout - KEEP_ALIVE_MARGIN.min(timeout / 2));
                 return Poll::Ready(Ok(head));
             }
         }

@@ -2,14 +2,14 @@
 //!
 //! Promise: every address of a name is tried within one bound of time; a failure says which step failed.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use sluice_compile::TlsPolicy;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::conn::{Conn, Open};
@@ -17,9 +17,9 @@ use crate::counters::{Counters, add};
 use crate::fault::{Fault, FaultKind};
 use crate::io::Io;
 use crate::pool::{Backend, Speaks};
-use crate::resolve::Names;
+use crate::resolve::{self, Lookup, Names, Resolution, ResolvedAddress};
 use crate::settings::UpstreamSettings;
-use crate::tls::UpstreamTls;
+use crate::tls::{self, UpstreamTls};
 
 /// Least time for one address while others wait behind it.
 const ATTEMPT_MIN: Duration = Duration::from_millis(250);
@@ -35,9 +35,14 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
-    pub(crate) fn new(settings: &UpstreamSettings, tls: UpstreamTls, counters: &Rc<Counters>) -> Self {
+    pub(crate) fn new(
+        settings: &UpstreamSettings,
+        tls: UpstreamTls,
+        hosts: Lookup<IpAddr>,
+        counters: &Rc<Counters>,
+    ) -> Self {
         Self {
-            names: Names::new(settings, counters),
+            names: Names::new(settings, hosts, counters),
             tls,
             within: settings.connect_within,
             connections_max: settings.connections_max as u64,
@@ -53,14 +58,10 @@ impl Dialer {
             return Err(Fault::before_sending(FaultKind::Exhausted, "upstream connections are at their limit"));
         }
         let open = Open::new(&self.counters);
-        let opened = timeout(within, self.open(backend, within)).await.unwrap_or_else(|_| {
-            let detail = format!("{}:{} did not accept within {within:?}", backend.host, backend.port);
-            Err(Fault::before_sending(FaultKind::Connect, detail))
-        });
-        match opened {
-            Ok(io) => {
+        match self.open(backend, within).await {
+            Ok((io, peer)) => {
                 add(&self.counters.opened, 1);
-                Ok(Conn::new(io, open))
+                Ok(Conn::new(io, peer, open))
             }
             Err(fault) => {
                 add(&self.counters.connect_failures, 1);
@@ -69,13 +70,28 @@ impl Dialer {
         }
     }
 
-    async fn open(&self, backend: &Backend, within: Duration) -> Result<Io, Fault> {
-        let give_up = Instant::now() + within;
-        let addresses = match backend.at {
-            Some(address) => vec![address],
-            None => self.names.addresses(&backend.host, backend.port).await?,
+    async fn open(&self, backend: &Backend, within: Duration) -> Result<(Io, Option<ResolvedAddress>), Fault> {
+        let deadline = Instant::now() + within;
+        let resolution = match backend.at {
+            Some(address) => Resolution::fixed(address),
+            None => {
+                let resolved = timeout_at(deadline, self.names.resolve(&backend.host, backend.port)).await;
+                resolved.map_err(|_| resolve::timed_out(&backend.host))??
+            }
         };
-        let tcp = connect_any(&addresses, give_up).await?;
+        let connect = async {
+            let (tcp, address) = connect_any(&resolution.addresses, deadline).await?;
+            Ok::<_, Fault>((self.handshake(backend, tcp).await?, address))
+        };
+        let (io, address) = timeout_at(deadline, connect).await.map_err(|_| {
+            let detail = format!("{}:{} did not accept within {within:?}", backend.host, backend.port);
+            Fault::before_sending(FaultKind::Connect, detail)
+        })??;
+        Ok((io, resolution.track(address)))
+    }
+
+    /// Starts TLS if the backend uses it.
+    async fn handshake(&self, backend: &Backend, tcp: TcpStream) -> Result<Io, Fault> {
         let config = match backend.speaks {
             Speaks::Http => return Ok(Io::Plain(tcp)),
             Speaks::Https(TlsPolicy::Verify) => &self.tls.verified,
@@ -84,14 +100,15 @@ impl Dialer {
         let name = backend.server_name.clone().expect("a backend with TLS is made with its name");
         let connected = TlsConnector::from(Arc::clone(config)).connect(name, tcp).await;
         let tls = connected.map_err(|error| {
-            Fault::before_sending(FaultKind::Tls, format!("{}:{}: {error}", backend.host, backend.port))
+            let remedy = tls::remedy(&error).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+            Fault::before_sending(FaultKind::Tls, format!("{}:{}: {error}{remedy}", backend.host, backend.port))
         })?;
         Ok(Io::Tls(Box::new(tls)))
     }
 }
 
 /// Tries the addresses in their order; each gets its share of the time that is left.
-async fn connect_any(addresses: &[SocketAddr], give_up: Instant) -> Result<TcpStream, Fault> {
+async fn connect_any(addresses: &[SocketAddr], give_up: Instant) -> Result<(TcpStream, SocketAddr), Fault> {
     let mut failed = String::from("no address");
     for (at, address) in addresses.iter().enumerate() {
         let now = Instant::now();
@@ -101,7 +118,7 @@ async fn connect_any(addresses: &[SocketAddr], give_up: Instant) -> Result<TcpSt
             Ok(Ok(tcp)) => {
                 // Without it small requests wait for the acknowledgement of the last; it can only fail on a dead socket.
                 let _ = tcp.set_nodelay(true);
-                return Ok(tcp);
+                return Ok((tcp, *address));
             }
             Ok(Err(error)) => failed = format!("{address}: {error}"),
             Err(_) => failed = format!("{address}: no answer in {share:?}"),

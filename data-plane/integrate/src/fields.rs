@@ -141,6 +141,8 @@ pub(crate) enum ResponseField {
     Dropped,
     /// Remapped, and read for its options.
     Connection,
+    /// Not forwarded; read for its `timeout` parameter.
+    KeepAlive,
     /// Remapped, and read for the framing.
     ContentLength,
     /// Read for the framing.
@@ -153,7 +155,7 @@ pub(crate) enum ResponseField {
 
 /// Classifies a name in any case.
 pub(crate) fn of_response(name: &[u8]) -> ResponseField {
-    use ResponseField::{Connection, ContentLength, Date, Dropped, Passed, Server, TransferEncoding};
+    use ResponseField::{Connection, ContentLength, Date, Dropped, KeepAlive, Passed, Server, TransferEncoding};
     let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
     match name.len() {
         3 if is("via") => Dropped,
@@ -161,7 +163,7 @@ pub(crate) fn of_response(name: &[u8]) -> ResponseField {
         6 if is("server") => Server,
         7 if is("upgrade") => Dropped,
         10 if is("connection") => Connection,
-        10 if is("keep-alive") => Dropped,
+        10 if is("keep-alive") => KeepAlive,
         14 if is("content-length") => ContentLength,
         16 if is("proxy-connection") => Dropped,
         17 if is("transfer-encoding") => TransferEncoding,
@@ -234,10 +236,10 @@ mod tests {
 
     #[test]
     fn each_response_field_has_its_class_and_its_reason() {
-        use ResponseField::{Connection, ContentLength, Date, Dropped, Passed, Server, TransferEncoding};
+        use ResponseField::{Connection, ContentLength, Date, Dropped, KeepAlive, Passed, Server, TransferEncoding};
         let cases = [
             ("Connection", Connection, "RFC 9110, 7.6.1; AWS shows it remapped"),
-            ("Keep-Alive", Dropped, "RFC 9110, 7.6.1"),
+            ("Keep-Alive", KeepAlive, "RFC 9110, 7.6.1"),
             ("Proxy-Connection", Dropped, "RFC 9110, 7.6.1"),
             ("Upgrade", Dropped, "RFC 9110, 7.8: an invitation on the other connection"),
             ("TRANSFER-ENCODING", TransferEncoding, "RFC 9112, 6.1: decoded here"),

@@ -1,9 +1,7 @@
 //! The VPC links that one core has called lately, with the addresses of their backends.
 //!
-//! Promise: names are asked again while a link is in use, as often as those of other backends, and only a link's first
-//! request waits for them; while one of them cannot be resolved, what it stood for stays for as long as with other backends, and
-//! for ever where nothing else is left.
-//! Absent: the records' own time to live, which the system's resolver does not tell.
+//! A link follows the DNS cache within a second. Only its first request waits for the resolver, and a slow lookup of one
+//! target does not hold back the others. If no target resolves, the link retains its last addresses.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +15,12 @@ use futures_util::future::join_all;
 use sluice_compile::CompiledVpcLink;
 use sluice_model::target::Target;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::counters::Counters;
 use crate::fault::Fault;
 use crate::link::{COST, Link, Member, Place, TargetCalls};
-use crate::resolve::Names;
+use crate::resolve::{Names, timed_out};
 use crate::settings::UpstreamSettings;
 use crate::srv::Record;
 use crate::unresolved::Unresolved;
@@ -31,6 +29,8 @@ use crate::unresolved::Unresolved;
 const MEMBERS_MAX: usize = 256;
 /// How long a link that is not called is remembered.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+/// How long a link waits for an uncached name before it proceeds with its other addresses.
+const LOOKUP_GRACE: Duration = Duration::from_millis(500);
 
 /// Addresses that fail their health check, by the id of their VPC link.
 pub type Unhealthy = BTreeMap<Box<str>, BTreeSet<SocketAddr>>;
@@ -55,6 +55,8 @@ struct Known {
     /// By target, in their order.
     found: Vec<Found>,
     resolved: Instant,
+    /// The version of the DNS cache before the targets were last resolved.
+    names_version: u64,
     /// Its names are being asked.
     asking: Cell<bool>,
 }
@@ -93,11 +95,16 @@ impl Links {
             known.used.set(Instant::now());
             return Ok(Rc::clone(&known.link));
         }
-        let resolved = resolve(form, names).await;
+        let names_version = names.version();
+        let mut resolved = resolve(form, names).await;
+        // Without any address the request has to wait. Its own deadline limits this loop.
+        while resolved.iter().all(Result::is_err) && resolved.iter().any(is_pending) {
+            resolved = resolve(form, names).await;
+        }
         self.unresolved.take(form, &reasons(form, &resolved, names));
         let (mut found, mut unresolved) = (Vec::new(), None);
         for places in resolved {
-            let places = places.unwrap_or_else(|fault| {
+            let places = places.unwrap_or_else(|(TargetError::Pending(fault) | TargetError::Failed(fault))| {
                 unresolved = Some(fault);
                 Vec::new()
             });
@@ -112,13 +119,14 @@ impl Links {
         let link = Rc::new(Link::new(Arc::clone(form), &places, before));
         self.take_in(&link);
         let (used, asking) = (Cell::new(now), Cell::new(false));
-        let fresh = Known { link: Rc::clone(&link), used, found, resolved: now, asking };
+        let fresh = Known { link: Rc::clone(&link), used, found, resolved: now, names_version, asking };
         known.insert(Arc::clone(&form.id), fresh);
         Ok(link)
     }
 
     /// Asks again for the addresses of a link that [`Self::sweep`] named.
     pub(crate) async fn refresh(&self, form: &Arc<CompiledVpcLink>, names: &Names) {
+        let names_version = names.version();
         let resolved = resolve(form, names).await;
         let (now, mut known) = (Instant::now(), self.known.borrow_mut());
         // It may have been forgotten meanwhile, or have other targets.
@@ -133,6 +141,7 @@ impl Links {
         }
         known.asking.set(false);
         known.resolved = now;
+        known.names_version = names_version;
         let places = joined(&known.found);
         if !places.is_empty() {
             known.link = Rc::new(Link::new(Arc::clone(form), &places, Some(&known.link)));
@@ -162,14 +171,15 @@ impl Links {
 
     /// Forgets links that are not called any more, and looks at the health of the others; returns those whose names are to be asked
     /// again.
-    pub(crate) fn sweep(&self, now: Instant) -> Vec<Arc<CompiledVpcLink>> {
+    pub(crate) fn sweep(&self, now: Instant, names_version: u64) -> Vec<Arc<CompiledVpcLink>> {
         let mut known = self.known.borrow_mut();
         known.retain(|_, known| now.saturating_duration_since(known.used.get()) <= REMEMBERED_FOR);
         let unhealthy = Arc::clone(&self.unhealthy.borrow());
         known.iter().for_each(|(id, known)| known.link.mark(unhealthy.get(&**id)));
         let is_due = |known: &&Known| {
             let has_names = known.link.form.targets.iter().any(|target| !matches!(target, Target::Address(_)));
-            has_names && now.saturating_duration_since(known.resolved) > self.names_for && !known.asking.replace(true)
+            let is_old = now.saturating_duration_since(known.resolved) > self.names_for;
+            has_names && (is_old || known.names_version != names_version) && !known.asking.replace(true)
         };
         known.values().filter(is_due).map(|known| Arc::clone(&known.link.form)).collect()
     }
@@ -181,42 +191,75 @@ impl Known {
     }
 }
 
+/// Why a target has no addresses.
+#[derive(Debug)]
+enum TargetError {
+    /// Its lookup is still in flight.
+    Pending(Fault),
+    /// Its lookup failed.
+    Failed(Fault),
+}
+
+impl TargetError {
+    fn fault(&self) -> &Fault {
+        let (Self::Pending(fault) | Self::Failed(fault)) = self;
+        fault
+    }
+}
+
+type TargetResult = Result<Vec<Place>, TargetError>;
+
+fn is_pending(result: &TargetResult) -> bool {
+    matches!(result, Err(TargetError::Pending(_)))
+}
+
 /// The backends of each target.
-async fn resolve(form: &CompiledVpcLink, names: &Names) -> Vec<Result<Vec<Place>, Fault>> {
+async fn resolve(form: &CompiledVpcLink, names: &Names) -> Vec<TargetResult> {
     join_all(form.targets.iter().map(|target| places(target, names))).await
 }
 
 /// Why each target does not resolve now, also one whose former backends are still called.
-fn reasons(form: &CompiledVpcLink, resolved: &[Result<Vec<Place>, Fault>], names: &Names) -> Vec<Option<String>> {
-    let reason = |(target, places): (&Target, &Result<Vec<Place>, Fault>)| match places {
+fn reasons(form: &CompiledVpcLink, resolved: &[TargetResult], names: &Names) -> Vec<Option<String>> {
+    let reason = |(target, places): (&Target, &TargetResult)| match places {
         Ok(_) => names.failure_of(target),
-        Err(fault) => Some(fault.detail.to_string()),
+        Err(error) => Some(error.fault().detail.to_string()),
     };
     form.targets.iter().zip(resolved).map(reason).collect()
 }
 
-async fn places(target: &Target, names: &Names) -> Result<Vec<Place>, Fault> {
+async fn places(target: &Target, names: &Names) -> TargetResult {
     let equal = |address: SocketAddr| Place { address, tier: 0, cost: COST };
     match target {
         Target::Address(address) => Ok(vec![equal(*address)]),
-        Target::Name { name, port } => Ok(names.addresses(name, *port).await?.into_iter().map(equal).collect()),
+        Target::Name { name, port } => Ok(host(name, *port, names).await?.into_iter().map(equal).collect()),
         Target::Service(name) => service(name, names).await,
     }
 }
 
+async fn host(name: &str, port: u16, names: &Names) -> Result<Vec<SocketAddr>, TargetError> {
+    Ok(within_grace(name, names.resolve(name, port)).await?.addresses)
+}
+
+/// Waits briefly for a lookup, which continues in the background afterwards.
+async fn within_grace<T>(name: &str, lookup: impl Future<Output = Result<T, Fault>>) -> Result<T, TargetError> {
+    let finished = timeout(LOOKUP_GRACE, lookup).await.map_err(|_| TargetError::Pending(timed_out(name)))?;
+    finished.map_err(TargetError::Failed)
+}
+
 /// The hosts that offer a service; those without an address are left out, if it is not all of them.
-async fn service(name: &str, names: &Names) -> Result<Vec<Place>, Fault> {
-    let records = names.records(name).await?;
-    let hosts = join_all(records.iter().map(|record| names.addresses(&record.host, record.port))).await;
+async fn service(name: &str, names: &Names) -> TargetResult {
+    let records = within_grace(name, names.records(name)).await?;
+    let hosts = join_all(records.iter().map(|record| host(&record.host, record.port, names))).await;
     let (mut places, mut unresolved) = (Vec::new(), None);
     for ((tier, cost), host) in ranks(&records).into_iter().zip(hosts) {
         match host {
             Ok(addresses) => places.extend(addresses.into_iter().map(|address| Place { address, tier, cost })),
-            Err(fault) => unresolved = Some(fault),
+            Err(_) if matches!(unresolved, Some(TargetError::Pending(_))) => {}
+            Err(error) => unresolved = Some(error),
         }
     }
     match unresolved {
-        Some(fault) if places.is_empty() => Err(fault),
+        Some(error) if places.is_empty() => Err(error),
         Some(_) | None => Ok(places),
     }
 }

@@ -1,9 +1,10 @@
 //! The idle connections of one core, by backend.
 //!
 //! Promise: last in, first out, so that the fewest connections stay warm; a connection that died or spoke while idle is
-//! not given out; count and age are bounded. Everything is of one core: no lock, no atomic.
+//! not given out, nor is one whose address has left its DNS name; count and idle time are bounded.
+//! Everything is of one core: no lock, no atomic.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -55,13 +56,11 @@ pub(crate) struct Pool {
 struct Shared {
     settings: UpstreamSettings,
     counters: Rc<Counters>,
-    /// The instant of the last sweep: exact enough for ages, and free to read.
-    now: Cell<Instant>,
 }
 
 impl Pool {
     pub(crate) fn new(settings: UpstreamSettings, counters: Rc<Counters>) -> Self {
-        let shared = Shared { settings, counters, now: Cell::new(Instant::now()) };
+        let shared = Shared { settings, counters };
         Self { backends: RefCell::default(), shared: Rc::new(shared) }
     }
 
@@ -97,10 +96,9 @@ impl Pool {
 
     /// Closes what is too old or dead, and forgets backends that have no connection.
     pub(crate) fn sweep(&self, now: Instant) {
-        self.shared.now.set(now);
         self.backends.borrow_mut().retain(|_, known| {
             known.retain(|backend| {
-                backend.sweep();
+                backend.sweep(now);
                 Rc::strong_count(backend) > 1 || !backend.idle.borrow().is_empty()
             });
             !known.is_empty()
@@ -126,7 +124,7 @@ impl Backend {
         let counters = &self.shared.counters;
         while let Some(mut conn) = idle.pop() {
             less(&counters.idle, 1);
-            if !self.shared.is_expired(&conn) && conn.io.is_quiet() {
+            if conn.is_reusable(Instant::now()) {
                 add(&counters.reused, 1);
                 return Some(conn);
             }
@@ -139,10 +137,15 @@ impl Backend {
     pub(crate) fn put(&self, mut conn: Conn) {
         debug_assert!(conn.buffer.is_empty(), "a connection with bytes left over is not kept");
         let mut idle = self.idle.borrow_mut();
-        let Shared { settings, counters, now } = &*self.shared;
-        if idle.len() < settings.idle_per_backend_max && counters.idle.get() < settings.idle_max as u64 {
+        let Shared { settings, counters } = &*self.shared;
+        let now = Instant::now();
+        let idle_limit = now + settings.idle_for;
+        let expires = conn.expires.map_or(idle_limit, |announced| announced.min(idle_limit));
+        if expires <= now {
+            add(&counters.expired, 1);
+        } else if idle.len() < settings.idle_per_backend_max && counters.idle.get() < settings.idle_max as u64 {
             conn.reused = true;
-            conn.idle_since = now.get();
+            conn.expires = Some(expires);
             idle.push(conn);
             add(&counters.idle, 1);
         } else {
@@ -155,10 +158,10 @@ impl Backend {
         self.shared.counters.failed(kind);
     }
 
-    fn sweep(&self) {
+    fn sweep(&self, now: Instant) {
         let counters = &self.shared.counters;
         self.idle.borrow_mut().retain_mut(|conn| {
-            let keep = !self.shared.is_expired(conn) && conn.io.is_quiet();
+            let keep = conn.is_reusable(now);
             if !keep {
                 less(&counters.idle, 1);
                 add(&counters.expired, 1);
@@ -171,11 +174,5 @@ impl Backend {
 impl Drop for Backend {
     fn drop(&mut self) {
         less(&self.shared.counters.idle, self.idle.borrow().len() as u64);
-    }
-}
-
-impl Shared {
-    fn is_expired(&self, conn: &Conn) -> bool {
-        self.now.get().saturating_duration_since(conn.idle_since) > self.settings.idle_for
     }
 }

@@ -74,7 +74,7 @@ impl Prober {
             Target::Address(address) => return Ok(vec![*address]),
             Target::Name { name, port } => vec![(name.to_string(), *port)],
             Target::Service(name) => {
-                let records = srv::lookup(name, &[]).await.map_err(io::Error::other)?;
+                let records = srv::lookup(name, &[]).await?;
                 records.into_iter().map(|record| (record.host, record.port)).collect()
             }
         };

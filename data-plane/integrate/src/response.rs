@@ -4,6 +4,8 @@
 //! section 6.3; field values are slices of the head as it was read.
 //! Absent: the client's own framing fields, which the HTTP engine writes.
 
+use std::time::Duration;
+
 use bytes::{Buf as _, Bytes, BytesMut};
 use http::StatusCode;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
@@ -31,6 +33,8 @@ pub(crate) struct Head {
     pub(crate) framing: Framing,
     /// The backend lets the connection be used again (RFC 9112, section 9.3).
     pub(crate) persistent: bool,
+    /// The idle timeout that the backend announced with `Keep-Alive: timeout=N`.
+    pub(crate) keep_alive_timeout: Option<Duration>,
 }
 
 /// What the request was, as far as its response's framing needs it.
@@ -118,6 +122,10 @@ impl HeadReader {
                 .map_err(|_| bad("field value has invalid bytes"))?;
             let name = match fields::of_response(raw_name) {
                 ResponseField::Dropped => continue,
+                ResponseField::KeepAlive => {
+                    seen.keep_alive_parameters(&value);
+                    continue;
+                }
                 ResponseField::TransferEncoding => {
                     seen.transfer_encoding(&value)?;
                     continue;
@@ -145,7 +153,7 @@ impl HeadReader {
         seen.drop_nominated(&mut headers);
         let framing = seen.framing(status, minor_version, asked)?;
         let persistent = seen.is_persistent(status, minor_version) && framing != Framing::UntilClose;
-        Ok(Head { status, headers, framing, persistent })
+        Ok(Head { status, headers, framing, persistent, keep_alive_timeout: seen.keep_alive_timeout })
     }
 }
 
@@ -162,6 +170,7 @@ struct Seen {
     chunked: bool,
     close: bool,
     keep_alive: bool,
+    keep_alive_timeout: Option<Duration>,
     /// Values of Connection that name other fields.
     nominating: Vec<HeaderValue>,
 }
@@ -203,6 +212,18 @@ impl Seen {
         if nominates {
             self.nominating.push(value.clone());
         }
+    }
+
+    /// Reads `timeout=N` (RFC 2068, section 19.7.1.1). The header is a hint, so invalid values are ignored. The shortest
+    /// of several timeouts applies.
+    fn keep_alive_parameters(&mut self, value: &HeaderValue) {
+        let parameters = value.to_str().unwrap_or_default().split([',', ';']);
+        let timeouts = parameters.filter_map(|parameter| {
+            let (_, seconds) =
+                parameter.split_once('=').filter(|(name, _)| name.trim().eq_ignore_ascii_case("timeout"))?;
+            Some(Duration::from_secs(seconds.trim().trim_matches('"').parse::<u32>().ok()?.into()))
+        });
+        self.keep_alive_timeout = timeouts.chain(self.keep_alive_timeout).min();
     }
 
     /// RFC 9110, section 7.6.1: fields that Connection names are for this hop only.

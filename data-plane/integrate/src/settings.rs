@@ -12,7 +12,8 @@ pub struct UpstreamSettings {
     pub idle_per_backend_max: usize,
     /// Idle connections kept in all. Default 1,024.
     pub idle_max: usize,
-    /// How long an idle connection is kept. Default 60 s, below the 75 s after which nginx closes its side.
+    /// How long an idle connection is reused, unless the backend announces a shorter timeout. Default 60 s, below the 75 s
+    /// after which nginx closes its side.
     pub idle_for: Duration,
     /// Open connections, busy and idle. Default 16,384.
     pub connections_max: usize,
@@ -28,9 +29,10 @@ pub struct UpstreamSettings {
     pub remainders_max: usize,
     /// Largest response head, in bytes, at most 65,535. Default 32 KiB.
     pub response_head_bytes_max: usize,
-    /// How long a name's addresses are believed. Default 5 s.
+    /// Interval between background lookups of a name. Default 5 s.
     pub names_for: Duration,
-    /// How long addresses past `names_for` are still used while the resolver fails. Default 5 min.
+    /// How long an unused name stays cached, and how long addresses are used after their name has ceased to exist.
+    /// Default 5 min.
     pub names_stale_for: Duration,
     /// Names kept. Default 1,024.
     pub names_max: usize,

@@ -3,6 +3,7 @@
 //! Promise: the name servers are those that `/etc/resolv.conf` names at the time, and what they say is as old as they have it.
 //! Absent: search domains, and the addresses of the hosts that records name, which are `resolve`'s.
 
+use std::io;
 use std::net::SocketAddr;
 
 use hickory_resolver::Resolver;
@@ -26,16 +27,24 @@ pub(crate) struct Record {
 /// The SRV records of `name`, at least one, as `servers` know them; where there are none, the system's do.
 ///
 /// # Errors
-/// There are none, or no name server answers.
-pub(crate) async fn lookup(name: &str, servers: &[SocketAddr]) -> Result<Vec<Record>, NetError> {
+/// `NotFound` when the name has no record; another kind when the name servers failed.
+pub(crate) async fn lookup(name: &str, servers: &[SocketAddr]) -> io::Result<Vec<Record>> {
+    match query(name, servers).await {
+        Ok(records) if records.is_empty() => Err(io::Error::new(io::ErrorKind::NotFound, "the service has no target")),
+        Ok(records) => Ok(records),
+        Err(error) if error.is_no_records_found() => Err(io::Error::new(io::ErrorKind::NotFound, error)),
+        Err(error) => Err(io::Error::other(error)),
+    }
+}
+
+async fn query(name: &str, servers: &[SocketAddr]) -> Result<Vec<Record>, NetError> {
     let builder = match servers {
         [] => Resolver::builder_tokio()?,
         servers => Resolver::builder_with_config(config(servers), TokioRuntimeProvider::default()),
     };
     // With a dot at its end it is the whole name.
     let found = builder.build()?.srv_lookup(format!("{}.", name.trim_end_matches('.'))).await?;
-    let records: Vec<_> = found.answers().iter().filter_map(|record| host(&record.data)).collect();
-    if records.is_empty() { Err("the service is offered nowhere".into()) } else { Ok(records) }
+    Ok(found.answers().iter().filter_map(|record| host(&record.data)).collect())
 }
 
 /// What a record says; others than SRV say how the name came to its records.

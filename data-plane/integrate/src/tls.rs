@@ -4,19 +4,22 @@
 //! names are verified always, but by probes of health.
 //! Absent: client certificates.
 
+mod verifier;
+
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::ring;
+use rustls::{CertificateError, ClientConfig, RootCertStore};
+use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use sluice_sign::Signer;
 use tokio::runtime::Handle;
 use tracing::warn;
+
+use self::verifier::{Checks, TrustStore, Verifier};
 
 /// TLS configurations of a process.
 #[derive(Debug, Clone)]
@@ -25,6 +28,7 @@ pub struct UpstreamTls {
     pub(crate) any_authority: Arc<ClientConfig>,
     /// For probes of health only.
     pub(crate) unverified: Arc<ClientConfig>,
+    verifier: Arc<Verifier>,
 }
 
 /// A file of extra authorities that cannot be used; for the operator.
@@ -72,26 +76,35 @@ impl UpstreamTls {
     /// # Errors
     /// When a file cannot be used. A system without authorities is a warning.
     pub fn load(system: SystemRoots, ca_files: &[PathBuf]) -> Result<Self, TlsFailure> {
-        let mut roots = RootCertStore::empty();
+        let mut store = TrustStore { roots: RootCertStore::empty(), certificates: Vec::new() };
         if system == SystemRoots::Trusted {
             let native = rustls_native_certs::load_native_certs();
-            let (added, _) = roots.add_parsable_certificates(native.certs);
+            let (added, _) = store.roots.add_parsable_certificates(native.certs.iter().cloned());
+            store.certificates = native.certs;
             if added == 0 {
                 warn!(errors = native.errors.len(), "no certificate authority found on this system");
             }
         }
         for path in ca_files {
-            add_file(&mut roots, path)?;
+            add_file(&mut store, path)?;
         }
-        let provider = Arc::new(ring::default_provider());
-        let verified = builder(&provider)?.with_root_certificates(roots).with_no_client_auth();
-        let lenient = |accepts| -> Result<_, TlsFailure> {
-            let verifier = Arc::new(Lenient { provider: Arc::clone(&provider), accepts });
-            let config = builder(&provider)?.dangerous().with_custom_certificate_verifier(verifier);
-            Ok(with_alpn(config.with_no_client_auth()))
-        };
-        let (any_authority, unverified) = (lenient(Accepts::AnyAuthority)?, lenient(Accepts::Anything)?);
-        Ok(Self { verified: with_alpn(verified), any_authority, unverified })
+        let verifier = Verifier::new(Checks::Full(store));
+        Ok(Self {
+            verified: client_config(Arc::clone(&verifier))?,
+            any_authority: client_config(Verifier::new(Checks::AnyIssuer))?,
+            unverified: client_config(Verifier::new(Checks::None))?,
+            verifier,
+        })
+    }
+
+    /// The configuration that fully verifies certificates, for other HTTP/1.1 clients.
+    pub fn client_config(&self) -> &ClientConfig {
+        &self.verified
+    }
+
+    /// The verifier of [`UpstreamTls::client_config`], for clients that build their own configuration.
+    pub fn verifier(&self) -> Arc<dyn ServerCertVerifier> {
+        Arc::<Verifier>::clone(&self.verifier)
     }
 
     /// What signs calls of AWS's services; access keys are fetched on `runtime`.
@@ -100,99 +113,46 @@ impl UpstreamTls {
     }
 }
 
-fn builder(
-    provider: &Arc<CryptoProvider>,
-) -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>, TlsFailure> {
-    ClientConfig::builder_with_provider(Arc::clone(provider))
-        .with_safe_default_protocol_versions()
-        .map_err(TlsFailure::Unavailable)
-}
-
-fn with_alpn(mut config: ClientConfig) -> Arc<ClientConfig> {
+fn client_config(verifier: Arc<Verifier>) -> Result<Arc<ClientConfig>, TlsFailure> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().map_err(TlsFailure::Unavailable)?;
+    let mut config = builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Arc::new(config)
+    Ok(Arc::new(config))
 }
 
-fn add_file(roots: &mut RootCertStore, path: &Path) -> Result<(), TlsFailure> {
+fn add_file(store: &mut TrustStore, path: &Path) -> Result<(), TlsFailure> {
     let unreadable = |error: rustls_pki_types::pem::Error| TlsFailure::Unreadable {
         path: path.to_owned(),
         reason: error.to_string(),
     };
     let mut found = false;
     for certificate in CertificateDer::pem_file_iter(path).map_err(unreadable)? {
-        let added = roots.add(certificate.map_err(unreadable)?);
+        let certificate = certificate.map_err(unreadable)?;
+        let added = store.roots.add(certificate.clone());
         added.map_err(|reason| TlsFailure::NotAnAuthority { path: path.to_owned(), reason })?;
+        store.certificates.push(certificate);
         found = true;
     }
     if found { Ok(()) } else { Err(TlsFailure::Empty { path: path.to_owned() }) }
 }
 
-/// Looks at certificates, but not at all of them.
-#[derive(Debug)]
-struct Lenient {
-    provider: Arc<CryptoProvider>,
-    accepts: Accepts,
-}
-
-/// Which certificates are good enough.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Accepts {
-    /// AWS's `insecureSkipVerification`: the authority may be unknown, but name and dates are checked ("API Gateway still
-    /// performs basic certificate validation, which includes checking the certificate's expiration date, hostname ...").
-    AnyAuthority,
-    /// AWS, target groups: "The load balancer does not validate these certificates."
-    Anything,
-}
-
-impl ServerCertVerifier for Lenient {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        use CertificateError as Refused;
-        if self.accepts == Accepts::Anything {
-            return Ok(ServerCertVerified::assertion());
+/// How the operator can fix a handshake that failed because of the backend's certificate.
+pub(crate) fn remedy(error: &io::Error) -> Option<&'static str> {
+    let rustls::Error::InvalidCertificate(error) = error.get_ref()?.downcast_ref::<rustls::Error>()? else {
+        return None;
+    };
+    match error {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            Some("add the certificate or its CA to --backend-ca-file")
         }
-        let certificate = ParsedCertificate::try_from(end_entity)?;
-        verify_server_name(&certificate, server_name)?;
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        // With no authority at all this must fail; it fails on the certificate's dates first.
-        let roots = RootCertStore::empty();
-        match verify_server_cert_signed_by_trust_anchor(&certificate, &roots, intermediates, now, algorithms) {
-            Err(rustls::Error::InvalidCertificate(
-                error @ (Refused::Expired
-                | Refused::ExpiredContext { .. }
-                | Refused::NotValidYet
-                | Refused::NotValidYetContext { .. }
-                | Refused::BadEncoding),
-            )) => Err(error.into()),
-            Ok(()) | Err(_) => Ok(ServerCertVerified::assertion()),
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            Some("the certificate must list the host of the integration URI in subjectAltName")
         }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        // webpki's `CaUsedAsEndEntity` and `UnsupportedCertVersion` have no variant of their own in rustls.
+        CertificateError::Other(_) => Some(
+            "the certificate must be X.509 version 3, and must itself be in --backend-ca-file if it is self-signed or has CA:TRUE",
+        ),
+        _ => None,
     }
 }

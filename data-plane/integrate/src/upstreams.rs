@@ -7,13 +7,15 @@
 
 mod linked;
 
+use std::io;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::TryFutureExt as _;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::{HeaderValue, Method, header};
 use sluice_compile::{HttpProxy, Signing};
 use sluice_sign::{Payload, Signer, Unsigned};
@@ -34,6 +36,7 @@ use crate::outbound;
 use crate::pool::{Backend, Pool};
 use crate::remainder::{Remainder, Remainders};
 use crate::request_body::RequestBody;
+use crate::resolve::{Lookup, system_lookup};
 use crate::response::{Asked, Head};
 use crate::retry::{Ended, Verdict, verdict};
 use crate::room::Room;
@@ -44,6 +47,8 @@ use crate::upload::{LengthExpected, Upload};
 
 /// Time in which a client sends a body that is held: what 10 MiB take at a megabit a second, and half as much again.
 const HELD_WITHIN: Duration = Duration::from_secs(120);
+/// The longest pause of a client while its request body is being buffered.
+const BUFFERING_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two sweeps of the pool.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
@@ -64,11 +69,27 @@ struct Core {
 }
 
 impl Upstreams {
-    /// A core's pool, empty. Must be called inside a `LocalSet`: a small task closes old connections, and has names of VPC
-    /// links asked again, until the last clone is gone.
+    /// A core's pool, empty. Must be called inside a `LocalSet`: a small task closes old connections and refreshes DNS
+    /// names until the last clone is gone.
     pub fn new(settings: UpstreamSettings, tls: UpstreamTls) -> Self {
         let signer = tls.signer(Handle::current());
         Self::sharing(settings, tls, Arc::default(), watch::channel(Arc::default()).1, signer)
+    }
+
+    /// Like [`Upstreams::new`], but looks up host names with `resolver` instead of the system resolver.
+    ///
+    /// `resolver` returns at least one address, or an error of kind `NotFound` if the name does not exist.
+    pub fn with_resolver<F>(
+        settings: UpstreamSettings,
+        tls: UpstreamTls,
+        resolver: impl Fn(&str) -> F + 'static,
+    ) -> Self
+    where
+        F: Future<Output = io::Result<Vec<IpAddr>>> + 'static,
+    {
+        let signer = tls.signer(Handle::current());
+        let hosts: Lookup<IpAddr> = Box::new(move |host| resolver(host).boxed_local());
+        Self::start(settings, tls, Arc::default(), watch::channel(Arc::default()).1, signer, hosts)
     }
 
     /// The same of a node whose cores hold bodies in one `room`, leave out backends of VPC links that are `unhealthy`, and sign
@@ -80,11 +101,22 @@ impl Upstreams {
         unhealthy: watch::Receiver<Arc<Unhealthy>>,
         signer: Signer,
     ) -> Self {
+        Self::start(settings, tls, room, unhealthy, signer, system_lookup())
+    }
+
+    fn start(
+        settings: UpstreamSettings,
+        tls: UpstreamTls,
+        room: Arc<Room>,
+        unhealthy: watch::Receiver<Arc<Unhealthy>>,
+        signer: Signer,
+        hosts: Lookup<IpAddr>,
+    ) -> Self {
         let counters = Rc::new(Counters::default());
         let core = Rc::new(Core {
             pool: Pool::new(settings.clone(), Rc::clone(&counters)),
             links: Links::new(&settings, &counters, unhealthy),
-            dialer: Dialer::new(&settings, tls, &counters),
+            dialer: Dialer::new(&settings, tls, hosts, &counters),
             remainders: Remainders::new(settings.clone(), Rc::clone(&counters)),
             settings,
             counters,
@@ -98,8 +130,10 @@ impl Upstreams {
             loop {
                 ticks.tick().await;
                 let Some(core) = weak.upgrade() else { break };
-                core.pool.sweep(Instant::now());
-                for link in core.links.sweep(Instant::now()) {
+                let now = Instant::now();
+                core.pool.sweep(now);
+                core.dialer.names.refresh(now);
+                for link in core.links.sweep(now, core.dialer.names.version()) {
                     let core = Rc::clone(&core);
                     tokio::task::spawn_local(async move { core.links.refresh(&link, &core.dialer.names).await });
                 }
@@ -141,7 +175,7 @@ impl Upstreams {
         bytes_max: u64,
         seen: &mut dyn FnMut(&[u8]),
     ) -> Result<Bytes, Fault> {
-        let silence = Stall::new(self.0.settings.body_stall);
+        let silence = Stall::new(BUFFERING_IDLE_TIMEOUT);
         let slow = |_| Err(Fault::new(FaultKind::ClientStalled, "client took too long to send its request body"));
         // Pinned here, it need not be moved.
         let hold = pin!(body.hold(bytes_max, silence, &self.0.room, seen));

@@ -59,9 +59,26 @@ pub(crate) struct Backend {
 
 impl Backend {
     pub(crate) async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        Self { listener, port }
+        Self::bind("127.0.0.1:0").await.unwrap()
+    }
+
+    pub(crate) async fn bind(address: &str) -> std::io::Result<Self> {
+        let listener = TcpListener::bind(address).await?;
+        let port = listener.local_addr()?.port();
+        Ok(Self { listener, port })
+    }
+
+    /// Responds to every request on every connection with an empty 200 that has these header lines.
+    pub(crate) async fn serve(self, headers: String) {
+        loop {
+            let mut peer = self.accept().await;
+            let response = format!("HTTP/1.1 200 OK\r\n{headers}\r\nContent-Length: 0\r\n\r\n");
+            tokio::task::spawn_local(async move {
+                while peer.read_more().await > 0 {
+                    peer.answer(&response).await;
+                }
+            });
+        }
     }
 
     pub(crate) async fn accept(&self) -> Peer<TcpStream> {

@@ -6,9 +6,11 @@
 )]
 
 mod codings;
+mod dns_changes;
 mod early_answers;
 mod hanging_up;
 mod harness;
+mod keep_alive;
 mod keeping;
 mod mock;
 mod names;

@@ -242,3 +242,81 @@ fn a_probe_of_health_does_not_look_at_certificates() {
         assert_eq!(found, Ok(()), "AWS: \"The load balancer does not validate these certificates.\"");
     });
 }
+
+/// A certificate as `openssl req -x509 -subj /CN=NAME` writes it: no subject alternative name.
+fn common_name_only(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::new(Vec::new()).unwrap();
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
+    params
+}
+
+/// Sends one request to a backend that presents `identity`. Returns the reason of a failure.
+async fn request(
+    tls: UpstreamTls,
+    identity: (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>),
+    host: &str,
+    policy: TlsPolicy,
+) -> Result<(), String> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let loopback = |_: &str| std::future::ready(Ok(vec![IpAddr::V4(Ipv4Addr::LOCALHOST)]));
+    let upstreams = Upstreams::with_resolver(UpstreamSettings::default(), tls, loopback);
+    let mut proxy = proxy_to(Scheme::Https, host, listener.local_addr().unwrap().port());
+    proxy.tls = policy;
+    let serve = async {
+        let Ok(stream) = acceptor(identity).accept(accept(&listener).await).await else { return };
+        Peer::new(stream).answer("HTTP/1.1 204 No Content\r\n\r\n").await;
+    };
+    let (response, ()) = tokio::join!(get(&upstreams, &proxy), serve);
+    response.map(drop).map_err(|fault| fault.detail.into_owned())
+}
+
+#[test]
+fn a_self_signed_certificate_needs_valid_dates_and_a_matching_name() {
+    let mut other_alt_name = named("other.test");
+    other_alt_name.distinguished_name.push(rcgen::DnType::CommonName, "app.test");
+    let mut future = named("app.test");
+    future.not_before = rcgen::date_time_ymd(4000, 1, 1);
+    let cases = [
+        (named("app.test"), "app.test", None),
+        (common_name_only("App.test"), "app.test", None),
+        (common_name_only("127.0.0.1"), "127.0.0.1", None),
+        (common_name_only("*.app.test"), "a.app.test", None),
+        (common_name_only("*.app.test"), "a.b.app.test", Some("subjectAltName")),
+        (common_name_only("*.0.0.1"), "127.0.0.1", Some("subjectAltName")),
+        (common_name_only("other.test"), "app.test", Some("subjectAltName")),
+        (other_alt_name, "app.test", Some("subjectAltName")),
+        (expired("app.test"), "app.test", Some("expired")),
+        (future, "app.test", Some("not valid yet")),
+    ];
+    on_a_core(async {
+        for (mut params, host, error) in cases {
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+            let key = KeyPair::generate().unwrap();
+            let certificate = params.self_signed(&key).unwrap();
+            let file = CaFile::new("self-signed", &certificate.pem());
+            for (files, policy) in
+                [(vec![file.0.clone()], TlsPolicy::Verify), (Vec::new(), TlsPolicy::SkipVerification)]
+            {
+                let tls = UpstreamTls::load(SystemRoots::Ignored, &files).unwrap();
+                let result = request(tls, (vec![certificate.der().clone()], private(&key)), host, policy).await;
+                match error {
+                    None => assert_eq!(result, Ok(()), "{host} {policy:?}"),
+                    Some(error) => assert!(result.as_ref().unwrap_err().contains(error), "{host}: {result:?}"),
+                }
+            }
+        }
+    });
+}
+
+#[test]
+fn a_self_signed_certificate_outside_the_ca_file_is_rejected_with_the_remedy() {
+    let trusted = rcgen::generate_simple_self_signed(["app.test".to_owned()]).unwrap();
+    let file = CaFile::new("same-name", &trusted.cert.pem());
+    on_a_core(async {
+        for is_ca in [true, false] {
+            let tls = UpstreamTls::load(SystemRoots::Ignored, std::slice::from_ref(&file.0)).unwrap();
+            let reason = request(tls, self_signed(named("app.test"), is_ca), "app.test", TlsPolicy::Verify).await;
+            assert!(reason.as_ref().unwrap_err().contains("--backend-ca-file"), "{reason:?}");
+        }
+    });
+}
