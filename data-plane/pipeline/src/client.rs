@@ -1,16 +1,21 @@
-//! Who the client is: the peer, or whom a trusted proxy speaks for.
+//! The client's address, protocol and port: those of the connection, or those that a trusted proxy reports.
 //!
-//! Promise: a header from a peer that is not trusted is never believed. Absent: PROXY protocol.
+//! Headers from an untrusted peer never change them. The PROXY protocol is handled by the server, before this module.
 
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 
-use http::HeaderMap;
+use http::uri::Authority;
+use http::{HeaderMap, request};
 use ipnet::IpNet;
+
+use crate::gateway::{Connection, Scheme};
+use crate::received::host;
 
 /// Where proxies name whom they speak for.
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// The networks whose `X-Forwarded-For` is believed.
+/// The networks whose `X-Forwarded-*` headers are trusted.
 #[derive(Debug, Clone, Default)]
 pub struct TrustedProxies(Vec<IpNet>);
 
@@ -53,6 +58,36 @@ impl TrustedProxies {
         }
         client
     }
+
+    /// The connection as the client made it, if a trusted proxy reports `X-Forwarded-Proto` or `X-Forwarded-Port`.
+    ///
+    /// With a protocol but no port, the port is that of the requested host, or the default of the protocol.
+    pub(crate) fn forwarded(&self, connection: &Connection, parts: &request::Parts) -> Option<Box<Connection>> {
+        if !self.trusts(connection.peer) {
+            return None;
+        }
+        let headers = &parts.headers;
+        let scheme = last_entry(headers, "x-forwarded-proto").and_then(|proto| {
+            [Scheme::Http, Scheme::Https].into_iter().find(|scheme| proto.eq_ignore_ascii_case(scheme.as_str()))
+        });
+        let reported_port = last_entry(headers, "x-forwarded-port").and_then(|port| port.parse::<NonZeroU16>().ok());
+        let port = match (reported_port, scheme) {
+            (Some(port), _) => port.get(),
+            (None, Some(scheme)) => {
+                let host = last_entry(headers, "x-forwarded-host").unwrap_or_else(|| host(&parts.uri, headers));
+                let port = host.parse::<Authority>().ok().and_then(|authority| authority.port_u16());
+                port.unwrap_or(if scheme == Scheme::Https { 443 } else { 80 })
+            }
+            (None, None) => return None,
+        };
+        let forwarded = Connection::new(connection.peer, port, scheme.unwrap_or(connection.scheme));
+        Some(Box::new(Connection { network: connection.network.clone(), ..forwarded }))
+    }
+}
+
+/// The last entry of a list header. The nearest proxy wrote it; earlier entries may come from the client.
+pub(crate) fn last_entry<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get_all(name).iter().next_back()?.to_str().ok()?.rsplit(',').next().map(str::trim)
 }
 
 /// A text that is neither a CIDR nor an address.
@@ -94,6 +129,32 @@ mod tests {
         check("10.0.0.1", &["[2001:db8::1]:4711"], "2001:db8::1");
         check("10.0.0.1", &["2001:db8::1"], "2001:db8::1");
         check("::ffff:10.0.0.1", &["198.51.100.1"], "198.51.100.1");
+    }
+
+    #[test]
+    fn a_trusted_proxy_reports_protocol_and_port() {
+        let trusted = TrustedProxies::parse(&["10.0.0.0/8"]).unwrap();
+        for (peer, headers, expected) in [
+            ("203.0.113.9", "x-forwarded-proto=https x-forwarded-port=443", "http 8080"),
+            ("10.0.0.1", "host=a.example", "http 8080"),
+            ("10.0.0.1", "x-forwarded-proto=HTTPS host=a.example", "https 443"),
+            ("10.0.0.1", "x-forwarded-proto=http", "http 80"),
+            ("10.0.0.1", "x-forwarded-proto=https host=[::1]:8443", "https 8443"),
+            ("10.0.0.1", "x-forwarded-proto=https host=a.example:8080 x-forwarded-host=b.example", "https 443"),
+            ("10.0.0.1", "x-forwarded-proto=https x-forwarded-port=9443 host=a.example:1", "https 9443"),
+            ("10.0.0.1", "x-forwarded-port=81", "http 81"),
+            ("10.0.0.1", "x-forwarded-proto=https,http x-forwarded-port=443,80", "http 80"),
+            ("10.0.0.1", "x-forwarded-proto=http x-forwarded-proto=https", "https 443"),
+            ("10.0.0.1", "x-forwarded-proto=https,ftp x-forwarded-port=65536", "http 8080"),
+            ("10.0.0.1", "x-forwarded-proto=https x-forwarded-port=0", "https 443"),
+        ] {
+            let pairs = headers.split(' ').map(|pair| pair.split_once('=').unwrap());
+            let request = pairs.fold(http::Request::builder(), |request, (name, value)| request.header(name, value));
+            let connection = Connection::new(peer.parse().unwrap(), 8080, Scheme::Http);
+            let forwarded = trusted.forwarded(&connection, &request.body(()).unwrap().into_parts().0);
+            let effective = forwarded.as_deref().unwrap_or(&connection);
+            assert_eq!(format!("{} {}", effective.scheme.as_str(), effective.port), expected, "{peer} {headers}");
+        }
     }
 
     #[test]

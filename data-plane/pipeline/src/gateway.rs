@@ -215,6 +215,8 @@ impl Gateway {
         let asked = parts.method.clone();
         let view = self.core.pin.view();
         let client = self.core.settings.trusted_proxies.client(connection.peer, &parts.headers);
+        let forwarded = self.core.settings.trusted_proxies.forwarded(connection, parts);
+        let connection = forwarded.as_deref().unwrap_or(connection);
         let started = Instant::now();
         let id = self.core.ids.draw(self.core.clock.epoch_ms(started));
         let mut exchange = Exchange::new(id, started, client, Rc::clone(&self.core));

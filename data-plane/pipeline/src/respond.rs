@@ -21,6 +21,7 @@ use crate::values::{ErrorView, Facts, RequestValues, StageView, Variant, escaped
 use crate::view::View;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
+const REMAPPED_REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-remapped-x-amzn-requestid");
 const EXTENDED_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-apigw-id");
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -52,7 +53,9 @@ pub(crate) fn respond(fault: &Fault, exchange: &Exchange, view: Option<&View>) -
 pub(crate) fn identify(reply: &mut Reply, exchange: &Exchange, ids: &RequestIds) {
     let (uuid, extended) = ids.render(exchange.id());
     let headers = reply.headers_mut();
-    headers.insert(REQUEST_ID, uuid);
+    if let Some(integration_id) = headers.insert(REQUEST_ID, uuid) {
+        headers.insert(REMAPPED_REQUEST_ID, integration_id);
+    }
     headers.insert(EXTENDED_REQUEST_ID, extended);
     if let Some(limited) = exchange.limited() {
         limited.tell(headers);
