@@ -21,7 +21,7 @@ use crate::sender::{Sender, Signal};
 use crate::spans::{Spans, SpansDoor};
 
 /// How often metrics are told.
-pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(15);
+const REPORT_EVERY: Duration = Duration::from_secs(15);
 /// How long what comes first waits for more.
 const GATHER_FOR: Duration = Duration::from_secs(1);
 /// How long a node that stops waits for the receiver.

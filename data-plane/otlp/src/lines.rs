@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::logs::v1::logs_service_client::LogsServiceClient;
+use opentelemetry_proto::tonic::collector::logs::v1::{ExportLogsServiceRequest, ExportLogsServiceResponse};
 use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs, SeverityNumber};
 use opentelemetry_proto::tonic::resource::v1::Resource;
@@ -22,12 +22,16 @@ pub(crate) struct Lines;
 
 impl Signal for Lines {
     type Message = ExportLogsServiceRequest;
+    type Response = ExportLogsServiceResponse;
     const NAME: &'static str = "logs";
-    const TRIED_FOR: Duration = Duration::from_secs(60);
+    const RETRY_WINDOW: Duration = Duration::from_secs(60);
 
-    async fn export(channel: Channel, request: Request<Self::Message>) -> Result<Option<(i64, String)>, Status> {
-        let answer = LogsServiceClient::new(channel).export(request).await?.into_inner();
-        Ok(answer.partial_success.map(|partial| (partial.rejected_log_records, partial.error_message)))
+    async fn call(channel: Channel, request: Request<Self::Message>) -> Result<Self::Response, Status> {
+        Ok(LogsServiceClient::new(channel).export(request).await?.into_inner())
+    }
+
+    fn rejected(response: Self::Response) -> Option<(i64, String)> {
+        response.partial_success.map(|partial| (partial.rejected_log_records, partial.error_message))
     }
 }
 

@@ -5,8 +5,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
+use opentelemetry_proto::tonic::collector::metrics::v1::{ExportMetricsServiceRequest, ExportMetricsServiceResponse};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value;
@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use crate::attribute::{scope, text};
-use crate::exporter::{REPORT_EVERY, unix_nano};
+use crate::exporter::unix_nano;
 use crate::page::{Family, Sample, families};
 use crate::sender::Signal;
 
@@ -36,13 +36,17 @@ type Span = (SystemTime, SystemTime);
 
 impl Signal for Points {
     type Message = ExportMetricsServiceRequest;
+    type Response = ExportMetricsServiceResponse;
     const NAME: &'static str = "metrics";
-    /// The next report is due then, and says all of it.
-    const TRIED_FOR: Duration = REPORT_EVERY;
+    /// Shorter than the export interval: the next export has the same cumulative values.
+    const RETRY_WINDOW: Duration = Duration::from_secs(10);
 
-    async fn export(channel: Channel, request: Request<Self::Message>) -> Result<Option<(i64, String)>, Status> {
-        let answer = MetricsServiceClient::new(channel).export(request).await?.into_inner();
-        Ok(answer.partial_success.map(|partial| (partial.rejected_data_points, partial.error_message)))
+    async fn call(channel: Channel, request: Request<Self::Message>) -> Result<Self::Response, Status> {
+        Ok(MetricsServiceClient::new(channel).export(request).await?.into_inner())
+    }
+
+    fn rejected(response: Self::Response) -> Option<(i64, String)> {
+        response.partial_success.map(|partial| (partial.rejected_data_points, partial.error_message))
     }
 }
 

@@ -1,16 +1,41 @@
-//! The receiver: where it is, and what each call shows it.
+//! The OTLP receiver: its address, its protocol, and the headers of every request.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use http::Uri;
-use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue, MetadataMap};
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
+use http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use sluice_integrate::{SystemRoots, TlsFailure, UpstreamTls};
 
-/// For a connection.
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// For a call.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+use crate::grpc::GrpcTransport;
+use crate::http_protobuf::{HttpTransport, before_signal_path};
+use crate::retry::ExportError;
+use crate::sender::Signal;
+
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const GRPC_PORT: u16 = 4317;
+const HTTP_PORT: u16 = 4318;
+
+/// The transport of OTLP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    /// OTLP/gRPC.
+    Grpc,
+    /// OTLP/HTTP with binary protobuf payloads.
+    HttpProtobuf,
+}
+
+impl Protocol {
+    /// The protocol that an endpoint's default port or path indicates; otherwise gRPC.
+    fn from_endpoint(endpoint: &Uri) -> Self {
+        match endpoint.port_u16() {
+            Some(GRPC_PORT) => Self::Grpc,
+            Some(HTTP_PORT) => Self::HttpProtobuf,
+            _ if before_signal_path(endpoint).is_some() => Self::HttpProtobuf,
+            _ => Self::Grpc,
+        }
+    }
+}
 
 /// Why a receiver cannot be told anything.
 #[derive(Debug, thiserror::Error)]
@@ -42,50 +67,80 @@ pub enum ReceiverFailure {
     /// There is no certificate to trust.
     #[error("otlp.endpoint: TLS cannot be used: {0}; name the receiver's CA in otlp.ca_file")]
     Tls(#[source] tonic::transport::Error),
+    /// The CA file has no usable certificate.
+    #[error("otlp.ca_file: {0}")]
+    CaFile(#[source] TlsFailure),
 }
 
-/// An OTLP receiver. It is connected to when there is something to tell, and again when it was away.
+/// An OTLP receiver. The connection is opened on the first export, and again after a failure.
 #[derive(Debug, Clone)]
 pub struct Receiver {
-    pub(crate) channel: Channel,
-    pub(crate) headers: MetadataMap,
+    transport: Transport,
+    headers: HeaderMap,
+}
+
+#[derive(Debug, Clone)]
+enum Transport {
+    Grpc(GrpcTransport),
+    Http(Box<HttpTransport>),
 }
 
 impl Receiver {
-    /// The receiver at a URL. Each call has the headers of one file, a `NAME: VALUE` in each line; over `https` the certificates (PEM) of the other
-    /// are trusted in the place of the system's roots.
+    /// The receiver at a URL, whose port or path selects the protocol. See [`Receiver::with_protocol`].
+    ///
+    /// # Errors
+    /// [`ReceiverFailure`], for the first argument that cannot be used.
+    pub fn new(endpoint: &str, headers_file: Option<&Path>, ca_file: Option<&Path>) -> Result<Self, ReceiverFailure> {
+        Self::with_protocol(endpoint, None, headers_file, ca_file)
+    }
+
+    /// The receiver at a URL. Every request has the headers of `headers_file`, one `NAME: VALUE` per line. Over `https`,
+    /// the certificates (PEM) of `ca_file` are trusted instead of the system's roots.
     ///
     /// Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// [`ReceiverFailure`], for the first thing that cannot be used.
-    pub fn new(endpoint: &str, headers_file: Option<&Path>, ca_file: Option<&Path>) -> Result<Self, ReceiverFailure> {
-        let no_address = || ReceiverFailure::Endpoint { found: endpoint.to_owned() };
-        let uri: Uri = endpoint.parse().map_err(|_| no_address())?;
-        let is_tls = match uri.scheme_str() {
-            Some("http") => false,
-            Some("https") => true,
-            _ => return Err(no_address()),
-        };
+    /// [`ReceiverFailure`], for the first argument that cannot be used.
+    pub fn with_protocol(
+        endpoint: &str,
+        protocol: Option<Protocol>,
+        headers_file: Option<&Path>,
+        ca_file: Option<&Path>,
+    ) -> Result<Self, ReceiverFailure> {
+        let uri = endpoint.parse::<Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
+        let uri = uri.ok_or_else(|| ReceiverFailure::Endpoint { found: endpoint.to_owned() })?;
         let headers = headers_file.map(headers).transpose()?.unwrap_or_default();
-        let mut endpoint = Endpoint::from(uri).connect_timeout(CONNECT_WITHIN).timeout(ANSWER_WITHIN);
-        if is_tls {
-            let trusted = match ca_file {
-                Some(file) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read("otlp.ca_file", file)?)),
-                None => ClientTlsConfig::new().with_native_roots(),
-            };
-            endpoint = endpoint.tls_config(trusted).map_err(ReceiverFailure::Tls)?;
+        let tls = match (uri.scheme_str(), ca_file) {
+            (Some("http"), _) => UpstreamTls::load(SystemRoots::Ignored, &[]),
+            (_, None) => UpstreamTls::load(SystemRoots::Trusted, &[]),
+            (_, Some(file)) => {
+                // Reports a missing file like the other files of these settings.
+                read("otlp.ca_file", file)?;
+                UpstreamTls::load(SystemRoots::Ignored, &[file.to_owned()])
+            }
+        };
+        let tls = tls.map_err(ReceiverFailure::CaFile)?;
+        let transport = match protocol.unwrap_or_else(|| Protocol::from_endpoint(&uri)) {
+            Protocol::Grpc => Transport::Grpc(GrpcTransport::new(uri, &tls)?),
+            Protocol::HttpProtobuf => Transport::Http(Box::new(HttpTransport::new(uri, &tls))),
+        };
+        Ok(Self { transport, headers })
+    }
+
+    /// Makes one export request.
+    pub(crate) async fn export<S: Signal>(&self, message: &S::Message) -> Result<S::Response, ExportError> {
+        match &self.transport {
+            Transport::Grpc(grpc) => grpc.export::<S>(&self.headers, message).await,
+            Transport::Http(http) => http.export::<S>(&self.headers, message).await,
         }
-        Ok(Self { channel: endpoint.connect_lazy(), headers })
     }
 }
 
-fn headers(file: &Path) -> Result<MetadataMap, ReceiverFailure> {
-    let mut headers = MetadataMap::new();
+fn headers(file: &Path) -> Result<HeaderMap, ReceiverFailure> {
+    let mut headers = HeaderMap::new();
     for (at, line) in read("otlp.headers_file", file)?.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let header = line.split_once(':').and_then(|(name, value)| {
-            let name = AsciiMetadataKey::from_bytes(name.trim().to_ascii_lowercase().as_bytes()).ok()?;
-            Some((name, AsciiMetadataValue::try_from(value.trim()).ok()?))
+            Some((HeaderName::try_from(name.trim()).ok()?, HeaderValue::try_from(value.trim()).ok()?))
         });
         let wrong = || ReceiverFailure::Header { file: file.to_owned(), line: at + 1 };
         let (name, mut value) = header.ok_or_else(wrong)?;
@@ -120,6 +175,19 @@ mod tests {
         let none = folder.path().join("none");
         let found = Receiver::new("https://127.0.0.1:4317", None, Some(&none)).unwrap_err().to_string();
         assert!(found.starts_with("otlp.ca_file: cannot read"), "{found}");
+    }
+
+    #[test]
+    fn the_default_port_or_the_path_selects_the_protocol() {
+        for (endpoint, expected) in [
+            ("http://collector:4317", Protocol::Grpc),
+            ("http://collector:4317/v1/traces", Protocol::Grpc),
+            ("https://collector/other", Protocol::Grpc),
+            ("http://collector:4318", Protocol::HttpProtobuf),
+            ("https://collector/otlp/v1/logs", Protocol::HttpProtobuf),
+        ] {
+            assert_eq!(Protocol::from_endpoint(&endpoint.parse().unwrap()), expected, "{endpoint}");
+        }
     }
 
     #[tokio::test]

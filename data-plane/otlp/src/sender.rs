@@ -1,121 +1,86 @@
-//! Sending to one of OTLP's services, and counting what became of it.
-//!
-//! Promise: a call is made again while the receiver may yet take it ("OpenTelemetry Protocol Specification", "Failures"), within a bound; what it has taken
-//! twice is its to recognise.
+//! Exports the messages of one signal and counts the outcomes.
 
 use std::time::Duration;
 
 use sluice_telemetry::{Counter, Metrics, metric};
-use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 use tracing::{info, warn};
 
 use crate::receiver::Receiver;
+use crate::retry::Retrier;
 
-/// Between two tries; it doubles.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-
-/// One of the services.
+/// One of OTLP's services.
 pub(crate) trait Signal: Send + 'static {
-    /// What a call carries.
-    type Message: Clone + Send + Sync + 'static;
-    /// As OpenTelemetry calls it.
+    /// The export request.
+    type Message: prost::Message + Clone + Send + Sync + 'static;
+    /// The export response.
+    type Response: prost::Message + Default + Send;
+    /// OpenTelemetry's name of the signal, which is also the last segment of its OTLP/HTTP path.
     const NAME: &'static str;
-    /// For how long a message is tried.
-    const TRIED_FOR: Duration;
+    /// How long a message is retried after its first attempt.
+    const RETRY_WINDOW: Duration;
 
-    /// Makes a call; returns how many items the receiver has refused, and why.
-    fn export(
+    /// Calls the gRPC service.
+    fn call(
         channel: Channel,
         request: Request<Self::Message>,
-    ) -> impl Future<Output = Result<Option<(i64, String)>, Status>> + Send;
+    ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+
+    /// The number of items that a partial success rejects, and the reason.
+    fn rejected(response: Self::Response) -> Option<(i64, String)>;
 }
 
-/// The way to one service.
+/// Sends the messages of one signal, one at a time.
 pub(crate) struct Sender<S> {
     receiver: Receiver,
-    stop: CancellationToken,
+    retrier: Retrier,
     sent: Counter,
     refused: Counter,
     unsent: Counter,
-    /// Whether the last message was lost.
-    fails: bool,
+    /// Whether the last message was lost, in whole or in part.
+    is_failing: bool,
     _signal: std::marker::PhantomData<S>,
 }
 
 impl<S: Signal> Sender<S> {
-    /// After `stop` nothing is tried twice.
+    /// After `stop` each message gets one attempt at most.
     pub(crate) fn new(receiver: Receiver, metrics: &Metrics, stop: CancellationToken) -> Self {
         let lost = |why| metrics.counter(&metric::OTLP_LOST, &[S::NAME, why]);
         Self {
             receiver,
-            stop,
+            retrier: Retrier::new(S::RETRY_WINDOW, stop),
             sent: metrics.counter(&metric::OTLP_SENT, &[S::NAME]),
             refused: lost("refused"),
             unsent: lost("send"),
-            fails: false,
+            is_failing: false,
             _signal: std::marker::PhantomData,
         }
     }
 
-    /// Sends a message of so many items.
+    /// Sends a message that holds `items` spans, data points or log records.
     pub(crate) async fn send(&mut self, message: S::Message, items: usize) {
-        let (items, until, mut pause) = (items as u64, Instant::now() + S::TRIED_FOR, PAUSE_MIN);
-        let outcome = loop {
-            let mut request = Request::new(message.clone());
-            *request.metadata_mut() = self.receiver.headers.clone();
-            match S::export(self.receiver.channel.clone(), request).await {
-                Err(status)
-                    if may_pass(status.code()) && Instant::now() + pause < until && !self.stop.is_cancelled() =>
-                {
-                    // Both may be dropped: nothing is lost by that.
-                    tokio::select! {
-                        () = sleep(pause) => pause *= 2,
-                        () = self.stop.cancelled() => {}
-                    }
-                }
-                outcome => break outcome,
-            }
-        };
-        match &outcome {
-            Ok(refused) => {
-                let count = refused.as_ref().map_or(0, |(count, _)| u64::try_from(*count).unwrap_or(0).min(items));
+        let (items, receiver, message) = (items as u64, &self.receiver, &message);
+        let error = match self.retrier.run(move || receiver.export::<S>(message)).await {
+            Ok(response) => {
+                let (count, reason) = S::rejected(response).unwrap_or_default();
+                let count = u64::try_from(count).unwrap_or(0).min(items);
                 self.refused.increment(count);
                 self.sent.increment(items - count);
+                (count > 0).then_some(reason)
             }
-            Err(_) => self.unsent.increment(items),
-        }
-        self.tell(outcome);
-    }
-
-    /// Logs a change, not each message.
-    fn tell(&mut self, outcome: Result<Option<(i64, String)>, Status>) {
-        let why = match outcome {
-            Ok(None | Some((..=0, _))) => None,
-            Ok(Some((_, why))) => Some(why),
-            Err(status) => Some(format!("{:?}: {}", status.code(), status.message())),
+            Err(error) => {
+                self.unsent.increment(items);
+                Some(error.reason)
+            }
         };
-        match &why {
-            Some(error) if !self.fails => warn!(signal = S::NAME, error, "otlp receiver does not take what it is told"),
-            None if self.fails => info!(signal = S::NAME, "otlp receiver takes what it is told again"),
+        // Only changes are logged, not every message.
+        match &error {
+            Some(error) if !self.is_failing => warn!(signal = S::NAME, error, "OTLP export failed"),
+            None if self.is_failing => info!(signal = S::NAME, "OTLP export recovered"),
             _ => {}
         }
-        self.fails = why.is_some();
+        self.is_failing = error.is_some();
     }
-}
-
-/// Whether the same call may succeed later.
-fn may_pass(code: Code) -> bool {
-    matches!(
-        code,
-        Code::Cancelled
-            | Code::DeadlineExceeded
-            | Code::ResourceExhausted
-            | Code::Aborted
-            | Code::OutOfRange
-            | Code::Unavailable
-            | Code::DataLoss
-    )
 }

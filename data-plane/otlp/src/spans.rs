@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use http::uri::Authority;
 use http::{Method, StatusCode, Version};
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
+use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
@@ -31,12 +31,16 @@ pub(crate) struct Spans;
 
 impl Signal for Spans {
     type Message = ExportTraceServiceRequest;
+    type Response = ExportTraceServiceResponse;
     const NAME: &'static str = "traces";
-    const TRIED_FOR: Duration = Duration::from_secs(60);
+    const RETRY_WINDOW: Duration = Duration::from_secs(60);
 
-    async fn export(channel: Channel, request: Request<Self::Message>) -> Result<Option<(i64, String)>, Status> {
-        let answer = TraceServiceClient::new(channel).export(request).await?.into_inner();
-        Ok(answer.partial_success.map(|partial| (partial.rejected_spans, partial.error_message)))
+    async fn call(channel: Channel, request: Request<Self::Message>) -> Result<Self::Response, Status> {
+        Ok(TraceServiceClient::new(channel).export(request).await?.into_inner())
+    }
+
+    fn rejected(response: Self::Response) -> Option<(i64, String)> {
+        response.partial_success.map(|partial| (partial.rejected_spans, partial.error_message))
     }
 }
 

@@ -58,8 +58,9 @@ impl Checked {
         let upstream_tls = UpstreamTls::load(SystemRoots::Trusted, &ca_files)?;
         let destination = reporting::destination(settings, &upstream_tls)?;
         let (headers, ca) = (settings.otlp_headers_file.as_deref(), settings.otlp_ca_file.as_deref());
-        let receiver =
-            settings.otlp_endpoint.as_deref().map(|endpoint| Receiver::new(endpoint, headers, ca)).transpose()?;
+        let protocol = settings.otlp_protocol.map(Into::into);
+        let endpoint = settings.otlp_endpoint.as_deref();
+        let receiver = endpoint.map(|endpoint| Receiver::with_protocol(endpoint, protocol, headers, ca)).transpose()?;
         Ok(Self { trusted_proxies, client_tls, upstream_tls, destination, receiver })
     }
 }

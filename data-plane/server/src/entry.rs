@@ -104,15 +104,33 @@ impl Caller {
 /// # Errors
 /// [`EntryFailure`], never `Tls`. Dropping the future loses what was read of the header.
 pub(crate) async fn proxy_header(socket: &mut TcpStream, proxy: Caller) -> Result<Caller, EntryFailure> {
-    let mut header = Vec::with_capacity(PEEKED_BYTES);
+    match read_proxy_header(socket, &mut Vec::with_capacity(PEEKED_BYTES)).await? {
+        SpokenFor::Itself => Ok(proxy),
+        SpokenFor::Client { source, destination } => Ok(proxy.named(source, destination)),
+    }
+}
+
+/// Reads and discards an optional PROXY header. Without one, returns the bytes that were read to find that out.
+///
+/// # Errors
+/// [`EntryFailure`] for an invalid header or a closed connection.
+pub(crate) async fn skip_proxy_header(socket: &mut TcpStream) -> Result<Vec<u8>, EntryFailure> {
+    let mut read = Vec::with_capacity(PEEKED_BYTES);
+    match read_proxy_header(socket, &mut read).await {
+        Ok(_) => Ok(Vec::new()),
+        Err(EntryFailure::Proxy(Malformed::Start)) => Ok(read),
+        Err(failure) => Err(failure),
+    }
+}
+
+async fn read_proxy_header(socket: &mut TcpStream, header: &mut Vec<u8>) -> Result<SpokenFor, EntryFailure> {
     loop {
-        let room = match step(&header)? {
-            Step::Done(SpokenFor::Itself) => return Ok(proxy),
-            Step::Done(SpokenFor::Client { source, destination }) => return Ok(proxy.named(source, destination)),
+        let room = match step(header)? {
+            Step::Done(addresses) => return Ok(addresses),
             Step::Read(room) => room,
             Step::ReadLine(room) => line_or_less(socket, room).await.map_err(EntryFailure::BrokeOff)?,
         };
-        match (&mut *socket).take(room as u64).read_buf(&mut header).await {
+        match (&mut *socket).take(room as u64).read_buf(header).await {
             Ok(0) if header.is_empty() => return Err(EntryFailure::Silent),
             Ok(0) => return Err(EntryFailure::BrokeOff(io::ErrorKind::UnexpectedEof.into())),
             Ok(_) => {}

@@ -40,6 +40,6 @@ pub use failure::StartFailure;
 pub use folder_lock::FolderFailure;
 pub use listener::ListenFailure;
 pub use node::DataNode;
-pub use settings::{OtlpSignal, PathAddresses, Settings};
+pub use settings::{OtlpProtocol, OtlpSignal, PathAddresses, Settings};
 pub use sluice_function::launch_if_asked;
 pub use tls::{CertificateFailure, ClientTlsFailure};

@@ -136,6 +136,7 @@ impl DataNode {
         }
         let cache = shared.cache.clone();
         tasks.spawn(every(SWEEP_EVERY, stop.clone(), move || cache.sweep()));
+        let proxies = shared.gateway.trusted_proxies.clone();
         let report = Arc::new(NodeReport {
             lifecycle: watched,
             source: configuration.source(),
@@ -147,7 +148,7 @@ impl DataNode {
         let page = Arc::clone(&report);
         outlets.report(move || page.metrics());
         let crowded = metrics.counter(&metric::BOUNDS_HIT, &[bound::OPERATIONS_CONNECTIONS]);
-        tasks.spawn(operations::serve(sockets.operations, report, crowded, stop.clone()));
+        tasks.spawn(operations::serve(sockets.operations, report, proxies, crowded, stop.clone()));
         tasks.spawn(every(UPKEEP_EVERY, stop.clone(), move || metrics.upkeep()));
         if let Some(tls) = tls {
             tasks.spawn(tls.follow(stop.clone()));
@@ -283,7 +284,11 @@ fn shared(
         proxy_header: if settings.proxy_protocol { ProxyHeader::Required } else { ProxyHeader::Unknown },
         signer: checked.upstream_tls.signer(Handle::current()),
         tls: checked.upstream_tls,
-        upstreams: UpstreamSettings::default(),
+        upstreams: UpstreamSettings {
+            idle_for: settings.timeouts_backend_idle,
+            body_stall: settings.timeouts_stream_idle,
+            ..UpstreamSettings::default()
+        },
         room: Arc::new(Room::new(settings.limits_held_bodies)),
         cache,
         functions,

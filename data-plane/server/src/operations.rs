@@ -3,7 +3,7 @@
 //! Promise: answers while traffic cores are busy; it runs on the node's own runtime, not on theirs. Absent: clients' APIs.
 
 use std::convert::Infallible;
-use std::future::Future;
+use std::io::Cursor;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,12 +15,16 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use sluice_pipeline::TrustedProxies;
 use sluice_telemetry::Counter;
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
+
+use crate::entry::skip_proxy_header;
 
 /// Connections to the operations port at once.
 const CONNECTIONS_MAX: usize = 256;
@@ -39,7 +43,14 @@ pub(crate) trait Report: Send + Sync + 'static {
 
 /// Serves `report` on `listener` until `stop`.
 /// Connections that had to wait for a place are counted in `crowded`.
-pub(crate) async fn serve(listener: TcpListener, report: Arc<dyn Report>, crowded: Counter, stop: CancellationToken) {
+/// Connections from `proxies` may begin with a PROXY header, as the health checks of AWS's Network Load Balancer do.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    report: Arc<dyn Report>,
+    proxies: TrustedProxies,
+    crowded: Counter,
+    stop: CancellationToken,
+) {
     let connections = TaskTracker::new();
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -48,10 +59,14 @@ pub(crate) async fn serve(listener: TcpListener, report: Arc<dyn Report>, crowde
             accepted = accept(&listener, &permits, &crowded) => accepted,
             () = stop.cancelled() => break,
         };
-        let Some((socket, permit)) = accepted else { continue };
+        let Some((mut socket, permit)) = accepted else { continue };
         let (report, stop) = (Arc::clone(&report), stop.clone());
+        let is_proxy = socket.peer_addr().is_ok_and(|peer| proxies.trusts(peer.ip().to_canonical()));
         connections.spawn(async move {
-            serve_connection(socket, report, stop.cancelled()).await;
+            let start = if is_proxy { read_start(&mut socket, &stop).await } else { Some(Vec::new()) };
+            if let Some(start) = start {
+                serve_connection(socket, start, report, &stop).await;
+            }
             drop(permit);
         });
     }
@@ -78,7 +93,16 @@ async fn accept(
     }
 }
 
-async fn serve_connection(socket: TcpStream, report: Arc<dyn Report>, stop: impl Future<Output = ()>) {
+/// Skips a PROXY header, if there is one. Returns the bytes of the request that were read, or `None` to close.
+async fn read_start(socket: &mut TcpStream, stop: &CancellationToken) -> Option<Vec<u8>> {
+    let read = stop.run_until_cancelled(tokio::time::timeout(HEAD_WITHIN, skip_proxy_header(socket))).await?.ok()?;
+    read.inspect_err(|error| debug!(%error, "operations connection ended before its first request")).ok()
+}
+
+/// Serves a connection whose first bytes, `start`, have already been read.
+async fn serve_connection(socket: TcpStream, start: Vec<u8>, report: Arc<dyn Report>, stop: &CancellationToken) {
+    let (reader, writer) = socket.into_split();
+    let socket = tokio::io::join(Cursor::new(start).chain(reader), writer);
     let service = service_fn(move |request| {
         let response = answer(&request, report.as_ref());
         async move { Ok::<_, Infallible>(response) }
@@ -90,7 +114,7 @@ async fn serve_connection(socket: TcpStream, report: Arc<dyn Report>, stop: impl
     let mut connection = pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,
-        () = stop => {
+        () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }

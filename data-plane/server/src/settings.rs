@@ -16,11 +16,13 @@ use http::Uri;
 use sluice_settings::{SettingsFailure, bytes_within, time_within};
 
 use self::value::{LogFormat, share, short_bytes_within, url};
-pub use self::value::{OtlpSignal, PathAddresses};
+pub use self::value::{OtlpProtocol, OtlpSignal, PathAddresses};
 
 /// Waits for a client: a shorter one cuts off honest clients, a longer one keeps connections of dead ones.
 const WAIT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
 const DRAIN: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3_600);
+const STREAM_IDLE: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(86_400);
+const BACKEND_IDLE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3_600);
 /// Bodies are passed on as they come, so that what bounds them is the time of an integration.
 const BODY: RangeInclusive<u64> = 1 << 10..=16 << 30;
 /// At least one of the largest, and what is made of it.
@@ -131,7 +133,7 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_PROXY_PROTOCOL")]
     pub proxy_protocol: bool,
 
-    /// Networks (CIDR) whose X-Forwarded-For is believed, or whose PROXY headers; several separated by commas. Default: none.
+    /// Networks (CIDR) of proxies whose X-Forwarded-* and PROXY headers are trusted; several separated by commas. Default: none.
     #[arg(long, env = "SLUICE_TRUSTED_PROXIES", value_name = "CIDR", value_delimiter = ',')]
     pub trusted_proxies: Vec<String>,
 
@@ -139,7 +141,8 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_PATH_ADDRESSES", value_enum, default_value_t = PathAddresses::Loopback)]
     pub path_addresses: PathAddresses,
 
-    /// Certificates (PEM) that https backends may have beside those of the system's roots. Default: none.
+    /// CA certificates or self-signed certificates (PEM) to trust for https backends, in addition to the system's roots.
+    /// Default: none.
     #[arg(long, env = "SLUICE_BACKEND__CA_FILE", value_name = "FILE")]
     pub backend_ca_file: Option<PathBuf>,
 
@@ -253,6 +256,17 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_TIMEOUTS__SEND", value_name = "TIME", default_value = "60s", value_parser = time_within(WAIT))]
     pub timeouts_send: Duration,
 
+    /// Longest pause of a backend within a response body, such as a stream of server-sent events; a time from 1s to 24h.
+    #[arg(long, env = "SLUICE_TIMEOUTS__STREAM_IDLE", value_name = "TIME", default_value = "60s",
+          value_parser = time_within(STREAM_IDLE))]
+    pub timeouts_stream_idle: Duration,
+
+    /// How long an idle backend connection is reused, unless the backend announces a shorter Keep-Alive timeout; a time from 0s
+    /// to 1h. 0s disables reuse.
+    #[arg(long, env = "SLUICE_TIMEOUTS__BACKEND_IDLE", value_name = "TIME", default_value = "60s",
+          value_parser = time_within(BACKEND_IDLE))]
+    pub timeouts_backend_idle: Duration,
+
     /// For which a process of a function is kept that has nothing to do; a time from 1s to 1h.
     #[arg(long, env = "SLUICE_TIMEOUTS__FUNCTION", value_name = "TIME", default_value = "5m", value_parser = time_within(WAIT))]
     pub timeouts_function: Duration,
@@ -284,11 +298,16 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_TRACE_SAMPLING", value_name = "SHARE", default_value = "0.05", value_parser = share)]
     pub trace_sampling: f64,
 
-    /// OpenTelemetry receiver (OTLP over gRPC) that this node tells of itself. Default: none. Example: http://127.0.0.1:4317.
+    /// URL of the OpenTelemetry (OTLP) receiver to export telemetry to. Default: none. Example: http://127.0.0.1:4317.
     #[arg(long, env = "SLUICE_OTLP__ENDPOINT", value_name = "URL")]
     pub otlp_endpoint: Option<String>,
 
-    /// What it is told: spans of recorded requests, what /metrics shows, lines of access logs; several separated by commas.
+    /// Transport of OTLP. Default: http/protobuf if the endpoint has port 4318 or ends in /v1/traces, /v1/metrics or /v1/logs;
+    /// otherwise, and always on port 4317, grpc.
+    #[arg(long, env = "SLUICE_OTLP__PROTOCOL", value_name = "PROTOCOL", value_enum)]
+    pub otlp_protocol: Option<OtlpProtocol>,
+
+    /// Signals to export: spans of sampled requests, the metrics of /metrics, log lines; several separated by commas.
     #[arg(
         long,
         env = "SLUICE_OTLP__SIGNALS",
@@ -299,14 +318,15 @@ pub struct Settings {
     )]
     pub otlp_signals: Vec<OtlpSignal>,
 
-    /// File with headers for each call of it, such as a token, a NAME: VALUE in each line. Default: none. Example: /run/sluice/otlp-headers.
+    /// File of headers for every OTLP request, such as a token; one NAME: VALUE per line. Default: none. Example: /run/sluice/otlp-headers.
     #[arg(long, env = "SLUICE_OTLP__HEADERS_FILE", value_name = "FILE")]
     pub otlp_headers_file: Option<PathBuf>,
 
-    /// Certificates (PEM) that it is trusted by over https, in the place of the system's roots. Default: none. Example:
+    /// Certificates (PEM) to trust for an https receiver, instead of the system's roots. Default: none. Example:
     /// /etc/sluice/collector-ca.pem.
     #[arg(long, env = "SLUICE_OTLP__CA_FILE", value_name = "FILE")]
     pub otlp_ca_file: Option<PathBuf>,
+
     /// URL to which the lines of access logs are posted, whole batches of them, until it has taken them; http or https. Default: none.
     /// Example: https://logs.example/ingest.
     #[arg(long, env = "SLUICE_ACCESS_LOG__URL", value_name = "URL", value_parser = url)]

@@ -75,7 +75,13 @@ pub(crate) async fn run(shared: Arc<Shared>, logs: Logs, mut tests: mpsc::Receiv
 fn tested(shared: &Shared, test: Test) -> Tested {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| vec![problem("test-failed", "", &error.to_string())]);
-    match runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, sent(shared, test))) {
+    let outcome = runtime.and_then(|runtime| {
+        let outcome = LocalSet::new().block_on(&runtime, sent(shared, test));
+        // Does not wait for DNS lookups that the request has given up on.
+        runtime.shutdown_background();
+        outcome
+    });
+    match outcome {
         Ok(reply) => Tested { reply: Some(reply), ..Tested::default() },
         Err(diagnostics) => refused(diagnostics),
     }

@@ -136,6 +136,8 @@ pub(crate) fn start(
         if let Err(error) = outcome {
             warn!(%error, core = index, "traffic core could not use its socket");
         }
+        // Dropping the runtime would wait for DNS lookups, which block for as long as the resolver is silent.
+        runtime.shutdown_background();
     })?;
     Ok(CoreHandle { tally, ended, thread })
 }

@@ -9,6 +9,7 @@ mod draining;
 mod early_answers;
 #[path = "../../pipeline/tests/fixture/mod.rs"]
 mod fixture;
+mod forwarding;
 mod framing;
 mod hostile;
 mod passing;

@@ -150,3 +150,32 @@ async fn proxy_headers_without_a_trusted_proxy_are_refused_at_the_start() {
     let said = DataNode::start_with(settings, board).await.unwrap_err().to_string();
     assert!(said.contains("trusted_proxies"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_operations_listener_accepts_an_optional_header_from_trusted_proxies_only() {
+    const READY: &str = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n";
+    let backend = Backend::start();
+    let strangers = Settings { trusted_proxies: vec!["192.0.2.0/24".to_owned()], ..behind_a_proxy() };
+    for (settings, expected) in [(behind_a_proxy(), 200), (strangers, 400)] {
+        let node = node(settings, backend.address).await;
+        let ops = node.operations();
+        blocking(move || {
+            for header in [LINE.as_bytes(), &binary(), b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0"] {
+                let mut client = Client::connect(ops);
+                assert!(client.send_bytes(&[header, READY.as_bytes()].concat()));
+                assert_eq!(client.answer(true).status, expected, "{}", header.escape_ascii());
+            }
+            // Requests without a header, some of which begin like one.
+            for (start, rest, status) in
+                [("", READY, 200), ("\r\n", READY, 200), ("P", &READY.replace("GET", "UT"), 405)]
+            {
+                let mut client = Client::connect(ops);
+                assert!(client.send(start));
+                assert_eq!(client.request(rest).status, status, "{start:?}");
+                assert_eq!(client.request(READY).status, 200);
+            }
+        })
+        .await;
+        node.shutdown().await;
+    }
+}

@@ -38,6 +38,25 @@ pub enum OtlpSignal {
     Logs,
 }
 
+/// The transport of OTLP, named as in `OTEL_EXPORTER_OTLP_PROTOCOL`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OtlpProtocol {
+    /// OTLP over gRPC.
+    Grpc,
+    /// OTLP over HTTP with binary protobuf payloads.
+    #[value(name = "http/protobuf", alias = "http")]
+    HttpProtobuf,
+}
+
+impl From<OtlpProtocol> for sluice_otlp::Protocol {
+    fn from(setting: OtlpProtocol) -> Self {
+        match setting {
+            OtlpProtocol::Grpc => Self::Grpc,
+            OtlpProtocol::HttpProtobuf => Self::HttpProtobuf,
+        }
+    }
+}
+
 /// Who may address an API by path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PathAddresses {

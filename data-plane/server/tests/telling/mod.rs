@@ -1,5 +1,6 @@
 //! What a node on loopback tells an OpenTelemetry receiver, which takes nothing that is not as it should be.
 
+mod over_http;
 mod receiver;
 
 use std::collections::BTreeMap;
