@@ -94,14 +94,47 @@ function isOfModules(folder) {
   return above !== folder && isOfModules(above);
 }
 
-async function load(place) {
+/**
+ * Makes `import` search NODE_PATH, as it does on Lambda; Node.js itself does that only for `require`. The hook needs a thread, so it is
+ * registered only if NODE_PATH has a directory of packages.
+ */
+function importFromNodePath() {
+  const directories = (process.env.NODE_PATH ?? '').split(':').map((directory) => path.resolve(directory));
+  const packages = directories.filter((directory) => path.basename(directory) === 'node_modules' && fs.existsSync(directory));
+  if (packages.length === 0) return;
+  const parents = packages.map((directory) => pathToFileURL(directory).href);
+  const hooks = `export const resolve = (${resolveFromParents})(${JSON.stringify(parents)});`;
+  require('node:module').register?.(`data:text/javascript,${encodeURIComponent(hooks)}`);
+}
+
+/** Returns a hook that looks for a missing package beside each of `parents`. It runs in the hook thread, from its source text. */
+function resolveFromParents(parents) {
+  return async (specifier, context, next) => {
+    const { parentURL } = context;
+    let missing;
+    for (const parent of /^[./#]/.test(specifier) ? [parentURL] : [parentURL, ...parents]) {
+      try {
+        return await next(specifier, { ...context, parentURL: parent });
+      } catch (error) {
+        if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
+        missing ??= error;
+      }
+    }
+    throw missing;
+  };
+}
+
+/** Loads the module `name` of `directory`: a file, else a directory or a package, by the rules of `require`. */
+async function load(directory, name) {
+  const place = path.resolve(root, directory, name);
   const isFile = (file) => fs.statSync(file, { throwIfNoEntry: false })?.isFile();
-  const file = ['', '.js', '.mjs', '.cjs'].map((ending) => place + ending).find(isFile);
-  if (file === undefined) {
-    throw failure('ImportModuleError', `Error: Cannot find module '${path.relative(root, place)}'`);
-  }
+  const file =
+    ['', '.js', '.mjs', '.cjs'].map((ending) => place + ending).find(isFile) ??
+    require.resolve(fs.existsSync(place) ? place : path.join(directory, name), { paths: [root] });
   const isModule = file.endsWith('.mjs') || (file.endsWith('.js') && isOfModules(path.dirname(file)));
-  return isModule ? import(pathToFileURL(file).href) : require(file);
+  if (!isModule) return require(file);
+  importFromNodePath();
+  return import(pathToFileURL(file).href);
 }
 
 /** The function that `_HANDLER` names: `folder/file.name`, or a property of it. */
@@ -113,7 +146,7 @@ async function handlerOf(name) {
   }
   let found;
   try {
-    found = await load(path.resolve(root, path.dirname(name), base.slice(0, dot)));
+    found = await load(path.dirname(name), base.slice(0, dot));
   } catch (error) {
     if (error instanceof SyntaxError) throw failure('UserCodeSyntaxError', error);
     if (error.code === 'MODULE_NOT_FOUND' || error.code === 'ERR_MODULE_NOT_FOUND') {
@@ -150,23 +183,36 @@ function contextOf(headers, done) {
 /** What to do when nothing is left to wait for: a callback may want that, or there is no answer. */
 let whenEmpty = () => {};
 
-/** Calls the handler; resolves to its result, or rejects with its error. */
+/**
+ * Calls the handler; resolves to its result, or rejects with its error. The first outcome wins, whether it comes from the callback, a
+ * method of the context, the returned promise or a throw. Later ones are ignored, also during later invocations.
+ */
 function called(handler, event, headers) {
   return new Promise((resolve, reject) => {
-    const done = (error, result) => {
+    let isDecided = false;
+    const once = (decide) => (error, result) => {
+      if (isDecided) return;
+      isDecided = true;
       if (error !== null && error !== undefined) reject(error);
-      else resolve(result);
+      else decide(result);
     };
+    const done = once(resolve);
     const context = contextOf(headers, done);
-    const callback = (error, result) => {
-      if (error || !context.callbackWaitsForEmptyEventLoop) done(error, result);
-      else whenEmpty = () => done(null, result);
-    };
+    const callback = once((result) => {
+      if (context.callbackWaitsForEmptyEventLoop) whenEmpty = () => resolve(result);
+      else resolve(result);
+    });
     const isAsync = handler.constructor.name === 'AsyncFunction';
-    // One that forgets its callback has returned nothing; one that waits for what never comes has failed.
-    whenEmpty = () => (isAsync ? reject(failure('NodeJsExit', 'the promise of the handler was never settled')) : resolve(null));
-    const result = handler(event, context, callback);
-    if (typeof result?.then === 'function') result.then(resolve, reject);
+    // A handler that never calls back returns null. An async handler whose promise cannot settle has failed.
+    whenEmpty = () => done(isAsync ? failure('NodeJsExit', 'the promise of the handler was never settled') : null, null);
+    // The handler can replace the methods of the context.
+    const { succeed, fail: throwError } = context;
+    try {
+      const result = handler(event, context, callback);
+      if (typeof result?.then === 'function') result.then(succeed, throwError);
+    } catch (error) {
+      throwError(error);
+    }
   });
 }
 
