@@ -36,6 +36,12 @@ fn a_unit_waits_for_the_drain_and_allows_the_files_of_the_example_settings() {
 }
 
 #[test]
+fn function_processes_survive_the_drain_and_cannot_stop_the_unit() {
+    let unit = read("deploy/systemd/sluice-data.service");
+    assert_eq!([setting(&unit, "KillMode"), setting(&unit, "OOMPolicy")], ["mixed", "continue"]);
+}
+
+#[test]
 fn the_example_settings_hold_the_defaults_that_they_show() {
     let (shown, default) =
         (load::<sluice_control::Settings>("deploy/etc/control.toml"), sluice_control::Settings::default());
