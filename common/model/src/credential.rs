@@ -140,7 +140,7 @@ impl CredentialKey {
         self.open_text(what, sealed_text(value)?)
     }
 
-    fn seal_text(&self, what: &[u8], text: &str) -> String {
+    pub(crate) fn seal_text(&self, what: &[u8], text: &str) -> String {
         format!("{SEALED}{}", STANDARD.encode(self.seal_bytes(what, text.as_bytes())))
     }
 

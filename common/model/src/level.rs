@@ -67,7 +67,7 @@ impl_leveled!(ApiKey);
 impl_leveled!(Authorizer);
 impl_leveled!(Credential);
 impl_leveled!(Deployment);
-impl_leveled!(Function);
+impl_leveled!(Function, |function| !function.sealed_variables.is_empty());
 impl_leveled!(GatewayResponse);
 impl_leveled!(IamAccessKey);
 impl_leveled!(IamPolicy);

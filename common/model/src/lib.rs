@@ -10,6 +10,7 @@ pub mod credential;
 pub mod day;
 pub mod diagnostic;
 pub mod digest;
+pub mod function;
 pub mod iam;
 pub mod ids;
 pub mod level;
