@@ -363,6 +363,7 @@ fn hello(Own { settings, incarnation, .. }: Own<'_>, holds: &Held, standing: Sta
         level: LEVEL,
         standing: standing.to_message().into(),
         runs_tests: false,
+        runs_functions: Some(settings.runs_functions),
     }
 }
 

@@ -17,6 +17,8 @@ pub struct FollowSettings {
     pub address: String,
     /// Where callers of private APIs reach it over HTTP, if they do.
     pub private_address: Option<String>,
+    /// Whether this node runs functions.
+    pub runs_functions: bool,
     /// The release.
     pub version: String,
     /// A fail point: compiling panics over rows that hold this text. None: no row does.

@@ -136,6 +136,7 @@ impl Configuration {
             node_id: identity.node_id,
             address,
             private_address: addresses.private_http.map(|address| address.to_string()),
+            runs_functions: settings.limits_functions > 0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             fail_compile: settings.fail_compile.clone(),
         };

@@ -87,6 +87,7 @@ impl DataNode {
             node_id: self.node_id(),
             address: self.node_id(),
             private_address: None,
+            runs_functions: false,
             version: "simulated".to_owned(),
             fail_compile: None,
         };

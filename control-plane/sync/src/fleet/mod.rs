@@ -218,6 +218,7 @@ fn line<'a>(session: Session, state: &str, control: &impl Fn(u64) -> Option<&'a 
         role: "data".to_owned(),
         address: session.address,
         private_address: session.private_address,
+        runs_functions: session.runs_functions,
         state: state.to_owned(),
         version: session.version,
         level: session.level,

@@ -144,6 +144,7 @@ impl Own {
             private_address: shortened(&hello.private_address, LABEL_BYTES_MAX),
             version: shortened(&hello.version, LABEL_BYTES_MAX),
             level: hello.level,
+            runs_functions: hello.runs_functions,
             connected_ms,
             control_raft_id: self.raft_id,
             standing: u32::try_from(hello.standing).unwrap_or_default(),

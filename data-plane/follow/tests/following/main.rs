@@ -35,6 +35,7 @@ fn follower(folder: &Path, control: &[&str]) -> Follower {
         node_id: "data-1".into(),
         address: "127.0.0.1:8080".into(),
         private_address: None,
+        runs_functions: false,
         version: "test".into(),
         fail_compile: Some(POISON.into()),
     };
