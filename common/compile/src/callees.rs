@@ -42,12 +42,13 @@ impl Callees {
     pub const TABLES: [Table; 3] = [Table::VpcLink, Table::Function, Table::Credential];
 
     pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
+        let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
         Self {
             links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)),
-            functions: Functions::of(rows.rows(Table::Function).map(|(_, row)| row)),
+            functions: Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account),
             pools: UserPools::of(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
             credentials: Credentials::of(rows.rows(Table::Credential).map(|(_, row)| row), key),
-            account: AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
+            account,
         }
     }
 }

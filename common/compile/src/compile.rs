@@ -95,9 +95,13 @@ fn compile_changes(
     changes: &[RowChange],
     previous: &Snapshot,
 ) -> Snapshot {
-    let touched = touched_apis(changes, previous);
+    let mut touched = touched_apis(changes, previous);
     let callees =
         if changes.iter().any(is_of_callee) { Callees::of(rows, credentials) } else { previous.callees.clone() };
+    if callees.account != previous.callees.account {
+        // Every stage has the account ID in its `$context`.
+        touched.extend(previous.apis.keys().map(ToString::to_string));
+    }
     let mut apis = previous.apis.clone();
     if !touched.is_empty() {
         let mut stages = stages_by_api(rows, |api_id| touched.contains(api_id));

@@ -1,13 +1,14 @@
 //! Functions: what integrations of the types AWS_PROXY and AWS call by the name in their URI.
 //!
 //! AWS, "Set up Lambda integrations": the URI is `arn:aws:apigateway:REGION:lambda:path/2015-03-31/functions/ARN/invocations`.
-//! Account, region and qualifier of the ARN say nothing here: a cluster has one function of each name. Absent: other services
-//! of AWS (`service`).
+//! The account and region of the ARN are ignored: a cluster has one function of each name. The qualifier (a version or an alias)
+//! is forwarded to the function's endpoint. Other AWS services are in `service`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message as _;
-use sluice_model::{Diagnostic, Diagnostics, Digest, limits};
+use sluice_model::{AwsAccount, CredentialKey, Diagnostic, Diagnostics, Digest, limits};
 use sluice_proto::model::{Function, Integration};
 
 use crate::{
@@ -22,6 +23,13 @@ const INVOCATION: (&str, &str) = ("path/2015-03-31/functions/", "/invocations");
 
 /// Whom the gateway seems to call where it runs the function itself.
 const DATA_NODE: &str = "http://data-node";
+
+/// The function name that AWS's runtime interface emulator uses for every function. The emulator has no versions.
+const EMULATED: &str = "function";
+/// The qualifier that selects a function's current code, as no qualifier does.
+const LATEST: &str = "$LATEST";
+/// Characters of a qualifier that are escaped in a query.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// A function that can be called.
 #[derive(Debug)]
@@ -40,8 +48,10 @@ struct CompiledFunction {
 pub struct LocalFunction {
     /// Of all that its processes depend on.
     pub digest: Digest,
-    /// What is said of it, but for texts and tags.
+    /// Its configuration without description and tags. Variables are in plain text.
     pub document: Function,
+    /// The account ID and region that its processes see.
+    pub account: AwsAccount,
 }
 
 /// All functions of a cluster, by name. Clones share them.
@@ -57,6 +67,8 @@ pub struct Invocation {
     pub ends_with: Deadline,
     /// The function, where data nodes run it: `backend` has the integration's time then, and its URI is only a name.
     pub local: Option<Arc<LocalFunction>>,
+    /// The version or alias in the integration's URI, if it has no effect on the call.
+    pub ignored_qualifier: Option<Box<str>>,
 }
 
 /// Whose time a call has.
@@ -76,16 +88,31 @@ pub struct StagedFunction {
 }
 
 impl Functions {
-    /// Reads encoded documents. One that cannot be read, or is of a later release, is left out: the methods that name it
-    /// then answer with an error.
+    /// Reads encoded documents without a key. Functions with sealed variables are left out; see [`Functions::open`].
     pub fn of<'a>(documents: impl Iterator<Item = &'a [u8]>) -> Self {
+        let unsealed = |function: Function| function.sealed_variables.is_empty().then_some(function);
+        Self::read(documents, unsealed, &AwsAccount::default())
+    }
+
+    /// Reads encoded documents and opens their variables with `key`. A document that cannot be read, or is from a later release,
+    /// is left out: the methods that call it respond with an error.
+    pub fn open<'a>(documents: impl Iterator<Item = &'a [u8]>, key: &CredentialKey, account: &AwsAccount) -> Self {
+        Self::read(documents, |function| key.open_variables(function), account)
+    }
+
+    fn read<'a>(
+        documents: impl Iterator<Item = &'a [u8]>,
+        open: impl Fn(Function) -> Option<Function>,
+        account: &AwsAccount,
+    ) -> Self {
         let functions = documents.filter_map(|bytes| {
-            let function = Function::decode(bytes).ok().filter(|function| function.level <= sluice_model::LEVEL)?;
+            let function =
+                open(Function::decode(bytes).ok().filter(|function| function.level <= sluice_model::LEVEL)?)?;
             let seconds = function.timeout.unwrap_or(limits::FUNCTION_TIMEOUT_S_DEFAULT);
             let timeout = Duration::from_secs(seconds.unsigned_abs().into());
             let (name, uri) = (function.function_name.as_str().into(), invocation_uri(&function).into());
             let credential = function.credential.clone();
-            let local = function.code.is_some().then(|| Arc::new(LocalFunction::of(function)));
+            let local = function.code.is_some().then(|| Arc::new(LocalFunction::new(function, account)));
             Some((name, CompiledFunction { uri, timeout, local, credential }))
         });
         Self(Arc::new(functions.collect()))
@@ -106,10 +133,36 @@ impl Functions {
 }
 
 impl LocalFunction {
-    fn of(document: Function) -> Self {
-        // A new text about it ends no process.
+    fn new(document: Function, account: &AwsAccount) -> Self {
+        // A new description or tag does not restart processes.
         let document = Function { description: None, tags: BTreeMap::new(), ..document };
-        Self { digest: Digest::of(&document.encode_to_vec()), document }
+        let settings = [&document.encode_to_vec()[..], account.id().as_bytes(), account.region().as_bytes()].concat();
+        Self { digest: Digest::of(&settings), document, account: account.clone() }
+    }
+}
+
+impl CompiledFunction {
+    /// Returns the URI that invokes this version or alias, or `None` if the function cannot select one.
+    fn qualified_uri(&self, qualifier: &str) -> Option<String> {
+        let name = self.uri.strip_suffix(INVOCATION.1)?.rsplit('/').next()?;
+        let name = name.replace("%3A", ":").replace("%3a", ":");
+        // An endpoint that is written out may select a version itself.
+        let is_fixed = self.local.is_some() || name == EMULATED || split_qualifier(&name).1.is_some();
+        (!is_fixed).then(|| format!("{}?Qualifier={}", self.uri, utf8_percent_encode(qualifier, ESCAPED)))
+    }
+}
+
+impl Invocation {
+    /// Returns a warning at the field `at` if the call ignores the version or alias in its URI.
+    pub(crate) fn qualifier_warning(&self, at: impl FnOnce() -> String) -> Option<Diagnostic> {
+        let qualifier = self.ignored_qualifier.as_deref()?;
+        let reason = match self.local {
+            Some(_) => "a function that runs on data nodes has only its current code",
+            None => "the function's endpoint always invokes the same version",
+        };
+        let message = format!("version or alias {qualifier:?} is ignored: {reason}");
+        let hint = "create one function for each version, and select it with a stage variable";
+        Some(Diagnostic::warning("qualifier-ignored", at(), message).hint(hint))
     }
 }
 
@@ -168,14 +221,19 @@ impl StagedFunction {
     /// What is wrong with the URI that they make, or with the function that it names.
     pub(crate) fn resolve(&self, variables: &Variables, callees: &Callees) -> Result<Invocation, Diagnostic> {
         let uri = substitute(&self.uri, "uri", variables)?;
-        let function = callees.functions.find(named(&uri).ok_or_else(|| unnamed(&uri))?)?;
-        let backend = self.form.clone().with_uri(&function.uri).map_err(|error| {
-            let message = format!("the function's endpoint cannot be called: {}", error.message);
-            Diagnostic::error("invalid-uri", "uri", message).hint("correct it by `sluice function set`")
-        })?;
+        let (name, qualifier) = parse_uri(&uri).ok_or_else(|| unnamed(&uri))?;
+        let function = callees.functions.find(name)?;
+        let qualified_uri = qualifier.and_then(|qualifier| function.qualified_uri(qualifier));
+        let ignored_qualifier = qualifier.filter(|name| qualified_uri.is_none() && *name != LATEST).map(Box::from);
+        let backend =
+            self.form.clone().with_uri(qualified_uri.as_deref().unwrap_or(&function.uri)).map_err(|error| {
+                let message = format!("the function's endpoint cannot be called: {}", error.message);
+                Diagnostic::error("invalid-uri", "uri", message).hint("correct it by `sluice function set`")
+            })?;
         if function.local.is_some() {
             // Its own time begins when a process takes the event.
-            return Ok(Invocation { backend, ends_with: Deadline::Integration, local: function.local.clone() });
+            let local = function.local.clone();
+            return Ok(Invocation { backend, ends_with: Deadline::Integration, local, ignored_qualifier });
         }
         let ends_with = if function.timeout < backend.timeout { Deadline::Function } else { Deadline::Integration };
         let timeout = backend.timeout.min(function.timeout);
@@ -185,7 +243,7 @@ impl StagedFunction {
             Ok(Arc::new(Signing { credential, service: "lambda".into(), region }))
         };
         let signing = function.credential.as_ref().map(sign).transpose()?;
-        Ok(Invocation { backend: HttpProxy { timeout, signing, ..backend }, ends_with, local: None })
+        Ok(Invocation { backend: HttpProxy { timeout, signing, ..backend }, ends_with, local: None, ignored_qualifier })
     }
 }
 
@@ -208,15 +266,27 @@ fn of_lambda(uri: &str) -> Option<&str> {
     (service == ["arn", "apigateway", "lambda"]).then(|| parts.next())?
 }
 
-/// The name of the function that a URI calls: that of an ARN, whole or in part, with or without a qualifier.
+/// The name of the function that a URI calls.
 fn named(uri: &str) -> Option<&str> {
+    parse_uri(uri).map(|(name, _)| name)
+}
+
+/// Returns the name and the qualifier of the function that a URI calls.
+fn parse_uri(uri: &str) -> Option<(&str, Option<&str>)> {
     let (before, after) = INVOCATION;
-    let function = of_lambda(uri)?.strip_prefix(before)?.strip_suffix(after)?;
-    let name = match function.split_once(":function:") {
-        Some((_, name)) => name,
-        None => function,
-    };
-    name.split(':').next().filter(|name| sluice_model::check::function::is_name(name))
+    // AWS accepts `path//2015-03-31/...`, which results from appending an absolute path to `path/`.
+    let path = of_lambda(uri)?.strip_prefix("path/")?.trim_start_matches('/');
+    let function = path.strip_prefix(before.trim_start_matches("path/"))?.strip_suffix(after)?;
+    Some(split_qualifier(function)).filter(|(name, _)| sluice_model::check::function::is_name(name))
+}
+
+/// Splits a function's name, partial ARN or full ARN into the name and the qualifier.
+fn split_qualifier(function: &str) -> (&str, Option<&str>) {
+    let name = function.split_once(":function:").map_or(function, |(_, name)| name);
+    match name.split_once(':') {
+        Some((name, qualifier)) => (name, Some(qualifier).filter(|qualifier| !qualifier.is_empty())),
+        None => (name, None),
+    }
 }
 
 fn unnamed(uri: &str) -> Diagnostic {
@@ -249,6 +319,24 @@ mod tests {
         assert_eq!(named("arn:aws-cn:apigateway:cn-north-1:lambda:path/2015-03-31/functions/f/invocations"), Some("f"));
         for wrong in [&of(""), &of("a/b"), "arn:aws:apigateway:eu-west-1:sqs:path/1/queue", "http://b/", "orders"] {
             assert_eq!(named(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_qualifier_is_forwarded_unless_the_endpoint_fixes_the_version() {
+        for (name, qualifier, query) in [
+            ("orders", "blue-1", Some("Qualifier=blue-1")),
+            ("orders", "$LATEST", Some("Qualifier=%24LATEST")),
+            ("orders", "a&b={c}", Some("Qualifier=a%26b%3D%7Bc%7D")),
+            ("arn:aws:lambda:eu-west-1:1:function:orders", "7", Some("Qualifier=7")),
+            ("function", "live", None),
+            ("orders:beta", "live", None),
+            ("orders%3Abeta", "live", None),
+        ] {
+            let uri = format!("http://b/2015-03-31/functions/{name}/invocations");
+            let function =
+                CompiledFunction { uri: uri.as_str().into(), timeout: Duration::ZERO, local: None, credential: None };
+            assert_eq!(function.qualified_uri(qualifier), query.map(|query| format!("{uri}?{query}")), "{name}");
         }
     }
 

@@ -25,6 +25,8 @@ pub struct CompiledMethod {
     pub resource: Arc<CompiledResource>,
     /// Its verb.
     pub verb: MethodVerb,
+    /// The `operationId` of its definition.
+    pub operation_name: Option<Box<str>>,
     /// Whether a caller needs an API key.
     pub api_key: KeyNeed,
     /// Whether a caller signs its requests.
@@ -141,6 +143,7 @@ impl CompiledMethod {
         Some(Self {
             resource: Arc::clone(resource),
             verb,
+            operation_name: document.operation_name.as_deref().filter(|name| !name.is_empty()).map(Box::from),
             api_key: if document.api_key_required == Some(true) { KeyNeed::Required } else { KeyNeed::NotRequired },
             signature: match document.authorization_type.as_deref() {
                 Some("AWS_IAM") => SignatureNeed::Required,

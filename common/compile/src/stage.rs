@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use sluice_limit::{Limit, Manner};
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics};
 use sluice_proto::model::Stage;
 
 use crate::{
     access_log::AccessLogFormat,
     api::{CompiledApi, place_of},
-    authorizer::CompiledAuthorizer,
+    authorizer::{CompiledAuthorizer, Judge},
     caching::{Caching, StageCaching},
     callees::Callees,
     execution_log::ExecutionLogs,
@@ -32,6 +32,8 @@ pub struct CompiledStage {
     pub api_id: Arc<str>,
     /// Its name.
     pub name: Arc<str>,
+    /// The cluster's account ID and region.
+    pub account: AwsAccount,
     /// The deployment it serves.
     pub main: CompiledVariant,
     /// A second deployment for a share of the requests.
@@ -219,6 +221,7 @@ impl CompiledStage {
         (!problems.has_errors()).then(|| Self {
             api_id: stage.api_id.as_str().into(),
             name: stage.stage_name.as_str().into(),
+            account: callees.account.clone(),
             main,
             canary,
             rate_limit_headers: stage.rate_limit_headers == Some(true),
@@ -291,14 +294,26 @@ impl CompiledVariant {
             }
         }
         for method in api.methods() {
-            if let Err(mut problem) = serve(method, &variables, callees) {
+            let problem = match serve(method, &variables, callees) {
+                Ok(CompiledIntegration::Function(call) | CompiledIntegration::MappedFunction(_, call)) => {
+                    call.qualifier_warning(|| "uri".to_owned())
+                }
+                served => served.err(),
+            };
+            if let Some(mut problem) = problem {
                 problem.at = format!("{}.methodIntegration.{}", place_of(method), problem.at);
                 problems.push(problem);
             }
         }
         let hash = stage_hash(&stage.api_id, &stage.stage_name);
         let authorizers = api.authorizers.iter().map(|authorizer| authorizer.resolve(hash, &variables, callees));
-        authorizers.filter_map(Result::err).for_each(|problem| problems.push(problem));
+        let problem = |resolved: Result<CompiledAuthorizer, Diagnostic>| match resolved {
+            Ok(CompiledAuthorizer { judge: Judge::Function(_, call), name, .. }) => {
+                call.qualifier_warning(|| format!("authorizers[{name:?}].authorizerUri"))
+            }
+            resolved => resolved.err(),
+        };
+        authorizers.filter_map(problem).for_each(|problem| problems.push(problem));
     }
 }
 

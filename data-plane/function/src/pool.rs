@@ -11,6 +11,7 @@ use bytes::Bytes;
 use sluice_compile::LocalFunction;
 use sluice_model::limits;
 use sluice_pipeline::{LocalEvent, Outcome};
+use sluice_proto::model::Function;
 use tokio::sync::{OnceCell, oneshot};
 
 use crate::code::Code;
@@ -100,7 +101,7 @@ impl Pool {
     pub(crate) fn wants_process(&self, now: Instant) -> bool {
         let of = |count: Option<i32>| count.and_then(|count| usize::try_from(count).ok());
         let document = &self.installed.function.document;
-        let most = of(document.reserved_concurrent_executions).unwrap_or(limits::FUNCTION_PROCESSES_DEFAULT);
+        let most = processes_max(document);
         let ahead = of(document.provisioned_concurrent_executions).unwrap_or(0);
         let is_behind = self.running < ahead && !self.rests(now);
         self.running < most && (self.is_called() || is_behind)
@@ -215,6 +216,12 @@ impl Pool {
     pub(crate) fn is_empty(&self) -> bool {
         self.running == 0 && self.waiting.is_empty()
     }
+}
+
+/// Returns how many processes a function may have on one node.
+pub(crate) fn processes_max(function: &Function) -> usize {
+    let reserved = function.reserved_concurrent_executions.and_then(|count| usize::try_from(count).ok());
+    reserved.unwrap_or(limits::FUNCTION_PROCESSES_DEFAULT)
 }
 
 #[cfg(test)]

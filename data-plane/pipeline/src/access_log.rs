@@ -23,6 +23,7 @@ use crate::view::StageSeat;
 #[derive(Debug)]
 pub(crate) struct LoggedStage {
     format: Arc<AccessLogFormat>,
+    account_id: Box<str>,
     deployment_id: Box<str>,
     canary_id: Option<Box<str>>,
     /// None: no format can name them.
@@ -34,6 +35,7 @@ impl LoggedStage {
     pub(crate) fn of(stage: &CompiledStage) -> Option<Self> {
         Some(Self {
             format: Arc::clone(stage.access_log.as_ref()?),
+            account_id: stage.account.id().into(),
             deployment_id: stage.main.deployment_id.clone(),
             canary_id: stage.canary.as_ref().map(|canary| canary.variant.deployment_id.clone()),
             variables: Variables::default(),
@@ -52,6 +54,7 @@ impl LoggedStage {
     fn view<'a>(&'a self, facts: &'a Facts) -> StageView<'a> {
         let canary_id = self.canary_id.as_deref().filter(|_| facts.variant == Variant::Canary);
         StageView {
+            account_id: &self.account_id,
             api_id: &facts.api_id,
             name: &facts.stage,
             deployment_id: canary_id.unwrap_or(&self.deployment_id),

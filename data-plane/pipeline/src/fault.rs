@@ -57,9 +57,10 @@ impl Fault {
         let (origin, retry) = match kind {
             FaultKind::Throttled | FaultKind::QuotaExceeded | FaultKind::NoRoom => (Origin::Client, Retry::Later),
             FaultKind::IntegrationFailure | FaultKind::IntegrationTimeout => (Origin::Integration, Retry::Later),
-            FaultKind::FunctionFailed | FaultKind::AuthorizerFailure | FaultKind::AuthorizerConfigurationError => {
-                (Origin::Integration, Retry::Never)
-            }
+            FaultKind::FunctionFailed
+            | FaultKind::FunctionRejected
+            | FaultKind::AuthorizerFailure
+            | FaultKind::AuthorizerConfigurationError => (Origin::Integration, Retry::Never),
             FaultKind::NoConfiguration => (Origin::Gateway, Retry::Later),
             FaultKind::ApiConfigurationError | FaultKind::ApiBroken | FaultKind::Internal => {
                 (Origin::Gateway, Retry::Never)
@@ -161,8 +162,10 @@ pub(crate) enum FaultKind {
     IntegrationFailure,
     /// The backend did not answer in time.
     IntegrationTimeout,
-    /// A function cannot be invoked, has failed, or answered what is no answer to a client.
+    /// A function is unreachable, has failed, or returned a malformed response.
     FunctionFailed,
+    /// The Invoke API rejected the call, so the function did not run.
+    FunctionRejected,
     /// The API is configured so that no answer can be made.
     ApiConfigurationError,
     /// A defect of this program.
@@ -336,7 +339,7 @@ impl FaultKind {
                 "InternalServerErrorException",
                 INTEGRATION_ERROR
             ),
-            Self::ApiConfigurationError => answered!(
+            Self::ApiConfigurationError | Self::FunctionRejected => answered!(
                 Some("API_CONFIGURATION_ERROR"),
                 INTERNAL_SERVER_ERROR,
                 "Internal server error",

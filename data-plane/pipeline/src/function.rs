@@ -7,6 +7,7 @@
 mod answer;
 mod event;
 mod local;
+mod rejection;
 
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ use crate::values::RequestValues;
 pub(crate) use answer::{error_of, held, reply, said};
 use event::Sent;
 pub(crate) use event::{request_event, token_event};
-pub use local::{LocalEvent, LocalFunctions, Outcome, Running};
+pub use local::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
 
 /// What the Invoke API says beside the answer of a function that has failed.
 pub(crate) const FUNCTION_ERROR: HeaderName = HeaderName::from_static("x-amz-function-error");

@@ -68,7 +68,7 @@ pub use bound::{BOUNDS, Bound};
 pub use client::{NotANetwork, TrustedProxies};
 pub use core::GatewaySettings;
 pub use events::{Event, EventSink, Events, Series};
-pub use function::{LocalEvent, LocalFunctions, Outcome, Running};
+pub use function::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
 pub use gateway::{Connection, Gateway, Parts, PrivateNetwork, Scheme};
 pub use lines::{Batch, LineHead, LineSink, Log};
 pub use received::{BODY_BYTES_MAX, HEADER_VALUE_BYTES_MAX, TARGET_BYTES_MAX};

@@ -75,6 +75,7 @@ pub(crate) struct RequestView<'a> {
 /// The stage it reached.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StageView<'a> {
+    pub(crate) account_id: &'a str,
     pub(crate) api_id: &'a str,
     pub(crate) name: &'a str,
     pub(crate) deployment_id: &'a str,
@@ -88,6 +89,7 @@ pub(crate) struct StageView<'a> {
 pub(crate) struct RouteView<'a> {
     pub(crate) resource_id: &'a str,
     pub(crate) resource_path: &'a str,
+    pub(crate) operation_name: Option<&'a str>,
     /// Names of the path's variables, in their order.
     pub(crate) names: &'a [Box<str>],
     pub(crate) captured: Captured<'a>,
@@ -147,6 +149,7 @@ impl<'a> StageView<'a> {
     /// A stage that serves a request by its `variant`.
     pub(crate) fn of(stage: &'a CompiledStage, variant: &'a CompiledVariant) -> Self {
         Self {
+            account_id: stage.account.id(),
             api_id: &stage.api_id,
             name: &stage.name,
             deployment_id: &variant.deployment_id,
@@ -160,7 +163,13 @@ impl<'a> RouteView<'a> {
     /// A method that a request reached, with the values of its path's variables.
     pub(crate) fn of(method: &'a CompiledMethod, captured: Captured<'a>) -> Self {
         let resource = &method.resource;
-        Self { resource_id: &resource.id, resource_path: &resource.path, names: &resource.variables, captured }
+        Self {
+            resource_id: &resource.id,
+            resource_path: &resource.path,
+            operation_name: method.operation_name.as_deref(),
+            names: &resource.variables,
+            captured,
+        }
     }
 
     /// The path's variables that have a value.
@@ -282,6 +291,7 @@ impl<'a> RequestValues<'a> {
         };
         let stage = self.stage.as_ref();
         let borrowed = match variable {
+            ContextVariable::AccountId => stage?.account_id,
             ContextVariable::ApiId => stage?.api_id,
             ContextVariable::DeploymentId => stage?.deployment_id,
             ContextVariable::Stage => stage?.name,
@@ -325,7 +335,7 @@ impl<'a> RequestValues<'a> {
             ContextVariable::Caller => return Some(self.signed?.signatory.id()),
             ContextVariable::UserArn => return Some(self.signed?.signatory.arn()),
             ContextVariable::Logged(variable) => return access_log::ending(self.ended?, variable),
-            ContextVariable::AccountId | ContextVariable::Absent => return None,
+            ContextVariable::Absent => return None,
         };
         Some(Cow::Borrowed(borrowed))
     }

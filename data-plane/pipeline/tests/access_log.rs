@@ -44,6 +44,7 @@ fn every_variable_of_aws_has_its_value_or_a_hyphen() {
         let found: BTreeMap<&str, &str> = names.iter().copied().zip(line.split('|')).collect();
         let mut expected: BTreeMap<&str, &str> = names.iter().map(|name| (*name, "-")).collect();
         expected.extend([
+            ("accountId", "000000000000"),
             ("apiId", "pets"),
             ("domainName", HOST),
             ("domainPrefix", "pets"),

@@ -11,18 +11,20 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use http::{HeaderName, HeaderValue, Request, header, request};
 use http_body_util::BodyExt as _;
+use prost::Message as _;
 use sluice_compile::{Changed, Entry, MapRows, compile};
 use sluice_follow::Testing;
 use sluice_function::Logs;
 use sluice_integrate::{RequestBody, Upstreams};
-use sluice_model::{Digest, Revision};
+use sluice_model::{Digest, Revision, ids::ACCOUNT_ID};
 use sluice_pipeline::limits::{Buckets, CoreLimits, Limits};
 use sluice_pipeline::{
     AnswerBody, Connection, Gateway, GatewaySettings, Parts, PathAddresses, Scheme, Served, SnapshotSource, Step,
     Trace, TrustedProxies,
 };
 use sluice_proto::admin::{TestHeader, TestMethodReply, TestMethodRequest, TestStep};
-use sluice_proto::model::{Diagnostic, Stage};
+use sluice_proto::model::{Account, Diagnostic, Stage};
+use sluice_proto::raft::Table;
 use sluice_proto::sync::{Row, Test, TestEntry, Tested};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::LocalSet;
@@ -189,8 +191,16 @@ fn compiled(shared: &Shared, stage: &Stage, entries: Vec<TestEntry>, rows: &[Row
         Entry { table, key: entry.key, digest, bytes: entry.document }
     };
     found.deploy(&entries.into_iter().map(entry).collect::<Vec<_>>(), stage);
+    let served = shared.source.load();
+    if let Some(account) = served.as_ref().map(|served| served.snapshot.aws_account()) {
+        // Only the ID and the region: the account's limits do not apply to tests.
+        let (account_id, region) =
+            (account.configured_id().map(Into::into), account.configured_region().map(Into::into));
+        let account = Account { account_id, region, ..Account::default() };
+        found.put(Table::Account, ACCOUNT_ID.as_bytes(), account.encode_to_vec());
+    }
     // Credentials of backends open with it.
-    let lookup_key = shared.source.load().map(|served| served.lookup_key).unwrap_or_default();
+    let lookup_key = served.map(|served| served.lookup_key).unwrap_or_default();
     let (snapshot, broken) = compile(&found, &lookup_key, Revision::new("test", 1), Changed::All, None);
     match broken.into_iter().next() {
         Some(broken) => Err(broken.diagnostics.into_messages()),

@@ -132,3 +132,49 @@ fn what_cannot_be_invoked_is_refused_and_what_is_not_used_is_said() {
     let warnings: Vec<_> = compiled.warnings.iter().map(|found| found.code.to_string()).collect();
     assert_eq!(warnings, ["credentials-unused", "mapping-unused"]);
 }
+
+#[test]
+fn a_qualifier_that_has_no_effect_gives_a_warning() {
+    let code = Some(sluice_proto::model::FunctionCode { directory: "/srv".into(), ..Default::default() });
+    let local = Function { level: 1, function_name: "local".into(), code, ..Function::default() }.encode_to_vec();
+    let (remote, emulated) = ("http://b", "http://b/2015-03-31/functions/function/invocations");
+    let rows = [local, function("remote", remote, None), function("emulated", emulated, None)];
+    let functions = sluice_compile::Functions::of(rows.iter().map(Vec::as_slice));
+    let callees = sluice_compile::Callees { functions, ..Default::default() };
+    let (stage, key) = (crate::fixture::stage("prod", "d1"), CredentialKey::of(&[0; 32], None));
+    let warnings = |integrated: &str, authorizing: &str| {
+        let mut api = ApiFixture::pets();
+        api.method("/pets", "GET").method_integration = Some(integration("AWS_PROXY", integrated));
+        let authorizer = sluice_proto::model::Authorizer {
+            level: 1,
+            id: "a1".into(),
+            name: "check".into(),
+            r#type: "TOKEN".into(),
+            authorizer_uri: integration("AWS", authorizing).uri,
+            identity_source: Some("method.request.header.Authorization".into()),
+            ..Default::default()
+        };
+        let method = api.method("/pets", "GET");
+        (method.authorization_type, method.authorizer_id) = (Some("CUSTOM".into()), Some("a1".into()));
+        let (mut entries, bytes) = (api.entries(), authorizer.encode_to_vec());
+        let (id, digest) = (vec!["api1".into(), "a1".into()], Digest::of(&bytes));
+        entries.push(sluice_compile::Entry { table: Table::Authorizer, key: id, digest, bytes: bytes.into() });
+        let staging = sluice_compile::Staging { stage: &stage, callees: &callees };
+        let compiled = sluice_compile::compile_entries(&entries, &key, Some(staging), None).unwrap();
+        let found = compiled.warnings.iter().filter(|warning| warning.code == "qualifier-ignored");
+        found.map(|warning| warning.at.rsplit('.').next().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(warnings("local:live", "emulated:7"), ["uri", "authorizerUri"]);
+    assert_eq!(warnings("local:$LATEST", "remote:live"), [""; 0]);
+}
+
+#[test]
+fn a_new_account_id_reaches_stages_that_call_no_function() {
+    let mut rows = MapRows::default();
+    rows.deploy(&ApiFixture::pets().entries(), &crate::fixture::stage("prod", "d1"));
+    let (first, _) = full(&rows);
+    let account = sluice_proto::model::Account { account_id: Some("123456789012".into()), ..Default::default() };
+    let changes = vec![rows.put(Table::Account, sluice_model::ids::ACCOUNT_ID.as_bytes(), account.encode_to_vec())];
+    let (second, _) = next(&rows, changes, &first);
+    assert_eq!(second.stage("api1", "prod").unwrap().serving.as_ref().unwrap().account.id(), "123456789012");
+}

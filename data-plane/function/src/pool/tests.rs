@@ -1,14 +1,16 @@
 //! Pools with processes that are only their channels.
 
-use sluice_proto::model::Function;
-
 use super::*;
 
 fn function(most: Option<i32>, ahead: Option<i32>) -> Arc<LocalFunction> {
     let (reserved_concurrent_executions, provisioned_concurrent_executions) = (most, ahead);
     let document =
         Function { reserved_concurrent_executions, provisioned_concurrent_executions, ..Function::default() };
-    Arc::new(LocalFunction { digest: sluice_model::Digest::of(b"f"), document })
+    Arc::new(LocalFunction {
+        digest: sluice_model::Digest::of(b"f"),
+        document,
+        account: sluice_model::AwsAccount::default(),
+    })
 }
 
 /// A call that is known by its request id, and what comes of it.

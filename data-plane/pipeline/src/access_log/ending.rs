@@ -29,8 +29,12 @@ pub(crate) fn ending(exchange: &Exchange, variable: LogVariable) -> Option<Cow<'
             IntegrationStatus::Invocation(_) => exchange.status().map(|status| status.as_str().into()),
         },
         LogVariable::IntegrationError => {
-            let of_integration =
-                [FaultKind::IntegrationFailure, FaultKind::IntegrationTimeout, FaultKind::FunctionFailed];
+            let of_integration = [
+                FaultKind::IntegrationFailure,
+                FaultKind::IntegrationTimeout,
+                FaultKind::FunctionFailed,
+                FaultKind::FunctionRejected,
+            ];
             let fault = exchange.fault().filter(|fault| of_integration.contains(&fault.kind));
             fault.map(|fault| (&*fault.detail).into())
         }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use sluice_integrate::{Answer, Body, Upstreams, answered_as};
 
-use super::{FUNCTION_ERROR, Invoked, JSON};
+use super::{FUNCTION_ERROR, Invoked, JSON, rejection};
 use crate::fault::{Fault, FaultKind};
 use crate::integrate::answer_fault;
 use crate::mapping::TRACE_ID;
@@ -26,7 +26,22 @@ struct Output {
     headers: Option<BTreeMap<String, Value>>,
     multi_value_headers: Option<BTreeMap<String, Value>>,
     body: Value,
-    is_base64_encoded: Option<bool>,
+    is_base64_encoded: Value,
+    /// The name that Java serializers give to `isBase64Encoded`.
+    base64_encoded: Value,
+}
+
+impl Output {
+    /// Whether the body is Base64; `None` for an invalid flag. The rules follow AWS SAM CLI, whose authors tried them on AWS.
+    fn is_base64(&self) -> Option<bool> {
+        match if self.base64_encoded.is_null() { &self.is_base64_encoded } else { &self.base64_encoded } {
+            Value::Null => Some(false),
+            Value::Bool(flag) => Some(*flag),
+            Value::String(text) if matches!(text.as_str(), "true" | "True") => Some(true),
+            Value::String(text) if matches!(text.as_str(), "false" | "False") => Some(false),
+            _ => None,
+        }
+    }
 }
 
 /// What a client is answered by the function of an AWS_PROXY.
@@ -48,7 +63,8 @@ pub(crate) fn reply(
         headers.insert(TRACE_ID, trace_id.clone());
     }
     let text = text_of(&output.body).ok_or_else(|| malformed("the body is no text"))?;
-    let is_decoded = output.is_base64_encoded == Some(true) && form.asks_for_binary();
+    let is_base64 = output.is_base64().ok_or_else(|| malformed("isBase64Encoded is neither true nor false"))?;
+    let is_decoded = is_base64 && form.asks_for_binary();
     let body = match text {
         Some(text) if is_decoded => payload::converted(text.as_bytes(), Conversion::ToBinary)?,
         Some(text) => Bytes::from(text.into_owned()),
@@ -77,8 +93,15 @@ pub(crate) fn error_of(answer: &Answer) -> Result<Option<String>, Fault> {
         error_message: String,
     }
     let failure = serde_json::from_slice::<Failure>(held(answer)).ok();
-    if failure.is_none() && !answer.status.is_success() {
-        return Err(failed(format!("the function was not invoked, status {}", answer.status.as_u16())));
+    // Some emulators report a function's own error with an error status.
+    let has_run = failure.is_some() || answer.headers.contains_key(&FUNCTION_ERROR);
+    if !answer.status.is_success() {
+        if !has_run {
+            return Err(rejection::fault(answer));
+        }
+        return Ok(Some(
+            failure.map_or_else(|| format!("status {}", answer.status.as_u16()), |failure| failure.error_message),
+        ));
     }
     Ok(failure.map(|failure| failure.error_message))
 }

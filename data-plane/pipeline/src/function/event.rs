@@ -191,6 +191,9 @@ fn request_context(values: &RequestValues<'_>) -> Value {
         "resourcePath": of(Of::ResourcePath),
         "stage": of(Of::Stage),
     });
+    if let Some(name) = values.route.and_then(|route| route.operation_name) {
+        context["operationName"] = name.into();
+    }
     if let Some(Authorized { decision, within }) = values.authorized {
         let mut authorizer = decision.context().clone();
         authorizer.insert("integrationLatency".into(), u64::try_from(within.as_millis()).unwrap_or(u64::MAX).into());

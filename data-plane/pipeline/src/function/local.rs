@@ -8,19 +8,23 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, StatusCode, header};
+use serde::de::IgnoredAny;
 use sluice_compile::{ContextVariable, HttpProxy, LocalFunction, ValueSource};
 use sluice_integrate::{Answer, Body, Call, Fault, FaultKind, Values};
 use tokio::time::timeout;
 
+use super::rejection::{self, INVALID_CONTENT, NOT_JSON};
 use super::{JSON, failed};
 use crate::core::Core;
 use crate::mapping::{HELD_BODY_BYTES_MAX, TRACE_ID};
 use crate::tally::StageName;
 
 const INVOCATION_TYPE: HeaderName = HeaderName::from_static("x-amz-invocation-type");
+const THROTTLED: &str = "TooManyRequestsException";
+const NO_FUNCTIONS: &str = "this data node runs no functions: see --limits-functions";
 
 /// An event for a function of this node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct LocalEvent {
     /// The event, which is JSON.
     pub payload: Bytes,
@@ -46,10 +50,27 @@ pub enum Outcome {
 /// A function at work. Whoever drops it takes an event back that no process has yet; one that has it ends its work all the same.
 pub type Running = Pin<Box<dyn Future<Output = Outcome>>>;
 
+/// The reason why an asynchronous event was not accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NotQueued {
+    /// The queue has reached a limit.
+    Full,
+    /// The queue accepts no events.
+    Closed,
+}
+
 /// Runs functions on this node.
 pub trait LocalFunctions: Send + Sync {
     /// Hands an event to a function, at once and not when the outcome is asked for.
     fn invoke(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Running;
+
+    /// Queues an asynchronous event. The implementation runs it, retries it and reports its loss.
+    ///
+    /// # Errors
+    /// The event was not accepted and will not run.
+    fn enqueue(&self, _function: &Arc<LocalFunction>, _event: LocalEvent) -> Result<(), NotQueued> {
+        Err(NotQueued::Closed)
+    }
 }
 
 /// Invokes `function` by `backend`, which has the integration's time and the headers of the invocation.
@@ -60,8 +81,9 @@ pub(super) async fn invoke(
     mut call: Call<'_>,
 ) -> Result<Answer, Fault> {
     let trace_id = call.trace_id.or_else(|| call.headers.get(&TRACE_ID));
+    let payload = core.upstreams.hold(&mut call.body, HELD_BODY_BYTES_MAX).await?;
     let event = LocalEvent {
-        payload: core.upstreams.hold(&mut call.body, HELD_BODY_BYTES_MAX).await?,
+        payload: if payload.is_empty() { Bytes::from_static(b"{}") } else { payload },
         request_id: value(call.values, &ValueSource::Context(ContextVariable::RequestId)),
         trace_id: trace_id.and_then(|id| id.to_str().ok()).unwrap_or_default().to_owned(),
         // Those of tests are not.
@@ -70,27 +92,39 @@ pub(super) async fn invoke(
             (call.api_id.into(), stage.into())
         }),
     };
+    if let Err(error) = serde_json::from_slice::<IgnoredAny>(&event.payload) {
+        return Ok(rejection::response(StatusCode::BAD_REQUEST, INVALID_CONTENT, &format!("{NOT_JSON}: {error}")));
+    }
+    let kind = backend.headers.iter().find(|header| header.name == INVOCATION_TYPE);
+    match kind.map(|kind| value(call.values, &kind.value)).as_deref() {
+        Some("Event") => return Ok(enqueue(core, function, event)),
+        Some("DryRun") => return Ok(answer(StatusCode::NO_CONTENT, Bytes::new())),
+        _ => {}
+    }
     let Some(functions) = &core.functions else {
-        let error = r#"{"errorType":"Sandbox.Unavailable","errorMessage":"this data node runs no functions: see --limits-functions"}"#;
-        return Ok(failed(Bytes::from_static(error.as_bytes())));
+        return Ok(failed(format!(r#"{{"errorType":"Sandbox.Unavailable","errorMessage":"{NO_FUNCTIONS}"}}"#).into()));
     };
     let running = functions.invoke(function, event);
-    let kind = backend.headers.iter().find(|header| header.name == INVOCATION_TYPE);
-    if kind.is_some_and(|kind| value(call.values, &kind.value) == "Event") {
-        // Nobody waits, and the function is to have it all the same.
-        tokio::task::spawn_local(running);
-        return Ok(answer(StatusCode::ACCEPTED, Bytes::new()));
-    }
     let left = backend.timeout.saturating_sub(call.began.elapsed());
     let late = |_| Fault::new(FaultKind::Timeout, "the function has not answered within the integration's time");
     Ok(match timeout(left, running).await.map_err(late)? {
         Outcome::Returned(payload) => answer(StatusCode::OK, core.upstreams.keep(payload)?),
         Outcome::Failed(error) => failed(error),
-        Outcome::Throttled => {
-            let error = r#"{"Reason":"ConcurrentInvocationLimitExceeded","Type":"User","message":"Rate Exceeded."}"#;
-            answer(StatusCode::TOO_MANY_REQUESTS, Bytes::from_static(error.as_bytes()))
-        }
+        Outcome::Throttled => rejection::response(StatusCode::TOO_MANY_REQUESTS, THROTTLED, "Rate Exceeded."),
     })
+}
+
+/// Queues an asynchronous event. Only an event that is in the queue gets 202.
+fn enqueue(core: &Core, function: &Arc<LocalFunction>, event: LocalEvent) -> Answer {
+    let unavailable = |message| rejection::response(StatusCode::SERVICE_UNAVAILABLE, "ServiceException", message);
+    match core.functions.as_ref().map(|functions| functions.enqueue(function, event)) {
+        Some(Ok(())) => answer(StatusCode::ACCEPTED, Bytes::new()),
+        Some(Err(NotQueued::Full)) => {
+            rejection::response(StatusCode::TOO_MANY_REQUESTS, THROTTLED, "the queue of asynchronous events is full")
+        }
+        Some(Err(NotQueued::Closed)) => unavailable("this data node accepts no asynchronous events"),
+        None => unavailable(NO_FUNCTIONS),
+    }
 }
 
 fn answer(status: StatusCode, payload: Bytes) -> Answer {

@@ -23,7 +23,8 @@ pub(super) struct Stage<'a>(pub(super) &'a RequestValues<'a>);
 pub(super) struct Sent<'a>(pub(super) &'a RequestValues<'a>);
 
 /// What `$context` shows as a whole.
-const NAMES: [&str; 15] = [
+const NAMES: [&str; 16] = [
+    "accountId",
     "apiId",
     "deploymentId",
     "domainName",

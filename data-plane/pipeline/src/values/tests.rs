@@ -35,6 +35,7 @@ impl Asked {
                 path_start: 4,
             },
             stage: Some(StageView {
+                account_id: "123456789012",
                 api_id: "abc",
                 name: "dev",
                 deployment_id: "d1",
@@ -44,6 +45,7 @@ impl Asked {
             route: Some(RouteView {
                 resource_id: "r1",
                 resource_path: "/pets/{id}",
+                operation_name: None,
                 names: &names,
                 captured: Captured::Kept(&captured),
             }),

@@ -49,3 +49,10 @@ name: a Base64 body stays what it is where the API has no binary media types
 request: {headers: {Accept: image/png}}
 backend: {body: '{"body": "iVBORw0KGgo=", "isBase64Encoded": true}'}
 answer: {status: 200, body: iVBORw0KGgo=}
+---
+name: base64Encoded is another name for isBase64Encoded, and may be a string
+source: AWS SAM CLI, pull request 2941
+api: {x-amazon-apigateway-binary-media-types: [image/png]}
+request: {headers: {Accept: image/png}}
+backend: {body: '{"body": "iVBORw0KGgo=", "base64Encoded": "true"}'}
+answer: {status: 200, body: {base64: iVBORw0KGgo=}}

@@ -30,6 +30,7 @@ upstream:
   body:
     json:
       requestContext:
+        accountId: '000000000000'
         apiId: abcdef1234
         deploymentId: '*'
         domainName: abcdef1234.execute-api.localhost
@@ -76,9 +77,23 @@ api: {x-amazon-apigateway-binary-media-types: [image/png]}
 request: {line: POST /pets/7, headers: {Content-Type: application/json}, body: '{"id": 7}'}
 upstream: {body: {json: {body: '{"id": 7}', isBase64Encoded: false}}}
 ---
-name: a variable of the stage names the function, and a qualifier says nothing
+name: a variable of the stage names the function, and the qualifier is forwarded
 source: Set up stage variables in Amazon API Gateway, Lambda function names
 stage: {variables: {function: backend}}
 integration:
   uri: arn:aws:apigateway:eu-west-1:lambda:path/2015-03-31/functions/arn:aws:lambda:eu-west-1:123456789012:function:${stageVariables.function}:live/invocations
-upstream: {body: {json: {stageVariables: {function: backend}}}}
+upstream:
+  line: POST /2015-03-31/functions/backend/invocations?Qualifier=live
+  body: {json: {stageVariables: {function: backend}}}
+---
+name: a variable of the stage selects the alias
+source: Set up stage variables in Amazon API Gateway, Lambda function names
+stage: {variables: {alias: beta}}
+integration:
+  uri: arn:aws:apigateway:eu-west-1:lambda:path/2015-03-31/functions/arn:aws:lambda:eu-west-1:123456789012:function:backend:${stageVariables.alias}/invocations
+upstream: {line: 'POST /2015-03-31/functions/backend/invocations?Qualifier=beta', body: {json: {}}}
+---
+name: the path in the URI may start with a slash
+source: LocalStack, test_api_gateway_lambda_integration_aws_type, validated on AWS
+integration: {uri: 'arn:aws:apigateway:eu-west-1:lambda:path//2015-03-31/functions/backend/invocations'}
+upstream: {body: {json: {}}}

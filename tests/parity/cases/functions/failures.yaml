@@ -29,8 +29,15 @@ backend: {body: '{"statusCode": 200, "body": {"id": 7}}'}
 name: a function that ends with an error fails
 backend: {headers: {X-Amz-Function-Error: Unhandled}, body: '{"errorMessage": "boom", "errorType": "Error"}'}
 ---
-name: a function that its endpoint does not know fails
+name: an invocation of a function that Lambda does not know gives 500
+source: Handling errors with an API Gateway API, in the Lambda guide
 backend: {status: 404, body: '{"Message": "Function not found"}'}
+answer: {status: 500}
+---
+name: an invocation that Lambda throttles gives 500
+source: Handling errors with an API Gateway API, in the Lambda guide
+backend: {status: 429, headers: {X-Amzn-ErrorType: TooManyRequestsException}, body: '{"message": "Rate Exceeded."}'}
+answer: {status: 500}
 ---
 name: a gateway response of the API is in the place of the failure
 source: Gateway response types for API Gateway

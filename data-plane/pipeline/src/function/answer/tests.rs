@@ -60,5 +60,21 @@ fn a_function_has_failed_whose_answer_has_the_message_of_an_error() {
     assert_eq!(error(200, r#"{"errorMessage": "no", "errorType": "E"}"#), Ok(Some("no".into())));
     assert_eq!(error(502, r#"{"errorMessage": "no"}"#), Ok(Some("no".into())), "an emulator's way to say it");
     assert_eq!([error(200, r#"{"id": 7}"#), error(202, ""), error(200, "[1]")], [const { Ok(None) }; 3]);
-    assert_eq!(error(404, r#"{"Message": "Function not found"}"#), Err(FaultKind::FunctionFailed));
+    assert_eq!(error(404, r#"{"Message": "Function not found"}"#), Err(FaultKind::FunctionRejected));
+}
+
+#[test]
+fn the_base64_flag_has_two_names_and_may_be_a_string() {
+    for (fields, expected) in [
+        ("", Some(false)),
+        (r#""isBase64Encoded": "True""#, Some(true)),
+        (r#""isBase64Encoded": "false""#, Some(false)),
+        (r#""base64Encoded": true"#, Some(true)),
+        (r#""base64Encoded": false, "isBase64Encoded": true"#, Some(false)),
+        (r#""base64Encoded": null, "isBase64Encoded": true"#, Some(true)),
+        (r#""isBase64Encoded": "yes""#, None),
+        (r#""base64Encoded": 1"#, None),
+    ] {
+        assert_eq!(output(&format!("{{{fields}}}")).unwrap().is_base64(), expected, "{fields}");
+    }
 }

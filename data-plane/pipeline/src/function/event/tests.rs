@@ -72,7 +72,7 @@ fn an_event_has_the_fields_of_aws_and_null_for_what_is_empty() {
         "pathParameters": {"id": "a%20b"},
         "stageVariables": null,
         "requestContext": {
-            "accountId": null,
+            "accountId": "123456789012",
             "apiId": "abc",
             "deploymentId": "d1",
             "domainName": "abc.execute-api.localhost",
