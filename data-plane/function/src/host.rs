@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use sluice_compile::LocalFunction;
 use sluice_model::Digest;
-use sluice_pipeline::{LineSink, LocalEvent, LocalFunctions, Outcome, Running, SnapshotSource};
+use sluice_pipeline::{LineSink, LocalEvent, LocalFunctions, NotQueued, Outcome, Running, SnapshotSource};
 use sluice_telemetry::{Counter, Gauge, Metrics, bound, metric};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -20,8 +20,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::FunctionSettings;
+use crate::backlog::{AsyncEvent, Backlog, EVENTS_MAX};
 use crate::code::Code;
 use crate::error::error;
+use crate::event_queue::{EventQueue, Queued};
 use crate::logs::Logs;
 use crate::pool::{Call, Pool};
 use crate::printed::Sinks;
@@ -39,6 +41,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub struct Functions {
     calls: mpsc::Sender<Call>,
+    events: mpsc::Sender<AsyncEvent>,
+    backlog: Backlog,
     throttled: Counter,
 }
 
@@ -51,10 +55,21 @@ impl LocalFunctions for Functions {
             if !is_sent {
                 return Outcome::Throttled;
             }
-            let stopping = |_| Outcome::Failed(error("Sandbox.Stopped", "the data node is stopping"));
-            outcome.await.unwrap_or_else(stopping)
+            outcome_of(outcome).await
         })
     }
+
+    fn enqueue(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<(), NotQueued> {
+        let slot = self.events.try_reserve().map_err(|_| {
+            self.backlog.reject(if self.events.is_closed() { NotQueued::Closed } else { NotQueued::Full })
+        })?;
+        slot.send(self.backlog.admit(function, event)?);
+        Ok(())
+    }
+}
+
+async fn outcome_of(reply: oneshot::Receiver<Outcome>) -> Outcome {
+    reply.await.unwrap_or_else(|_| Outcome::Failed(error("Sandbox.Stopped", "the data node is stopping")))
 }
 
 /// Has the functions of a node run.
@@ -62,6 +77,11 @@ impl LocalFunctions for Functions {
 pub struct Host {
     settings: FunctionSettings,
     calls: mpsc::Receiver<Call>,
+    events: mpsc::Receiver<AsyncEvent>,
+    backlog: Backlog,
+    queue: EventQueue,
+    /// Asynchronous events that are with a pool.
+    attempts: JoinSet<(Queued, Outcome)>,
     news: mpsc::Receiver<(Digest, News)>,
     telling: mpsc::Sender<(Digest, News)>,
     warden: Warden,
@@ -82,15 +102,22 @@ impl Host {
     pub fn new(settings: FunctionSettings, metrics: &Metrics) -> (Functions, Self) {
         let (calling, calls) = mpsc::channel(QUEUE);
         let (telling, news) = mpsc::channel(NEWS);
+        let (enqueuing, events) = mpsc::channel(EVENTS_MAX);
+        let logs = Logs::default();
+        let backlog = Backlog::new(logs.clone(), metrics);
         Code::remove_leftovers(&settings.folder);
         let throttled = metrics.counter(&metric::BOUNDS_HIT, &[bound::FUNCTION_EVENTS]);
         let host = Self {
             settings,
             calls,
+            events,
+            backlog: backlog.clone(),
+            queue: EventQueue::default(),
+            attempts: JoinSet::new(),
             news,
             telling,
             warden: Warden::default(),
-            logs: Logs::default(),
+            logs,
             pools: HashMap::new(),
             processes: JoinSet::new(),
             running: 0,
@@ -99,7 +126,7 @@ impl Host {
             throttled: throttled.clone(),
             crowded: metrics.counter(&metric::BOUNDS_HIT, &[bound::FUNCTIONS]),
         };
-        (Functions { calls: calling, throttled }, host)
+        (Functions { calls: calling, events: enqueuing, backlog, throttled }, host)
     }
 
     /// The same, which gives what functions write for requests to `sinks`.
@@ -114,6 +141,11 @@ impl Host {
         self.logs.clone()
     }
 
+    /// Returns the asynchronous events that have not finished.
+    pub fn backlog(&self) -> Backlog {
+        self.backlog.clone()
+    }
+
     /// Runs the functions of `source` until `stop`; their processes have ended then.
     pub async fn run(mut self, source: Arc<dyn SnapshotSource>, stop: CancellationToken) {
         let mut looks = interval(LOOK_EVERY);
@@ -124,11 +156,46 @@ impl Host {
                 Some(call) = self.calls.recv() => self.take(call),
                 Some((function, news)) = self.news.recv() => self.hear(function, news),
                 Some(_) = self.processes.join_next() => {}
-                _ = looks.tick() => self.look(&*source),
+                Some(event) = self.events.recv() => {
+                    self.queue.push(event, Instant::now());
+                    self.start_events(&*source);
+                }
+                Some(Ok((event, outcome))) = self.attempts.join_next() => {
+                    self.queue.finish(event, &outcome, Instant::now());
+                    self.start_events(&*source);
+                }
+                _ = looks.tick() => {
+                    self.look(&*source);
+                    self.retry_events(&*source);
+                }
                 () = stop.cancelled() => break,
             }
         }
         self.processes.shutdown().await;
+        self.attempts.shutdown().await;
+    }
+
+    fn retry_events(&mut self, source: &dyn SnapshotSource) {
+        if self.backlog.is_draining() {
+            self.queue.release_all();
+        } else {
+            self.queue.release_due(Instant::now());
+        }
+        self.start_events(source);
+    }
+
+    /// Passes asynchronous events to their pools, up to each function's concurrency.
+    fn start_events(&mut self, source: &dyn SnapshotSource) {
+        let served = source.load();
+        let current = |name: &str| {
+            let mut functions = served.as_ref()?.snapshot.local_functions();
+            functions.find(|function| function.document.function_name == name).cloned()
+        };
+        for (function, queued) in self.queue.start(current, Instant::now()) {
+            let (reply, outcome) = oneshot::channel();
+            self.take(Call { function, event: queued.accepted.event.clone(), reply });
+            self.attempts.spawn(async move { (queued, outcome_of(outcome).await) });
+        }
     }
 
     fn take(&mut self, call: Call) {

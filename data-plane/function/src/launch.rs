@@ -25,6 +25,9 @@ const WARDEN: &str = "sluice-function-warden";
 const THIS_PROGRAM: &str = "/proc/self/exe";
 /// In the place of a user.
 const SAME_USER: &str = "-";
+/// Prefixed to a function's variables until its program starts. The launcher may run as root, and must not obey variables such as
+/// `LD_PRELOAD` or `LD_LIBRARY_PATH`.
+pub(crate) const VARIABLE_PREFIX: &str = "FUNCTION_";
 /// Files that a function may open. AWS: 1,024.
 const FILES_MAX: u64 = 1_024;
 
@@ -38,9 +41,14 @@ pub struct FunctionUser {
 }
 
 /// The command that launches `program`, which leads a group of its own.
-pub(crate) fn command(program: &[OsString], user: Option<FunctionUser>) -> Command {
+pub(crate) fn command<'a>(
+    program: &[OsString],
+    user: Option<FunctionUser>,
+    environment: impl Iterator<Item = (&'a str, OsString)>,
+) -> Command {
     let mut command = Command::new(THIS_PROGRAM);
-    command.arg0(FUNCTION).process_group(0);
+    command.arg0(FUNCTION).process_group(0).env_clear();
+    command.envs(environment.map(|(name, value)| (format!("{VARIABLE_PREFIX}{name}"), value)));
     command.arg(user.map_or_else(|| SAME_USER.to_owned(), |user| format!("{}:{}", user.uid, user.gid)));
     command.args(program);
     command
@@ -81,7 +89,9 @@ fn launched(mut arguments: impl Iterator<Item = OsString>) -> Result<Infallible,
         become_user(&user.to_string_lossy()).ok_or_else(missing)??;
     }
     let program = arguments.next().ok_or_else(missing)?;
-    Err(Command::new(program).args(arguments).exec())
+    let environment = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(VARIABLE_PREFIX)?.to_owned(), value)));
+    Err(Command::new(program).args(arguments).env_clear().envs(environment).exec())
 }
 
 /// Leaves the node's user for good; `None` where this is no user.

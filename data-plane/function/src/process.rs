@@ -17,7 +17,8 @@ use sluice_model::{Digest, limits};
 use sluice_pipeline::{LocalEvent, Outcome};
 use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, interval_at, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::warn;
 
 use crate::code::Code;
 use crate::error::{error, exited, out_of_memory, timed_out};
@@ -33,8 +34,10 @@ use crate::warden::{Group, Warden};
 
 /// For a process to ask for its first event, beside the function's own time. AWS: 10 s, and then again with that.
 const INIT_MAX: Duration = Duration::from_secs(10);
-/// Between two looks at the memory of a process that works.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The time between memory checks of a process that starts or has an event.
+const BUSY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The same for an idle process, whose timers and threads keep running.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// For a process that was killed to be gone.
 const GONE_WITHIN: Duration = Duration::from_secs(5);
 
@@ -93,7 +96,7 @@ impl Start {
         let code = code.await?;
         let api = RuntimeApi::new().await.map_err(failed)?;
         let own = (&*self.folder, self.user);
-        let mut command = program::command(&function.document, code.folder(), api.address, own)?;
+        let mut command = program::command(&function, code.folder(), api.address, own)?;
         let (output, writer) = Output::new().map_err(failed)?;
         command.stdin(Stdio::null()).stdout(writer.try_clone().map_err(failed)?).stderr(writer);
         let child = Command::from(command).kill_on_drop(true).spawn().map_err(failed)?;
@@ -108,6 +111,7 @@ impl Start {
             request_id: String::new(),
             printed: Printed::default(),
             last_line: String::new(),
+            memory_checked: Instant::now(),
         };
         Ok(Process { api, program })
     }
@@ -149,7 +153,10 @@ impl Process {
                 Ok(call) => call.ok(),
                 Err(_) => {
                     given.close();
-                    given.try_recv().ok()
+                    if let Ok(call) = given.try_recv() {
+                        start.tell(News::Returned(call)).await;
+                    }
+                    None
                 }
             };
             // Without a call it is not wanted any more.
@@ -188,7 +195,7 @@ impl Process {
 
     /// Has the process answer a call; `next` is where it waits for it.
     async fn answer(&mut self, call: Call, next: oneshot::Sender<Given>) -> After {
-        let (function, time) = (&call.function.document, self.program.timeout());
+        let (function, time) = (&*call.function, self.program.timeout());
         let given = Given {
             payload: call.event.payload.clone(),
             request_id: call.event.request_id.clone(),
@@ -268,6 +275,8 @@ struct Running {
     printed: Printed,
     /// What it said last.
     last_line: String,
+    /// The time of the last memory check. It spans events, so that short ones are checked too.
+    memory_checked: Instant,
 }
 
 /// How a program ends while something is expected of it.
@@ -278,26 +287,42 @@ enum End {
 }
 
 impl Running {
-    /// Does `work` while the program is watched. Without an end of its time it is idle, and its memory is not looked at.
+    /// Does `work` while the program is watched. Without a deadline the program is idle.
     async fn during<T>(&mut self, work: impl Future<Output = T>, until: Option<Instant>) -> Result<T, End> {
         let mut work = std::pin::pin!(work);
-        let mut looks = interval_at(Instant::now() + LOOK_EVERY, LOOK_EVERY);
-        let most = u64::from(program::memory_mib(&self.function.document).unsigned_abs());
+        let check_interval = if until.is_some() { BUSY_CHECK_INTERVAL } else { IDLE_CHECK_INTERVAL };
         loop {
-            // All branches are cancel-safe: they wait, and what they wait for stays. What the program did before it ended counts.
+            // All branches are cancel-safe. Output comes last, so that a flood of it cannot postpone the limits.
             tokio::select! {
                 biased;
                 done = &mut work => return Ok(done),
                 status = self.child.wait() => return Err(End::Exited(status.unwrap_or_default())),
-                () = self.output.readable() => self.read(),
-                _ = looks.tick(), if until.is_some() => {
-                    if self.child.id().is_some_and(|process| resident_mib(process) > most) {
+                () = sleep_until(self.memory_checked + check_interval) => {
+                    if self.exceeds_memory() {
+                        if until.is_none() {
+                            self.report_idle_out_of_memory();
+                        }
                         return Err(End::OutOfMemory);
                     }
                 }
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Err(End::TimedOut),
+                () = self.output.readable() => self.read(),
             }
         }
+    }
+
+    fn exceeds_memory(&mut self) -> bool {
+        self.memory_checked = Instant::now();
+        let limit = u64::from(program::memory_mib(&self.function.document).unsigned_abs());
+        self.child.id().is_some_and(|process| resident_mib(process) > limit)
+    }
+
+    /// No caller gets this error, so it goes to the logs.
+    fn report_idle_out_of_memory(&self) {
+        let function = &self.function.document.function_name;
+        let reason = out_of_memory(program::memory_mib(&self.function.document));
+        self.logs.write(function, "", &format!("{reason} while it was idle"));
+        warn!(%function, reason, "idle function process exceeded its memory limit");
     }
 
     fn is_alive(&mut self) -> bool {

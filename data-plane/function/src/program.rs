@@ -1,7 +1,7 @@
 //! Which program runs a function, and what it is told by its environment.
 //!
 //! AWS: "Lambda runtimes" for the ids, "Defined runtime environment variables". Promise: nothing of the node's own environment
-//! reaches a function but where programs are found. Absent: limits (`launch`).
+//! reaches a function but the search paths for programs and packages. Absent: limits (`launch`).
 
 use std::ffi::{OsStr, OsString};
 use std::fs::Permissions;
@@ -10,6 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use sluice_compile::LocalFunction;
 use sluice_model::limits;
 use sluice_proto::model::Function;
 
@@ -19,8 +20,6 @@ use crate::launch::{self, FunctionUser};
 /// What runs handlers for Node.js.
 const NODEJS: &str = include_str!("nodejs.cjs");
 const NODEJS_FILE: &str = "nodejs.cjs";
-/// Where AWS's own functions would be; the ARNs of functions here name no account.
-const REGION: &str = "us-east-1";
 /// Of the memory of a function, what its heap may have: the rest is the program's own.
 const HEAP_PERCENT: i32 = 90;
 
@@ -30,8 +29,9 @@ pub(crate) fn memory_mib(function: &Function) -> i32 {
 }
 
 /// The ARN that a function sees as its own.
-pub(crate) fn arn(function: &Function) -> String {
-    format!("arn:aws:lambda:{REGION}:000000000000:function:{}", function.function_name)
+pub(crate) fn arn(LocalFunction { document, account, .. }: &LocalFunction) -> String {
+    let (partition, region, id) = (account.partition(), account.region(), account.id());
+    format!("arn:{partition}:lambda:{region}:{id}:function:{}", document.function_name)
 }
 
 /// The command that runs a function whose code is in `folder` and whose events come from `api`. `own` is a folder for files of ours, and
@@ -40,7 +40,7 @@ pub(crate) fn arn(function: &Function) -> String {
 /// # Errors
 /// What is missing on this node, and what to do.
 pub(crate) fn command(
-    function: &Function,
+    LocalFunction { document: function, account, .. }: &LocalFunction,
     folder: &Path,
     api: SocketAddr,
     (own, user): (&Path, Option<FunctionUser>),
@@ -71,14 +71,34 @@ pub(crate) fn command(
             vec![bootstrap.into()]
         }
     };
-    let mut command = launch::command(&program, user);
-    command.current_dir(folder).env_clear();
-    // Without a region no client of AWS starts. AWS sets the function's own; here it may call services of any.
-    command.env("AWS_REGION", REGION).env("AWS_DEFAULT_REGION", REGION);
-    command.env("LANG", "en_US.UTF-8").env("TZ", ":UTC");
-    command.envs(variables.into_iter().flatten());
-    command.env("PATH", path).envs(reserved(function, folder, api));
+    // A function may set another region: it can call services in any.
+    let region = account.region();
+    let defaults = [("AWS_REGION", region), ("AWS_DEFAULT_REGION", region), ("LANG", "en_US.UTF-8"), ("TZ", ":UTC")];
+    let configured = variables.into_iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()));
+    let environment = defaults.into_iter().chain(configured).map(|(name, value)| (name, OsString::from(value)));
+    let environment = environment.chain([("PATH", path)]).chain(search_paths(function, folder));
+    let mut command = launch::command(&program, user, environment.chain(reserved(function, folder, api)));
+    command.current_dir(folder);
     Ok(command)
+}
+
+/// Returns the search paths for libraries and packages. Each has the function's own value, its code, the directory of Lambda's
+/// layers, and the data node's packages, which stand in for the SDK that Lambda provides.
+fn search_paths(function: &Function, folder: &Path) -> Vec<(&'static str, OsString)> {
+    let search_path = |name: &'static str, directories: &[&Path], inherited: Option<OsString>| {
+        let own = function.environment.as_ref().and_then(|environment| environment.variables.get(name));
+        let directories = directories.iter().map(|directory| directory.as_os_str());
+        let parts = own.map(OsStr::new).into_iter().chain(directories).chain(inherited.as_deref());
+        (name, parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(OsStr::new(":")))
+    };
+    let packages = |name, layers: &str| search_path(name, &[folder, Path::new(layers)], std::env::var_os(name));
+    let mut paths = vec![search_path("LD_LIBRARY_PATH", &[folder, &folder.join("lib"), Path::new("/opt/lib")], None)];
+    if function.runtime.starts_with("nodejs") {
+        paths.push(packages("NODE_PATH", "/opt/nodejs/node_modules"));
+    } else if function.runtime.starts_with("python") {
+        paths.push(packages("PYTHONPATH", "/opt/python"));
+    }
+    paths
 }
 
 /// What a function cannot set itself.
@@ -127,20 +147,24 @@ fn nodejs(own: &Path) -> Result<PathBuf, String> {
 
 #[cfg(test)]
 mod tests {
-    use sluice_proto::model::Environment;
+    use sluice_model::{AwsAccount, Digest};
+    use sluice_proto::model::{Account, Environment};
 
     use super::*;
 
-    fn function(runtime: &str, variables: &[(&str, &str)]) -> Function {
+    fn function(runtime: &str, variables: &[(&str, &str)]) -> LocalFunction {
         let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
         let (function_name, runtime, handler) = ("orders".into(), runtime.into(), "index.handler".into());
-        Function {
+        let document = Function {
             function_name,
             runtime,
             handler,
             environment: Some(Environment { variables }),
             ..Function::default()
-        }
+        };
+        let (account_id, region) = (Some("123456789012".into()), Some("cn-north-1".into()));
+        let account = AwsAccount::from_document(&Account { account_id, region, ..Account::default() });
+        LocalFunction { digest: Digest::of(b"f"), document, account }
     }
 
     #[test]
@@ -163,8 +187,15 @@ mod tests {
         let found = run("python3.12").unwrap();
         let words: Vec<_> = found.get_args().skip(1).map(|word| word.to_str().unwrap()).collect();
         assert_eq!(words, [&format!("{path}/python3"), "-m", "awslambdaric", "index.handler"]);
-        let variables: Vec<_> = found.get_envs().map(|(name, _)| name.to_str().unwrap()).collect();
-        assert!(variables.contains(&"AWS_LAMBDA_RUNTIME_API") && !variables.contains(&"HOME"), "{variables:?}");
+        // The launcher may run as root, so none of the variables has its real name yet.
+        let variable = |name: &str| {
+            let mut all = found.get_envs().map(|(name, value)| (name.to_str().unwrap(), value.unwrap()));
+            all.find(|(found, _)| found.strip_prefix(launch::VARIABLE_PREFIX).unwrap() == name).map(|(_, value)| value)
+        };
+        assert!(variable("AWS_LAMBDA_RUNTIME_API").is_some() && variable("HOME").is_none());
+        assert_eq!(variable("AWS_REGION").unwrap(), "cn-north-1");
+        assert_eq!(variable("LD_LIBRARY_PATH").unwrap(), &*format!("{path}:{path}/lib:/opt/lib"));
+        assert_eq!(arn(&function("", &[])), "arn:aws-cn:lambda:cn-north-1:123456789012:function:orders");
         program("node");
         run("nodejs20.x").unwrap();
         assert_eq!(std::fs::read_to_string(folder.join(NODEJS_FILE)).unwrap(), NODEJS);

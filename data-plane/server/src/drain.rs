@@ -10,8 +10,12 @@ use std::{
 };
 
 use sluice_follow::{Order, Standing};
+use sluice_function::Backlog;
 use sluice_pipeline::tally::CoreTally;
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 use tracing::info;
 
 use crate::traffic::Lifecycle;
@@ -26,6 +30,8 @@ pub(crate) struct Drain {
     delay: Duration,
     since: Mutex<Option<Instant>>,
     cores: Vec<Arc<CoreTally>>,
+    /// Asynchronous function events, and how long a stopping node waits for them.
+    events: Option<(Backlog, Duration)>,
 }
 
 impl std::fmt::Debug for Drain {
@@ -36,7 +42,20 @@ impl std::fmt::Debug for Drain {
 
 impl Drain {
     pub(crate) fn new(lifecycle: watch::Sender<Lifecycle>, delay: Duration, cores: Vec<Arc<CoreTally>>) -> Self {
-        Self { lifecycle, delay, since: Mutex::default(), cores }
+        Self { lifecycle, delay, since: Mutex::default(), cores, events: None }
+    }
+
+    /// Also drains the asynchronous events of functions.
+    pub(crate) fn with_events(self, backlog: Option<Backlog>, limit: Duration) -> Self {
+        Self { events: backlog.map(|backlog| (backlog, limit)), ..self }
+    }
+
+    /// Waits for asynchronous events. They share the drain timeout, which starts at `closed`, with requests in flight.
+    pub(crate) async fn finish_events(&self, closed: Instant) {
+        if let Some((backlog, limit)) = &self.events {
+            // Each event that is left logs its own loss.
+            let _ = timeout(limit.saturating_sub(closed.elapsed()), backlog.emptied()).await;
+        }
     }
 
     /// Does what the cluster orders, and says where the node stands, until it is dropped, which it may be at any time.
@@ -80,6 +99,7 @@ impl Drain {
         });
         if begun {
             *self.since() = Some(Instant::now());
+            self.events.iter().for_each(|(backlog, _)| backlog.set_draining(true));
             info!(delay_s = self.delay.as_secs(), "data node drains");
         }
     }
@@ -94,11 +114,12 @@ impl Drain {
         });
         if undone {
             *self.since() = None;
+            self.events.iter().for_each(|(backlog, _)| backlog.set_draining(false));
             info!("data node serves again");
         }
     }
 
-    /// Waits for the announced time, then until no client is connected.
+    /// Waits for the announced time, then until no client is connected and no asynchronous event is pending.
     async fn until_empty(&self) {
         sleep(self.left()).await;
         self.lifecycle.send_if_modified(|now| {
@@ -108,6 +129,9 @@ impl Drain {
         });
         while self.connected() > 0 {
             sleep(LOOK_EVERY).await;
+        }
+        if let Some((backlog, _)) = &self.events {
+            backlog.emptied().await;
         }
     }
 

@@ -131,6 +131,7 @@ impl DataNode {
         metrics.gauge(&metric::BUILD, &[env!("CARGO_PKG_VERSION")]).set(1.0);
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let logs = host.as_ref().map(Host::logs).unwrap_or_default();
+        let backlog = host.as_ref().map(Host::backlog);
         if let Some(tests) = configuration.tests() {
             tasks.spawn(tester::run(Arc::clone(&shared), logs.clone(), tests, stop.clone()));
         }
@@ -165,7 +166,8 @@ impl DataNode {
         let addresses = sockets.addresses;
         info!(?addresses, cores = cores.len(), "data node started");
         let tallies = cores.iter().map(|core| Arc::clone(&core.tally)).collect();
-        let drain = Arc::new(Drain::new(lifecycle, settings.drain_delay, tallies));
+        let drain = Drain::new(lifecycle, settings.drain_delay, tallies);
+        let drain = Arc::new(drain.with_events(backlog, settings.drain_timeout));
         let obeying = configuration.orders().map(|(orders, standing)| {
             let drain = Arc::clone(&drain);
             AbortOnDropHandle::new(tokio::spawn(async move { drain.obey(orders, standing).await }))
@@ -223,11 +225,13 @@ impl DataNode {
             peers.leave();
         }
         self.drain.close().await;
+        let closed = Instant::now();
         for core in self.cores {
             // The thread ends right behind the sender of this.
             let _ = core.ended.await;
             let _ = tokio::task::spawn_blocking(|| core.thread.join()).await;
         }
+        self.drain.finish_events(closed).await;
         if let Some(peers) = self.peers {
             peers.stop().await;
         }

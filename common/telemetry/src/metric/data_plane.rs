@@ -263,6 +263,20 @@ pub const SPOOLED_BYTES: Metric = metric(
 /// Processes of functions.
 pub const FUNCTION_PROCESSES: Metric =
     metric("sluice_function_processes", Unit::Count, "processes of functions that this node runs", &[]);
+/// Asynchronous function events by outcome.
+pub const FUNCTION_ASYNC_EVENTS: Metric = metric(
+    "sluice_function_async_events_total",
+    Unit::Count,
+    "asynchronous function events that were accepted, rejected, retried, succeeded or dropped",
+    &["outcome"],
+);
+/// Asynchronous function events that have not finished.
+pub const FUNCTION_ASYNC_EVENTS_PENDING: Metric = metric(
+    "sluice_function_async_events_pending",
+    Unit::Count,
+    "accepted asynchronous function events that are queued, running or waiting for a retry",
+    &[],
+);
 /// Time to compile a change.
 pub const COMPILE_SECONDS: Metric =
     metric("sluice_compile_seconds", Unit::Seconds, "time to compile a change of configuration", &[]);

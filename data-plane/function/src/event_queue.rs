@@ -1,0 +1,109 @@
+//! Scheduling and retries of asynchronous events.
+//!
+//! AWS, "Asynchronous invocation": a failed event runs again after one minute and once more after two further minutes, and expires
+//! after six hours. A function is given only as many events at once as it has processes, so a long queue does not block its
+//! synchronous calls. The caller supplies the time.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use sluice_compile::LocalFunction;
+use sluice_pipeline::Outcome;
+
+use crate::backlog::AsyncEvent;
+use crate::pool::processes_max;
+
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(120)];
+const AGE_MAX: Duration = Duration::from_secs(6 * 3600);
+
+/// An event in the queue, or running.
+#[derive(Debug)]
+pub(crate) struct Queued {
+    pub(crate) accepted: AsyncEvent,
+    expires: Instant,
+}
+
+/// The asynchronous events of all functions.
+#[derive(Debug, Default)]
+pub(crate) struct EventQueue {
+    functions: HashMap<String, FunctionQueue>,
+    /// Events that wait for a retry, with its time.
+    delayed: Vec<(Instant, Queued)>,
+}
+
+#[derive(Debug, Default)]
+struct FunctionQueue {
+    ready: VecDeque<Queued>,
+    running: usize,
+}
+
+impl EventQueue {
+    pub(crate) fn push(&mut self, accepted: AsyncEvent, now: Instant) {
+        self.make_ready(Queued { accepted, expires: now + AGE_MAX });
+    }
+
+    /// Takes the events that can start, each with the function that runs it: the `current` one of its name, or else the one for
+    /// which it was accepted.
+    pub(crate) fn start(
+        &mut self,
+        current: impl Fn(&str) -> Option<Arc<LocalFunction>>,
+        now: Instant,
+    ) -> Vec<(Arc<LocalFunction>, Queued)> {
+        let mut started = Vec::new();
+        for (name, queue) in &mut self.functions {
+            let current = current(name);
+            while let Some(next) = queue.ready.pop_front() {
+                if now >= next.expires {
+                    next.accepted.discard("it was queued for more than 6 hours");
+                    continue;
+                }
+                let function = Arc::clone(current.as_ref().unwrap_or(&next.accepted.function));
+                if queue.running >= processes_max(&function.document) {
+                    queue.ready.push_front(next);
+                    break;
+                }
+                queue.running += 1;
+                started.push((function, next));
+            }
+        }
+        self.functions.retain(|_, queue| queue.running > 0 || !queue.ready.is_empty());
+        started
+    }
+
+    /// Records the outcome of an event that [`EventQueue::start`] returned.
+    pub(crate) fn finish(&mut self, mut event: Queued, outcome: &Outcome, now: Instant) {
+        if let Some(queue) = self.functions.get_mut(event.accepted.function_name()) {
+            queue.running -= 1;
+        }
+        match (outcome, RETRY_DELAYS.get(event.accepted.failures)) {
+            (Outcome::Returned(_), _) => event.accepted.succeed(),
+            // The function did not run, so this is no attempt.
+            (Outcome::Throttled, _) => self.delayed.push((now, event)),
+            (Outcome::Failed(_), Some(delay)) => {
+                event.accepted.failures += 1;
+                event.accepted.count_retry();
+                self.delayed.push((now + *delay, event));
+            }
+            (Outcome::Failed(_), None) => event.accepted.discard("the function failed 3 times"),
+        }
+    }
+
+    /// Makes the events ready whose retry is due at `now`.
+    pub(crate) fn release_due(&mut self, now: Instant) {
+        let due: Vec<_> = self.delayed.extract_if(.., |(at, _)| *at <= now).collect();
+        due.into_iter().for_each(|(_, event)| self.make_ready(event));
+    }
+
+    /// Makes all events ready that wait for a retry.
+    pub(crate) fn release_all(&mut self) {
+        std::mem::take(&mut self.delayed).into_iter().for_each(|(_, event)| self.make_ready(event));
+    }
+
+    fn make_ready(&mut self, event: Queued) {
+        self.functions.entry(event.accepted.function_name().to_owned()).or_default().ready.push_back(event);
+    }
+}
+
+#[cfg(test)]
+mod tests;
