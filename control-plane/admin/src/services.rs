@@ -27,6 +27,7 @@ use crate::{
     files::Turns,
     fleet::Sessions,
     forward::{Forward, ForwardLayer, PeerCalls, Room},
+    functions::{FunctionHosts, sealing},
     imports::Imports,
     operators::{KnownOperators, NewcomerLayer},
     plan::Tools,
@@ -112,9 +113,9 @@ impl Services {
     }
 
     /// Keeps the cluster keys of this node those that the cluster has and, while this node leads, brings a rotation of them
-    /// to its end. Runs for as long as it is polled; may be dropped at any time.
+    /// to its end and seals function variables that are stored in plain text. Runs for as long as it is polled; may be dropped at any time.
     pub async fn keep_keys(self) {
-        rotation::run(self.admin).await;
+        tokio::join!(rotation::run(self.admin.clone()), sealing::run(self.admin));
     }
 
     /// Waits until imports, backups and whatever else outlives its caller have ended; new ones are still taken. Call it when the
@@ -128,7 +129,12 @@ impl Services {
 /// What all services share, over any replica.
 pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: AdminSettings) -> Admin<R> {
     let SoftState { sessions, alarm_progress } = soft_state;
-    let tools = Tools { schema: Schema::new(), secrets: Secrets::new(settings.keys), compiler: Compiler::default() };
+    let tools = Tools {
+        schema: Schema::new(),
+        secrets: Secrets::new(settings.keys),
+        compiler: Compiler::default(),
+        function_hosts: FunctionHosts(Arc::clone(&sessions)),
+    };
     let about = Arc::new(About { node_id: settings.node_id, certificate_lifetime: settings.certificate_lifetime });
     let (tools, imports, tasks) = (Arc::new(tools), Imports::default(), TaskTracker::new());
     let (rotation, strangers, turns) = (Arc::default(), Strangers::default(), Turns::default());

@@ -30,7 +30,7 @@ use sluice_rpc::admin::config_server::Config as _;
 use sluice_state::{Draft, MemoryTables, View};
 use tonic::{Request, Status};
 
-pub(crate) use self::founded::{certified, founded};
+pub(crate) use self::founded::{certified, founded, founded_at};
 pub(crate) use self::operations::*;
 use crate::{
     admin::Admin,

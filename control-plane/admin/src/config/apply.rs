@@ -14,6 +14,7 @@ use crate::{
     call::Call,
     commit::{Done, How, Intent, OnRace, Place, Weight, barrier, commit},
     files::{Files, Owner, plan_files},
+    functions::variables::mask_differences,
     ids::Ids,
     propose::now_ms,
     refused::Refused,
@@ -70,6 +71,7 @@ where
     let view = admin.replica.view();
     let stamp = call.stamp(now_ms(view.stamp()), None);
     let (mut objects, diagnostics) = aside(move || plan(view, &stamp, 0)).await??.told;
+    mask_differences(call, &mut objects);
     // Who applies the files makes other ids.
     objects.iter_mut().filter(|object| object.effect == "created").for_each(|object| object.id.clear());
     Ok(ApplyReply { objects, revision: None, diagnostics })

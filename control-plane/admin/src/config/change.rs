@@ -29,7 +29,7 @@ const LIGHT_OPERATIONS_MAX: usize = 4;
 type Told = (Vec<Answer>, Vec<Diagnostic>);
 
 /// Carries out a change.
-pub(super) async fn change<R: Replica>(
+pub(crate) async fn change<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
     message: ChangeRequest,

@@ -13,6 +13,7 @@ use crate::{
     call::Call,
     config::{PageToken, fresh_view},
     files::{EXPORTED_KINDS, exported},
+    functions::variables::VariableReader,
     nearest::did_you_mean,
     read,
     refused::Refused,
@@ -34,12 +35,14 @@ pub(super) async fn export<R: Replica>(
     let after = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0);
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     let (stale, number) = (message.stale, view.number());
-    let reply = aside(move || page(&view, kind, table, message.name, after, size)).await??;
+    let variables = VariableReader::for_caller(call, &admin.tools.secrets, &view);
+    let reply = aside(move || page(&view, &variables, kind, table, message.name, after, size)).await??;
     Ok(admin.answer(stale, number, reply))
 }
 
 fn page<T: Tables>(
     view: &View<T>,
+    variables: &VariableReader,
     kind: &str,
     table: Table,
     name: Option<String>,
@@ -48,12 +51,12 @@ fn page<T: Tables>(
 ) -> Result<ExportReply, Refused> {
     if let Some(name) = name {
         let id = one(view, kind, table, &name)?;
-        let object = exported(view, kind, &id);
+        let object = exported(view, variables, kind, &id);
         return Ok(ExportReply { objects: object.into_iter().collect(), next_page_token: String::new() });
     }
     let page = view.list::<&str>(table, &[], after.as_deref(), size);
     let next = page.items.last().filter(|_| page.more).map(|(key, _)| PageToken(key.clone()).to_text());
-    let objects = page.items.iter().filter_map(|(key, _)| exported(view, kind, &key[0])).collect();
+    let objects = page.items.iter().filter_map(|(key, _)| exported(view, variables, kind, &key[0])).collect();
     Ok(ExportReply { objects, next_page_token: next.unwrap_or_default() })
 }
 

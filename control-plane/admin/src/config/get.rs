@@ -12,6 +12,7 @@ use crate::{
     audit::record_done,
     call::Call,
     config::{fresh_view, related::relations},
+    functions::variables::VariableReader,
     noun::Noun as _,
     operators::require,
     plan::{described, without_secrets},
@@ -47,6 +48,9 @@ pub(super) async fn get<R: Replica>(
             let mut key = without_secrets(key);
             key.value = value;
             key.into_document()
+        }
+        Some(document::Kind::Function(function)) => {
+            VariableReader::for_caller(call, &admin.tools.secrets, &view).function(function).into_document()
         }
         kind => Document { kind },
     };

@@ -13,6 +13,7 @@ use crate::{
     aside::aside,
     call::Call,
     config::{PageToken, fresh_view},
+    functions::variables::VariableReader,
     noun::{Noun as _, Place},
     plan::without_secrets,
     read,
@@ -49,13 +50,15 @@ pub(super) async fn list<R: Replica>(
     parent_exists(&view, &message.parent, place)?;
     let (revision, number) = (view.revision(), view.number());
     let (parent, name) = (message.parent, message.name);
+    let variables = VariableReader::for_caller(call, &admin.tools.secrets, &view);
     // Some pages are found only by reading all that an API holds.
     let read = aside(move || match &name {
         Some(name) => named(&view, kind, place, &parent, name, after.as_deref(), size),
         None if kind == Kind::Deployment => newest_first(&view, &parent, after.as_deref(), size),
         None => all(&view, kind, place, &parent, after.as_deref(), size),
     });
-    let (items, next) = read.await?;
+    let (mut items, next) = read.await?;
+    items.iter_mut().filter_map(|item| item.document.as_mut()).for_each(|stored| variables.document(stored));
     let next_page_token = next.map(|key| PageToken(key).to_text()).unwrap_or_default();
     let reply = ListReply { items, next_page_token, revision: Some(revision.into()) };
     Ok(admin.answer(message.stale, number, reply))

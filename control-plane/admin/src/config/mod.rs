@@ -18,6 +18,7 @@ use sluice_proto::admin::{
 use sluice_rpc::admin::config_server;
 use tonic::{Request, Response, Status};
 
+pub(crate) use change::change;
 pub(crate) use page::{PageToken, fresh_view};
 
 use crate::{admin::Admin, call::Call, replica::Replica};

@@ -8,6 +8,7 @@ use sluice_proto::{
 use sluice_state::{Tables, View};
 
 use crate::{
+    functions::variables::VariableReader,
     ids::Ids,
     noun::{Noun, Place, kind_of},
     plan::{ACCESS_KEY, Tools, without_secrets},
@@ -73,6 +74,9 @@ fn stored<T: Tables>(view: &View<T>, tools: &Tools, name: Ref, with_value: bool)
             let mut key = without_secrets(key);
             key.value = value;
             key.into_document()
+        }
+        Some(document::Kind::Function(function)) => {
+            VariableReader::unrestricted(&tools.secrets, view).function(function).into_document()
         }
         kind => Document { kind },
     };

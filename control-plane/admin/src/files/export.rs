@@ -12,6 +12,8 @@ use sluice_proto::{
 };
 use sluice_state::{Tables, View};
 
+use crate::functions::variables::VariableReader;
+
 use super::iam;
 use crate::{contents::Contents, plan::without_secrets, read};
 
@@ -34,7 +36,7 @@ pub(crate) const EXPORTED_KINDS: [(&str, Table); 12] = [
 const KEYS_MAX: usize = 1_000;
 
 /// The object of one row; none when it is gone.
-pub(crate) fn exported<T: Tables>(view: &View<T>, kind: &str, id: &str) -> Option<Object> {
+pub(crate) fn exported<T: Tables>(view: &View<T>, variables: &VariableReader, kind: &str, id: &str) -> Option<Object> {
     let key = [id.to_owned()];
     if let Some(of_identity) = iam::kind_of(kind) {
         let spec_json = iam::spec_of(view, of_identity, id)?.to_string();
@@ -47,7 +49,9 @@ pub(crate) fn exported<T: Tables>(view: &View<T>, kind: &str, id: &str) -> Optio
             let spec = link_spec(&link);
             (link.name, spec)
         }
-        "Function" => (id.to_owned(), function_spec(&read::find::<Function, _>(view, &key)?.document)),
+        "Function" => {
+            (id.to_owned(), function_spec(&variables.function(read::find::<Function, _>(view, &key)?.document)))
+        }
         "Alarm" => (id.to_owned(), alarm_spec(view, &read::find::<Alarm, _>(view, &key)?.document)),
         "Credential" => (id.to_owned(), credential_spec(&read::find::<Credential, _>(view, &key)?.document)),
         "RestApi" => {

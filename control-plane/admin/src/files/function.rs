@@ -6,7 +6,10 @@
 //!   timeout: 10                      # seconds
 //! ```
 
-use sluice_proto::{admin::Object, model::Function};
+use sluice_proto::{
+    admin::Object,
+    model::{Function, document},
+};
 use sluice_state::Tables;
 
 use crate::{
@@ -23,8 +26,12 @@ pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> 
     let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
     let wanted = Function { function_name: object.name.clone(), ..wanted };
     let found = read::find::<Function, _>(&planner.view, std::slice::from_ref(&object.name));
-    let before = found.map(|found| function_spec(&found.document));
-    let after = function_spec(&wanted);
+    let before = found.map(|found| function_spec(&planner.opened_function(found.document)));
     let planned = planner.put_function(wanted, None).map_err(|refused| refused.under("spec"))?;
+    // The planned function has stored values in place of masked ones.
+    let after = match planned.answer.document.as_ref().and_then(|document| document.kind.as_ref()) {
+        Some(document::Kind::Function(function)) => function_spec(function),
+        _ => unreachable!("the plan of a function returns that function"),
+    };
     Ok(ObjectPlan::of_row(object.name.clone(), before, &after, planned))
 }

@@ -3,9 +3,9 @@
 //! AWS: Lambda's Invoke. Promise: the function is called as an integration would call it, wherever it runs, and once at most.
 
 use prost::Message;
-use sluice_model::{level, limits, part::join_key};
+use sluice_model::{credential, level, limits, part::join_key};
 use sluice_proto::{
-    admin::{InvokeReply, InvokeRequest, TestHeader, TestMethodRequest},
+    admin::{InvokeReply, InvokeRequest, TestHeader, TestMethodReply, TestMethodRequest},
     model::{Function, Integration, IntegrationResponse, Method, Resource, RestApi, Stage},
     raft::Table,
     sync::{Row, Test, TestEntry},
@@ -24,9 +24,9 @@ use crate::{
 
 /// What the method, its API and its stage are called, where something fails.
 const NAME: &str = "invoke";
-/// The statuses by which a function that has failed is told from one that has not.
+/// The statuses of a function that has returned or failed. The gateway uses neither for its own errors.
 const RETURNED: &str = "200";
-const FAILED: &str = "500";
+const FAILED: &str = "424";
 /// Of the answer, by which the function's log names the event.
 const REQUEST_ID: &str = "x-amzn-requestid";
 
@@ -38,6 +38,7 @@ pub(super) async fn invoke<R: Replica>(
     let view = fresh_view(&admin.replica, call, false).await?;
     let found = read::find::<Function, _>(&view, std::slice::from_ref(&function_name));
     let function = found.ok_or_else(|| Refused::not_found(format!("function {function_name} does not exist")))?;
+    let key_row = view.get(Table::Setting, &[credential::KEY_ROW]).map(|row| row.bytes.to_vec());
     drop(view);
     let payload = if payload.is_empty() { b"{}".to_vec() } else { payload };
     if let Err(problem) = serde_json::from_slice::<serde_json::Value>(&payload) {
@@ -45,24 +46,31 @@ pub(super) async fn invoke<R: Replica>(
         return Err(Refused::invalid("payload", message, ""));
     }
     record_done(admin, call, format!("invoke function {function_name}")).await?;
-    let tested = run_on_data_node(admin, call, test(&function.document, payload)).await?;
+    let tested = run_on_data_node(admin, call, test(&function.document, key_row, payload)).await?;
     let reply = tested.reply.ok_or_else(|| Refused::faults(tested.diagnostics))?;
     let status = reply.status.to_string();
     if status != RETURNED && status != FAILED {
-        let why = String::from_utf8_lossy(&reply.body);
+        let reason = reply.steps.iter().find(|step| step.what == "refused").map(|step| step.text.as_str());
+        let why = reason.map_or_else(|| String::from_utf8_lossy(&reply.body), Into::into);
         return Err(Refused::new(Reason::Unavailable, format!("the function was not invoked, status {status}: {why}")));
     }
+    let failed = status == FAILED || has_empty_error(&reply);
     let request_id = reply.headers.into_iter().find(|header| header.name == REQUEST_ID);
     Ok(InvokeReply {
-        failed: status == FAILED,
+        failed,
         payload: reply.body,
         request_id: request_id.map(|header| header.value).unwrap_or_default(),
         latency_us: reply.latency_us,
     })
 }
 
-/// The request through a method whose integration is the function.
-fn test(function: &Function, payload: Vec<u8>) -> Test {
+/// Whether the function failed without a message. No selection pattern can distinguish that from success.
+fn has_empty_error(reply: &TestMethodReply) -> bool {
+    serde_json::from_slice::<serde_json::Value>(&reply.body).is_ok_and(|body| body["errorMessage"] == "")
+}
+
+/// The request through a method whose integration is the function. `key_row` opens the variables of a restored function.
+fn test(function: &Function, key_row: Option<Vec<u8>>, payload: Vec<u8>) -> Test {
     let (level, id) = (level::FIRST, || NAME.to_owned());
     let answer = |status: &str, selection_pattern: Option<&str>| {
         let selection_pattern = selection_pattern.map(str::to_owned);
@@ -76,7 +84,7 @@ fn test(function: &Function, payload: Vec<u8>) -> Test {
         uri: Some(format!("arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/{name}/invocations")),
         timeout_in_millis: Some(limits::INTEGRATION_TIMEOUT_MS_MAX),
         // The pattern is that of any error's message.
-        integration_responses: [answer(RETURNED, None), answer(FAILED, Some(r"(\n|.)*"))].into(),
+        integration_responses: [answer(RETURNED, None), answer(FAILED, Some(r"[\s\S]+"))].into(),
         ..Integration::default()
     };
     let method = Method {
@@ -108,6 +116,7 @@ fn test(function: &Function, payload: Vec<u8>) -> Test {
         body: payload,
         ..Default::default()
     };
+    let key_row = key_row.map(|value| row(Table::Setting, credential::KEY_ROW, value));
     Test {
         request: Some(request),
         stage: Some(Stage { level, api_id: id(), stage_name: id(), deployment_id: id(), ..Stage::default() }),
@@ -116,7 +125,7 @@ fn test(function: &Function, payload: Vec<u8>) -> Test {
             entry(Table::Resource, vec![id(), id()], resource.encode_to_vec()),
             entry(Table::Method, vec![id(), id(), "POST".into()], method.encode_to_vec()),
         ],
-        rows: vec![row(Table::Function, name, function.encode_to_vec())],
+        rows: key_row.into_iter().chain([row(Table::Function, name, function.encode_to_vec())]).collect(),
         ..Test::default()
     }
 }

@@ -2,15 +2,19 @@
 //!
 //! Absent: running them, which data nodes do, and their documents, which are those of any noun.
 
+mod hosts;
 mod invoke;
 mod logs;
+pub(crate) mod sealing;
 #[cfg(test)]
 mod tests;
+pub(crate) mod variables;
 
 use sluice_proto::admin::{GetLogEventsReply, GetLogEventsRequest, InvokeReply, InvokeRequest};
 use sluice_rpc::admin::functions_server;
 use tonic::{Request, Response, Status};
 
+pub(crate) use self::hosts::FunctionHosts;
 use crate::{admin::Admin, call::Call, replica::Replica};
 
 #[tonic::async_trait]

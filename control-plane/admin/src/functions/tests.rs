@@ -1,5 +1,7 @@
 //! What data nodes are asked of functions.
 
+mod sealed;
+
 use sluice_proto::{
     admin::Operation,
     model::{Function, FunctionCode},

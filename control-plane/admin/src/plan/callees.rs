@@ -36,11 +36,12 @@ pub(super) fn callees<T: Tables>(view: &View<T>, key: &CredentialKey) -> Callees
     let rows = |table: Table| view.list::<&str>(table, &[], None, usize::MAX - 1).items;
     let (links, functions, credentials) = (rows(Table::VpcLink), rows(Table::Function), rows(Table::Credential));
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
+    let aws_account = AwsAccount::from_row(account.as_deref());
     Callees {
         links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)),
-        functions: Functions::of(functions.iter().map(|(_, stored)| &*stored.bytes)),
+        functions: Functions::open(functions.iter().map(|(_, stored)| &*stored.bytes), key, &aws_account),
         pools: UserPools::of(account.as_deref()),
-        account: AwsAccount::from_row(account.as_deref()),
+        account: aws_account,
         credentials: Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key),
     }
 }

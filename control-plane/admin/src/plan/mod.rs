@@ -40,6 +40,7 @@ use sluice_state::{Tables, View};
 use self::row::expect;
 use crate::{
     compiler::Compiler,
+    functions::FunctionHosts,
     ids::Ids,
     noun::{Noun, Place, kind_of, level_of, ref_of},
     patch,
@@ -70,6 +71,7 @@ pub(crate) struct Tools {
     pub(crate) schema: Schema,
     pub(crate) secrets: Secrets,
     pub(crate) compiler: Compiler,
+    pub(crate) function_hosts: FunctionHosts,
 }
 
 impl Tools {
@@ -87,7 +89,9 @@ impl Tools {
         let credentials = self.secrets.credentials(view)?;
         let callees = callees::callees(view, &credentials);
         let staging = stage.map(|stage| Staging { stage, callees: &callees });
-        self.compiler.compile(api_id, entries, &credentials, staging)
+        let mut warnings = self.compiler.compile(api_id, entries, &credentials, staging)?;
+        warnings.extend(self.function_host_warnings(&callees, entries, stage));
+        Ok(warnings)
     }
 }
 
@@ -236,7 +240,7 @@ impl<T: Tables> Planner<'_, T> {
             document::Kind::UsagePlanKey(document) => patched!(document, put_usage_plan_key),
             document::Kind::Account(document) => patched!(document, put_account),
             document::Kind::VpcLink(document) => patched!(document, put_vpc_link),
-            document::Kind::Function(document) => patched!(document, put_function),
+            document::Kind::Function(document) => patched!(self.opened_function(document), put_function),
             document::Kind::Credential(document) => patched!(document, put_credential),
             document::Kind::IamPolicy(document) => patched!(document, put_iam_policy),
             document::Kind::IamUser(document) => patched!(document, put_iam_user),

@@ -16,6 +16,11 @@ use crate::{
 
 /// The services of a cluster that was just founded, without certificates.
 pub(crate) fn founded() -> Admin<MemoryReplica> {
+    founded_at(sluice_model::LEVEL)
+}
+
+/// The same at a given feature level.
+pub(crate) fn founded_at(level: u32) -> Admin<MemoryReplica> {
     let cluster_key = ClusterKey::generate().unwrap();
     let sealed_lookup_key = Sealer::new(&cluster_key).seal("lookup-key", &[7; 32]).unwrap();
     let found = FoundCluster {
@@ -26,17 +31,17 @@ pub(crate) fn founded() -> Admin<MemoryReplica> {
         plaintext: true,
         ..FoundCluster::default()
     };
-    founded_by(found, cluster_key)
+    founded_by(found, cluster_key, level)
 }
 
 /// The services of a cluster that was just founded, with certificates.
 pub(crate) fn certified() -> Admin<MemoryReplica> {
     let life = Duration::from_secs(3600);
     let founding = found(FoundingRequest::Certified { hosts: &["127.0.0.1"], life, now_ms: 1 }).unwrap();
-    founded_by(founding.command, founding.cluster_key)
+    founded_by(founding.command, founding.cluster_key, sluice_model::LEVEL)
 }
 
-fn founded_by(found: FoundCluster, cluster_key: ClusterKey) -> Admin<MemoryReplica> {
+fn founded_by(found: FoundCluster, cluster_key: ClusterKey, level: u32) -> Admin<MemoryReplica> {
     let inner = Inner {
         tables: Arc::default(),
         log_index: 0,
@@ -47,7 +52,7 @@ fn founded_by(found: FoundCluster, cluster_key: ClusterKey) -> Admin<MemoryRepli
         past: None,
     };
     let replica = MemoryReplica { inner: Arc::new(Mutex::new(inner)) };
-    let raise = RaiseLevel { stamp: found.stamp.clone(), level: sluice_model::LEVEL };
+    let raise = RaiseLevel { stamp: found.stamp.clone(), level };
     replica.apply(&Command { kind: Some(command::Kind::FoundCluster(found)) });
     replica.apply(&Command { kind: Some(command::Kind::RaiseLevel(raise)) });
     admin(
