@@ -17,17 +17,25 @@ pub fn has(program: &str, test: &str) -> bool {
     found
 }
 
-/// Installs packages for Python into the folder of a function; where that cannot be, the test that needs them says that it was
-/// skipped.
+/// Returns whether Python finds these modules, through `PYTHONPATH`. If not, reports the test as skipped.
 #[must_use]
-pub fn install(test: &str, folder: &str, packages: &[&str]) -> bool {
-    let mut pip = Command::new("python3");
-    pip.args(["-m", "pip", "install", "--quiet", "--target", folder]).args(packages);
-    let is_installed = pip.output().is_ok_and(|output| output.status.success());
-    if !is_installed {
-        skip(test, &format!("{} cannot be installed by pip", packages.join(" and ")));
+pub fn has_python_modules(test: &str, modules: &[&str]) -> bool {
+    let probe = "import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))";
+    has_packages(test, ("python3", ["-c", probe]), modules)
+}
+
+/// Returns whether Node.js finds these modules, through `NODE_PATH`. If not, reports the test as skipped.
+#[must_use]
+pub fn has_node_modules(test: &str, modules: &[&str]) -> bool {
+    has_packages(test, ("node", ["-e", "process.argv.slice(1).forEach((name) => require.resolve(name))"]), modules)
+}
+
+fn has_packages(test: &str, (program, probe): (&str, [&str; 2]), modules: &[&str]) -> bool {
+    let found = Command::new(program).args(probe).args(modules).output().is_ok_and(|output| output.status.success());
+    if !found {
+        skip(test, &format!("`{program}` with {} is not installed; tests/run.sh installs it", modules.join(", ")));
     }
-    is_installed
+    found
 }
 
 /// Writes a file of a function's code, which can be run, into a folder of its name; returns the folder.

@@ -1,12 +1,10 @@
 //! Functions that data nodes run: written as AWS's tutorials write them.
 
-use std::process::Command;
-
 use serde_json::json;
 use sluice_e2e::{
     dev::Dev,
     fixture,
-    functions::{ask, code, deploy, has, install, javascript},
+    functions::{ask, code, deploy, has, has_python_modules, javascript},
     wait::eventually,
 };
 use tempfile::TempDir;
@@ -197,7 +195,7 @@ async fn a_custom_runtime_of_a_shell_script_answers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_handler_for_python_runs_with_the_module_that_aws_has_for_it() {
     const TEST: &str = "a_handler_for_python_runs_with_the_module_that_aws_has_for_it";
-    if !has("python3", TEST) {
+    if !has_python_modules(TEST, &["awslambdaric"]) {
         return;
     }
     let folder = TempDir::new().unwrap();
@@ -210,17 +208,15 @@ async fn a_handler_for_python_runs_with_the_module_that_aws_has_for_it() {
     drop(cli.json(&[&create[..], &["--handler", "app.handler", "--memory-size", "256"]].concat()));
     let api = deploy(&cli, folder.path(), &[("/", "snake")]);
 
-    let has_module = Command::new("python3").args(["-c", "import awslambdaric"]).output().unwrap().status.success();
-    if !has_module {
-        assert_eq!(ask(dev.gateway(0), &api, "/").await.status(), 502);
-        let logs = cli.text(&["function", "logs", "snake"]);
-        assert!(logs.contains("pip install --target"), "{logs}");
-        if !install(TEST, &directory, &["awslambdaric"]) {
-            return;
-        }
-    }
     let answer = ask(dev.gateway(0), &api, "/").await;
     assert_eq!((answer.status().as_u16(), &**answer.body()), (200, "snakeAWS_Lambda_python3.12"));
     let logs = cli.text(&["function", "logs", "snake"]);
     assert!(logs.contains("asked for /"), "{logs}");
+
+    // With -I and -S, Python finds no installed package.
+    let python = format!("#!/bin/sh\nPATH='{}' exec python3 -I -S \"$@\"\n", std::env::var("PATH").unwrap());
+    let path = format!("PATH={}", code(folder.path(), "bare", "python3", &python));
+    drop(cli.json(&["function", "set", "snake", "--variable", &path]));
+    let failed = cli.refused(1, &["function", "invoke", "snake"]).to_string();
+    assert!(failed.contains("pip install --target"), "{failed}");
 }

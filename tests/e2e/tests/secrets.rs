@@ -20,6 +20,7 @@ use sluice_e2e::{
     certified::Certified,
     cluster::Cluster,
     fixture::{import, mock, route},
+    functions::{ask, deploy, has, javascript},
     http::get,
     node::DataNode,
     wait::eventually,
@@ -173,6 +174,58 @@ async fn a_backend_gets_its_credential_also_with_no_control_node_and_no_file_or_
     for node in [cluster.data_dir(0), cluster.folder("data")] {
         assert!(places.iter().any(|(path, _)| path.starts_with(&node)), "it is looked for where it lies: {places:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_function_variable_is_in_no_file_and_survives_rotation_and_a_restore_into_a_new_cluster() {
+    if !has("node", "a_function_variable_is_in_no_file_and_survives_rotation_and_a_restore_into_a_new_cluster") {
+        return;
+    }
+    let (old, input, password) = (Cluster::start(1, &["--log", "debug"]).await, TempDir::new().unwrap(), random(40));
+    let data = |cluster: &Cluster, control: &str| {
+        let flags = ["--drain-delay", "0s", "--log", "debug", "--limits-functions", "2"];
+        DataNode::with(&[], &cluster.folder("data"), control, &flags)
+    };
+    let (cli, mut node, name) = (old.cli(), data(&old, &old.url(0)), format!("V{}", random(30)));
+    let text = format!("exports.handler = async () => ({{ body: process.env.{name} }});");
+    javascript(&cli, input.path(), "db", &text, &["--variable", &format!("{name}={password}")]);
+    let is_ready = async |node: &DataNode| {
+        eventually("the data node is ready", || async {
+            let ready = get(node.operations, "/readyz", &[]).await.map_err(|error| error.to_string())?;
+            if ready.status() == 200 { Ok(()) } else { Err(ready.status().to_string()) }
+        })
+        .await;
+    };
+    is_ready(&node).await;
+    let api = deploy(&cli, input.path(), &[("/", "db")]);
+    let has_password = async |node: &DataNode| {
+        is_ready(node).await;
+        assert_eq!(ask(node.address, &api, "/").await.into_body(), password);
+    };
+    drop(cli.json(&["cluster", "rotate-key"]));
+    has_password(&node).await;
+    assert_eq!(cli.json(&["function", "get", "db"])["environment"]["variables"][&name], password);
+    drop(cli.refused(1, &["function", "set", "db", "--variable", &format!("AWS_LAMBDA_X={password}")]));
+    assert_eq!(node.process.stop(), Some(0));
+    has_password(&data(&old, "http://127.0.0.1:1")).await;
+
+    let (backup, key) = (old.folder("old.backup"), old.data_dir(0).join("cluster.key"));
+    drop(cli.json(&["cluster", "backup", backup.to_str().unwrap()]));
+    let (_, rows) = Reader::whole(&fs::read(&backup).unwrap()[..]).unwrap();
+    fs::write(old.folder("rows"), rows.iter().flat_map(Message::encode_to_vec).collect::<Vec<_>>()).unwrap();
+    assert_eq!(search(&old.folder(""), &[wanted("the value", password.as_bytes())]), []);
+    let places = search(&old.folder(""), &[wanted("the name", name.as_bytes())]);
+    for place in [old.data_dir(0), old.folder("data"), old.folder("rows")] {
+        assert!(places.iter().any(|(path, _)| path.starts_with(&place)), "the name is not sealed: {places:?}");
+    }
+
+    let new = Cluster::start(1, &[]).await;
+    let restore =
+        ["cluster", "restore", backup.to_str().unwrap(), "--cluster-key-file", key.to_str().unwrap(), "--yes"];
+    drop(new.cli().json(&restore));
+    let node = data(&new, &new.url(0));
+    has_password(&node).await;
+    assert_eq!(new.cli().json(&["function", "invoke", "db"])["payload"]["body"], password);
 }
 
 fn is_keeper(path: &Path) -> bool {

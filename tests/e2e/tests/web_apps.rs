@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sluice_e2e::{
     dev::Dev,
     fixture,
-    functions::{code, has, install},
+    functions::{code, has_python_modules},
     http::call,
 };
 use tempfile::TempDir;
@@ -53,7 +53,7 @@ async fn an_application_of_python_sees_its_requests_and_clients_its_answers() {
     const TEST: &str = "an_application_of_python_sees_its_requests_and_clients_its_answers";
     let folder = TempDir::new().unwrap();
     let directory = code(folder.path(), "app", "app.py", APP);
-    if !has("python3", TEST) || !install(TEST, &directory, &["awslambdaric", "mangum"]) {
+    if !has_python_modules(TEST, &["awslambdaric", "mangum"]) {
         return;
     }
     let dev = Dev::start(1, 1, folder.path());
