@@ -54,7 +54,7 @@ check_machine() {
     echo "Rust $rust, $((free_kb / 1000000)) GB of disk, $((memory_kb / 1000)) MB of memory, ports are free."
     if [ -x "$bin/sluice" ]; then
         echo "Sluice was built here before: the cluster starts in a few seconds, or when what has changed is built."
-    elif [ -n "$(find "$SLUICE_CACHE" -maxdepth 2 -name librocksdb.a 2>/dev/null)" ]; then
+    elif sluice_conda >/dev/null || [ -n "$(find "$SLUICE_CACHE" -maxdepth 2 -name librocksdb.a 2>/dev/null)" ]; then
         echo "Building Sluice takes 8 to 18 minutes on two cores, once."
     else
         echo "Building RocksDB and Sluice takes 25 to 45 minutes on two cores, once."
@@ -147,7 +147,7 @@ tour() {
 bin="$CARGO_TARGET_DIR/release"
 check_machine
 sluice_install_packages || exit 1
-sluice_rocksdb_archive
+sluice_rocksdb
 echo "building (the first time takes minutes)"
 cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
 

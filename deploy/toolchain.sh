@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # Prepares this machine for building Sluice; sourced by demo.sh, tests/run.sh and developers:
 #   . deploy/toolchain.sh
-# Exports CARGO_TARGET_DIR and the variables that link RocksDB from an archive kept in the cache folder
-# (SLUICE_CACHE, default ~/.cache/sluice), because compiling RocksDB's 343 C++ files takes 14 to 27 minutes on two cores.
+# Exports CARGO_TARGET_DIR, which is under SLUICE_CACHE (default ~/.cache/sluice). Compiling RocksDB takes 14 to 27 minutes on
+# two cores, so call one of these before cargo:
+#   sluice_rocksdb          for development and CI: conda-forge's shared library if possible, else the archive
+#   sluice_rocksdb_archive  for programs that run on other machines: a static archive, compiled once
 
 sluice_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 export SLUICE_CACHE="${SLUICE_CACHE:-$HOME/.cache/sluice}"
@@ -52,10 +54,14 @@ sluice_bindgen_include() {
     [ -n "$header" ] && dirname "$header"
 }
 
+sluice_rocksdb_version() {
+    sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p}' "$sluice_root/Cargo.lock"
+}
+
 # Makes RocksDB's archive when the cache lacks it, and exports where it is.
 sluice_rocksdb_archive() {
     local version folder built
-    version=$(sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p}' "$sluice_root/Cargo.lock")
+    version=$(sluice_rocksdb_version)
     folder="$SLUICE_CACHE/rocksdb-$version"
     BINDGEN_EXTRA_CLANG_ARGS="-I$(sluice_bindgen_include)"
     export BINDGEN_EXTRA_CLANG_ARGS
@@ -73,5 +79,39 @@ sluice_rocksdb_archive() {
         rm -rf "$SLUICE_CACHE/rocksdb-build"
     fi
     export ROCKSDB_LIB_DIR="$folder" ROCKSDB_STATIC=1
+    # After sluice_rocksdb in the same shell, its library path must not end up in programs for other machines.
+    [ -z "${RUSTFLAGS:-}" ] || RUSTFLAGS=${RUSTFLAGS/"-C link-arg=-Wl,-rpath,$SLUICE_CACHE/rocksdb-prebuilt-${version#*+}/lib"/}
     unset ROCKSDB_INCLUDE_DIR
+}
+
+# Prints the path of micromamba, mamba or conda; fails if there is none.
+sluice_conda() {
+    type -P micromamba || type -P mamba || type -P conda
+}
+
+# Links conda-forge's build of the RocksDB version that librocksdb-sys bundles, or falls back to the archive.
+sluice_rocksdb() {
+    local version prefix conda rpath
+    version=$(sluice_rocksdb_version)
+    version=${version#*+}
+    prefix="$SLUICE_CACHE/rocksdb-prebuilt-$version"
+    if [ ! -f "$prefix/installed" ] && conda=$(sluice_conda); then
+        echo "installing RocksDB $version from conda-forge in $prefix"
+        rm -rf "$prefix"
+        if "$conda" create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "rocksdb=$version" >/dev/null; then
+            touch "$prefix/installed"
+        else
+            echo "could not install the prebuilt RocksDB; using the bundled source" >&2
+        fi
+    fi
+    if [ ! -f "$prefix/installed" ]; then
+        sluice_rocksdb_archive
+        return
+    fi
+    BINDGEN_EXTRA_CLANG_ARGS="-I$(sluice_bindgen_include)"
+    export BINDGEN_EXTRA_CLANG_ARGS ROCKSDB_LIB_DIR="$prefix/lib"
+    # librocksdb-sys links statically if ROCKSDB_STATIC has any value, even 0.
+    unset ROCKSDB_STATIC ROCKSDB_INCLUDE_DIR
+    rpath="-C link-arg=-Wl,-rpath,$prefix/lib"
+    [[ "${RUSTFLAGS:-}" == *"$rpath"* ]] || export RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }$rpath"
 }
