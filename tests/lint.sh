@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Lints shell, Python, JavaScript and TypeScript files, and type-checks Python outside the tests. tests/run.sh calls it.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=/dev/null
+. deploy/toolchain.sh
+. tests/tools.sh
+
+# Scripts that are older than these checks.
+exempt=(
+    data-plane/function/src/nodejs.cjs
+    deploy/container/build.sh
+    deploy/demo.sh
+    deploy/helm/sluice/files/control.sh
+    deploy/helm/sluice/files/data-join.sh
+    deploy/toolchain.sh
+)
+
+# Sets `files` to the files that match the given pathspecs; fails if there are none.
+select_files() {
+    mapfile -t files < <(git ls-files --cached --others --exclude-standard -- "$@" "${exempt[@]/#/:!}")
+    [ ${#files[@]} -gt 0 ]
+}
+
+if select_files '*.sh'; then
+    command -v shellcheck >/dev/null 2>&1 || sluice_install_packages shellcheck
+    shellcheck "${files[@]}"
+fi
+if select_files '*.py'; then
+    sluice_pip ruff==0.17.8 mypy==2.5.0
+    python3 -m ruff check --no-cache "${files[@]}"
+    if select_files '*.py' ':!tests/' ':!*/tests/*'; then
+        python3 -m mypy --strict --cache-dir "$SLUICE_CACHE/mypy" "${files[@]}"
+    fi
+fi
+if select_files '*.js' '*.cjs' '*.mjs' '*.ts' '*.mts'; then
+    sluice_npm eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript-eslint@8.77.0 typescript@5.9.3
+    "${NODE_PATH##*:}/.bin/eslint" --config tests/eslint.config.cjs --max-warnings 0 "${files[@]}"
+fi

@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Installs the clients, linters and older releases that tests use, under SLUICE_CACHE. Source it after deploy/toolchain.sh.
+
+# Tests talk to loopback only.
+export AWS_EC2_METADATA_DISABLED=true
+
+# Prints the cache directory for a list of packages. Changing a version changes the directory.
+sluice_tool_directory() {
+    echo "$SLUICE_CACHE/tools/$(sha256sum <<<"$*" | cut -c1-16)"
+}
+
+# Installs Python packages and appends them to PYTHONPATH.
+sluice_pip() {
+    local directory
+    directory=$(sluice_tool_directory "$(python3 --version)" "$@")
+    if [ ! -d "$directory" ]; then
+        python3 -m pip --version >/dev/null 2>&1 || sluice_install_packages python3-pip
+        rm -rf "$directory.partial"
+        python3 -m pip install -qq --target "$directory.partial" "$@" && mv "$directory.partial" "$directory" || return 1
+    fi
+    export PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$directory"
+}
+
+# Installs npm packages and appends them to NODE_PATH.
+sluice_npm() {
+    local directory
+    directory=$(sluice_tool_directory "$@")
+    if [ ! -d "$directory" ]; then
+        command -v npm >/dev/null 2>&1 || sluice_install_packages nodejs npm
+        rm -rf "$directory.partial"
+        npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$directory.partial" "$@" &&
+            mv "$directory.partial" "$directory" || return 1
+    fi
+    export NODE_PATH="${NODE_PATH:+$NODE_PATH:}$directory/node_modules"
+}
+
+# Unpacks promtool from Debian's package, because installing the package would start a Prometheus server.
+sluice_promtool() {
+    local directory="$SLUICE_CACHE/tools/prometheus"
+    command -v promtool >/dev/null 2>&1 && return
+    if [ ! -x "$directory/usr/bin/promtool" ]; then
+        mkdir -p "$directory"
+        (cd "$directory" && apt-get download -qq prometheus 2>/dev/null && dpkg -x prometheus_*.deb . && rm prometheus_*.deb) || return 1
+    fi
+    export PATH="$PATH:$directory/usr/bin"
+}
+
+# Tools of every run. A test whose tool could not be installed is counted as skipped.
+sluice_quick_tools() {
+    sluice_promtool || true
+    sluice_pip awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
+    sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
+}
+
+# Tools of the slow tier.
+sluice_slow_tools() {
+    # Java's Velocity and JSONPath, which mapping templates are compared with.
+    sluice_install_packages default-jdk-headless libcommons-lang-java libjsonpath-java velocity
+    command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
+    sluice_pip 'moto[server]==5.2.7' || true
+    sluice_pip awscurl==0.44 || true
+    sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
+}
+
+# Builds release 0.1.0 from git history, for the rolling upgrade test.
+sluice_released_programs() {
+    local programs="$SLUICE_CACHE/release-0.1.0" build="$SLUICE_CACHE/release-0.1.0-build"
+    [ ! -x "$programs/sluice-control" ] || return 0
+    mkdir -p "$build" "$programs"
+    git archive a8a6cd2f | tar -x -C "$build"
+    (cd "$build" && CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --target-dir target --bins -p sluice-cli -p sluice-control -p sluice-data)
+    mv "$build"/target/debug/sluice{,-data,-control} "$programs"
+    rm -rf "$build"
+}
