@@ -11,13 +11,21 @@ use crate::process::program;
 pub struct Cli {
     control: String,
     arguments: Vec<String>,
+    variables: Vec<(String, String)>,
 }
 
 impl Cli {
     /// A command line for these control URLs.
     #[must_use]
     pub fn new(control: &[String]) -> Self {
-        Self { control: control.join(","), arguments: Vec::new() }
+        Self { control: control.join(","), arguments: Vec::new(), variables: Vec::new() }
+    }
+
+    /// Adds an environment variable to every call.
+    #[must_use]
+    pub fn with_variable(mut self, name: &str, value: &str) -> Self {
+        self.variables.push((name.to_owned(), value.to_owned()));
+        self
     }
 
     /// The same with more global arguments.
@@ -44,6 +52,7 @@ impl Cli {
     pub fn run_into(&self, stdout: impl Into<Stdio>, arguments: &[&str]) -> Output {
         let mut command = Command::new(program("sluice"));
         command.env("SLUICE_CONTROL", &self.control).args(&self.arguments).args(arguments);
+        command.envs(self.variables.iter().cloned());
         command.stdout(stdout).stderr(Stdio::piped()).output().expect("sluice starts")
     }
 

@@ -64,7 +64,21 @@ impl Cluster {
         cluster
     }
 
-    /// The same with a disk of `bytes` for each, or why this machine cannot.
+    /// Starts `count` control nodes of another build, and waits until all are voters.
+    ///
+    /// # Panics
+    /// As `start`.
+    pub async fn start_as(build: Build, count: usize) -> Self {
+        let mut cluster = Self::unborn(count, &[]);
+        cluster.control.iter_mut().for_each(|node| node.build = build);
+        cluster.add(&["--bootstrap", "--plaintext"]).await;
+        for _ in 1..count {
+            cluster.grow().await;
+        }
+        cluster
+    }
+
+    /// As `start`, with a disk of `bytes` for each, or why this machine cannot.
     ///
     /// # Errors
     /// As `Volume::mount`.

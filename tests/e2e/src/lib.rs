@@ -27,6 +27,7 @@ pub mod ports;
 pub mod power;
 pub mod process;
 pub mod relay;
+pub mod release;
 pub mod reporter;
 pub mod reports;
 pub mod script;

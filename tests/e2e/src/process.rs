@@ -35,21 +35,29 @@ pub enum Build {
     This,
     /// The one that stands for the release after it (the feature `next-level`), in the folder `SLUICE_NEXT`.
     Next,
+    /// Release 0.1.0, which `tests/run.sh --all` builds in `SLUICE_CACHE`.
+    Released,
 }
 
 impl Build {
-    /// Whether the programs of this build are there, or what is missing.
+    /// The directory of another build's programs, if the environment names one.
+    fn directory(self) -> Option<PathBuf> {
+        match self {
+            Self::This => None,
+            Self::Next => std::env::var_os("SLUICE_NEXT").map(PathBuf::from),
+            Self::Released => std::env::var_os("SLUICE_CACHE").map(|cache| PathBuf::from(cache).join("release-0.1.0")),
+        }
+    }
+
+    /// Checks that the programs of this build exist.
     ///
     /// # Errors
-    /// Without them.
+    /// Returns the reason for skipping the test when they do not.
     pub fn found(self) -> Result<(), String> {
-        match self {
-            Self::This => Ok(()),
-            Self::Next => match std::env::var_os("SLUICE_NEXT") {
-                Some(folder) if PathBuf::from(&folder).join("sluice-control").is_file() => Ok(()),
-                _ => Err("SLUICE_NEXT names no folder with the programs of the next release".to_owned()),
-            },
+        if self == Self::This || self.directory().is_some_and(|directory| directory.join("sluice-control").is_file()) {
+            return Ok(());
         }
+        Err(format!("the programs of the build `{self:?}` are missing; tests/run.sh --all builds them"))
     }
 
     /// The path of one of its programs.
@@ -60,10 +68,7 @@ impl Build {
     pub fn program(self, name: &str) -> PathBuf {
         match self {
             Self::This => program(name),
-            Self::Next => {
-                let folder = std::env::var_os("SLUICE_NEXT").expect("a test of the next release looks for it first");
-                PathBuf::from(folder).join(name)
-            }
+            Self::Next | Self::Released => self.directory().expect("the test calls `found` first").join(name),
         }
     }
 }

@@ -1,0 +1,138 @@
+//! The files that release 0.1.0 wrote (`tests/data/release-0.1.0`), and the current programs running on them.
+//!
+//! Usage, logs and metrics expire, so every program runs under libfaketime, shortly after the files were written.
+
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::Command,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use tempfile::TempDir;
+
+use crate::{
+    cli::Cli,
+    http::get,
+    node::DataNode,
+    ports::free_address,
+    process::{Process, program, skip},
+    wait::eventually,
+};
+
+/// Seconds between the creation of the files and the time at which the programs start.
+const AGE_SECONDS: i64 = 30;
+
+/// Returns the path of a file in the fixture directory.
+#[must_use]
+pub fn fixture_path(name: &str) -> PathBuf {
+    Path::new("../data/release-0.1.0").join(name)
+}
+
+/// A temporary copy of the release's files.
+#[derive(Debug)]
+pub struct ReleasedFiles(TempDir);
+
+impl ReleasedFiles {
+    /// Unpacks the archive.
+    ///
+    /// # Panics
+    /// When `tar` fails.
+    #[must_use]
+    pub fn unpack() -> Self {
+        let directory = TempDir::new().expect("a temporary directory can be created");
+        let mut tar = Command::new("tar");
+        tar.args(["--no-same-owner", "-xzf"]).arg(fixture_path("files.tar.gz")).arg("-C").arg(directory.path());
+        assert!(tar.status().expect("tar starts").success());
+        Self(directory)
+    }
+
+    /// Returns the path of an unpacked file.
+    #[must_use]
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// Reads an unpacked text file, without its final newline.
+    ///
+    /// # Panics
+    /// When the archive has no such file.
+    #[must_use]
+    pub fn text(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(name)).expect("the archive has the file").trim_end().to_owned()
+    }
+}
+
+/// Starts the current programs on the release's files.
+#[derive(Debug)]
+pub struct ReleaseLab {
+    /// The files that the programs use and modify.
+    pub files: ReleasedFiles,
+    /// The environment that sets a program's clock back.
+    clock: Vec<(&'static str, String)>,
+    admin: SocketAddr,
+}
+
+impl ReleaseLab {
+    /// Returns `None`, and records `test` as skipped, when libfaketime is not installed.
+    ///
+    /// # Panics
+    /// When the archive is damaged.
+    #[must_use]
+    pub fn new(test: &str) -> Option<Self> {
+        let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+        if !Path::new(&library).is_file() {
+            skip(test, "libfaketime is not installed");
+            return None;
+        }
+        let files = ReleasedFiles::unpack();
+        let created: i64 = files.text("created").parse().expect("a Unix time");
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past 1970").as_secs().cast_signed();
+        let clock = vec![
+            ("LD_PRELOAD", library),
+            ("FAKETIME", format!("{:+}", created + AGE_SECONDS - now)),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+        ];
+        Some(Self { files, clock, admin: free_address() })
+    }
+
+    /// Starts a control node on the directory `name`, and waits until it is ready.
+    pub async fn control_node(&self, name: &str, flags: &[&str]) -> Process {
+        let http = free_address();
+        let mut command = Command::new(program("sluice-control"));
+        command.envs(self.clock.clone()).arg("--data-dir").arg(self.files.path(name)).args(flags);
+        command.args(["--listen-admin", &self.admin.to_string(), "--listen-http", &http.to_string()]);
+        command.args(["--listen-peer", "127.0.0.1:0"]);
+        let process = Process::start("sluice-control", &mut command, Some(self.files.path("control.log")));
+        ready(http).await;
+        process
+    }
+
+    /// Starts a data node on the directory `name`, and waits until it is ready.
+    pub async fn data_node(&self, name: &str) -> DataNode {
+        let variables = self.clock.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
+        let starter: Vec<&str> = ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
+        let flags = ["--drain-delay", "0s", "--limits-functions", "2"];
+        let node = DataNode::with(&starter, &self.files.path(name), &self.url(), &flags);
+        ready(node.operations).await;
+        node
+    }
+
+    /// Returns the CLI for the control node.
+    #[must_use]
+    pub fn cli(&self) -> Cli {
+        self.clock.iter().fold(Cli::new(&[self.url()]), |cli, (name, value)| cli.with_variable(name, value))
+    }
+
+    fn url(&self) -> String {
+        format!("http://{}", self.admin)
+    }
+}
+
+async fn ready(address: SocketAddr) {
+    eventually("the node is ready", || async {
+        let response = get(address, "/readyz", &[]).await.map_err(|error| error.to_string())?;
+        if response.status() == 200 { Ok(()) } else { Err(format!("{response:?}")) }
+    })
+    .await;
+}

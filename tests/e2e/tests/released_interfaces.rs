@@ -1,0 +1,174 @@
+//! The commands, flags, variables, metrics and protobuf definitions of release 0.1.0 still exist, and additions to stored
+//! messages have a feature level.
+
+use std::{collections::BTreeMap, process::Command};
+
+use prost::{
+    Message as _,
+    encoding::{WireType, encode_key, encode_varint},
+};
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet, field_descriptor_proto::Type,
+};
+use sluice_e2e::{
+    process::program,
+    release::{ReleasedFiles, fixture_path},
+};
+use sluice_model::level::{self, Leveled as _};
+use sluice_proto::model::{Document, document::Kind};
+use sluice_telemetry::metric::{COUNTERS, GAUGES, HISTOGRAMS};
+
+#[test]
+fn every_released_command_flag_and_variable_exists() {
+    let mut help = String::new();
+    for line in std::fs::read_to_string(fixture_path("flags.txt")).unwrap().lines() {
+        if let Some((_, flag)) = line.split_once(" | ") {
+            let mut words = help.split(|letter: char| letter.is_whitespace() || ",=[".contains(letter));
+            assert!(words.any(|word| word == flag), "{line} is gone:\n{help}");
+        } else {
+            let mut words = line.split(' ');
+            let output = Command::new(program(words.next().unwrap())).args(words).arg("-h").output().unwrap();
+            assert!(output.status.success(), "{line} is gone");
+            help = String::from_utf8(output.stdout).unwrap();
+        }
+    }
+}
+
+#[test]
+fn every_released_metric_exists_with_its_labels() {
+    for line in std::fs::read_to_string(fixture_path("metrics.txt")).unwrap().lines() {
+        let mut words = line.split(['{', ',', ' ', '}']).filter(|word| !word.is_empty());
+        let name = words.next().unwrap();
+        let metric = COUNTERS.iter().chain(GAUGES).chain(HISTOGRAMS).find(|metric| metric.name == name);
+        let labels = metric.unwrap_or_else(|| panic!("{name} is gone")).labels;
+        assert!(words.all(|label| labels.contains(&label)), "{line} has the labels {labels:?}");
+    }
+}
+
+/// The definitions of a descriptor set, by full name.
+#[derive(Default)]
+struct Schema {
+    messages: BTreeMap<String, DescriptorProto>,
+    /// A text for each field, enum value and method that holds all that a client depends on.
+    signatures: BTreeMap<String, String>,
+}
+
+impl Schema {
+    fn released() -> Self {
+        Self::decode(&std::fs::read(ReleasedFiles::unpack().path("descriptors.bin")).unwrap())
+    }
+
+    fn current() -> Self {
+        Self::decode(sluice_proto::DESCRIPTORS)
+    }
+
+    fn decode(bytes: &[u8]) -> Self {
+        let mut schema = Self::default();
+        for file in FileDescriptorSet::decode(bytes).unwrap().file {
+            let package = format!(".{}", file.package());
+            schema.add(&package, &file.message_type, &file.enum_type);
+            for service in &file.service {
+                for method in &service.method {
+                    let streams = (method.client_streaming(), method.server_streaming());
+                    let signature = format!("{} {} {streams:?}", method.input_type(), method.output_type());
+                    schema.signatures.insert(format!("{package}.{}/{}", service.name(), method.name()), signature);
+                }
+            }
+        }
+        schema
+    }
+
+    fn add(&mut self, scope: &str, messages: &[DescriptorProto], enums: &[EnumDescriptorProto]) {
+        for definition in enums {
+            for value in &definition.value {
+                let name = format!("{scope}.{}.{}", definition.name(), value.name());
+                self.signatures.insert(name, value.number().to_string());
+            }
+        }
+        for message in messages {
+            let name = format!("{scope}.{}", message.name());
+            for field in &message.field {
+                let oneof = field.oneof_index.map(|index| message.oneof_decl[usize::try_from(index).unwrap()].name());
+                let shape =
+                    (field.number(), field.label(), field.r#type(), field.type_name(), field.json_name(), oneof);
+                self.signatures.insert(format!("{name}.{}", field.name()), format!("{shape:?}"));
+            }
+            self.add(&name, &message.nested_type, &message.enum_type);
+            self.messages.insert(name, message.clone());
+        }
+    }
+
+    /// For each field below `message` that `released` lacks: its name, and an encoding of `message` with only that field set.
+    fn additions(&self, released: &Self, message: &str) -> Vec<(String, Vec<u8>)> {
+        let mut found = Vec::new();
+        for field in &self.messages[message].field {
+            let name = format!("{message}.{}", field.name());
+            if !released.signatures.contains_key(&name) {
+                found.push((name, encode_set(field)));
+            } else if field.r#type() == Type::Message {
+                let nested = self.additions(released, field.type_name());
+                found.extend(nested.into_iter().map(|(name, bytes)| (name, encode_bytes(field, &bytes))));
+            }
+        }
+        found
+    }
+}
+
+fn encode_bytes(field: &FieldDescriptorProto, value: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    prost::encoding::bytes::encode(field.number().cast_unsigned(), &value.to_vec(), &mut bytes);
+    bytes
+}
+
+/// Encodes a field with a value other than its default.
+fn encode_set(field: &FieldDescriptorProto) -> Vec<u8> {
+    let (number, mut bytes) = (field.number().cast_unsigned(), Vec::new());
+    match field.r#type() {
+        Type::Message => return encode_bytes(field, &[]),
+        Type::String | Type::Bytes => return encode_bytes(field, b"x"),
+        Type::Double => prost::encoding::double::encode(number, &1.0, &mut bytes),
+        _ => {
+            encode_key(number, WireType::Varint, &mut bytes);
+            encode_varint(1, &mut bytes);
+        }
+    }
+    bytes
+}
+
+#[test]
+fn every_released_field_enum_value_and_method_is_unchanged() {
+    let (released, current) = (Schema::released(), Schema::current());
+    assert!(released.signatures.len() > 1000);
+    for (name, signature) in &released.signatures {
+        assert_eq!(current.signatures.get(name), Some(signature), "{name}");
+    }
+}
+
+#[test]
+fn a_document_that_uses_a_new_field_needs_level_2() {
+    macro_rules! level_needed {
+        ($kind:expr, $($variant:ident)+) => {
+            match $kind { $(Kind::$variant(document) => document.level_needed(),)+ }
+        };
+    }
+    let additions = Schema::current().additions(&Schema::released(), ".sluice.model.v1.Document");
+    assert!(!additions.is_empty());
+    for (name, bytes) in additions {
+        let needed = level_needed!(
+            Document::decode(bytes.as_slice()).unwrap().kind.unwrap(),
+            RestApi Resource Method Model RequestValidator Authorizer GatewayResponse Deployment Stage ApiKey UsagePlan
+            UsagePlanKey Account VpcLink Function Credential IamPolicy IamUser IamAccessKey IamRole Alarm
+        );
+        assert_eq!(needed, level::SECOND, "{name} needs a predicate in common/model/src/level.rs");
+    }
+}
+
+#[test]
+fn a_new_command_or_command_field_needs_level_2() {
+    for (name, bytes) in Schema::current().additions(&Schema::released(), ".sluice.raft.v1.Command") {
+        let command = sluice_proto::raft::Command::decode(bytes.as_slice()).unwrap();
+        assert_eq!(sluice_state::level_of(&command), level::SECOND, "{name}: see control-plane/state/src/level.rs");
+    }
+    let released = sluice_proto::raft::command::Kind::Change(sluice_proto::raft::Change::default());
+    assert_eq!(sluice_state::level_of(&sluice_proto::raft::Command { kind: Some(released) }), level::FIRST);
+}
