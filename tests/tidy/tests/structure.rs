@@ -162,6 +162,25 @@ fn files_and_functions_fit_a_reader() {
     assert!(bad.is_empty(), "{bad:#?}");
 }
 
+/// With `autotests = false`, cargo silently ignores a test file that neither `main.rs` nor the manifest names.
+#[test]
+fn every_integration_test_file_is_compiled() {
+    let root = Metadata::read().root().to_path_buf();
+    let mut bad = Vec::new();
+    for path in files(&root, &[".rs"]) {
+        let (directory, module) = (path.parent().unwrap(), path.file_stem().unwrap().to_string_lossy());
+        let Ok(manifest) = fs::read_to_string(directory.with_file_name("Cargo.toml")) else { continue };
+        if !directory.ends_with("tests") || !manifest.contains("autotests = false") {
+            continue;
+        }
+        let main = fs::read_to_string(directory.join("main.rs")).unwrap_or_default();
+        if !main.contains(&format!("mod {module};")) && !manifest.contains(&format!("tests/{module}.rs")) {
+            bad.push(path);
+        }
+    }
+    assert!(bad.is_empty(), "add these files to their tests/main.rs: {bad:#?}");
+}
+
 #[test]
 fn nothing_is_left_undone_in_the_code() {
     let root = Metadata::read().root().to_path_buf();
