@@ -7,6 +7,8 @@ use std::{
     path::Path,
 };
 
+use sluice_model::text;
+
 use crate::{IdentityFailure, Secret};
 
 /// Mode of private keys, tokens and what is as secret.
@@ -40,11 +42,11 @@ pub fn read_secret(path: &Path) -> Result<Secret<String>, IdentityFailure> {
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, IdentityFailure> {
-    fs::read_to_string(path).map_err(failure("read", path))
+    File::open(path).and_then(text::read).map_err(failure("read", path))
 }
 
 pub(crate) fn read_if_there(path: &Path) -> Result<Option<String>, IdentityFailure> {
-    match fs::read_to_string(path) {
+    match File::open(path).and_then(text::read) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failure("read", path)(error)),
@@ -83,4 +85,19 @@ fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), IdentityFailure> {
 fn failure(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> IdentityFailure {
     let path = path.to_owned();
     move |source| IdentityFailure::File { action, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_may_be_saved_with_a_byte_order_mark_or_as_utf16() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("token");
+        for bytes in [&b"\xef\xbb\xbfab\r\n"[..], b"\xff\xfea\0b\0\r\0\n\0"] {
+            fs::write(&path, bytes).unwrap();
+            assert_eq!(read_secret(&path).unwrap().expose(), "ab");
+        }
+    }
 }

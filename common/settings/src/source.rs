@@ -119,7 +119,7 @@ fn config_flag(args: &[OsString]) -> Option<PathBuf> {
 /// Makes the file's values the defaults of `command`.
 fn with_file(mut command: Command, path: &Path) -> Result<Command, SettingsFailure> {
     let unreadable = |source| SettingsFailure::Unreadable { path: path.to_owned(), source };
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
+    let text = std::fs::File::open(path).and_then(sluice_model::text::read).map_err(unreadable)?;
     let table: toml::Table =
         text.parse().map_err(|source| SettingsFailure::NotToml { path: path.to_owned(), source: Box::new(source) })?;
     let wrong = |WrongShape { key, found }| SettingsFailure::WrongShape { key, path: path.to_owned(), found };
@@ -255,5 +255,10 @@ mod tests {
     #[test]
     fn defaults_need_no_environment() {
         assert_eq!(defaults::<Sample>().sample_count, 1);
+    }
+
+    #[test]
+    fn a_file_may_have_a_byte_order_mark_and_any_line_ends() {
+        assert_eq!(sample("\u{feff}[sample]\rcount = 7\r", &[], &[]).unwrap().sample_count, 7);
     }
 }

@@ -143,8 +143,8 @@ impl Fields {
     fn document(self) -> Result<Credential, Failure> {
         Ok(Credential {
             access_key_id: self.access_key_id,
-            secret_access_key: self.secret_access_key_file.map(upload::text).transpose()?,
-            session_token: self.session_token_file.map(upload::text).transpose()?,
+            secret_access_key: self.secret_access_key_file.map(upload::token).transpose()?,
+            session_token: self.session_token_file.map(upload::token).transpose()?,
             credential_source: self.source,
             profile: self.profile,
             role_arn: self.role_arn,

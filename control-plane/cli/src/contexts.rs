@@ -46,7 +46,7 @@ impl Contexts {
     /// When it is there but cannot be read, or holds something else.
     pub(crate) fn load() -> Result<Self, Failure> {
         let Some(path) = path() else { return Ok(Self::default()) };
-        match std::fs::read_to_string(&path) {
+        match std::fs::File::open(&path).and_then(sluice_model::text::read) {
             Ok(text) => {
                 toml::from_str(&text).map_err(|failure| Failure::usage(format!("{}: {failure}", path.display())))
             }

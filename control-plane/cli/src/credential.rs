@@ -1,6 +1,7 @@
 //! By what an operator shows who it is: a token or a certificate, from flags before the context.
 
 use std::{
+    fs::File,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -44,8 +45,7 @@ impl Credential {
         let secret = |path: PathBuf| read_secret(&path).map_err(|failure| Failure::failed(failure.to_string()));
         match (certificate, token) {
             (Some((certificate, key)), _) => {
-                let certificate_pem =
-                    std::fs::read_to_string(&certificate).map_err(|failure| Failure::file(&certificate, &failure))?;
+                let certificate_pem = read_pem(&certificate)?;
                 let key_pem = secret(key.clone())?;
                 check((&certificate, &certificate_pem), (&key, &key_pem), now)?;
                 Ok(Self::Certificate { certificate_pem, key_pem })
@@ -87,11 +87,15 @@ fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemT
 /// # Errors
 /// When the file cannot be read, or holds something else.
 pub(crate) fn trusted(path: &Path) -> Result<ServerTrust, Failure> {
-    let trust = ServerTrust::Ca(std::fs::read_to_string(path).map_err(|failure| Failure::file(path, &failure))?);
+    let trust = ServerTrust::Ca(read_pem(path)?);
     // A dialer without a proof finds fault with nothing but the CA.
     Dialer::of_operator(&trust, OperatorProof::None, Plaintext::LoopbackOnly)
         .map_err(|failure| Failure::usage(format!("{}: {failure}", path.display())))?;
     Ok(trust)
+}
+
+fn read_pem(path: &Path) -> Result<String, Failure> {
+    File::open(path).and_then(sluice_model::text::read).map_err(|error| Failure::file(path, &error))
 }
 
 /// The certificate and key of a context, which names both or none.

@@ -109,7 +109,7 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
         match self {
             Self::Create { name, value_file, description, customer_id } => {
-                let value = value_file.map(upload::text).transpose()?;
+                let value = value_file.map(upload::token).transpose()?;
                 let key = ApiKey { name, value, description, customer_id, ..ApiKey::default() };
                 create(session, key).await
             }

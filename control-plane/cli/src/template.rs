@@ -15,6 +15,7 @@ use sluice_template::{Budget, Mistake, Sample, Stopped, Template};
 use crate::{
     failure::{Exit, Failure},
     output::Output,
+    upload,
 };
 
 #[derive(Debug, Subcommand)]
@@ -66,9 +67,9 @@ impl Render {
         if from_stdin.count() > 1 {
             return Err(Failure::usage("expected the template or the body on stdin, found - for both"));
         }
-        let template = text(&self.template)?;
+        let template = upload::read_text(&self.template)?;
         let told = json!({
-            "body": self.body.as_deref().map(text).transpose()?,
+            "body": self.body.as_deref().map(exact_body).transpose()?,
             "params": self.params.as_deref().map(object).transpose()?,
             "context": self.context.as_deref().map(object).transpose()?,
             "stageVariables": self.stage_variables.as_deref().map(object).transpose()?,
@@ -102,7 +103,8 @@ fn is_stdin(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
-fn text(path: &Path) -> Result<String, Failure> {
+/// Reads a request body without decoding it, so that the template sees what a client would send.
+fn exact_body(path: &Path) -> Result<String, Failure> {
     let read = if is_stdin(path) {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text).map(|_| text)
@@ -114,7 +116,7 @@ fn text(path: &Path) -> Result<String, Failure> {
 
 fn object(path: &Path) -> Result<Value, Failure> {
     let expected = |found: String| Failure::usage(format!("{}: expected a JSON object, {found}", path.display()));
-    match serde_json::from_str(&text(path)?) {
+    match serde_json::from_str(&upload::read_text(path)?) {
         Ok(value @ Value::Object(_)) => Ok(value),
         Ok(_) => Err(expected("found another value".to_owned())),
         Err(error) => Err(expected(error.to_string())),

@@ -1,4 +1,4 @@
-//! Sending a file in chunks, with a bar that shows how far it is.
+//! Reads input files, and uploads them in chunks with a progress bar.
 
 use std::{
     io::Read as _,
@@ -36,14 +36,30 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// The text that a file holds, such as a secret, without the newline at its end.
+/// Reads a text file in any encoding and with any line ends that [`sluice_model::text`] accepts; `-` is stdin.
 ///
 /// # Errors
-/// As of [`read`]; when it is no text.
+/// Those of [`read`], or the file is not text.
+pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
+    let bytes = read(path)?;
+    let text = sluice_model::text::decode(&bytes).map_err(|error| Failure::file(path, &error.into()))?;
+    Ok(text.into_owned())
+}
+
+/// Reads a text file, such as a policy or a secret, without its final line ends.
+///
+/// # Errors
+/// Those of [`read_text`].
 pub(crate) fn text(file: PathBuf) -> Result<String, Failure> {
-    let text = String::from_utf8(read(&file)?);
-    let text = text.map_err(|_| Failure::failed(format!("{}: expected text", file.display())))?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(read_text(&file)?.trim_end_matches('\n').to_owned())
+}
+
+/// Reads a value that cannot contain white space, such as an API key, without the white space around it.
+///
+/// # Errors
+/// Those of [`read_text`].
+pub(crate) fn token(file: PathBuf) -> Result<String, Failure> {
+    Ok(read_text(&file)?.trim().to_owned())
 }
 
 /// The chunks of a file as messages of a stream, `start` first.
@@ -78,5 +94,20 @@ mod tests {
     fn a_missing_file_is_named() {
         let failure = read(Path::new("/nowhere/pets.yaml")).unwrap_err();
         assert!(failure.message.starts_with("/nowhere/pets.yaml: "), "{}", failure.message);
+    }
+
+    #[test]
+    fn text_files_are_decoded_and_binary_reads_are_exact() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("value.txt");
+        for bytes in [&b"\xef\xbb\xbfab \r\n"[..], b"\xff\xfea\0b\0 \0\r\0\n\0"] {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(text(path.clone()).unwrap(), "ab ");
+            assert_eq!(token(path.clone()).unwrap(), "ab");
+            assert_eq!(read(&path).unwrap(), bytes);
+        }
+        std::fs::write(&path, b"caf\xe9").unwrap();
+        let message = read_text(&path).unwrap_err().message;
+        assert!(message.ends_with("value.txt: line 1 is not valid UTF-8; save the file as UTF-8"), "{message}");
     }
 }

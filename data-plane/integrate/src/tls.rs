@@ -127,7 +127,8 @@ fn add_file(store: &mut TrustStore, path: &Path) -> Result<(), TlsFailure> {
         reason: error.to_string(),
     };
     let mut found = false;
-    for certificate in CertificateDer::pem_file_iter(path).map_err(unreadable)? {
+    let pem = std::fs::read(path).map_err(|error| unreadable(rustls_pki_types::pem::Error::Io(error)))?;
+    for certificate in CertificateDer::pem_slice_iter(&sluice_model::text::decode_if_text(pem)) {
         let certificate = certificate.map_err(unreadable)?;
         let added = store.roots.add(certificate.clone());
         added.map_err(|reason| TlsFailure::NotAnAuthority { path: path.to_owned(), reason })?;

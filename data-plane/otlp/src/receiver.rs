@@ -152,7 +152,8 @@ fn headers(file: &Path) -> Result<HeaderMap, ReceiverFailure> {
 }
 
 fn read(setting: &'static str, file: &Path) -> Result<String, ReceiverFailure> {
-    std::fs::read_to_string(file).map_err(|error| ReceiverFailure::File { setting, file: file.to_owned(), error })
+    let text = std::fs::File::open(file).and_then(sluice_model::text::read);
+    text.map_err(|error| ReceiverFailure::File { setting, file: file.to_owned(), error })
 }
 
 #[cfg(test)]

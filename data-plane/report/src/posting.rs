@@ -70,8 +70,8 @@ impl Destination {
     /// [`HeadersFailure`].
     pub fn headers(&self) -> Result<HeaderMap, HeadersFailure> {
         let Some(path) = &self.headers_file else { return Ok(HeaderMap::new()) };
-        let text =
-            fs::read_to_string(path).map_err(|source| HeadersFailure::Unreadable { path: path.clone(), source })?;
+        let text = fs::File::open(path).and_then(sluice_model::text::read);
+        let text = text.map_err(|source| HeadersFailure::Unreadable { path: path.clone(), source })?;
         let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
         lines.map(|(at, line)| read_header(line).ok_or_else(|| no_header(path, at + 1))).collect()
     }

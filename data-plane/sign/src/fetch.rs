@@ -29,7 +29,8 @@ struct Files;
 
 impl FileRead for Files {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
-        tokio::fs::read(path).await.map_err(|error| failed(format!("{path}: {error}")))
+        let bytes = tokio::fs::read(path).await.map_err(|error| failed(format!("{path}: {error}")))?;
+        Ok(sluice_model::text::decode_if_text(bytes))
     }
 }
 

@@ -154,7 +154,7 @@ impl Fields {
             alarm_actions: called(&self.alarm_actions),
             ok_actions: called(&self.ok_actions),
             insufficient_data_actions: called(&self.insufficient_data_actions),
-            signing_secret: self.signing_secret_file.map(upload::text).transpose()?,
+            signing_secret: self.signing_secret_file.map(upload::token).transpose()?,
             actions_enabled: self.actions_enabled,
             alarm_description: self.description,
             ..Alarm::default()

@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 use sluice_proto::admin::InvokeRequest;
 use sluice_rpc::admin::functions_client::FunctionsClient;
 
-use crate::{failure::Failure, method_test, session::Session};
+use crate::{failure::Failure, session::Session, upload};
 
 /// How long a function is waited for: an integration's longest time, and the way there and back.
 const FUNCTION_WITHIN: Duration = Duration::from_secs(303);
 
 /// Prints what it returns; its error is this command's.
 pub(super) async fn run(session: &Session, function_name: String, event: Option<&Path>) -> Result<(), Failure> {
-    let payload = event.map(method_test::bytes).transpose()?.unwrap_or_default();
+    let payload = event.map(upload::read).transpose()?.map(sluice_model::text::decode_if_text).unwrap_or_default();
     let message = InvokeRequest { function_name, payload };
     let send = async |channel, request| FunctionsClient::new(channel).invoke(request).await;
     let reply = session.client.once(session.timeout.max(FUNCTION_WITHIN), message, send).await?;

@@ -110,7 +110,7 @@ fn contents(path: &Path) -> Result<Vec<u8>, CertificateFailure> {
     if count as u64 > FILE_BYTES_MAX {
         return Err(unreadable(io::Error::other(format!("expected at most {FILE_BYTES_MAX} bytes"))));
     }
-    Ok(bytes)
+    Ok(sluice_model::text::decode_if_text(bytes))
 }
 
 fn not_pem(expected: &'static str, path: &Path, error: &pem::Error) -> CertificateFailure {
