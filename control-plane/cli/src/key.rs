@@ -97,11 +97,20 @@ Examples:
         #[command(flatten)]
         consent: Consent,
     },
-    /// Import keys from AWS's CSV: name,key,description,enabled,usageplanIds; may be repeated after an interruption
-    #[command(after_help = "Example:\n  sluice key import keys.csv")]
+    /// Import keys from a CSV file in AWS's format: name,key,description,enabled,usageplanIds
+    #[command(after_help = "\
+If a key value exists already, enabled=false is applied and other differences are reported as warnings.
+Invalid rows are skipped and the exit status is 1. An interrupted import can be repeated.
+
+Examples:
+  sluice key import keys.csv
+  sluice key import keys.csv --overwrite")]
     Import {
-        /// The CSV; - is stdin
+        /// CSV file; - is stdin
         file: PathBuf,
+        /// Apply the whole row to existing keys: name, description, enabled and usage plans
+        #[arg(long)]
+        overwrite: bool,
     },
 }
 
@@ -124,7 +133,10 @@ impl Command {
             Self::Delete { key, consent } => {
                 KEY.delete(session, &[&session.id_of(&KEY, &key).await?], &key, consent).await
             }
-            Self::Import { file } => import(session, &file).await,
+            Self::Import { file, overwrite } => {
+                let start = ImportCsvStart { request_id: session.requests.next(), size: 0, overwrite };
+                import(session, &file, start).await
+            }
         }
     }
 }
@@ -150,9 +162,9 @@ async fn set_enabled(session: &Session, key: &str, verb: &str, value: &str) -> R
     KEY.patch(session, verb, &[&id], vec![replace("enabled", value)]).await
 }
 
-async fn import(session: &Session, file: &std::path::Path) -> Result<(), Failure> {
+async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart) -> Result<(), Failure> {
     let bytes = upload::read(file)?;
-    let start = ImportCsvStart { request_id: session.requests.next(), size: bytes.len() as u64 };
+    let start = ImportCsvStart { size: bytes.len() as u64, ..start };
     let bar = upload::bar(session.output);
     bar.set_message("rows");
     bar.set_length(bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).count().saturating_sub(1) as u64);
@@ -169,7 +181,16 @@ async fn import(session: &Session, file: &std::path::Path) -> Result<(), Failure
         })
         .await;
     bar.finish_and_clear();
-    report(session, &result?)
+    let result = result?;
+    report(session, &result)?;
+    if result.updated.is_none() && result.unchanged > 0 {
+        let message = "the control node runs a release that does not change existing keys; upgrade it and import again";
+        if start.overwrite {
+            return Err(Failure::failed(message));
+        }
+        session.output.note(&format!("warning: {message} to apply enabled=false"));
+    }
+    Ok(())
 }
 
 /// Follows the progress of an import to its result.
@@ -189,9 +210,11 @@ async fn imported(
 
 /// Rows fail one by one: the others are there, and the exit status says that some are not.
 fn report(session: &Session, result: &ImportCsvResult) -> Result<(), Failure> {
-    let ImportCsvResult { created, unchanged, failed, diagnostics, revision } = result;
+    let ImportCsvResult { created, updated, unchanged, failed, diagnostics, revision } = result;
+    let updated = updated.unwrap_or(0);
     let value = json!({
         "created": created,
+        "updated": updated,
         "unchanged": unchanged,
         "failed": failed,
         "diagnostics": diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>(),
@@ -199,12 +222,13 @@ fn report(session: &Session, result: &ImportCsvResult) -> Result<(), Failure> {
     });
     let at = revision.as_ref().map(|revision| format!(" at revision {}", revision.number)).unwrap_or_default();
     let keys = counted(usize::try_from(*created).unwrap_or(usize::MAX), "key");
-    session.output.either(&value, &format!("created {keys}{at}, {unchanged} unchanged, {failed} failed"));
+    let updated = if updated > 0 { format!(", {updated} updated") } else { String::new() };
+    session.output.either(&value, &format!("created {keys}{at}{updated}, {unchanged} unchanged, {failed} failed"));
     if *failed == 0 {
         session.output.warnings(diagnostics);
         return Ok(());
     }
     let rows = counted(usize::try_from(*failed).unwrap_or(usize::MAX), "row");
-    let message = format!("could not import {rows}; the others are there");
+    let message = format!("could not import {rows}; the other rows were imported");
     Err(Failure { diagnostics: diagnostics.clone(), ..Failure::new(Exit::Failed, "rows-failed", message) })
 }

@@ -1,6 +1,6 @@
 //! Keys by CSV: any file is read row by row or refused.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use sluice_model::check::text::is_key_value;
 
@@ -28,6 +28,8 @@ pub const TARGET: Target = Target {
         "TRUE",
         "false",
         "p1;p2",
+        "'",
+        "\t",
         " ",
         "\u{feff}",
         "é",
@@ -41,11 +43,12 @@ pub const TARGET: Target = Target {
 /// # Panics
 /// When a row that is taken is not one, or a value stands in two.
 pub fn run(input: &[u8]) {
-    let Ok(found) = key_csv::read(input) else { return };
-    let values: BTreeMap<_, _> = found.rows.iter().map(|row| (&row.value, row.line)).collect();
-    assert_eq!(values.len(), found.rows.len(), "a value stands in one row");
-    for row in &found.rows {
+    let Ok((file, report)) = key_csv::read(input.to_vec(), key_csv::Mode::DisableOnly) else { return };
+    let mut values = BTreeSet::new();
+    for row in file.rows() {
         assert!(is_key_value(&row.value) && !row.name.is_empty() && row.line >= 1, "{row:?}");
+        assert!(!row.name.contains(&row.value), "{row:?}");
+        assert!(values.insert(row.value), "two rows have the same key");
     }
-    assert!(found.faults.iter().all(|fault| fault.at.starts_with("lines[")), "{:?}", found.faults);
+    assert!(report.errors.iter().all(|error| error.at.starts_with("lines[")), "{report:?}");
 }

@@ -28,7 +28,7 @@ pub(crate) mod quantity;
 pub(crate) mod table;
 
 // Keys by CSV, and patches of documents (`sluice-admin`).
-#[path = "../../../control-plane/admin/src/keys/csv.rs"]
+#[path = "../../../control-plane/admin/src/keys/csv/mod.rs"]
 pub(crate) mod key_csv;
 #[path = "../../../control-plane/admin/src/patch/mod.rs"]
 pub(crate) mod patch;

@@ -1,7 +1,7 @@
 //! `Keys.ImportCsv`: a thousand rows a commit.
 //!
-//! Promise: a row that is wrong costs only itself; sending the same file again goes on where the first stopped, since
-//! keys that exist with the same value and name are left alone. Not one revision; AWS's import is not atomic either.
+//! An invalid row does not affect the others. The import is not atomic, but it is idempotent: sending the same file again
+//! resumes an interrupted import.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -27,8 +27,8 @@ use crate::{
     ids::{Ids, derived_id},
     imports,
     keys::{
-        batch::{self, Told},
-        csv::{self, KeyRow},
+        batch::{self, Outcome},
+        csv::{self, KeyRow, Mode, Report},
     },
     refused::{Reason, Refused, fault},
     replica::Replica,
@@ -52,27 +52,31 @@ pub(super) async fn import<R: Replica>(
     let request = admin.request_id_of(call, &start.request_id, &bytes)?;
     // Held by the thread too, which may outlive the call.
     let held = place.clone();
+    let mode = if start.overwrite { Mode::Overwrite } else { Mode::DisableOnly };
     let read = aside(move || {
         let _place = held;
-        csv::read(&bytes)
+        csv::read(bytes, mode)
     });
-    let read = read.await??;
-    let mut result = ImportCsvResult::default();
-    report(&mut result, read.faults);
-    let mut rows_done = 0;
-    for rows in batches(read.rows) {
-        rows_done += rows.len() as u64;
-        let told = commit_batch(admin, call, &request, rows.into()).await?;
-        result.created += told.created;
-        result.unchanged += told.unchanged;
-        report(&mut result, told.faults);
+    let (file, report) = read.await??;
+    let mut outcome = Outcome { report, ..Outcome::default() };
+    let (mut rows, mut rows_done) = (file.rows(), 0);
+    while let Some(batch) = next_batch(&mut rows) {
+        rows_done += batch.len() as u64;
+        outcome.merge(commit_batch(admin, call, &request, batch, mode).await?);
         let progress = import_csv_reply::Kind::Progress(ImportCsvProgress { rows_done });
         // A caller that is gone hears nothing; the import is stopped where it was started.
         let _ = replies.send(Ok(ImportCsvReply { kind: Some(progress) })).await;
     }
-    in_order(&mut result.diagnostics);
     crate::commit::barrier(&admin.replica, call.deadline).await?;
-    result.revision = Some(admin.replica.view().revision().into());
+    let Outcome { created, updated, unchanged, report } = outcome;
+    let result = ImportCsvResult {
+        created,
+        updated: Some(updated),
+        unchanged,
+        failed: report.failed,
+        diagnostics: listed(report),
+        revision: Some(admin.replica.view().revision().into()),
+    };
     Ok(ImportCsvReply { kind: Some(import_csv_reply::Kind::Result(result)) })
 }
 
@@ -82,25 +86,22 @@ async fn commit_batch<R: Replica>(
     call: &Call,
     request: &RequestId,
     rows: Arc<[KeyRow]>,
-) -> Result<Told, Refused> {
-    match commit_rows(admin, call, request, b"rows", rows.clone()).await {
+    mode: Mode,
+) -> Result<Outcome, Refused> {
+    match commit_rows(admin, call, request, b"rows", rows.clone(), mode).await {
         Err(refused) if is_of_a_row(&refused) => {
-            let mut told = Told::default();
+            let mut outcome = Outcome::default();
             for row in rows.iter() {
-                match commit_rows(admin, call, request, b"row", Arc::from([row.clone()])).await {
-                    Ok(one) => {
-                        told.created += one.created;
-                        told.unchanged += one.unchanged;
-                        told.faults.extend(one.faults);
-                    }
+                match commit_rows(admin, call, request, b"row", Arc::from([row.clone()]), mode).await {
+                    Ok(one) => outcome.merge(one),
                     Err(refused) if is_of_a_row(&refused) => {
                         let at = format!("lines[{}]", row.line);
-                        told.faults.push(fault(refused.reason.code(), at, refused.message, ""));
+                        outcome.report.fail([fault(refused.reason.code(), at, refused.message, "")]);
                     }
                     Err(refused) => return Err(refused),
                 }
             }
-            Ok(told)
+            Ok(outcome)
         }
         other => other,
     }
@@ -120,18 +121,21 @@ async fn commit_rows<R: Replica>(
     request: &RequestId,
     purpose: &[u8],
     rows: Arc<[KeyRow]>,
-) -> Result<Told, Refused> {
+    mode: Mode,
+) -> Result<Outcome, Refused> {
     let first = rows.first().map_or(0, |row| row.line);
-    let id = derived_id(&request.id, purpose, first);
+    // The same request ID and file in the other mode is a different change, not a replay.
+    let suffix: &[u8] = if mode == Mode::Overwrite { b"-overwrite" } else { b"" };
+    let id = derived_id(&request.id, &[purpose, suffix].concat(), first);
     let ids = Ids::of_request(&call.actor, &id);
     let request = RequestId { id: id.into(), hash: request.hash.clone() };
     let how = How { place: Place::Anywhere, weight: Weight::Heavy, on_race: OnRace::Again };
     // What the last plan said: a replay is told what the first execution would have been told.
-    let last: Arc<Mutex<Told>> = Arc::default();
+    let last: Arc<Mutex<Outcome>> = Arc::default();
     let plan = {
         let (tools, rows, last) = (admin.tools.clone(), rows.clone(), last.clone());
         move |view: View<R::Tables>, stamp: &Stamp, _| {
-            let intent = batch::plan(view, &tools, &mut ids.clone(), stamp, &rows)?;
+            let intent = batch::plan(view, &tools, &mut ids.clone(), stamp, &rows, mode)?;
             last.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&intent.told);
             Ok(intent)
         }
@@ -140,9 +144,9 @@ async fn commit_rows<R: Replica>(
         Done::Committed(told, _) | Done::Nothing(told) => Ok(told),
         Done::Replayed(_) => {
             let planned = last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let known = rows.len() as u64 - planned.faults.len().min(rows.len()) as u64;
+            let known = rows.len() as u64 - planned.report.failed;
             // They are there, made by an earlier execution of this import.
-            Ok(Told { created: 0, unchanged: known, faults: planned.faults })
+            Ok(Outcome { unchanged: known, report: planned.report, ..Outcome::default() })
         }
     }
 }
@@ -173,41 +177,26 @@ async fn received(
     Ok(bytes)
 }
 
-/// Rows in commits: a thousand each, fewer where they are large.
-fn batches(rows: Vec<KeyRow>) -> Vec<Vec<KeyRow>> {
-    let mut batches: Vec<Vec<KeyRow>> = Vec::new();
-    let mut bytes = 0;
-    for row in rows {
-        let size = row.name.len()
+/// Takes the rows of the next commit: a thousand, or fewer if they are large.
+fn next_batch(rows: &mut impl Iterator<Item = KeyRow>) -> Option<Arc<[KeyRow]>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < KEY_IMPORT_ROWS && bytes < BATCH_BYTES_MAX {
+        let Some(row) = rows.next() else { break };
+        bytes += row.name.len()
             + row.value.len()
             + row.description.as_ref().map_or(0, String::len)
-            + row.plan_ids.iter().map(|id| 2 * id.len() + 64).sum::<usize>();
-        match batches.last_mut() {
-            Some(batch) if batch.len() < KEY_IMPORT_ROWS && bytes + size <= BATCH_BYTES_MAX => {
-                batch.push(row);
-                bytes += size;
-            }
-            _ => {
-                bytes = size;
-                batches.push(vec![row]);
-            }
-        }
+            + row.plan_ids.iter().flatten().map(|id| 2 * id.len() + 64).sum::<usize>();
+        batch.push(row);
     }
-    batches
+    (!batch.is_empty()).then(|| batch.into())
 }
 
-/// By line: faults of the file are found before those of what the cluster holds.
-fn in_order(diagnostics: &mut [Diagnostic]) {
-    let line = |one: &Diagnostic| {
-        let number = one.at.strip_prefix("lines[")?.split(']').next()?;
+/// The diagnostics to return, ordered by line. At the reporting limit, errors take precedence over warnings.
+fn listed(report: Report) -> Vec<Diagnostic> {
+    let mut diagnostics: Vec<_> = report.errors.into_iter().chain(report.warnings).take(DIAGNOSTICS_MAX).collect();
+    diagnostics.sort_by_key(|diagnostic| {
+        let number = diagnostic.at.strip_prefix("lines[")?.split(']').next()?;
         number.parse::<u64>().ok()
-    };
-    diagnostics.sort_by_key(line);
-}
-
-/// Counts faults, and lists as many as are allowed.
-fn report(result: &mut ImportCsvResult, faults: Vec<Diagnostic>) {
-    result.failed += faults.len() as u64;
-    let room = DIAGNOSTICS_MAX.saturating_sub(result.diagnostics.len());
-    result.diagnostics.extend(faults.into_iter().take(room));
+    });
+    diagnostics
 }

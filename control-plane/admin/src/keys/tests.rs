@@ -4,7 +4,7 @@ use futures_util::stream;
 use sluice_identity::OperatorRole;
 use sluice_proto::{
     admin::{ImportCsvRequest, ImportCsvResult, ImportCsvStart, import_csv_reply, import_csv_request},
-    model::UsagePlan,
+    model::{ApiKey, UsagePlan},
 };
 use tokio::sync::mpsc;
 use tonic::Request;
@@ -12,7 +12,8 @@ use tonic::Request;
 use crate::{
     call::{Call, new_request_id},
     keys::import::import,
-    operators,
+    noun::Noun as _,
+    operators, read,
     refused::{Reason, Refused},
     replica::Replica as _,
     testing::{MemoryReplica, founded, id_of, put},
@@ -21,11 +22,17 @@ use crate::{
 type Admin = crate::admin::Admin<MemoryReplica>;
 
 async fn run(admin: &Admin, request_id: &[u8], text: &str) -> Result<ImportCsvResult, Refused> {
-    run_as(admin, &Call::of(&Request::new(())), request_id, text).await
+    let start = ImportCsvStart { request_id: request_id.to_vec(), ..ImportCsvStart::default() };
+    run_as(admin, &Call::of(&Request::new(())), start, text).await
 }
 
-async fn run_as(admin: &Admin, call: &Call, request_id: &[u8], text: &str) -> Result<ImportCsvResult, Refused> {
-    let start = ImportCsvStart { request_id: request_id.to_vec(), size: text.len() as u64 };
+async fn overwrite(admin: &Admin, text: &str) -> ImportCsvResult {
+    let start = ImportCsvStart { request_id: new_request_id().to_vec(), overwrite: true, ..ImportCsvStart::default() };
+    run_as(admin, &Call::of(&Request::new(())), start, text).await.unwrap()
+}
+
+async fn run_as(admin: &Admin, call: &Call, start: ImportCsvStart, text: &str) -> Result<ImportCsvResult, Refused> {
+    let start = ImportCsvStart { size: text.len() as u64, ..start };
     let chunks = text.as_bytes().chunks(1_000).map(|chunk| import_csv_request::Kind::Chunk(chunk.to_vec()));
     let messages: Vec<_> = std::iter::once(import_csv_request::Kind::Start(start))
         .chain(chunks)
@@ -92,10 +99,10 @@ async fn a_wrong_row_costs_only_itself() {
         value(3)
     );
     let result = run(&admin, &new_request_id(), &text).await.unwrap();
-    assert_eq!((result.created, result.failed), (1, 3));
+    assert_eq!((result.created, result.unchanged, result.failed), (1, 1, 2));
     let mut at: Vec<_> = result.diagnostics.iter().map(|one| one.at.as_str()).collect();
     at.sort_unstable();
-    assert_eq!(at, ["lines[2].key", "lines[3].usageplanIds", "lines[4].key"]);
+    assert_eq!(at, ["lines[2]", "lines[3].usageplanIds", "lines[4].key"]);
     assert!(!result.diagnostics.iter().any(|one| one.message.contains(&value(1))));
 }
 
@@ -117,7 +124,62 @@ async fn an_operator_who_is_deleted_meanwhile_makes_no_more_keys() {
     let text = format!("name,key\n{rows}");
     let (index, replica) = (admin.replica.log_index(), admin.replica.clone());
     admin.replica.before_next(move || operators::testing::delete(&replica, "ann"));
-    let refused = run_as(&admin, &ann, &new_request_id(), &text).await.unwrap_err();
+    let start = ImportCsvStart { request_id: new_request_id().to_vec(), ..ImportCsvStart::default() };
+    let refused = run_as(&admin, &ann, start, &text).await.unwrap_err();
     assert_eq!(refused.reason, Reason::Denied);
     assert_eq!(admin.replica.log_index(), index + 2, "of the three commits the one that was under way");
+}
+
+/// The only key with this name, and its plans.
+fn stored(admin: &Admin, name: &str) -> (ApiKey, Vec<String>) {
+    let view = admin.replica.view();
+    let ids = read::named_so(&view, ApiKey::TABLE, name);
+    assert_eq!(ids.len(), 1, "keys named {name}");
+    (read::find::<ApiKey, _>(&view, &ids).unwrap().document, read::plans_of_key(&view, &ids[0]))
+}
+
+async fn plan(admin: &Admin, name: &str) -> String {
+    id_of(&admin.done(put(UsagePlan { name: name.into(), ..UsagePlan::default() })).await)
+}
+
+#[tokio::test]
+async fn reimport_disables_a_key_and_warns_about_other_differences() {
+    let admin = founded();
+    let (gold, key) = (plan(&admin, "gold").await, value(1));
+    let file = |row: &str| format!("key,name,description,enabled,usageplanIds\n{key},{row}\n");
+    run(&admin, &new_request_id(), &file("north,shop,true,")).await.unwrap();
+
+    let result = run(&admin, &new_request_id(), &file(&format!("south,closed,false,{gold}"))).await.unwrap();
+    assert_eq!((result.updated, result.unchanged, result.failed), (Some(1), 0, 0));
+    assert!(result.diagnostics[0].message.ends_with("for: name, description, usageplanIds"), "{result:?}");
+    let (key, plans) = stored(&admin, "north");
+    assert_eq!((key.enabled, key.description.as_deref(), plans.len()), (Some(false), Some("shop"), 0));
+
+    let result = run(&admin, &new_request_id(), &file("north,shop,true,")).await.unwrap();
+    assert_eq!((result.updated, result.unchanged), (Some(0), 1));
+    assert!(result.diagnostics[0].message.ends_with("for: enabled"), "{result:?}");
+    assert_eq!(stored(&admin, "north").0.enabled, Some(false));
+}
+
+#[tokio::test]
+async fn overwrite_applies_the_columns_that_the_file_has() {
+    let admin = founded();
+    let (gold, silver, key) = (plan(&admin, "gold").await, plan(&admin, "silver").await, value(1));
+    let file = |row: &str| format!("key,name,description,enabled,usageplanIds\n{key},{row}\n");
+    overwrite(&admin, &file(&format!("north,shop,false,{gold}"))).await;
+    let id = stored(&admin, "north").0.id;
+
+    overwrite(&admin, &format!("name,key\nwest,{key}\n")).await;
+    let (renamed, plans) = stored(&admin, "west");
+    assert_eq!((renamed.enabled, renamed.description.as_deref(), plans), (Some(false), Some("shop"), vec![gold]));
+
+    let moved = file(&format!("south,,true,{silver}"));
+    let result = overwrite(&admin, &moved).await;
+    assert_eq!((result.updated, result.diagnostics.len()), (Some(1), 0), "{result:?}");
+    let (replaced, plans) = stored(&admin, "south");
+    assert_eq!((replaced.id, replaced.enabled, replaced.description, plans), (id, Some(true), None, vec![silver]));
+    assert_eq!(overwrite(&admin, &moved).await.unchanged, 1);
+
+    assert_eq!(overwrite(&admin, &file("east,,true,nothere")).await.failed, 1);
+    assert_eq!(stored(&admin, "south").1.len(), 1, "a failed row changes nothing");
 }
