@@ -31,6 +31,8 @@ pub struct AccessLogFormat {
     pub pieces: Box<[LogPiece]>,
     /// The headers of a request that it names.
     pub headers: Box<[HeaderName]>,
+    /// The column separator, if lines are CSV whose spreadsheet formulas must be escaped.
+    pub formula_separator: Option<u8>,
 }
 
 /// A part of a line.
@@ -45,8 +47,12 @@ pub enum LogPiece {
 impl AccessLogFormat {
     /// The format of a stage that has one.
     pub(crate) fn of(stage: &Stage) -> Option<Self> {
-        let format = stage.access_log_settings.as_ref()?.format.as_deref()?;
-        (!format.trim().is_empty()).then(|| Self::read(format, |_| {}))
+        let settings = stage.access_log_settings.as_ref()?;
+        let mut format = Self::read(settings.format.as_deref().filter(|format| !format.trim().is_empty())?, |_| {});
+        if settings.escape_formulas == Some(false) {
+            format.formula_separator = None;
+        }
+        Some(format)
     }
 
     /// Reads a format; `unknown` is told the names that AWS does not have.
@@ -54,15 +60,33 @@ impl AccessLogFormat {
         // Line breaks are refused where a format is set; one that is there all the same must not tear its lines.
         let format = format.trim_end().replace(|letter: char| letter.is_control(), " ");
         let mut reader = Reader { unknown, pieces: Vec::new(), headers: Vec::new(), literal: String::new() };
-        match Language::of(&format) {
-            Language::Csv(columns) => reader.columns(&columns),
+        let language = Language::of(&format);
+        match &language {
+            Language::Csv(columns) => reader.columns(columns),
             Language::Json => reader.text(&format, Place::in_json),
             Language::Xml => reader.text(&format, |_, _| Place::Xml),
             Language::Clf => reader.text(&format, Place::in_clf),
         }
         reader.end_literal();
-        Self { pieces: reader.pieces.into(), headers: reader.headers.into() }
+        let formula_separator = match language {
+            Language::Csv(_) => Some(b','),
+            Language::Clf => separator_of_text(&reader.pieces),
+            Language::Json | Language::Xml => None,
+        };
+        Self { pieces: reader.pieces.into(), headers: reader.headers.into(), formula_separator }
     }
+}
+
+/// The separator of a text format that a spreadsheet opens as CSV: one with only a comma or a semicolon between two values.
+fn separator_of_text(pieces: &[LogPiece]) -> Option<u8> {
+    pieces.iter().find_map(|piece| match piece {
+        LogPiece::Literal(text) => match text.trim_matches([' ', '"', '[', ']']) {
+            "," => Some(b','),
+            ";" => Some(b';'),
+            _ => None,
+        },
+        LogPiece::Value(..) => None,
+    })
 }
 
 /// What was read of a format.
@@ -264,5 +288,21 @@ mod tests {
         check("$context.authorizer.latency", "<Authorizer(\"integrationLatency\"):ClfWord>");
         let status = LogVariable::CheckStatus(Check::Authorizer);
         check("$context.authorizer.status", &format!("<{:?}:ClfWord>", ContextVariable::Logged(status)));
+    }
+
+    #[test]
+    fn formulas_are_escaped_in_delimited_formats_unless_the_stage_opts_out() {
+        for (format, escape_formulas, expected) in [
+            ("$context.requestId,$context.path", None, Some(b',')),
+            ("$context.requestId,$context.path", Some(false), None),
+            ("$context.requestId,$context.httpMethod $context.path", None, Some(b',')),
+            (r#""$context.requestId";"$context.path""#, Some(true), Some(b';')),
+            ("id $context.requestId, path $context.path", None, None),
+            ("[$context.requestId,$context.path]", None, None),
+        ] {
+            let settings = AccessLogSettings { format: Some(format.into()), escape_formulas, destination_arn: None };
+            let stage = Stage { access_log_settings: Some(settings), ..Stage::default() };
+            assert_eq!(AccessLogFormat::of(&stage).unwrap().formula_separator, expected, "{format}");
+        }
     }
 }

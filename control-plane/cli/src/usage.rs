@@ -46,6 +46,13 @@ pub(crate) enum Format {
     Yaml,
 }
 
+/// How CSV output treats text that starts like a spreadsheet formula.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Formulas {
+    Escape,
+    Exact,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show what the keys of a plan used, day by day
@@ -89,6 +96,9 @@ Examples:
         /// CSV with a header, JSON, one object a line, or a list in YAML [default: csv, or as --output says]
         #[arg(long, value_enum)]
         format: Option<Format>,
+        /// In CSV, prefix names that a spreadsheet would run as formulas with an apostrophe
+        #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+        escape_formulas: bool,
         #[command(flatten)]
         freshness: Freshness,
     },
@@ -101,13 +111,14 @@ impl Command {
                 get(&session.reading(page.freshness), &plan, key.as_deref(), &days, &page).await
             }
             Self::Grant { plan, key, remaining } => grant(session, &plan, &key, remaining).await,
-            Self::Export { plan, days, format, freshness } => {
+            Self::Export { plan, days, format, escape_formulas, freshness } => {
                 let format = format.unwrap_or(match session.output.format() {
                     output::Format::Table => Format::Csv,
                     output::Format::Json => Format::Json,
                     output::Format::Yaml => Format::Yaml,
                 });
-                export(&session.reading(freshness), plan.as_deref(), &days, format).await
+                let formulas = if escape_formulas { Formulas::Escape } else { Formulas::Exact };
+                export(&session.reading(freshness), plan.as_deref(), &days, format, formulas).await
             }
         }
     }
@@ -145,7 +156,13 @@ async fn grant(session: &Session, plan: &str, key: &str, remaining: u64) -> Resu
 }
 
 /// All of it, page after page, as it comes.
-async fn export(session: &Session, plan: Option<&str>, days: &Days, format: Format) -> Result<(), Failure> {
+async fn export(
+    session: &Session,
+    plan: Option<&str>,
+    days: &Days,
+    format: Format,
+    formulas: Formulas,
+) -> Result<(), Failure> {
     let plan_id = match plan {
         Some(plan) => session.id_of(&PLAN, plan).await?,
         None => String::new(),
@@ -157,7 +174,7 @@ async fn export(session: &Session, plan: Option<&str>, days: &Days, format: Form
     loop {
         let reply = list(session, message.clone()).await?;
         for line in &reply.items {
-            session.output.bytes(&exported(line, format)?);
+            session.output.bytes(&exported(line, format, formulas)?);
         }
         if reply.next_page_token.is_empty() {
             return Ok(());
@@ -166,7 +183,7 @@ async fn export(session: &Session, plan: Option<&str>, days: &Days, format: Form
     }
 }
 
-fn exported(line: &UsageLine, format: Format) -> Result<Vec<u8>, Failure> {
+fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<u8>, Failure> {
     if format != Format::Csv {
         let mut value = line_json(line);
         (value["planId"], value["planName"]) = (json!(line.plan_id), json!(line.plan_name));
@@ -176,7 +193,12 @@ fn exported(line: &UsageLine, format: Format) -> Result<Vec<u8>, Failure> {
     }
     let left = line.left.map(|left| left.to_string()).unwrap_or_default();
     let (used, lost) = (line.used.to_string(), line.lost.to_string());
-    csv(&[&line.day, &line.plan_id, &line.plan_name, &line.key_id, &line.key_name, &used, &lost, &left])
+    let mut record =
+        csv(&[&line.day, &line.plan_id, &line.plan_name, &line.key_id, &line.key_name, &used, &lost, &left])?;
+    if formulas == Formulas::Escape {
+        sluice_model::spreadsheet::escape_formulas(&mut record, 0, b',');
+    }
+    Ok(record)
 }
 
 fn csv(fields: &[&str]) -> Result<Vec<u8>, Failure> {
@@ -236,9 +258,19 @@ mod tests {
     #[test]
     fn exported_lines_are_one_list_in_yaml() {
         let lines = ["alice", "bob"].map(|name| UsageLine { key_name: name.into(), used: 7, ..UsageLine::default() });
-        let text: Vec<u8> = lines.iter().flat_map(|line| exported(line, Format::Yaml).unwrap()).collect();
+        let text: Vec<u8> =
+            lines.iter().flat_map(|line| exported(line, Format::Yaml, Formulas::Escape).unwrap()).collect();
         let list: Value = serde_saphyr::from_str(str::from_utf8(&text).unwrap()).unwrap();
         let of = |index: usize| (&list[index]["keyName"], &list[index]["used"]);
         assert_eq!((of(0), of(1)), ((&json!("alice"), &json!(7)), (&json!("bob"), &json!(7))));
+    }
+
+    #[test]
+    fn formulas_are_escaped_in_csv_only() {
+        let line = UsageLine { plan_name: "@a,b".into(), key_name: "=1+1".into(), ..UsageLine::default() };
+        let text = |format, formulas| String::from_utf8(exported(&line, format, formulas).unwrap()).unwrap();
+        assert_eq!(text(Format::Csv, Formulas::Escape), ",,\"'@a,b\",,'=1+1,0,0,\n");
+        assert_eq!(text(Format::Csv, Formulas::Exact), ",,\"@a,b\",,=1+1,0,0,\n");
+        assert!(text(Format::Json, Formulas::Escape).contains("\"=1+1\""));
     }
 }

@@ -82,12 +82,16 @@ pub(crate) fn write(lines: &LineBuffer, exchange: &Exchange, seat: &StageSeat, t
         ended: Some(exchange),
     });
     lines.add(exchange, seat, time_ms, |text| {
+        let start = text.len();
         for piece in &stage.format.pieces {
             match piece {
                 LogPiece::Literal(literal) => text.extend_from_slice(literal.as_bytes()),
                 LogPiece::Value(source, place) if plain::put(source, *place, (exchange, facts), text) => {}
                 LogPiece::Value(source, place) => line::put(values.value(source).as_deref(), *place, text),
             }
+        }
+        if let Some(separator) = stage.format.formula_separator {
+            sluice_model::spreadsheet::escape_formulas(text, start, separator);
         }
     });
 }

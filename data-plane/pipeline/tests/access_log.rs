@@ -152,6 +152,18 @@ fn a_client_forges_no_column_of_csv_with_or_without_quotes() {
 }
 
 #[test]
+fn a_client_cannot_put_a_spreadsheet_formula_into_csv() {
+    on_a_core(async || {
+        let rig = rig(r#"$context.identity.userAgent,"$context.identity.userAgent",$context.identity.user"#);
+        let agents = [("=SUM(1,2)", "'=SUM(1,2)"), ("@a", "'@a"), ("-2+3", "'-2+3"), ("-2.5", "-2.5")];
+        for (agent, _) in agents {
+            send(&rig, "/dev/none", &[("user-agent", agent)]).await;
+        }
+        assert_eq!(columns(&rig.logged()), agents.map(|(_, cell)| [cell, cell, "-"]));
+    });
+}
+
+#[test]
 fn a_client_forges_no_column_of_clf_with_or_without_quotes() {
     on_a_core(async || {
         let rig =
