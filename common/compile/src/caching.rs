@@ -178,6 +178,28 @@ impl<'a> StageCaching<'a> {
         Some(Caching { ttl: Duration::from_secs(seconds), renewal })
     }
 
+    /// Returns a warning if the cache serves none of `methods`.
+    pub(crate) fn unused<'m>(
+        &self,
+        stage_name: &str,
+        mut methods: impl Iterator<Item = &'m CompiledMethod>,
+    ) -> Option<Diagnostic> {
+        if methods.any(|method| !self.wanted(method).is_empty()) {
+            return None;
+        }
+        let set = format!("sluice stage set {} {stage_name}", self.api_id);
+        let hint = if self.every.is_some_and(|every| every.caching_enabled == Some(true)) {
+            format!(
+                "`*/*` covers only GET methods with a TTL above 0 and an integration other than MOCK; enable another method \
+                 by name: `{set} '~1PATH/ANY/caching/enabled=true'`"
+            )
+        } else {
+            format!("enable it for all GET methods: `{set} '*/*/caching/enabled=true'`")
+        };
+        let message = "the cache is enabled, but no method uses it";
+        Some(Diagnostic::warning("cache-unused", "cacheClusterEnabled", message).hint(hint))
+    }
+
     /// Says what is wrong, or surprises, with how a method's answers are told apart; `judge` is who judges its callers.
     pub(crate) fn check(&self, method: &CompiledMethod, judge: Option<&StagedAuthorizer>, problems: &mut Diagnostics) {
         if self.wanted(method).is_empty() {

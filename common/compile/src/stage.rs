@@ -286,6 +286,9 @@ impl CompiledVariant {
         check_stage(stage, problems);
         let variables: Variables = stage.variables.iter().collect();
         if let Some(caching) = StageCaching::of(stage) {
+            if let Some(warning) = caching.unused(&stage.stage_name, api.methods().iter().map(|method| &**method)) {
+                problems.push(warning);
+            }
             for method in api.methods() {
                 let judged = method.judged.as_ref();
                 let judge =

@@ -125,7 +125,7 @@ fn what_is_wrong_with_a_key_is_said_where_its_answers_would_be_kept() {
     let integration = api.method("/pets/{id}", "GET").method_integration.as_mut().unwrap();
     integration.cache_key_parameters.push("method.request.cookie.a".into());
     assert_eq!(found(&api, &cached), [format!("error {place}[1]")]);
-    assert_eq!(found(&api, &stage(&[])), [""; 0], "nothing is kept");
+    assert_eq!(found(&api, &stage(&[])), ["warning stages[\"prod\"].cacheClusterEnabled"], "nothing is cached");
     let without = Stage { cache_cluster_enabled: None, ..cached };
     assert_eq!(found(&api, &without), ["warning stages[\"prod\"].methodSettings[\"*/*\"].cachingEnabled"]);
 }
@@ -152,4 +152,18 @@ fn who_shares_answers_is_told_what_tells_requests_and_callers_apart() {
         parameters(&signed),
         format!("'requestParameters/header.caller=context.identity.caller' {of_path},header.caller'`")
     );
+}
+
+#[test]
+fn an_enabled_cache_that_no_method_uses_gets_a_hint() {
+    let hint = |settings: &[(&str, MethodSetting)]| {
+        let api = dry(&ApiFixture::pets().entries(), Some(&stage(settings)), None).unwrap();
+        api.warnings.iter().find(|warning| warning.code == "cache-unused").map(|warning| warning.hint.clone())
+    };
+    assert!(hint(&[]).unwrap().contains("`sluice stage set api1 prod '*/*/caching/enabled=true'`"));
+    assert!(hint(&[("~1mock/OPTIONS", caching(true))]).is_some());
+    let no_ttl = MethodSetting { cache_ttl_in_seconds: Some(0), ..caching(true) };
+    assert!(hint(&[("*/*", no_ttl)]).unwrap().contains("TTL above 0"));
+    assert_eq!(hint(&[("*/*", caching(true))]), None);
+    assert_eq!(hint(&[("~1any/ANY", caching(true))]), None);
 }
