@@ -79,7 +79,8 @@ impl_leveled!(RequestValidator);
 impl_leveled!(Resource);
 impl_leveled!(RestApi);
 impl_leveled!(Stage, |stage| {
-    stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
+    stage.previous_variables.is_some()
+        || stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
 });
 impl_leveled!(UsagePlan);
 impl_leveled!(UsagePlanKey);

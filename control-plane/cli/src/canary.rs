@@ -55,7 +55,7 @@ impl Canary {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The stage takes the canary's deployment, and the variables that the canary has over its own; the canary ends.
-`stage rollback` goes back to the deployment before; variables stay.
+`stage rollback --restore-variables` undoes both.
 
 Example:
   sluice stage promote pets prod")]
@@ -91,7 +91,7 @@ impl Promote {
         // What was looked at is what is promoted.
         let expected_version = Some(stored.version);
         let operation = operation::Kind::Patch(Patch { target: Some(STAGE.named(&ids)), operations, expected_version });
-        let origin = Origin::Earlier { way, from };
+        let origin = Origin::Earlier { way, from, variables: None };
         deploy_and_tell(session, Step { operation, origin, api_id: api_id.clone(), stage: stage.clone() }, &wait).await
     }
 }

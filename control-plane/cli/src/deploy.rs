@@ -98,6 +98,8 @@ pub(crate) enum Origin {
     Earlier {
         way: String,
         from: String,
+        /// What a rollback did with the stage variables, for JSON output.
+        variables: Option<Value>,
     },
 }
 
@@ -129,7 +131,12 @@ impl Deployed {
         match &self.origin {
             Origin::New => {}
             Origin::Canary(percent) => value["percentTraffic"] = (*percent).into(),
-            Origin::Earlier { from, .. } => value["previousDeploymentId"] = from.as_str().into(),
+            Origin::Earlier { from, variables, .. } => {
+                value["previousDeploymentId"] = from.as_str().into();
+                if let Some(variables) = variables {
+                    value["variables"] = variables.clone();
+                }
+            }
         }
         value
     }

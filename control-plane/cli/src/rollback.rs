@@ -3,13 +3,17 @@
 //! Promise: going back again and again ends at the first deployment, never at one that was left; what is said before and after
 //! names both. Absent: a history of each stage; the cluster keeps the one deployment that it served before.
 
-use clap::Args;
-use serde_json::Value;
-use sluice_proto::admin::Deploy;
+mod variables;
 
+use clap::Args;
+use serde_json::{Value, json};
+use sluice_proto::admin::{Deploy, Patch, operation};
+
+use self::variables::{VariableChange, describe, undo_command};
 use crate::{
     api::API,
     args::{Consent, stage_name},
+    assignment::{remove, replace},
     canary::canary_of,
     deploy::{Origin, Step, deploy_and_tell},
     deployment::DEPLOYMENT,
@@ -28,8 +32,12 @@ Without --to the stage goes back to the deployment that it served before; once m
 and so on. A stage with a canary goes back from that first: to its own deployment, for all requests. No canary is left in any
 case. The way forward again is --to. It is refused when another command has pointed the stage elsewhere meanwhile.
 
+Stage variables keep their values. Use --restore-variables to undo those that changed together with the current deployment,
+such as the variables of a promoted canary.
+
 Examples:
   sluice stage rollback pets prod --yes
+  sluice stage rollback pets prod --restore-variables --yes
   sluice stage rollback pets prod --to abc123 --yes")]
 pub(crate) struct Rollback {
     /// Id or name of the API
@@ -43,6 +51,9 @@ pub(crate) struct Rollback {
     /// Deployment that the stage has to serve before [default: the one it serves now]
     #[arg(long, value_name = "DEPLOYMENT")]
     from: Option<String>,
+    /// Also restore the stage variables that changed together with the current deployment
+    #[arg(long)]
+    restore_variables: bool,
     #[command(flatten)]
     consent: Consent,
     #[command(flatten)]
@@ -51,26 +62,70 @@ pub(crate) struct Rollback {
 
 impl Rollback {
     pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
-        let Self { api, stage, to, from, consent, wait } = self;
+        let Self { api, stage, to, from, restore_variables, consent, wait } = self;
         let api_id = session.id_of(&API, &api).await?;
-        let Ends { from, to, canary } = ends(session, &api_id, &stage, from, to).await?;
-        let left = left(&from, &to, canary.as_deref());
-        let way = format!("at deployment {} instead of {left}", in_words(&to));
+        let ids = [api_id.as_str(), stage.as_str()];
+        let stored = session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, &ids))?;
+        let current = stored_json(&stored);
+        let Ends { from, to, canary } = ends(session, &api_id, &current, from, to).await?;
+        let target = to["id"].as_str().unwrap_or_default().to_owned();
+        // With a stale --from, the control node refuses the rollback.
+        let is_current = current["deploymentId"] == from;
+        let changes = if is_current { VariableChange::since(&current, &target) } else { Vec::new() };
+        let restores = restore_variables && !changes.is_empty();
+        let mut way = format!("at deployment {} instead of {}", in_words(&to), left(&from, &to, canary.as_deref()));
+        if restores {
+            way.push_str(&format!(", undoing the variable changes {}", describe(&changes)));
+        }
         session.consent(consent, &format!("point stage {stage} of {api} {way}"))?;
-        let deployment_id = to.get("id").and_then(Value::as_str).map(str::to_owned);
-        let repetition = format!("--from {from} --to {}", deployment_id.as_deref().unwrap_or_default());
-        let expected_deployment_id = Some(from.clone());
-        let deploy = Deploy { api_id, stage_name: stage, deployment_id, expected_deployment_id, ..Deploy::default() };
+        let operation = if restores {
+            // One patch, so that no request sees the old deployment with the new variables.
+            let mut operations = vec![replace("deploymentId", &target)];
+            operations.extend(canary.is_some().then(|| remove("canarySettings")));
+            operations.extend(changes.iter().map(VariableChange::undo));
+            let expected_version = Some(stored.version);
+            operation::Kind::Patch(Patch { target: Some(STAGE.named(&ids)), operations, expected_version })
+        } else {
+            operation::Kind::Deploy(Deploy {
+                api_id: api_id.clone(),
+                stage_name: stage.clone(),
+                deployment_id: Some(target.clone()),
+                expected_deployment_id: Some(from.clone()),
+                ..Deploy::default()
+            })
+        };
+        let notice = (!restores && target != from).then(|| variables_notice(&api, &current, &changes)).flatten();
+        let repetition = format!("--from {from} --to {target}");
         // A stage that only loses its canary leaves that one's deployment.
-        let left = canary.filter(|_| to["id"] == from).unwrap_or(from);
-        let origin = Origin::Earlier { way, from: left };
-        let told = deploy_and_tell(session, Step { origin, ..deploy.into() }, &wait).await;
-        told.map_err(|failure| match failure.exit {
+        let left = canary.filter(|_| target == from).unwrap_or(from);
+        let changed: Vec<_> = changes.iter().map(VariableChange::to_json).collect();
+        let variables = Some(json!({"changed": changed, "restored": restores}));
+        let step = Step { api_id, stage, operation, origin: Origin::Earlier { way, from: left, variables } };
+        let result = deploy_and_tell(session, step, &wait).await;
+        let is_committed = result.as_ref().err().is_none_or(|failure| failure.exit == Exit::NotServed);
+        if let Some(notice) = notice.filter(|_| is_committed) {
+            session.output.note(&notice);
+        }
+        result.map_err(|failure| match failure.exit {
             // What the stage serves may be another one by then.
             Exit::Unknown => Failure { message: format!("{}; add {repetition}", failure.message), ..failure },
             _ => failure,
         })
     }
+}
+
+/// Explains that a rollback left the variables of `stage` unchanged; `None` if that cannot matter.
+fn variables_notice(api: &str, stage: &Value, changes: &[VariableChange]) -> Option<String> {
+    if changes.is_empty() {
+        let names: Vec<&str> = stage["variables"].as_object()?.keys().map(String::as_str).collect();
+        return Some(format!("note: stage variables keep their current values: {}", names.join(", ")));
+    }
+    Some(format!(
+        "warning: these stage variables changed with the deployment that was rolled back, and keep their new values: {}\n      \
+         hint: restore them with `{}`; --restore-variables does so as part of a rollback",
+        describe(changes),
+        undo_command(api, stage["stageName"].as_str().unwrap_or_default(), changes)
+    ))
 }
 
 /// Where a rollback begins and ends.
@@ -96,7 +151,7 @@ fn left(from: &str, to: &Value, canary: Option<&str>) -> String {
 async fn ends(
     session: &Session,
     api_id: &str,
-    stage: &str,
+    stored: &Value,
     from: Option<String>,
     to: Option<String>,
 ) -> Result<Ends, Failure> {
@@ -105,10 +160,9 @@ async fn ends(
         let found = session.get(noun, &ids, ShowValue::No).await;
         found.map(|stored| stored_json(&stored)).map_err(|failure| noun.pointing(failure, &ids))
     };
-    let stored = one(&STAGE, stage).await?;
     let text = |field: &str| stored.get(field).and_then(Value::as_str);
     let from = from.unwrap_or_else(|| text("deploymentId").unwrap_or_default().to_owned());
-    let canary = canary_of(&stored).map(str::to_owned);
+    let canary = canary_of(stored).map(str::to_owned);
     if let Some(to) = to.or_else(|| canary.as_ref().map(|_| from.clone())) {
         let to = one(&DEPLOYMENT, &to).await?;
         return Ok(Ends { from, to, canary });
@@ -117,6 +171,7 @@ async fn ends(
     match before(&deployments, &from, text("previousDeploymentId")) {
         Some(to) => Ok(Ends { from, to: to.clone(), canary }),
         None => {
+            let stage = text("stageName").unwrap_or_default();
             let hint = "name another with --to, see `sluice deployment list`";
             Err(Failure::failed(format!("stage {stage} serves deployment {from}, and there is none before it: {hint}")))
         }
@@ -141,8 +196,6 @@ fn before<'a>(deployments: &'a [Value], present: &str, served_before: Option<&st
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -182,6 +182,7 @@ pub(super) fn stage_spec(stage: &Stage) -> Value {
         "createdDate",
         "lastUpdatedDate",
         "previousDeploymentId",
+        "previousVariables",
         "cacheEpoch",
     ];
     without(&mut spec, &left_out);

@@ -53,6 +53,7 @@ pub(super) fn read(spec: &mut Spec<'_>) -> Vec<WantedStage> {
             ("createdDate", LEADER),
             ("lastUpdatedDate", LEADER),
             ("previousDeploymentId", LEADER),
+            ("previousVariables", LEADER),
             ("cacheEpoch", LEADER),
         ];
         if let Some(stage) = one.document::<Stage>(&not_here) {

@@ -1,14 +1,16 @@
 //! Stages: named addresses of deployments.
 
+use sluice_model::level::{self, Leveled as _, leveled};
 use sluice_proto::{
     admin::FlushStageCache,
-    model::{Deployment, Diagnostic, Stage},
+    model::{Deployment, Diagnostic, PreviousVariables, Stage},
     raft::{PutRow, RowRef, Table},
 };
 use sluice_state::{Tables, View};
 
 use super::{
-    PENDING, Planned, Planner, Served, checked, missing, newly_closed, planned, put_row, row::row_of_document, seconds,
+    PENDING, Planned, Planner, Served, checked, level_fits, missing, newly_closed, planned, put_row,
+    row::row_of_document, seconds,
 };
 use crate::{
     noun::{Noun as _, row},
@@ -160,11 +162,24 @@ pub(crate) fn stage_stamped(stage: &mut Stage, before: Option<&Stage>, now_ms: u
         Some(before) => before.previous_deployment_id.clone(),
         None => None,
     };
+    stage.previous_variables = before.and_then(|before| previous_variables(before, stage));
+    stage.level = stage.level_needed();
     // AWS: a cache that is switched on, or gets another size, is a new one.
     let cache = |stage: &Stage| (stage.cache_cluster_enabled == Some(true)).then(|| stage.cache_cluster_size.clone());
     let epoch = before.and_then(|before| before.cache_epoch);
     let is_new = cache(stage).is_some() && before.and_then(cache) != cache(stage);
     stage.cache_epoch = if is_new { Some(next_epoch(epoch, now_ms)) } else { epoch };
+}
+
+/// Records the variables that change together with the deployment, so that a rollback can restore them.
+fn previous_variables(before: &Stage, after: &Stage) -> Option<PreviousVariables> {
+    if before.deployment_id == after.deployment_id {
+        return before.previous_variables.clone();
+    }
+    let mut values = before.variables.clone();
+    values.retain(|name, value| after.variables.get(name) != Some(value));
+    let added = after.variables.keys().filter(|name| !before.variables.contains_key(*name)).cloned().collect();
+    (before.variables != after.variables).then_some(PreviousVariables { values, added })
 }
 
 /// The epoch of a cache that is empty now; also of a stage whose name another one had before, since time has gone on.
@@ -190,5 +205,31 @@ pub(crate) fn stage_row<T: Tables>(
         refs.push(deployment(&canary.deployment_id));
     }
     refs.extend(callees);
-    Ok(PutRow { refs, expected_version, ..row_of_document(view, stage)? })
+    // The user did not ask for this record, so a cluster with older nodes omits it and accepts the change.
+    let document = if stage.previous_variables.is_some() && level_fits(level::SECOND, view).is_err() {
+        row_of_document(view, &leveled(Stage { previous_variables: None, ..stage.clone() }))?
+    } else {
+        row_of_document(view, stage)?
+    };
+    Ok(PutRow { refs, expected_version, ..document })
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+    use sluice_state::MemoryTables;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_below_level_2_stores_a_stage_without_previous_variables() {
+        let before = Stage { deployment_id: "d1".into(), ..Stage::default() };
+        let variables = [("v".to_owned(), "2".to_owned())].into();
+        let mut stage = Stage { deployment_id: "d2".into(), variables, ..Stage::default() };
+        stage_stamped(&mut stage, Some(&before), 0);
+        assert_eq!((stage.level, stage.previous_variables.is_some()), (level::SECOND, true));
+        let row = stage_row(&View(&MemoryTables::new()), &stage, Vec::new(), None).unwrap();
+        let stored = Stage::decode(row.document).unwrap();
+        assert_eq!((stored.level, stored.previous_variables), (level::FIRST, None));
+    }
 }

@@ -50,6 +50,11 @@ async fn a_canary_stands_beside_the_deployment_until_it_is_promoted() {
     let stage = prod(&admin, &api).await;
     assert_eq!((stage.deployment_id, stage.variables["v"].as_str()), (again, "3"));
     assert_eq!(stage.previous_deployment_id, Some(first.deployment_id));
+    assert_eq!(stage.previous_variables.unwrap().added, ["v"]);
+    admin.done(patch(Kind::Stage, &[&api.id, "prod"], &[("remove", "canarySettings", "")])).await;
+    assert!(prod(&admin, &api).await.previous_variables.is_some(), "the record lasts as long as the deployment");
+    admin.done(deploy(&api.id, "prod")).await;
+    assert_eq!(prod(&admin, &api).await.previous_variables, None);
 }
 
 #[tokio::test]
