@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use serde_json::{Map, Value, json};
 use sluice_proto::{
     admin::{GetMetricsRequest, Latency, Metric, Point},
-    telemetry::{By, Figures},
+    telemetry::{By, Figures, Variant},
 };
 
 use crate::{
@@ -130,7 +130,10 @@ impl Lines {
             ];
             let whose =
                 whose.into_iter().filter_map(|(field, text)| Some((field, text.filter(|text| !text.is_empty())?)));
-            let whose: Map<_, _> = whose.map(|(field, text)| (field.to_owned(), json!(text))).collect();
+            let mut whose: Map<_, _> = whose.map(|(field, text)| (field.to_owned(), json!(text))).collect();
+            if metric.variant() != Variant::Unspecified {
+                whose.insert("canary".to_owned(), json!(metric.variant() == Variant::Canary));
+            }
             for point in &metric.points {
                 let mut item = whose.clone();
                 item.extend(point_fields(point, seconds_of(request, point), &percentiles));
@@ -148,15 +151,16 @@ fn columns(request: &GetMetricsRequest, stats: &[Stat]) -> Vec<Column> {
         columns.push(time("TIME", "timestamp"));
     }
     let by = request.by();
-    if matches!(by, By::Api | By::Stage | By::Method) && request.api_id.is_empty() {
+    if matches!(by, By::Api | By::Stage | By::Method | By::Canary) && request.api_id.is_empty() {
         columns.extend([column("API", "apiId"), column("NAME", "name")]);
     }
-    if matches!(by, By::Stage | By::Method) && request.stage.is_empty() {
+    if matches!(by, By::Stage | By::Method | By::Canary) && request.stage.is_empty() {
         columns.push(column("STAGE", "stage"));
     }
     match by {
         By::Method => columns.extend([column("METHOD", "method"), column("PATH", "resource")]),
         By::Key => columns.extend([column("KEY", "keyId"), column("NAME", "name")]),
+        By::Canary => columns.push(column("CANARY", "canary")),
         By::Node => columns.push(column("NODE", "nodeId")),
         By::Target => {
             let healthy = column("HEALTHY %", "HealthyPercent");

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use sluice_proto::{
     admin::{GetMetricsReply, GetMetricsRequest},
-    telemetry,
+    telemetry::{self, Variant},
 };
 use sluice_rpc::admin::metrics_client::MetricsClient;
 
@@ -41,6 +41,7 @@ pub(crate) const FLAGS: Flags = &[
     ("periodS", "--period"),
     ("spanMs", "--since"),
     ("by", "--by"),
+    ("variant", "--canary"),
 ];
 
 #[derive(Debug, Args)]
@@ -52,6 +53,7 @@ Examples:
   sluice metrics
   sluice metrics pets --stage prod --since 24h
   sluice metrics pets --route 'GET /pets/{id}' --period 1m --stat rate,p50,p99.9
+  sluice metrics pets --stage prod --by canary --since 10m
   sluice metrics --by key --since 15d -o json
   sluice metrics --by target --since 5m")]
 pub(crate) struct Metrics {
@@ -66,6 +68,9 @@ pub(crate) struct Metrics {
     /// Only requests with this API key: id or name
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
+    /// Only requests that a canary served; with false, only the others
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    canary: Option<bool>,
     /// Only what this data node answered: its id
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
@@ -99,6 +104,8 @@ enum By {
     Method,
     Key,
     Node,
+    /// Each stage's canary and its main deployment
+    Canary,
     /// Where VPC links lead
     Target,
 }
@@ -115,6 +122,9 @@ impl Metrics {
         let session = &session.knowing_names().await?;
         let request = self.request(session).await?;
         let mut reply = get(session, request.clone()).await?;
+        if !reply.supports_variants && (self.canary.is_some() || self.by == Some(By::Canary)) {
+            return Err(Failure::failed("the control node has no metrics by canary; upgrade it"));
+        }
         while self.all && !reply.next_page_token.is_empty() {
             let next =
                 get(session, GetMetricsRequest { page_token: Some(reply.next_page_token), ..request.clone() }).await?;
@@ -187,7 +197,13 @@ impl Metrics {
             let seconds = seconds.filter(|seconds| *seconds > 0 && period.subsec_millis() == 0);
             seconds.ok_or_else(|| Failure::usage("--period: expected whole seconds, as 10s, 1m or 1h"))
         };
+        let variant = match self.canary {
+            None => Variant::Unspecified,
+            Some(false) => Variant::Main,
+            Some(true) => Variant::Canary,
+        };
         Ok(GetMetricsRequest {
+            variant: variant.into(),
             api_id,
             stage: self.stage.clone().unwrap_or_default(),
             resource,
@@ -215,6 +231,7 @@ impl From<By> for telemetry::By {
             By::Method => Self::Method,
             By::Key => Self::Key,
             By::Node => Self::Node,
+            By::Canary => Self::Canary,
             By::Target => Self::Target,
         }
     }

@@ -95,7 +95,7 @@ fn rows_of_apis(series: Vec<Series>) -> impl Iterator<Item = (String, Vec<u8>)> 
         let detail = if series.key_id.is_empty() { Detail::Methods } else { Detail::Keys };
         let place = detail.place(&api_id);
         if detail == Detail::Methods {
-            let whose = Whose { stage: series.stage.clone(), ..Whose::default() };
+            let whose = Whose { stage: series.stage.clone(), variant: series.variant(), ..Whose::default() };
             stages.entry(api_id).or_default().add(whose, &series);
         }
         rows.entry(place).or_default().series.push(series);

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use sluice_model::limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
 use sluice_proto::{
     admin::{GetMetricsReply, GetMetricsRequest, Latency, Metric, Point},
-    telemetry::{By, Figures, GetSumsRequest},
+    telemetry::{By, Figures, GetSumsRequest, Variant},
 };
 use sluice_telemetry::Times;
 use tonic::Status;
@@ -58,9 +58,9 @@ impl Asked {
             return Err(invalid("percentiles", message, ""));
         }
         let times = times(&request, to_ms, now_ms)?;
-        let GetMetricsRequest { api_id, stage, resource, method, key_id, node_id, percentiles, .. } = request;
+        let GetMetricsRequest { api_id, stage, resource, method, key_id, node_id, percentiles, variant, .. } = request;
         let percentiles = [&[0.0, 100.0], &percentiles[..]].concat();
-        let mut of = GetSumsRequest { api_id, stage, resource, method, key_id, ..GetSumsRequest::default() };
+        let mut of = GetSumsRequest { api_id, stage, resource, method, key_id, variant, ..GetSumsRequest::default() };
         of.cluster_id = cluster_id.to_owned();
         of.set_by(by);
         Ok(Self { question: Question { times, node_id, of }, percentiles, page_size, to_ms, skipped })
@@ -95,11 +95,11 @@ impl Asked {
         }
         let shown = self.skipped + items.len();
         let next_page_token = if shown < all { format!("{}.{shown}", self.to_ms) } else { String::new() };
-        GetMetricsReply { items, next_page_token, unreachable, missing_frames }
+        GetMetricsReply { items, next_page_token, unreachable, missing_frames, supports_variants: true }
     }
 
     fn metric(&self, node_id: String, whose: Whose, points: Points) -> Metric {
-        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target } = whose;
+        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target, variant } = whose;
         let points = points.into_iter().map(|(second, counted, figures)| Point {
             from_ms: second * 1_000,
             healthy_percent: counted.healthy_percent(),
@@ -115,7 +115,18 @@ impl Asked {
             cache_misses: counted.cache_misses,
         });
         let points = points.collect();
-        Metric { api_id, stage, resource, method, key_id, node_id, vpc_link_id, target, points }
+        Metric {
+            api_id,
+            stage,
+            resource,
+            method,
+            key_id,
+            node_id,
+            vpc_link_id,
+            target,
+            variant: variant.into(),
+            points,
+        }
     }
 
     fn latency(&self, times: &Times) -> Option<Latency> {
@@ -136,6 +147,9 @@ fn check_detail(request: &GetMetricsRequest) -> Result<(), Status> {
     if request.by() == By::Target && (of_method || of_key || !request.api_id.is_empty()) {
         let message = "expected no API and no key: calls of targets are counted by VPC link";
         return Err(invalid("by", message, "ask for all targets, or for those that one data node calls"));
+    }
+    if request.by() == By::Target && request.variant() != Variant::Unspecified {
+        return Err(invalid("variant", "calls to targets are not counted by canary", "remove the filter"));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use sluice_proto::telemetry::{GetFramesReply, GetFramesRequest, GetSumsReply, GetSumsRequest, Row, Sums};
+use sluice_proto::telemetry::{By, GetFramesReply, GetFramesRequest, GetSumsReply, GetSumsRequest, Row, Sums, Variant};
 use tonic::{Code, Request, Response, Status};
 use tracing::debug;
 
@@ -73,10 +73,12 @@ pub(crate) async fn ask(mut keepers: Vec<Keeper>, question: &Question) -> Result
             }
             let (period_s, from_second) = (times.period.unwrap_or(0), times.from);
             let request = GetSumsRequest { parts, period_s, from_second, ..of.clone() };
-            keeper.kept.get_sums(Request::new(request)).await
+            let reply = keeper.kept.get_sums(Request::new(request)).await?;
+            check_variants(of, reply.get_ref(), &keeper.node_id)?;
+            Ok::<_, Status>(reply)
         });
         let replies = join_all(asked).await;
-        if let Some(Err(status)) = replies.iter().find(|reply| is_too_much(reply)) {
+        if let Some(Err(status)) = replies.iter().find(|reply| is_fatal(reply)) {
             return Err(status.clone());
         }
         let is_whole = replies.iter().all(Result::is_ok);
@@ -91,8 +93,18 @@ pub(crate) async fn ask(mut keepers: Vec<Keeper>, question: &Question) -> Result
     }
 }
 
-fn is_too_much<T>(reply: &Result<T, Status>) -> bool {
-    reply.as_ref().is_err_and(|status| status.code() == Code::ResourceExhausted)
+/// Rejects the sums of a node that ignored the canary part of the query: they would count the wrong requests.
+fn check_variants(request: &GetSumsRequest, reply: &GetSumsReply, node_id: &str) -> Result<(), Status> {
+    let uses_variants = request.by() == By::Canary || request.variant() != Variant::Unspecified;
+    if uses_variants && !reply.supports_variants {
+        return Err(Status::unimplemented(format!("control node {node_id} has no metrics by canary; upgrade it")));
+    }
+    Ok(())
+}
+
+/// Whether an error fails the query instead of only excluding its node.
+fn is_fatal<T>(reply: &Result<T, Status>) -> bool {
+    reply.as_ref().is_err_and(|status| matches!(status.code(), Code::ResourceExhausted | Code::Unimplemented))
 }
 
 impl Answer {
@@ -150,5 +162,21 @@ impl Answer {
         let Sums { second, node_id, series, figures } = sums;
         let total = self.totals.entry((second, node_id)).or_default();
         total.add_row(Row { series, figures, ..Row::default() });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_of_release_0_1_0_fails_only_canary_queries() {
+        let old = GetSumsReply::default();
+        let query = |by: By, variant: Variant| {
+            let request = GetSumsRequest { by: by.into(), variant: variant.into(), ..GetSumsRequest::default() };
+            is_fatal(&check_variants(&request, &old, "n1"))
+        };
+        assert!(!query(By::Stage, Variant::Unspecified));
+        assert!(query(By::Stage, Variant::Main) && query(By::Canary, Variant::Unspecified));
     }
 }

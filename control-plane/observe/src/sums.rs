@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Instant};
 use bytes::Bytes;
 use prost::Message as _;
 use rocksdb::Direction;
-use sluice_proto::telemetry::{By, GetSumsReply, GetSumsRequest, Part, Row, Series, Span, Sums};
+use sluice_proto::telemetry::{By, GetSumsReply, GetSumsRequest, Part, Row, Series, Span, Sums, Variant};
 
 use crate::{
     rows::{Detail, HOURS, SPOOLS, family_of, in_ms},
@@ -51,7 +51,7 @@ pub(crate) fn sums(store: &Store, request: &GetSumsRequest, until: Instant) -> R
         let Row { series, figures, .. } = total.into_row();
         Sums { second, node_id: node_id.to_owned(), series, figures }
     });
-    Ok(GetSumsReply { sums: sums.collect() })
+    Ok(GetSumsReply { sums: sums.collect(), supports_variants: true })
 }
 
 /// How far rows have to tell requests apart for this answer.
@@ -136,6 +136,7 @@ impl<'r> Adding<'r> {
                 (&request.key_id, &series.key_id),
             ];
             pairs.into_iter().all(|(asked, found)| asked.is_empty() || asked == found)
+                && [Variant::Unspecified, series.variant()].contains(&request.variant())
         };
         for series in series.iter().filter(is_asked_for) {
             let total = self.total(second, part);
@@ -163,6 +164,7 @@ fn told_apart(by: By, api_id: &str, series: &Series) -> Whose {
         By::Nothing | By::Node => Whose::default(),
         By::Api => Whose { api_id, ..Whose::default() },
         By::Stage => Whose { api_id, stage, ..Whose::default() },
+        By::Canary => Whose { api_id, stage, variant: series.variant(), ..Whose::default() },
         By::Method => {
             let (resource, method) = (series.resource.clone(), series.method.clone());
             Whose { api_id, stage, resource, method, ..Whose::default() }

@@ -6,7 +6,7 @@ use proptest::{prelude::*, test_runner::Config};
 use sluice_identity::{NodeRole, Peer};
 use sluice_proto::{
     admin::{GetMetricsReply, GetMetricsRequest, Metric, Point},
-    telemetry::{Asker, By, Figures, Frame, Record, ReportRequest, Series, record},
+    telemetry::{Asker, By, Figures, Frame, Record, ReportRequest, Series, Variant, record},
 };
 use sluice_rpc::telemetry::telemetry_server::Telemetry as _;
 use sluice_telemetry::{Measured, Metrics};
@@ -414,5 +414,23 @@ async fn a_full_disk_and_a_store_that_cannot_be_opened_refuse_reports_and_nothin
         assert_eq!(refused.code(), code, "{refused}");
         let asked = stores.ask(last_hours(1, By::Api), &[]).await;
         assert_eq!(asked.is_err(), code == Code::Unavailable, "no answer is not an answer without requests");
+    }
+}
+
+#[tokio::test]
+async fn canary_requests_are_grouped_and_filtered_beside_series_of_release_0_1_0() {
+    let stores = Stores::open(1);
+    let of = |variant: Variant, count| Series { variant: variant.into(), ..series("a", "/x", count) };
+    let counted = || vec![of(Variant::Main, 8), of(Variant::Canary, 2), series("a", "/x", 1)];
+    stores.report(0, "d1", &[frame(1, 20, counted()), frame(2, 19, counted())]).await.unwrap();
+    for (by, variant, expected) in [
+        (By::Canary, Variant::Unspecified, &[(Variant::Main, 16), (Variant::Canary, 4), (Variant::Unspecified, 2)][..]),
+        (By::Stage, Variant::Unspecified, &[(Variant::Unspecified, 22)]),
+        (By::Method, Variant::Canary, &[(Variant::Unspecified, 4)]),
+        (By::Nothing, Variant::Main, &[(Variant::Unspecified, 16)]),
+    ] {
+        let reply = stores.ask(GetMetricsRequest { variant: variant.into(), ..last_hours(1, by) }, &[]).await.unwrap();
+        let found: Vec<_> = reply.items.iter().map(|metric| (metric.variant(), counts(metric))).collect();
+        assert_eq!(found, expected, "{by:?} {variant:?}");
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 use rocksdb::MergeOperands;
-use sluice_proto::telemetry::{Figures, Numbers, Row, Series};
+use sluice_proto::telemetry::{Figures, Numbers, Row, Series, Variant};
 use sluice_telemetry::{OTHER_KEYS, Times};
 
 use crate::numbers::FrameNumbers;
@@ -22,6 +22,7 @@ pub(crate) struct Whose {
     pub(crate) key_id: String,
     pub(crate) vpc_link_id: String,
     pub(crate) target: String,
+    pub(crate) variant: Variant,
 }
 
 /// What was counted of them.
@@ -80,7 +81,7 @@ impl Counted {
     }
 
     fn into_series(self, whose: Whose) -> Series {
-        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target } = whose;
+        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target, variant } = whose;
         Series {
             api_id,
             stage,
@@ -98,6 +99,7 @@ impl Counted {
             cache_misses: self.cache_misses,
             vpc_link_id,
             target,
+            variant: variant.into(),
             healthy: self.healthy,
             unhealthy: self.unhealthy,
         }
@@ -110,7 +112,7 @@ impl Total {
         let is_full = self.series_max.is_some_and(|most| self.series.len() >= most);
         let whose = if is_full && !self.series.contains_key(&whose) {
             let key_id = if whose.key_id.is_empty() { String::new() } else { OTHER_KEYS.to_owned() };
-            Whose { api_id: whose.api_id, stage: whose.stage, key_id, ..Whose::default() }
+            Whose { api_id: whose.api_id, stage: whose.stage, key_id, variant: whose.variant, ..Whose::default() }
         } else {
             whose
         };
@@ -128,6 +130,7 @@ impl Total {
                 key_id: std::mem::take(&mut series.key_id),
                 vpc_link_id: std::mem::take(&mut series.vpc_link_id),
                 target: std::mem::take(&mut series.target),
+                variant: series.variant(),
             };
             self.add(whose, &series);
         }

@@ -22,6 +22,8 @@ const BATCH_EVENTS: usize = 512;
 pub struct Event {
     /// The place of its series in [`Events::series`].
     pub series: u32,
+    /// Whether the canary of its stage served it.
+    pub is_canary: bool,
     /// Of its answer; `None`: its client was gone before there was one.
     pub status: Option<StatusCode>,
     /// Which limit refused it.

@@ -27,7 +27,7 @@ use crate::request_id::RequestId;
 use crate::tally::{CacheResult, Ending, ThrottledBy};
 use crate::trace::{Because, Depth, Trace};
 use crate::traced::Traced;
-use crate::values::Facts;
+use crate::values::{Facts, Variant};
 use crate::view::StageSeat;
 
 /// One request on its way.
@@ -38,6 +38,7 @@ pub(crate) struct Exchange {
     client: IpAddr,
     core: Rc<Core>,
     seat: Option<Rc<StageSeat>>,
+    variant: Variant,
     /// The method that it has reached; only for who counts events, as is the key.
     method: Option<Rc<MethodSeat>>,
     /// The key by which it may call.
@@ -108,6 +109,7 @@ impl Exchange {
             client,
             core,
             seat: None,
+            variant: Variant::Main,
             method: None,
             key_id: None,
             status: None,
@@ -149,6 +151,11 @@ impl Exchange {
     /// It has reached a stage.
     pub(crate) fn reached(&mut self, seat: Rc<StageSeat>) {
         self.seat = Some(seat);
+    }
+
+    /// Records which deployment of the stage serves the request.
+    pub(crate) fn set_variant(&mut self, variant: Variant) {
+        self.variant = variant;
     }
 
     /// It has reached a method of that stage.
@@ -357,7 +364,8 @@ impl Exchange {
 
     fn event(&self, latency: Duration) -> Event {
         let Self { status, throttled, looked_up, key_id, integrated: integration_latency, .. } = *self;
-        Event { series: 0, status, throttled, looked_up, key_id, latency, integration_latency }
+        let is_canary = self.variant == Variant::Canary;
+        Event { series: 0, is_canary, status, throttled, looked_up, key_id, latency, integration_latency }
     }
 }
 

@@ -55,6 +55,7 @@ impl<'v> Phase<'v> for Route {
             exchange.trace_as(Traced::begin(&self.core, &received, exchange));
         }
         let variant = stage.variant(|| self.core.ids.percent());
+        exchange.set_variant(Variant::of(stage, variant));
         let sent = &received.parts.headers;
         let headers = match exchange.logged() {
             _ if variant.api.has_gateway_responses() => Some(sent.clone()),

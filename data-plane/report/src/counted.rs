@@ -14,8 +14,8 @@ use prost::Message as _;
 use sluice_compile::KeyId;
 use sluice_integrate::TargetCalls;
 use sluice_pipeline::tally::{CACHE_RESULTS, CacheResult, StageName, THROTTLED_BY, TargetName};
-use sluice_pipeline::{Event, Events, Series as Reached};
-use sluice_proto::telemetry::{Figures, Frame, Series, Sketch};
+use sluice_pipeline::{Event, Events};
+use sluice_proto::telemetry::{Figures, Frame, Series, Sketch, Variant};
 use sluice_telemetry::{Counter, Measured, OTHER_KEYS};
 
 /// Bytes of a frame; with more series a second has several.
@@ -56,7 +56,7 @@ struct Sum {
 pub(crate) struct Counted {
     series_max: usize,
     /// An empty name: no stage was reached.
-    stages: IndexSet<StageName, RandomState>,
+    stages: IndexSet<(StageName, Variant), RandomState>,
     series: IndexMap<Name, Sum, RandomState>,
     latencies: Times,
     integration_latencies: Times,
@@ -76,9 +76,11 @@ impl Counted {
 
     /// Adds the requests of a batch.
     pub(crate) fn add(&mut self, events: &Events) {
-        let series: Vec<(usize, usize)> = events.series.iter().map(|reached| self.reached(reached)).collect();
+        // Each series of the batch is looked up once for the main deployment and once for the canary.
+        let mut places = vec![[None; 2]; events.series.len()];
         for event in &events.events {
-            let (stage, place) = series[event.series as usize];
+            let (stage, place) = *places[event.series as usize][usize::from(event.is_canary)]
+                .get_or_insert_with(|| self.reached(events, event));
             self.count(place, event);
             if let Some(key_id) = event.key_id {
                 let place = self.place(stage, Of::Key(key_id), Of::OtherKeys);
@@ -104,8 +106,14 @@ impl Counted {
     }
 
     /// The places of a stage, and of what was reached there.
-    fn reached(&mut self, reached: &Reached) -> (usize, usize) {
-        let (stage, _) = self.stages.insert_full(reached.stage.clone().unwrap_or_default());
+    fn reached(&mut self, events: &Events, event: &Event) -> (usize, usize) {
+        let reached = &events.series[event.series as usize];
+        let variant = match reached.stage {
+            None => Variant::Unspecified,
+            Some(_) if event.is_canary => Variant::Canary,
+            Some(_) => Variant::Main,
+        };
+        let (stage, _) = self.stages.insert_full((reached.stage.clone().unwrap_or_default(), variant));
         let of = reached.method.as_ref().map_or(Of::Rest, |method| {
             let path = method.resource.path.clone();
             Of::Method(path, method.verb.as_str())
@@ -170,7 +178,7 @@ impl Sum {
         }
     }
 
-    fn told(&self, of: Of, (api_id, stage): &StageName) -> Series {
+    fn told(&self, of: Of, ((api_id, stage), variant): &(StageName, Variant)) -> Series {
         let (resource, method, key_id) = match of {
             Of::Rest => Default::default(),
             Of::Method(path, verb) => (path.into(), verb.to_owned(), String::new()),
@@ -184,6 +192,7 @@ impl Sum {
             resource,
             method,
             key_id,
+            variant: (*variant).into(),
             count: self.count.into(),
             client_errors: self.client_errors.into(),
             server_errors: self.server_errors.into(),
