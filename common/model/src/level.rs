@@ -62,7 +62,7 @@ macro_rules! impl_leveled {
 }
 
 impl_leveled!(Account, |account| account.account_id.is_some() || account.region.is_some());
-impl_leveled!(Alarm);
+impl_leveled!(Alarm, crate::check::alarm::is_extended);
 impl_leveled!(ApiKey);
 impl_leveled!(Authorizer);
 impl_leveled!(Credential);

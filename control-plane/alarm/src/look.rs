@@ -108,7 +108,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
     async fn judge(&self, ended: Ended, horizon_ms: u64, heard: &Heard) -> Ended {
         let Some(due) = ended.watched.due(ended.up_to_ms, horizon_ms) else { return ended };
         let Ended { mut watched, mut up_to_ms, .. } = ended;
-        let asked = self.points.points(points::request(&watched.alarm, &watched.rule, due.span));
+        let asked = points::all_pages(&self.points, points::request(&watched.alarm, &watched.rule, due.span));
         let Some(reply) = answered(asked).await else {
             return Ended { watched, up_to_ms, wait: Some(Wait::Answer) };
         };

@@ -2,15 +2,16 @@
 
 use std::{future::Future, time::Duration};
 
+use sluice_model::limits::PAGE_SIZE_MAX;
 use sluice_observe::{Heard, Keepers};
 use sluice_proto::{
     admin::{GetMetricsReply, GetMetricsRequest, Latency, Point},
     model::Alarm,
-    telemetry::By,
+    telemetry::{By, Figures, Variant},
 };
 use tonic::Status;
 
-use crate::rule::{Metric, Rule, Statistic};
+use crate::rule::{Metric, NodeGauge, Rule, Statistic};
 
 /// Who knows what data nodes have counted.
 pub trait Points: Send + Sync + 'static {
@@ -43,7 +44,20 @@ pub(crate) struct Span {
 pub(crate) fn request(alarm: &Alarm, rule: &Rule, span: Span) -> GetMetricsRequest {
     let dimension = |name: &str| alarm.dimensions.get(name).cloned().unwrap_or_default();
     let span_ms = rule.period_ms * span.periods as u64;
+    let by = match rule.metric {
+        Metric::HealthyPercent => By::Target,
+        Metric::Node(_) => By::Node,
+        _ => By::Nothing,
+    };
+    let variant = match dimension("Canary").as_str() {
+        "true" => Variant::Canary,
+        "false" => Variant::Main,
+        _ => Variant::Unspecified,
+    };
     GetMetricsRequest {
+        node_id: dimension("NodeId"),
+        variant: variant.into(),
+        page_size: Some(PAGE_SIZE_MAX),
         api_id: dimension("ApiId"),
         stage: dimension("Stage"),
         resource: dimension("Resource"),
@@ -51,7 +65,7 @@ pub(crate) fn request(alarm: &Alarm, rule: &Rule, span: Span) -> GetMetricsReque
         to_ms: Some(span.from_ms + span_ms),
         span_ms,
         period_s: u32::try_from(rule.period_ms / 1_000).unwrap_or(u32::MAX),
-        by: By::Nothing.into(),
+        by: by.into(),
         percentiles: match rule.statistic {
             Statistic::Percentile(percentile) => vec![percentile],
             _ => Vec::new(),
@@ -60,27 +74,80 @@ pub(crate) fn request(alarm: &Alarm, rule: &Rule, span: Span) -> GetMetricsReque
     }
 }
 
-/// What each period came to, the oldest first; `None` for one without requests.
-pub(crate) fn values(rule: &Rule, span: Span, reply: &GetMetricsReply) -> Vec<Option<f64>> {
-    let mut values = vec![None; span.periods];
-    for point in reply.items.iter().flat_map(|item| &item.points) {
-        let place = point.from_ms.checked_sub(span.from_ms).and_then(|ms| usize::try_from(ms / rule.period_ms).ok());
-        if let Some(value) = place.and_then(|place| values.get_mut(place)) {
-            *value = value_of(rule, point);
+/// Fetches every page of a query: there can be more nodes or targets than fit on one.
+pub(crate) async fn all_pages(source: &impl Points, request: GetMetricsRequest) -> Result<GetMetricsReply, Status> {
+    let mut reply = source.points(request.clone()).await?;
+    while !reply.next_page_token.is_empty() {
+        let page_token = Some(std::mem::take(&mut reply.next_page_token));
+        let page = source.points(GetMetricsRequest { page_token, ..request.clone() }).await?;
+        reply.items.extend(page.items);
+        reply.next_page_token = page.next_page_token;
+        reply.missing_frames = reply.missing_frames.max(page.missing_frames);
+        if page.unreachable.len() > reply.unreachable.len() {
+            reply.unreachable = page.unreachable;
         }
     }
-    values
+    Ok(reply)
 }
 
-fn value_of(rule: &Rule, point: &Point) -> Option<f64> {
+/// The value of each period, oldest first; `None` for a period without data.
+pub(crate) fn values(rule: &Rule, span: Span, reply: &GetMetricsReply) -> Vec<Option<f64>> {
+    let matches = |filter: &Option<String>, value: &String| filter.as_ref().is_none_or(|filter| filter == value);
+    let items = reply.items.iter();
+    let items =
+        items.filter(|item| matches(&rule.vpc_link_id, &item.vpc_link_id) && matches(&rule.target, &item.target));
+    let mut periods: Vec<Vec<&Point>> = vec![Vec::new(); span.periods];
+    for point in items.flat_map(|item| &item.points) {
+        let index = point.from_ms.checked_sub(span.from_ms).and_then(|ms| usize::try_from(ms / rule.period_ms).ok());
+        if let Some(points) = index.and_then(|index| periods.get_mut(index)) {
+            points.push(point);
+        }
+    }
+    periods.iter().map(|points| value_of(rule, points)).collect()
+}
+
+/// The value of one period. Request metrics have one point; other metrics have one for each node or target.
+fn value_of(rule: &Rule, points: &[&Point]) -> Option<f64> {
+    let point = points.first()?;
+    let requests = |counted| of_requests(rule.statistic, counted, point.count);
     match rule.metric {
-        Metric::Count => of_requests(rule.statistic, point.count, point.count),
-        Metric::ClientErrors => of_requests(rule.statistic, point.client_errors, point.count),
-        Metric::ServerErrors => of_requests(rule.statistic, point.server_errors, point.count),
-        Metric::CacheHits => of_requests(rule.statistic, point.cache_hits, point.count),
-        Metric::CacheMisses => of_requests(rule.statistic, point.cache_misses, point.count),
+        Metric::Count => requests(point.count),
+        Metric::ClientErrors => requests(point.client_errors),
+        Metric::ServerErrors => requests(point.server_errors),
+        Metric::CacheHits => requests(point.cache_hits),
+        Metric::CacheMisses => requests(point.cache_misses),
+        Metric::Throttled => requests(point.throttled.iter().sum()),
+        Metric::ThrottledBy(limit) => requests(point.throttled.get(limit).copied().unwrap_or(0)),
+        Metric::HungUp => requests(point.hung_up),
+        Metric::Rate => (point.count > 0).then(|| point.count as f64 * 1_000.0 / rule.period_ms as f64),
         Metric::Latency => of_times(rule.statistic, point.latency.as_ref()?),
         Metric::IntegrationLatency => of_times(rule.statistic, point.integration_latency.as_ref()?),
+        Metric::HealthyPercent => of_samples(rule.statistic, points.iter().filter_map(|point| point.healthy_percent)),
+        Metric::Node(gauge) => {
+            of_samples(rule.statistic, points.iter().filter_map(|point| Some(measure(gauge, point.figures.as_ref()?))))
+        }
+    }
+}
+
+fn measure(gauge: NodeGauge, figures: &Figures) -> f64 {
+    match gauge {
+        NodeGauge::Connections => figures.connections as f64,
+        NodeGauge::CpuPercent => figures.cpu_us as f64 / 1e4,
+        NodeGauge::ResidentMib => (figures.resident_bytes >> 20) as f64,
+        NodeGauge::SpooledBytes => figures.spooled_bytes as f64,
+        NodeGauge::DroppedRecords => figures.dropped_records as f64,
+    }
+}
+
+fn of_samples(statistic: Statistic, samples: impl Iterator<Item = f64> + Clone) -> Option<f64> {
+    let count = Some(samples.clone().count()).filter(|count| *count > 0)? as f64;
+    match statistic {
+        Statistic::SampleCount => Some(count),
+        Statistic::Sum => Some(samples.sum()),
+        Statistic::Average => Some(samples.sum::<f64>() / count),
+        Statistic::Minimum => samples.reduce(f64::min),
+        Statistic::Maximum => samples.reduce(f64::max),
+        Statistic::Percentile(_) => None,
     }
 }
 

@@ -22,6 +22,10 @@ pub(crate) struct Rule {
     pub(crate) threshold: f64,
     pub(crate) comparison: Comparison,
     pub(crate) missing: WithoutData,
+    /// Restricts a target metric to one VPC link.
+    pub(crate) vpc_link_id: Option<String>,
+    /// Restricts a target metric to one address.
+    pub(crate) target: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +37,23 @@ pub(crate) enum Metric {
     CacheMisses,
     Latency,
     IntegrationLatency,
+    Throttled,
+    /// Index into `Point::throttled`.
+    ThrottledBy(usize),
+    HungUp,
+    Rate,
+    HealthyPercent,
+    Node(NodeGauge),
+}
+
+/// A measurement of a data node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NodeGauge {
+    Connections,
+    CpuPercent,
+    ResidentMib,
+    SpooledBytes,
+    DroppedRecords,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -77,6 +98,19 @@ impl Rule {
                 "CacheMissCount" => Metric::CacheMisses,
                 "Latency" => Metric::Latency,
                 "IntegrationLatency" => Metric::IntegrationLatency,
+                "Throttled" => Metric::Throttled,
+                "ThrottledBy.plan" => Metric::ThrottledBy(0),
+                "ThrottledBy.method" => Metric::ThrottledBy(1),
+                "ThrottledBy.quota" => Metric::ThrottledBy(3),
+                "ThrottledBy.account" => Metric::ThrottledBy(4),
+                "HungUp" => Metric::HungUp,
+                "Rate" => Metric::Rate,
+                "HealthyPercent" => Metric::HealthyPercent,
+                "node.connections" => Metric::Node(NodeGauge::Connections),
+                "node.cpuPercent" => Metric::Node(NodeGauge::CpuPercent),
+                "node.residentMiB" => Metric::Node(NodeGauge::ResidentMib),
+                "node.spooledBytes" => Metric::Node(NodeGauge::SpooledBytes),
+                "node.droppedRecords" => Metric::Node(NodeGauge::DroppedRecords),
                 _ => return None,
             },
             statistic: statistic(alarm)?,
@@ -98,6 +132,8 @@ impl Rule {
                 Some("ignore") => WithoutData::Ignore,
                 Some(_) => return None,
             },
+            vpc_link_id: alarm.dimensions.get("VpcLinkId").cloned(),
+            target: alarm.dimensions.get("Target").cloned(),
         })
     }
 

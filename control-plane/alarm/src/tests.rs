@@ -3,6 +3,7 @@
 mod cluster;
 mod judging;
 mod late;
+mod metrics;
 mod once;
 mod webhooks;
 

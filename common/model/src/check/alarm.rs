@@ -1,23 +1,22 @@
 //! Alarms: what is watched of requests, and who is told.
 
+mod metric;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sluice_proto::model::Alarm;
 
+pub(crate) use self::metric::is_extended;
+pub use self::metric::{DIMENSIONS, METRICS, dimensions_of, metric_names};
 use super::{
     checker::{Checker, at_key},
     integration::http_uri,
 };
 use crate::{Diagnostics, credential::sealed_text, limits, part::key_is_valid};
 
-/// What data nodes count, in AWS's words.
-pub const METRICS: [&str; 7] =
-    ["Count", "4XXError", "5XXError", "CacheHitCount", "CacheMissCount", "Latency", "IntegrationLatency"];
 /// What is made of the requests of a period.
 pub const STATISTICS: [&str; 5] = ["SampleCount", "Average", "Sum", "Minimum", "Maximum"];
 /// Those that add requests up.
 const TOTALS: [&str; 2] = ["SampleCount", "Sum"];
-/// By what requests are told apart.
-pub const DIMENSIONS: [&str; 4] = ["ApiId", "Stage", "Resource", "Method"];
 /// How a value is compared with the threshold.
 pub const COMPARISONS: [&str; 4] =
     ["GreaterThanOrEqualToThreshold", "GreaterThanThreshold", "LessThanThreshold", "LessThanOrEqualToThreshold"];
@@ -40,7 +39,7 @@ pub fn check(alarm: &Alarm) -> Diagnostics {
     if let Some(description) = &alarm.alarm_description {
         checker.text("alarmDescription", description, limits::DESCRIPTION_CHARS_MAX);
     }
-    checker.one_of("metricName", &alarm.metric_name, &METRICS);
+    checker.one_of("metricName", &alarm.metric_name, &metric_names());
     dimensions(alarm, &mut checker);
     statistic(alarm, &mut checker);
     periods(alarm, &mut checker);
@@ -68,12 +67,19 @@ pub fn percentile(text: &str) -> Option<f64> {
 fn dimensions(alarm: &Alarm, checker: &mut Checker) {
     for (name, value) in &alarm.dimensions {
         let at = at_key("dimensions", name);
-        checker.one_of(&at, name, &DIMENSIONS);
+        let allowed = dimensions_of(&alarm.metric_name);
+        if !allowed.contains(&name.as_str()) {
+            let message = format!("{} has no dimension {name:?}", alarm.metric_name);
+            checker.error_with_hint("unknown-value", &at, message, &format!("use {}", allowed.join(", ")));
+        } else if name == "Canary" {
+            checker.one_of(&at, value, &["true", "false"]);
+        }
         checker.required(&at, value);
         checker.text(&at, value, limits::PATH_CHARS_MAX);
     }
     // A stage or a method is one of an API: others may have one of the same name.
-    if !alarm.dimensions.is_empty() && !alarm.dimensions.contains_key("ApiId") {
+    let needs_api = ["Stage", "Resource", "Method", "Canary"].iter().any(|name| alarm.dimensions.contains_key(*name));
+    if needs_api && !alarm.dimensions.contains_key("ApiId") {
         checker.error("required", "dimensions", "expected ApiId beside the others, found none");
     }
 }
@@ -85,6 +91,15 @@ fn statistic(alarm: &Alarm, checker: &mut Checker) {
             let message = format!("expected Sum or SampleCount of Count, found {text:?}");
             let hint = "each request counts as 1, so that this would always be 1";
             checker.error_with_hint("unknown-value", "statistic", message, hint);
+        }
+        (Some(text), None) if alarm.metric_name == "Rate" && text != "Average" => {
+            let message = format!("expected Average of Rate, found {text:?}");
+            checker.error_with_hint(
+                "unknown-value",
+                "statistic",
+                message,
+                "Rate is the requests per second of a period",
+            );
         }
         (Some(_), None) => {}
         (None, Some(text)) => {
@@ -130,6 +145,7 @@ fn threshold(alarm: &Alarm, checker: &mut Checker) {
     let statistic = statistic.map_or("", String::as_str);
     let (range, hint) = match (least, most) {
         (_, 1.0) => ("0 to 1", "it is a share of the requests: 0.1 is one in ten"),
+        (_, 100.0) => ("0 to 100", ""),
         (1.0, _) => {
             ("at least 1", "a period without requests has no data: to be told of it, set treatMissingData to breaching")
         }
@@ -141,11 +157,13 @@ fn threshold(alarm: &Alarm, checker: &mut Checker) {
 
 /// The least and the most that a period with data can come to. As on AWS each request is a sample, of errors 1 or 0.
 fn values(alarm: &Alarm) -> (f64, f64) {
-    let is_time = alarm.metric_name.ends_with("Latency");
+    let name = alarm.metric_name.as_str();
+    let is_measurement = name.ends_with("Latency") || name.starts_with("node.") || name == "Rate";
     match alarm.statistic.as_deref() {
         Some("SampleCount") => (1.0, f64::INFINITY),
         Some("Sum") if alarm.metric_name == "Count" => (1.0, f64::INFINITY),
-        Some("Average" | "Minimum" | "Maximum") if !is_time => (0.0, 1.0),
+        Some("Average" | "Minimum" | "Maximum") if name == "HealthyPercent" => (0.0, 100.0),
+        Some("Average" | "Minimum" | "Maximum") if !is_measurement => (0.0, 1.0),
         _ => (0.0, f64::INFINITY),
     }
 }
@@ -320,6 +338,37 @@ mod tests {
         }
         for text in ["", "p", "99", "p-1", "p+5", "p1e1", "p100.1", "pNaN", "pinf"] {
             assert_eq!(percentile(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn extended_metrics_take_their_own_dimensions_and_need_level_2() {
+        use crate::level::{FIRST, Leveled as _, SECOND};
+
+        assert_eq!(alarm().level_needed(), FIRST);
+        for (metric, statistic, threshold, dimensions, expected) in [
+            ("Throttled", "Sum", 5.0, &[("ApiId", "a")][..], &[][..]),
+            ("Throttled", "Average", 5.0, &[], &["threshold"]),
+            ("5XXError", "Sum", 5.0, &[("ApiId", "a"), ("Canary", "true")], &[]),
+            ("5XXError", "Sum", 5.0, &[("ApiId", "a"), ("Canary", "yes")], &["dimensions[\"Canary\"]"]),
+            ("5XXError", "Sum", 5.0, &[("Canary", "true")], &["dimensions"]),
+            ("Rate", "Average", 50.0, &[], &[]),
+            ("Rate", "Sum", 50.0, &[], &["statistic"]),
+            ("HealthyPercent", "Minimum", 50.0, &[("VpcLinkId", "l")], &[]),
+            ("HealthyPercent", "Minimum", 100.0, &[], &["threshold"]),
+            ("node.cpuPercent", "Maximum", 150.0, &[("NodeId", "n")], &[]),
+            ("node.cpuPercent", "Maximum", 80.0, &[("ApiId", "a")], &["dimensions[\"ApiId\"]"]),
+        ] {
+            let alarm = Alarm {
+                metric_name: metric.into(),
+                statistic: Some(statistic.into()),
+                threshold: Some(threshold),
+                dimensions: dimensions.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
+                ..alarm()
+            };
+            let found: Vec<_> = check(&alarm).into_iter().map(|found| found.at).collect();
+            assert_eq!(found, expected, "{alarm:?}");
+            assert_eq!(alarm.level_needed(), SECOND);
         }
     }
 }

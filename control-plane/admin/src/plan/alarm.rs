@@ -1,7 +1,7 @@
 //! Alarms: what is watched of requests, and who is told.
 
 use sluice_model::check::alarm::{check, is_name};
-use sluice_proto::model::{Alarm, Diagnostic, Stage};
+use sluice_proto::model::{Alarm, Diagnostic, Stage, VpcLink};
 use sluice_state::Tables;
 
 use super::{Planned, Planner, checked, planned, seconds};
@@ -34,6 +34,18 @@ impl<T: Tables> Planner<'_, T> {
                 (format!("dimensions[\"{name}\"]"), format!("{missing}: the alarm has no data until there is"));
             Some(Diagnostic { severity: "warning".to_owned(), ..fault("nothing-to-watch", at, message, hint) })
         };
+        if let Some(link) = dimension("VpcLinkId")
+            .filter(|id| read::find::<VpcLink, _>(&self.view, std::slice::from_ref(*id)).is_none())
+        {
+            return warning(
+                "VpcLinkId",
+                format!("there is no VPC link {link}"),
+                "see `sluice vpc-link list`".to_owned(),
+            );
+        }
+        if let Some(node) = dimension("NodeId").filter(|id| self.view.nodes().iter().all(|node| node.id != **id)) {
+            return warning("NodeId", format!("there is no node {node}"), "see `sluice node list`".to_owned());
+        }
         let api = dimension("ApiId")?;
         if !read::api_exists(&self.view, api) {
             return warning("ApiId", format!("there is no api {api}"), "see `sluice api list`".to_owned());

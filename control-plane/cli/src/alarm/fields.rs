@@ -2,9 +2,9 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::Args;
+use clap::{Args, builder::PossibleValuesParser};
 use serde_json::Value;
-use sluice_model::check::alarm::{COMPARISONS, DIMENSIONS, METRICS, MISSING_DATA, STATISTICS, percentile};
+use sluice_model::check::alarm::{COMPARISONS, DIMENSIONS, MISSING_DATA, STATISTICS, metric_names, percentile};
 use sluice_proto::{
     admin::PatchOperation,
     model::{Alarm, Document, document},
@@ -19,6 +19,7 @@ use crate::{
     flags::Flags,
     session::Session,
     upload,
+    vpc_link::VPC_LINK,
 };
 
 /// What takes a value away.
@@ -30,6 +31,10 @@ pub(crate) const FLAGS: Flags = &[
     ("dimensions[\"Stage\"]", "--stage"),
     ("dimensions[\"Resource\"]", "--resource"),
     ("dimensions[\"Method\"]", "--method"),
+    ("dimensions[\"Canary\"]", "--canary"),
+    ("dimensions[\"NodeId\"]", "--node"),
+    ("dimensions[\"VpcLinkId\"]", "--vpc-link"),
+    ("dimensions[\"Target\"]", "--target"),
     ("dimensions", "--api"),
     ("ApiId", "--api"),
     ("metricName", "--metric-name"),
@@ -62,8 +67,20 @@ pub(crate) struct Fields {
     /// Only those of this method; none for any
     #[arg(long, value_name = "VERB")]
     method: Option<String>,
-    /// What is watched
-    #[arg(long, value_parser = METRICS)]
+    /// Only requests that a canary served; with false, only the others; none for all
+    #[arg(long, value_parser = ["true", "false", NONE], num_args = 0..=1, default_missing_value = "true")]
+    canary: Option<String>,
+    /// Only this data node, by ID; none for all
+    #[arg(long)]
+    node: Option<String>,
+    /// For HealthyPercent: only the targets of this VPC link, by ID or name; none for all
+    #[arg(long)]
+    vpc_link: Option<String>,
+    /// For HealthyPercent: only this target; none for all
+    #[arg(long, value_name = "HOST:PORT")]
+    target: Option<String>,
+    /// Metric to evaluate
+    #[arg(long, value_parser = PossibleValuesParser::new(metric_names()))]
     metric_name: Option<String>,
     /// What is made of the requests of a period: SampleCount, Average, Sum, Minimum, Maximum, or of times p50, p99, p99.9, ...
     #[arg(long, value_parser = statistic)]
@@ -138,7 +155,20 @@ impl Fields {
         if self.period.is_some_and(|period| period.as_secs() == 0) {
             return Err(Failure::usage("--period: expected 10s, 20s, 30s or whole minutes"));
         }
-        let dimensions = [("ApiId", api), ("Stage", stage), ("Resource", resource), ("Method", method)];
+        let vpc_link = match unless_none(self.vpc_link) {
+            Some(link) => Some(session.id_of(&VPC_LINK, &link).await?),
+            None => None,
+        };
+        let dimensions = [
+            ("ApiId", api),
+            ("Stage", stage),
+            ("Resource", resource),
+            ("Method", method),
+            ("Canary", unless_none(self.canary)),
+            ("NodeId", unless_none(self.node)),
+            ("VpcLinkId", vpc_link),
+            ("Target", unless_none(self.target)),
+        ];
         let extended_statistic = self.statistic.clone().filter(|text| percentile(text).is_some());
         Ok(Alarm {
             dimensions: dimensions.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect(),
@@ -165,7 +195,10 @@ impl Fields {
     fn widened(&self) -> Vec<PatchOperation> {
         let is_none = |value: &Option<String>| value.as_deref() == Some(NONE);
         let flags = [&self.api, &self.stage, &self.resource, &self.method];
-        let lost = DIMENSIONS.iter().zip(flags).filter(|(_, value)| is_none(&self.api) || is_none(value));
+        let of_api = DIMENSIONS.into_iter().zip(flags).chain([("Canary", &self.canary)]);
+        let others = [("NodeId", &self.node), ("VpcLinkId", &self.vpc_link), ("Target", &self.target)];
+        let lost = of_api.filter(|(_, value)| is_none(&self.api) || is_none(value));
+        let lost = lost.chain(others.into_iter().filter(|(_, value)| is_none(value)));
         lost.map(|(name, _)| remove(format!("dimensions/{name}"))).collect()
     }
 
@@ -214,7 +247,8 @@ mod tests {
     fn none_takes_a_dimension_away_and_an_api_all_of_them() {
         let none = || Some(NONE.to_owned());
         let lost = |fields: Fields| fields.widened().into_iter().map(|one| one.path).collect::<Vec<_>>();
-        let all = ["dimensions/ApiId", "dimensions/Stage", "dimensions/Resource", "dimensions/Method"];
+        let all =
+            ["dimensions/ApiId", "dimensions/Stage", "dimensions/Resource", "dimensions/Method", "dimensions/Canary"];
         assert_eq!(lost(Fields { api: none(), ..Fields::default() }), all);
         let other = Some("pets".to_owned());
         assert_eq!(lost(Fields { stage: none(), api: other, ..Fields::default() }), all[1..2]);

@@ -1,0 +1,47 @@
+//! The metrics and dimensions that alarms support.
+
+use sluice_proto::model::Alarm;
+
+/// The metrics that AWS also has.
+pub const METRICS: [&str; 7] =
+    ["Count", "4XXError", "5XXError", "CacheHitCount", "CacheMissCount", "Latency", "IntegrationLatency"];
+/// The other metrics, named as in the JSON output of `sluice metrics`. They need feature level 2.
+const EXTENDED_METRICS: [&str; 13] = [
+    "Throttled",
+    "ThrottledBy.plan",
+    "ThrottledBy.method",
+    "ThrottledBy.quota",
+    "ThrottledBy.account",
+    "HungUp",
+    "Rate",
+    "HealthyPercent",
+    "node.connections",
+    "node.cpuPercent",
+    "node.residentMiB",
+    "node.spooledBytes",
+    "node.droppedRecords",
+];
+/// The dimensions that AWS also has.
+pub const DIMENSIONS: [&str; 4] = ["ApiId", "Stage", "Resource", "Method"];
+/// The other dimensions. They need feature level 2.
+const EXTENDED_DIMENSIONS: [&str; 4] = ["Canary", "NodeId", "VpcLinkId", "Target"];
+
+/// The name of every metric.
+pub fn metric_names() -> Vec<&'static str> {
+    [&METRICS[..], &EXTENDED_METRICS].concat()
+}
+
+/// The dimensions that apply to a metric.
+pub fn dimensions_of(metric_name: &str) -> &'static [&'static str] {
+    match metric_name {
+        "HealthyPercent" => &["VpcLinkId", "Target", "NodeId"],
+        name if name.starts_with("node.") => &["NodeId"],
+        _ => &["ApiId", "Stage", "Resource", "Method", "Canary", "NodeId"],
+    }
+}
+
+/// Whether an alarm uses a metric or dimension of feature level 2.
+pub(crate) fn is_extended(alarm: &Alarm) -> bool {
+    EXTENDED_METRICS.contains(&alarm.metric_name.as_str())
+        || EXTENDED_DIMENSIONS.iter().any(|name| alarm.dimensions.contains_key(*name))
+}
