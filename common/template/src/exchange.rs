@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, cell::OnceCell};
 
-use crate::{Value, json, overrides::Overrides, program::Place};
+use crate::{CustomOverrides, Overrides, Value, json, program::Place};
 
 /// Parameters of a request as `$input.params()` shows them: names with their values, in the order of the request.
 #[derive(Debug, Clone, Default)]
@@ -82,6 +82,8 @@ pub struct Exchange<'a> {
     pub stage_variables: &'a dyn Variables,
     /// What templates of this request have set; to be handed from the template of the request to that of the response.
     pub overrides: Overrides,
+    /// The other members of the override maps, which are handed on in the same way.
+    pub custom_overrides: CustomOverrides,
     /// What references came to, for who tries a template; `None`: nobody does. See [`Template::line_by_line`](crate::Template::line_by_line).
     pub seen: Option<Vec<Seen>>,
     parsed: OnceCell<Option<Value>>,
@@ -96,7 +98,16 @@ impl<'a> Exchange<'a> {
         stage_variables: &'a dyn Variables,
     ) -> Self {
         let (overrides, seen, parsed) = (Overrides::default(), None, OnceCell::new());
-        Self { body, params, context, stage_variables, overrides, seen, parsed }
+        Self {
+            body,
+            params,
+            context,
+            stage_variables,
+            overrides,
+            custom_overrides: CustomOverrides::default(),
+            seen,
+            parsed,
+        }
     }
 
     /// The body's JSON, parsed once.

@@ -46,6 +46,11 @@ impl JsonPath {
         Ok(Self { steps: parse::path(text)? })
     }
 
+    /// Returns whether this is the path `$`.
+    pub(crate) fn is_root(&self) -> bool {
+        self.steps.is_empty()
+    }
+
     /// The names that it consists of; none where it has other steps.
     pub(crate) fn names(&self) -> Option<impl Iterator<Item = &str>> {
         self.steps.iter().all(|step| step.name().is_some()).then(|| self.steps.iter().filter_map(Step::name))

@@ -11,10 +11,11 @@
 //! - lists of a document print as compact JSON, maps as `{a=1, b=2}`; objects keep the order of their members;
 //! - `#macro`, `#evaluate`, `#parse` and `#include` are not available: a call prints as it is written;
 //! - a loop ends after 1000 rounds;
-//! - an empty body is `{}` to `$input.body`, and `$input.json` of a missing path is `""`;
+//! - an empty body is `{}` to `$input.body` and to the path `$`, and `$input.json` of a missing path is `""`;
+//! - the path `$` of a body that is not JSON is the body as a string;
 //! - `$context.requestOverride` and `$context.responseOverride` change the request and the answer, the last value of a name counts.
 //!
-//! Absent: Java's reflection, static methods, and the choice of a template by content type, which is the gateway's.
+//! Absent: Java's reflection, and the choice of a template by content type, which is the gateway's.
 
 mod contents;
 mod decimal;
@@ -37,7 +38,7 @@ pub use contents::Contents;
 pub use decimal::Decimal;
 pub use entries::Entries;
 pub use exchange::{AsParameters, Exchange, Parameters, Seen, Variables};
-pub use overrides::{Overrides, RequestOverride, ResponseOverride};
+pub use overrides::{CustomOverrides, Overrides, RequestOverride, ResponseOverride};
 pub use sample::Sample;
 pub use template::{Budget, Mistake, Stopped, Template};
 pub use text::Text;

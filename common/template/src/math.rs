@@ -108,6 +108,16 @@ impl Number {
         }
     }
 
+    /// `Number.longValue()`.
+    pub(crate) fn long(&self) -> i64 {
+        let big = match self {
+            Self::Double(value) => return *value as i64,
+            Self::Decimal(value) => value.whole(),
+            other => other.big(),
+        };
+        u64::try_from(big & BigInt::from(u64::MAX)).unwrap_or_default() as i64
+    }
+
     fn whole(&self) -> Option<i64> {
         match self {
             Self::Int(value) => Some(i64::from(*value)),

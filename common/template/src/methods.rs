@@ -4,10 +4,12 @@
 //! a reference turns into an empty text. Reflection (`getClass`) is not offered.
 
 mod escape;
+mod format;
 mod input;
 mod list;
 mod map;
 mod pattern;
+mod statics;
 mod text;
 mod units;
 mod util;
@@ -22,7 +24,7 @@ use crate::{
     value::{Number, Object, Value},
 };
 
-/// No method takes more.
+/// The argument count of the longest method without variable arguments.
 pub(crate) const ARGUMENTS_MAX: usize = 3;
 
 /// The first argument of a method, parsed at compilation where it is a constant.
@@ -85,7 +87,7 @@ impl Renderer<'_, '_, '_> {
                 self.text(text)
             }
             ("equals", [other]) => Ok(Value::Bool(self.equals(on, other)?)),
-            _ => Ok(Value::Null),
+            _ => Ok(self.static_method(on, name, arguments)?.unwrap_or(Value::Null)),
         }
     }
 }
@@ -93,6 +95,8 @@ impl Renderer<'_, '_, '_> {
 fn number_method(number: &Number, name: &str, arguments: &[Value]) -> Option<Value> {
     let number = match (name, arguments) {
         ("intValue", []) => Number::Int(number.int()),
+        ("longValue", []) => Number::Long(number.long()),
+        ("doubleValue", []) => Number::Double(number.double()),
         ("compareTo", [Value::Number(other)]) if std::mem::discriminant(number) == std::mem::discriminant(other) => {
             Number::Int(crate::math::compare(number, other).ok()? as i32)
         }

@@ -53,6 +53,11 @@ impl Shared {
         self.slots.len()
     }
 
+    /// Returns the slot of a variable that the template uses.
+    pub(crate) fn find_slot(&self, name: &str) -> Option<Slot> {
+        self.slots.get(name).copied()
+    }
+
     fn slot(&mut self, name: &str) -> Slot {
         let next = self.slots.len();
         let slot = *self.slots.entry(name.to_owned()).or_insert(next);

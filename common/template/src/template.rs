@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::{
     exchange::{Exchange, Seen},
     parse::{self, Shared},
-    program::{Node, Place},
+    program::{Node, Place, Slot},
     render::{Halt, Renderer},
 };
 
@@ -18,6 +18,8 @@ pub struct Template {
     blocks: Box<[Box<[Node]>]>,
     slots: usize,
     counts: bool,
+    /// The slot of `$method` if the template reads `$method.request`. Other templates use the name for variables of their own.
+    method: Option<Slot>,
 }
 
 /// A mistake in the text of a template.
@@ -69,8 +71,9 @@ impl Template {
         let mut shared = Shared::new();
         match parse::parse(text, &mut shared) {
             Ok(nodes) => {
-                let slots = shared.slots();
-                Ok(Self { text: text.into(), nodes, blocks: shared.blocks.into(), slots, counts: shared.counts })
+                let (slots, counts) = (shared.slots(), shared.counts);
+                let method = shared.find_slot("method").filter(|_| text.contains("method.request"));
+                Ok(Self { text: text.into(), nodes, blocks: shared.blocks.into(), slots, counts, method })
             }
             Err(wrong) => Err(vec![Mistake::at(text, wrong.place, wrong.message)]),
         }
@@ -83,6 +86,9 @@ impl Template {
     /// [`Stopped`] where the budget is used up or a method threw.
     pub fn render(&self, exchange: &mut Exchange<'_>, budget: Budget) -> Result<String, Stopped> {
         let mut renderer = Renderer::new((&self.blocks, self.slots, self.counts), exchange, budget);
+        if let Some(slot) = self.method {
+            renderer.define_method(slot);
+        }
         let rendered = renderer.run(&self.nodes);
         if !renderer.made.is_empty() {
             renderer.exchange.forget_document();

@@ -67,6 +67,43 @@ fn what_the_template_of_the_request_overrides_is_there_for_that_of_the_response(
 }
 
 #[test]
+fn custom_members_of_the_overrides_reach_the_response_template_with_their_types() {
+    let request = "#set($order = {'items': [1]})#set($order.body = $input.path('$'))\
+                   #set($context.requestOverride.order = $order)#set($context.responseOverride.count = 2)";
+    let response = "#set($next = $context.responseOverride.count + 1)$next $context.requestOverride.order.body.a[0] \
+                    $context.requestOverride.order";
+    let sample = Sample::from_json(r#"{"body": {"a": ["x"]}}"#).unwrap();
+    let (mut first, mut second) = (sample.exchange(), sample.exchange());
+    Template::parse(request).unwrap().render(&mut first, Budget::default()).unwrap();
+    second.custom_overrides = first.custom_overrides;
+    let text = Template::parse(response).unwrap().render(&mut second, Budget::default()).unwrap();
+    assert_eq!(text, r#"3 x {items=[1], body={a=["x"]}}"#);
+
+    let cycle = "#set($m = {})#set($m.m = $m)#set($context.responseOverride.m = $m)";
+    assert_eq!(render(cycle, "{}").unwrap_err(), Stopped::Depth);
+}
+
+#[test]
+fn method_request_has_all_values_of_repeated_parameters() {
+    let request =
+        r#"{"params": {"path": {"id": "7"}, "querystring": {"t": ["a", "b"]}, "header": {"X-A": ["1", "2"]}}}"#;
+    for (template, expected) in [
+        ("$method.request.multivaluequerystring", r#"{t=["a","b"]}"#),
+        ("#foreach($t in $util.parseJson($method.request.multivaluequerystring['t']))$t;#end", "a;b;"),
+        ("$method.request.multivalueheader.get('X-A').size() [$method.request.multivaluequerystring.none]", "2 []"),
+        ("$method.request.path.id $method.request.querystring.t $method.request.header.X-A", "7 b 2"),
+        ("[$method]#set($method = 'GET')$method", "[]GET"),
+    ] {
+        assert_eq!(render(template, request).unwrap().0, expected, "{template}");
+    }
+}
+
+#[test]
+fn a_format_width_is_charged_before_it_is_allocated() {
+    assert_eq!(render("#set($s = '')$s.format('%99999999999s', 1)", "{}").unwrap_err(), Stopped::Bytes);
+}
+
+#[test]
 fn mistakes_have_a_place_and_say_what_was_expected() {
     let check = |template: &str, line, column, message: &str| {
         let mistakes = Template::parse(template).unwrap_err();

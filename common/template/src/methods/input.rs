@@ -1,7 +1,7 @@
 //! `$input`: the body and the parameters.
 //!
 //! Of AWS ("API Gateway mapping template and access logging variable reference"): `json` gives the text of what a path leads to and
-//! `""` where it leads nowhere or the body is no JSON.
+//! `""` where it leads nowhere. A body that is not JSON, such as a form, has only the path `$`, which is the body as a string.
 
 use super::Prepared;
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
     json_path::JsonPath,
     program::{Call, Expression},
     render::{Flow, Renderer, throw},
-    value::Value,
+    value::{Map, Value},
 };
 
 /// For how long a text of JSON there is room at first.
@@ -70,7 +70,10 @@ impl Renderer<'_, '_, '_> {
                 Err(problem) => return throw(problem.message),
             },
         };
+        let (body, is_root) = (self.exchange.body, path.is_root());
         match self.exchange.document() {
+            None if is_root && body.trim_ascii().is_empty() => Ok(Value::Map(Map::default())),
+            None if is_root => self.text(body),
             None | Some(Value::Null) => Ok(Value::Null),
             Some(document) => Ok(path.read(document).unwrap_or(Value::Null)),
         }

@@ -32,6 +32,8 @@ impl Renderer<'_, '_, '_> {
                 self.spend_bytes(text.len())?;
                 return Ok(Some(document(text).unwrap_or(Value::Null)));
             }
+            // Public templates parse the lists of `$method.request.multivaluequerystring`, which are JSON lists already.
+            ("parseJson", [list @ Value::List(_)]) => return Ok(Some(list.clone())),
             ("urlEncode", [Value::Text(text)]) => escape::url(text),
             ("urlDecode", [Value::Text(text)]) => match escape::from_url(text) {
                 Some(decoded) => decoded,

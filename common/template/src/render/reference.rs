@@ -80,19 +80,22 @@ impl<'t> Renderer<'t, '_, '_> {
     }
 
     fn call(&mut self, on: Value, call: &'t Call) -> Flow<Value> {
-        let mut arguments = [const { Value::Null }; ARGUMENTS_MAX];
+        // Only `format` and `join` take more arguments, so other calls allocate nothing.
+        let (mut few, mut many) = ([const { Value::Null }; ARGUMENTS_MAX], Vec::new());
+        let arguments = match few.get_mut(..call.arguments.len()) {
+            Some(arguments) => arguments,
+            None => {
+                many.resize(call.arguments.len(), Value::Null);
+                &mut many[..]
+            }
+        };
         for (index, argument) in call.arguments.iter().enumerate() {
-            let value = match call.prepared {
+            arguments[index] = match call.prepared {
                 // Whoever uses what was prepared does not look at the argument.
                 Prepared::Path(_) | Prepared::Pattern(_) if index == 0 => Value::EMPTY,
                 _ => self.value(argument)?,
             };
-            if let Some(place) = arguments.get_mut(index) {
-                *place = value;
-            }
         }
-        // No method that templates can call takes more.
-        let Some(arguments) = arguments.get(..call.arguments.len()) else { return Ok(Value::Null) };
         self.method(on, &call.name, arguments, &call.prepared)
     }
 

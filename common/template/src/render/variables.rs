@@ -4,11 +4,12 @@
 //! last value of each name; what that of the request has set, that of the response finds ("Use mapping templates to override
 //! request and response parameters").
 
-use super::{Flow, Renderer};
+use super::{ELEMENT_BYTES, Flow, Renderer};
 use crate::{
     exchange::Variables,
-    overrides::{Overrides, RequestOverride, ResponseOverride},
-    value::{Map, Number, Object, Value},
+    overrides::{CustomOverrides, Overrides, RequestOverride, ResponseOverride},
+    program::Slot,
+    value::{List, Map, Number, Object, Value},
 };
 
 /// Values that are made at most once in a rendering.
@@ -59,8 +60,8 @@ impl Renderer<'_, '_, '_> {
     }
 
     fn overrides(&mut self) -> (Map, Map) {
-        let told = &self.exchange.overrides;
-        self.lazy.overrides.get_or_insert_with(|| maps(told)).clone()
+        let (overrides, custom) = (&self.exchange.overrides, &self.exchange.custom_overrides);
+        self.lazy.overrides.get_or_insert_with(|| maps(overrides, custom)).clone()
     }
 
     /// Gives the exchange what the template has set.
@@ -77,7 +78,55 @@ impl Renderer<'_, '_, '_> {
             },
             response: ResponseOverride { header: self.pairs(&response, "header")?, status: status_text.parse().ok() },
         };
+        self.exchange.custom_overrides = CustomOverrides {
+            request: self.copy_entries(&request, &["header", "path", "querystring"])?,
+            response: self.copy_entries(&response, &["header", "status"])?,
+        };
         Ok(())
+    }
+
+    fn copy_entries(&mut self, map: &Map, except: &[&str]) -> Flow<Vec<(Value, Value)>> {
+        let entries = map.0.borrow().clone();
+        let is_excepted = |key: &Value| matches!(key, Value::Text(key) if except.contains(&&**key));
+        let copied = entries.iter().filter(|(key, _)| !is_excepted(key));
+        copied.map(|(key, value)| Ok((self.copy(key)?, self.copy(value)?))).collect()
+    }
+
+    /// Copies a value deeply, because lists and maps are emptied when the rendering ends.
+    fn copy(&mut self, value: &Value) -> Flow<Value> {
+        self.spend_bytes(ELEMENT_BYTES)?;
+        self.nested(|renderer| {
+            let mut copy_list = |list: &List| -> Flow<List> {
+                let items = list.0.borrow().clone();
+                items.iter().map(|item| renderer.copy(item)).collect::<Flow<_>>().map(List::new)
+            };
+            Ok(match value {
+                Value::List(list) => Value::List(copy_list(list)?),
+                Value::Array(list) | Value::Object(Object::View(list) | Object::Split(list)) => {
+                    Value::Array(copy_list(list)?)
+                }
+                Value::Map(map) => Value::Map(Map::new(renderer.copy_entries(map, &[])?.into_iter().collect())),
+                Value::Object(_) => {
+                    let mut text = String::new();
+                    renderer.print(value, &mut text)?;
+                    Value::Text(text.into())
+                }
+                scalar => scalar.clone(),
+            })
+        })
+    }
+
+    /// Sets `$method`, whose member `request` has the request's parameters with all values of repeated ones.
+    pub(crate) fn define_method(&mut self, slot: Slot) {
+        let parameters = self.exchange.params.parameters();
+        let (method, request) = (Map::default(), Map::default());
+        request.put_text("path", text_map(&parameters.path));
+        request.put_text("querystring", text_map(&parameters.querystring));
+        request.put_text("multivaluequerystring", list_map(&parameters.querystring));
+        request.put_text("header", text_map(&parameters.header));
+        request.put_text("multivalueheader", list_map(&parameters.header));
+        method.put_text("request", Value::Map(request));
+        self.variables[slot] = Value::Map(method);
     }
 
     fn pairs(&mut self, of: &Map, part: &str) -> Flow<Vec<(String, String)>> {
@@ -121,13 +170,25 @@ fn text_map<T: AsRef<str>>(pairs: &[(T, T)]) -> Value {
     Value::Map(map)
 }
 
-fn maps(told: &Overrides) -> (Map, Map) {
-    let (request, response) = (Map::default(), Map::default());
-    request.put_text("header", text_map(&told.request.header));
-    request.put_text("path", text_map(&told.request.path));
-    request.put_text("querystring", text_map(&told.request.querystring));
-    response.put_text("header", text_map(&told.response.header));
-    if let Some(status) = told.response.status {
+fn list_map<T: AsRef<str>>(pairs: &[(T, T)]) -> Value {
+    let map = Map::default();
+    for (name, value) in pairs {
+        let value = Value::Text(value.as_ref().into());
+        match map.get_text(name.as_ref()) {
+            Some(Value::List(values)) => values.0.borrow_mut().push(value),
+            _ => map.put_text(name.as_ref(), Value::List(List::new(vec![value]))),
+        }
+    }
+    Value::Map(map)
+}
+
+fn maps(overrides: &Overrides, custom: &CustomOverrides) -> (Map, Map) {
+    let [request, response] = [&custom.request, &custom.response].map(|own| Map::new(own.iter().cloned().collect()));
+    request.put_text("header", text_map(&overrides.request.header));
+    request.put_text("path", text_map(&overrides.request.path));
+    request.put_text("querystring", text_map(&overrides.request.querystring));
+    response.put_text("header", text_map(&overrides.response.header));
+    if let Some(status) = overrides.response.status {
         response.put_text("status", Value::Number(Number::Int(status.into())));
     }
     (request, response)

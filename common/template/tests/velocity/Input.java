@@ -46,7 +46,11 @@ public final class Input {
     /** What the path leads to, null where it leads nowhere. */
     public Object path(String path) {
         if (document == null) {
-            return null;
+            // An empty body is an empty object, and any other body that is not JSON is a string.
+            if (!path.equals("$") || body.trim().equals("null")) {
+                return null;
+            }
+            return body.equals("{}") || body.isBlank() ? new HashMap<String, Object>() : body;
         }
         // What is no path is a mistake in the template, and throws.
         Path compiled = PATHS.computeIfAbsent(path, PathCompiler::compile);
