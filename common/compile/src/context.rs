@@ -153,6 +153,16 @@ impl ContextVariable {
         })
     }
 
+    /// Reads a name in a mapping template, a parameter mapping or a gateway response.
+    ///
+    /// These accept the variables of access logs too, except those that have no value until the response has been sent.
+    pub fn parse_mapped(name: &str) -> Option<Self> {
+        use LogVariable::{ResponseLatency, ResponseLength, Status};
+        let is_override = name.starts_with("requestOverride.") || name.starts_with("responseOverride.");
+        let is_late = |variable: &Self| matches!(variable, Self::Logged(Status | ResponseLength | ResponseLatency));
+        Self::parse(name).or_else(|| Self::parse_logged(name).filter(|variable| !is_override && !is_late(variable)))
+    }
+
     /// The same for the format of an access log, which has more of them; those of authorizers are not among these.
     pub(crate) fn parse_logged(name: &str) -> Option<Self> {
         let logged = match name {

@@ -11,6 +11,7 @@ mod selection;
 use std::collections::BTreeMap;
 
 use sluice_model::Diagnostics;
+use sluice_model::selection_pattern::{MESSAGE_STEPS_MAX, STATUS_STEPS_MAX};
 use sluice_proto::model::Integration;
 
 pub use content::MappingTemplate;
@@ -22,8 +23,8 @@ use crate::{function, uri};
 /// The mappings of an integration that is no proxy.
 #[derive(Debug)]
 pub struct Mapping {
-    /// Templates of requests, by media type (lower case, without parameters).
-    pub(crate) templates: BTreeMap<Box<str>, MappingTemplate>,
+    /// Request templates by media type (lower case, without parameters). `None` is an empty template, which passes the body through.
+    pub(crate) templates: BTreeMap<Box<str>, Option<MappingTemplate>>,
     pub(crate) passthrough: Passthrough,
     pub(crate) responses: Box<[ResponseMapping]>,
     pub(crate) selection: Selection,
@@ -46,9 +47,9 @@ impl Mapping {
     /// Returns the template for a request of `media_type` (lower case, without parameters), or what happens without one.
     ///
     /// # Errors
-    /// What `passthroughBehavior` says.
+    /// The effect of `passthroughBehavior` if no template matches; [`Passthrough::Body`] if the matching template is empty.
     pub fn template(&self, media_type: &str) -> Result<&MappingTemplate, Passthrough> {
-        self.templates.get(media_type).ok_or(self.passthrough)
+        self.templates.get(media_type).ok_or(self.passthrough)?.as_ref().ok_or(Passthrough::Body)
     }
 
     /// Returns what an answer with `status` is mapped by; `None`: API_CONFIGURATION_ERROR.
@@ -61,15 +62,22 @@ impl Mapping {
     pub fn response_to_function(&self, error: Option<&str>) -> Option<&ResponseMapping> {
         selection::of_error(&self.errors, error).map(|index| &self.responses[index])
     }
+
+    /// Returns the response without a selection pattern of a function integration.
+    pub fn default_function_response(&self) -> Option<&ResponseMapping> {
+        selection::default(&self.errors).map(|index| &self.responses[index])
+    }
 }
 
 /// Compiles the mappings; paths of diagnostics begin at the integration.
 pub(crate) fn compile(integration: &Integration, problems: &mut Diagnostics) -> Mapping {
+    let is_function = function::is_called(integration);
+    let steps_max = if is_function { MESSAGE_STEPS_MAX } else { STATUS_STEPS_MAX };
     let (mut responses, mut patterns) = (Vec::new(), Vec::new());
     for (status, document) in &integration.integration_responses {
         let mut found = Diagnostics::new();
         if let Some(response) = response::compile(status, document, &mut found) {
-            patterns.push(selection::pattern(document, &mut found));
+            patterns.push(selection::pattern(document, steps_max, &mut found));
             responses.push(response);
         }
         problems.absorb(&format!("integrationResponses[{status:?}]"), found);
@@ -78,15 +86,15 @@ pub(crate) fn compile(integration: &Integration, problems: &mut Diagnostics) -> 
     for (media_type, text) in &integration.request_templates {
         let at = format!("requestTemplates[{media_type:?}]");
         if let Some(template) = MappingTemplate::compile(&at, text, problems) {
-            templates.insert(plain_media_type(media_type), template);
+            templates.insert(plain_media_type(media_type), (!content::is_passthrough(text)).then_some(template));
         }
     }
     Mapping {
         templates,
         passthrough: passthrough(integration, problems),
         responses: responses.into(),
-        selection: Selection::of(&patterns),
-        errors: if function::is_called(integration) { patterns.into() } else { Box::default() },
+        selection: Selection::of(if is_function { &[] } else { &patterns }),
+        errors: if is_function { patterns.into() } else { Box::default() },
         path_names: uri::names(integration.uri.as_deref().unwrap_or_default()),
     }
 }

@@ -70,7 +70,10 @@ impl Mock {
     /// The same as `mapping`, where nothing of that is to be rendered.
     fn of(mapping: &Mapping) -> Option<Self> {
         let choices = mapping.templates.iter().map(|(media_type, template)| {
-            let status = status_code(std::str::from_utf8(static_text(template)?).ok()?);
+            let status = match template {
+                Some(template) => status_code(std::str::from_utf8(static_text(template)?).ok()?),
+                None => None,
+            };
             let choice = status.map_or(MockChoice::NoStatus, |status| {
                 mapping.selection.of_status(status).map_or(MockChoice::NoAnswer, MockChoice::Answer)
             });
@@ -84,7 +87,8 @@ impl Mock {
 
 impl MockAnswer {
     fn of(response: &ResponseMapping) -> Option<Self> {
-        if response.content_handling.is_some() {
+        // With several templates, the body depends on the request's `Accept` header.
+        if response.content_handling.is_some() || response.templates.len() > 1 {
             return None;
         }
         let headers = response.headers.iter().filter_map(|header| match &header.value {

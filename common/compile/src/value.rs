@@ -121,7 +121,7 @@ impl ValueSource {
     pub(crate) fn of_context(name: &str) -> Option<Self> {
         match name.strip_prefix("authorizer.") {
             Some(name) => not_empty(name).ok().map(|name| Self::Authorizer(name.into())),
-            None => ContextVariable::parse(name).map(Self::Context),
+            None => ContextVariable::parse_mapped(name).map(Self::Context),
         }
     }
 
@@ -201,6 +201,8 @@ mod tests {
             "",
             "'open",
             "context.nothing",
+            "context.status",
+            "context.requestOverride.header.x",
             "method.request.header.a b",
             "method.request.header.",
             "method.request.body[",

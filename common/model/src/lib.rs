@@ -18,6 +18,7 @@ pub mod limits;
 pub mod nearest;
 pub mod part;
 pub mod revision;
+pub mod selection_pattern;
 pub mod spreadsheet;
 pub mod target;
 pub mod text;

@@ -80,6 +80,7 @@ pub(crate) fn write(lines: &LineBuffer, exchange: &Exchange, seat: &StageSeat, t
         id: exchange.id(),
         client: exchange.client(),
         ended: Some(exchange),
+        in_flight: None,
     });
     lines.add(exchange, seat, time_ms, |text| {
         let start = text.len();

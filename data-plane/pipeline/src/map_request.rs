@@ -193,6 +193,7 @@ impl Routed<'_> {
             id: exchange.id(),
             client: exchange.client(),
             ended: None,
+            in_flight: Some(exchange),
         }
     }
 }

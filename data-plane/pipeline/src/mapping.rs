@@ -15,15 +15,16 @@ use std::time::Duration;
 use http::{HeaderValue, StatusCode};
 use sluice_compile::{HttpProxy, Invocation, Mapping};
 use sluice_model::limits;
-use sluice_template::{Budget, Exchange as Rendering, Overrides, Stopped, Template};
+use sluice_template::{Budget, CustomOverrides, Exchange as Rendering, Overrides, Stopped, Template};
 
 pub(crate) use answer::{map_answer, text_of};
 pub(crate) use request::{TRACE_ID, call_with, map_request};
 
 use crate::exchange::Exchange;
 use crate::fault::{Fault, FaultKind, Origin};
+use crate::gateway::Connection;
 use crate::trace::Depth;
-use crate::values::{RequestValues, lossy};
+use crate::values::{RequestValues, VisibleHeaders, lossy};
 
 /// Bytes of a body, of a request or of a backend's answer, that is held because a mapping reads it: as many as for a validator.
 pub(crate) const HELD_BODY_BYTES_MAX: u64 = limits::VALIDATED_BODY_BYTES_MAX;
@@ -44,8 +45,16 @@ pub(crate) enum Callee<'v> {
 pub(crate) struct Prepared<'v> {
     mapping: &'v Mapping,
     pub(crate) next: Next<'v>,
-    /// What the template of the request has set: that of the answer finds it.
+    state: TemplateState,
+}
+
+/// The values that the request template and the response template of one request share.
+#[derive(Debug, Clone)]
+struct TemplateState {
     overrides: Overrides,
+    custom_overrides: CustomOverrides,
+    /// The value of `X-Amzn-Trace-Id`.
+    trace_id: HeaderValue,
 }
 
 /// What comes next.
@@ -84,24 +93,34 @@ impl Prepared<'_> {
     }
 }
 
-/// Renders a template over a body; what it overrides comes back with the text.
-fn render(
-    template: &Template,
-    body: &[u8],
-    values: &RequestValues<'_>,
-    overrides: Overrides,
-    (exchange, phase): (&Exchange, &'static str),
-) -> Result<(String, Overrides), Fault> {
-    let body = lossy(body);
-    let (params, context, variables) = (context::Sent(values), context::Context(values), context::Stage(values));
-    let mut rendering = Rendering::new(&body, &params, &context, &variables);
-    rendering.overrides = overrides;
-    rendering.seen = exchange.shows(Depth::Data).then(Vec::new);
-    let text = template.render(&mut rendering, Budget::default());
-    exchange.note(phase, "template values", || template.line_by_line(&rendering.seen.take().unwrap_or_default()));
-    let text = text.map_err(|stopped| fault(&stopped))?;
-    exchange.note(phase, "template", || text.clone());
-    Ok((text, rendering.overrides))
+impl TemplateState {
+    fn new(trace_id: HeaderValue) -> Self {
+        Self { overrides: Overrides::default(), custom_overrides: CustomOverrides::default(), trace_id }
+    }
+
+    /// Renders a template over a body, and stores the overrides that it sets.
+    fn render(
+        &mut self,
+        template: &Template,
+        body: &[u8],
+        (values, connection): (&RequestValues<'_>, &Connection),
+        (exchange, phase): (&Exchange, &'static str),
+    ) -> Result<String, Fault> {
+        let body = lossy(body);
+        let params =
+            context::Sent(values, VisibleHeaders { request: values.request, connection, trace_id: &self.trace_id });
+        let (context, variables) = (context::Context(values), context::Stage(values));
+        let mut rendering = Rendering::new(&body, &params, &context, &variables);
+        rendering.overrides = std::mem::take(&mut self.overrides);
+        rendering.custom_overrides = std::mem::take(&mut self.custom_overrides);
+        rendering.seen = exchange.shows(Depth::Data).then(Vec::new);
+        let text = template.render(&mut rendering, Budget::default());
+        exchange.note(phase, "template values", || template.line_by_line(&rendering.seen.take().unwrap_or_default()));
+        let text = text.map_err(|stopped| fault(&stopped))?;
+        exchange.note(phase, "template", || text.clone());
+        (self.overrides, self.custom_overrides) = (rendering.overrides, rendering.custom_overrides);
+        Ok(text)
+    }
 }
 
 /// AWS answers all of these as an internal server error.

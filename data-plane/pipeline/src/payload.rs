@@ -106,7 +106,7 @@ impl AnswerForm<'_> {
 }
 
 /// The first media type that the client accepts, the only one that counts.
-fn accepted(asked: &HeaderMap) -> std::borrow::Cow<'_, str> {
+pub(crate) fn accepted(asked: &HeaderMap) -> std::borrow::Cow<'_, str> {
     let accept = asked.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     media_type_of(accept.split(',').next().unwrap_or_default())
 }

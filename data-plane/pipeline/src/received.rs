@@ -76,6 +76,7 @@ impl<'v> Received<'v> {
             method: &self.parts.method,
             uri: &self.parts.uri,
             headers: &self.parts.headers,
+            extensions: Some(&self.parts.extensions),
             version: self.parts.version,
             path_start,
         }

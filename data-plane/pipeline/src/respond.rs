@@ -116,6 +116,7 @@ fn customised(fault: &Fault, facts: &Facts, view: &View, exchange: &Exchange) ->
         id: exchange.id(),
         client: exchange.client(),
         ended: None,
+        in_flight: Some(exchange),
     };
     let mut reply = built_in(fault, status);
     if let Some(body) = wanted.body() {

@@ -2,6 +2,7 @@
 //!
 //! Promise: a value is borrowed from the request wherever it stands there as it is.
 
+mod headers;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
@@ -13,16 +14,18 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, Method, Uri, Version, header};
+use http::{Extensions, HeaderMap, HeaderName, Method, Uri, Version, header};
 use sluice_compile::{
-    BodyPath, CompiledMethod, CompiledStage, CompiledVariant, ContextVariable, Piece, ValueSource, Variables,
+    BodyPath, CompiledMethod, CompiledStage, CompiledVariant, ContextVariable, LogVariable, Piece, ValueSource,
+    Variables,
 };
 use sluice_integrate::query;
 use sluice_model::iam;
 use sluice_template::{Value, json};
 
+pub(crate) use self::headers::VisibleHeaders;
 use self::text::joined;
-pub(crate) use self::text::{escaped, lossy, protocol, title_case};
+pub(crate) use self::text::{escaped, lossy, protocol};
 use crate::access_log;
 use crate::authorize::sent_key;
 use crate::exchange::{Authorized, Exchange, Signed};
@@ -51,6 +54,8 @@ pub(crate) struct RequestValues<'a> {
     pub(crate) client: IpAddr,
     /// How it ended, for the access log.
     pub(crate) ended: Option<&'a Exchange>,
+    /// The request while it is in flight, for mappings that name a variable of the access log.
+    pub(crate) in_flight: Option<&'a Exchange>,
 }
 
 /// A request's body, from which parameters are mapped.
@@ -67,6 +72,8 @@ pub(crate) struct RequestView<'a> {
     pub(crate) method: &'a Method,
     pub(crate) uri: &'a Uri,
     pub(crate) headers: &'a HeaderMap,
+    /// Holds the spelling of the header names.
+    pub(crate) extensions: Option<&'a Extensions>,
     pub(crate) version: Version,
     /// Where the path below the stage begins.
     pub(crate) path_start: usize,
@@ -189,6 +196,7 @@ impl Facts {
             method: &self.method,
             uri: &self.uri,
             headers: &self.headers,
+            extensions: None,
             version: self.version,
             path_start: self.path_start,
         }
@@ -257,11 +265,16 @@ impl<'a> RequestValues<'a> {
         }
     }
 
-    /// As `$input.params(name)` of a mapping template finds it.
-    pub(crate) fn parameter(&self, name: &str) -> Option<Cow<'a, str>> {
-        let in_path = self.route.as_ref().and_then(|route| route.variable(name)).map(Cow::Borrowed);
+    /// Finds a parameter in the path, then the query string, then the client's headers.
+    fn parameter(&self, name: &str) -> Option<Cow<'a, str>> {
         let in_header = || self.request.header(&HeaderName::from_bytes(name.as_bytes()).ok()?).next_back();
-        in_path.or_else(|| self.request.query(name).last()).or_else(in_header)
+        self.path_or_query(name).or_else(in_header)
+    }
+
+    /// Returns the path variable with this name, else the last value of the query parameter.
+    pub(crate) fn path_or_query(&self, name: &str) -> Option<Cow<'a, str>> {
+        let in_path = self.route.as_ref().and_then(|route| route.variable(name)).map(Cow::Borrowed);
+        in_path.or_else(|| self.request.query(name).last())
     }
 
     /// What `$context.authorizer` says under one name.
@@ -334,7 +347,11 @@ impl<'a> RequestValues<'a> {
             ContextVariable::CallerAccountId => self.signed.map(|_| iam::ACCOUNT)?,
             ContextVariable::Caller => return Some(self.signed?.signatory.id()),
             ContextVariable::UserArn => return Some(self.signed?.signatory.arn()),
-            ContextVariable::Logged(variable) => return access_log::ending(self.ended?, variable),
+            // The outcome of a failed check is recorded only after its gateway response is built.
+            ContextVariable::Logged(LogVariable::CheckStatus(_)) if self.in_flight.and(self.error).is_some() => {
+                return None;
+            }
+            ContextVariable::Logged(variable) => return access_log::ending(self.ended.or(self.in_flight)?, variable),
             ContextVariable::Absent => return None,
         };
         Some(Cow::Borrowed(borrowed))

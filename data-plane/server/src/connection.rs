@@ -5,10 +5,12 @@
 
 mod cut;
 mod gather;
+mod head_buffer;
 mod kept_alive;
 mod outbox;
 mod preface;
 mod socket;
+mod spelling;
 mod stream;
 
 use std::cell::Cell;
@@ -35,6 +37,7 @@ use self::cut::UntilCut;
 use self::gather::Gather;
 use self::outbox::Outbox;
 pub(crate) use self::socket::WatchedSocket;
+use self::spelling::SpellingRecorder;
 pub(crate) use self::stream::ClientStream;
 use crate::excess::Allowance;
 use crate::watch::{InFlight, Order, Owed, Watch};
@@ -144,7 +147,7 @@ async fn serve_http2(
     session: &Rc<Session>,
 ) -> hyper::Result<()> {
     let (watch, shared) = (&session.watch, Rc::clone(session));
-    let service = service_fn(move |request| answer(Rc::clone(&shared), request));
+    let service = service_fn(move |request| answer(Rc::clone(&shared), request, None));
     let outbox = Outbox::new(stream);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(outbox.clone()), service));
     let (mut told, mut gather) = (None, Gather::new());
@@ -183,6 +186,7 @@ struct Session {
 async fn answer(
     session: Rc<Session>,
     request: Request<Incoming>,
+    spelling: Option<Rc<SpellingRecorder>>,
 ) -> Result<Response<UntilCut<WatchedBody>>, Infallible> {
     let version = request.version();
     let mut answering = Answering::begin(&session.watch, version);
@@ -194,6 +198,9 @@ async fn answer(
     let receiving = (!request.body().is_end_stream()).then(|| Box::new(session.watch.receive()) as Guard);
     let (mut parts, body) = request.into_parts();
     let mut response = session.gateway.serve(&mut parts, body, &session.client, receiving).await;
+    if let Some(spelling) = spelling {
+        spelling.recycle(parts.extensions);
+    }
     if session.draining.get() || session.watch.excess.requests() >= session.requests_max {
         if version == Version::HTTP_2 {
             session.watch.tell(Order::Finish);

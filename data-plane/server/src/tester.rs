@@ -19,8 +19,8 @@ use sluice_integrate::{RequestBody, Upstreams};
 use sluice_model::{Digest, Revision, ids::ACCOUNT_ID};
 use sluice_pipeline::limits::{Buckets, CoreLimits, Limits};
 use sluice_pipeline::{
-    AnswerBody, Connection, Gateway, GatewaySettings, Parts, PathAddresses, Scheme, Served, SnapshotSource, Step,
-    Trace, TrustedProxies,
+    AnswerBody, Connection, Gateway, GatewaySettings, HeaderSpelling, Parts, PathAddresses, Scheme, Served,
+    SnapshotSource, Step, Trace, TrustedProxies,
 };
 use sluice_proto::admin::{TestHeader, TestMethodReply, TestMethodRequest, TestStep};
 use sluice_proto::model::{Account, Diagnostic, Stage};
@@ -229,6 +229,7 @@ fn asked(asked: &TestMethodRequest, stage: &Stage) -> Result<request::Parts, Dia
             headers.append(name, value);
         }
     }
+    request.extensions_mut().insert(HeaderSpelling::from_names(asked.headers.iter().map(|header| &*header.name)));
     Ok(request.into_parts().0)
 }
 

@@ -11,6 +11,7 @@ mod early_answers;
 mod fixture;
 mod forwarding;
 mod framing;
+mod header_spelling;
 mod hostile;
 mod passing;
 mod proxy_protocol;

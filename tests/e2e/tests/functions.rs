@@ -163,6 +163,8 @@ async fn a_function_answers_the_requests_of_an_api_that_aws_exported() {
     })
     .await;
 
-    let tested = cli.json(&["route", "test", &api, "GET", "/orders/7", "--header", "user-agent: curl/8"]);
+    let headers = ["--header", "user-agent: curl/8", "--header", "X-GitHub-event: push"];
+    let tested = cli.json(&[&["route", "test", &api, "GET", "/orders/7"][..], &headers].concat());
+    assert!(tested.to_string().contains("X-GitHub-event"), "the event keeps the spelling: {tested}");
     assert!(tested.to_string().contains("2015-03-31/functions/orders/invocations"), "{tested}");
 }

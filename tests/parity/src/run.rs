@@ -84,7 +84,9 @@ async fn send(node: SocketAddr, request: &Request) -> Result<Response<Bytes>> {
         signature.sign(verb, &format!("/{STAGE}{target}"), request.headers_mut(), &body)?;
     }
     let stream = TcpStream::connect(node).await?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    // Functions and templates see header names as they are sent, and hyper's default is lower case.
+    let mut client = hyper::client::conn::http1::Builder::new();
+    let (mut sender, connection) = client.title_case_headers(true).handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let (head, body) = sender.send_request(request).await?.into_parts();
     Ok(Response::from_parts(head, body.collect().await?.to_bytes()))

@@ -15,6 +15,13 @@ pub enum MappingTemplate {
     Rendered(Box<Template>),
 }
 
+/// Returns whether a template leaves the body unchanged. API Gateway's exports write an empty template as `__passthrough__`.
+///
+/// A template that only renders nothing, such as a comment, produces an empty body instead.
+pub(super) fn is_passthrough(text: &str) -> bool {
+    text.is_empty() || text == "__passthrough__"
+}
+
 impl MappingTemplate {
     /// Compiles the template that stands at `at`; every mistake is a problem with its line and column.
     pub(crate) fn compile(at: &str, text: &str, problems: &mut Diagnostics) -> Option<Self> {

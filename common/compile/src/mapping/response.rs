@@ -8,7 +8,7 @@ use sluice_model::{Diagnostic, Diagnostics};
 use sluice_proto::model::IntegrationResponse;
 use sluice_template::json_path::JsonPath;
 
-use super::{MappingTemplate, plain_media_type};
+use super::{MappingTemplate, content, plain_media_type};
 use crate::{
     gateway_response::final_status,
     http_proxy::{header_mapping, source_problem},
@@ -37,6 +37,7 @@ pub struct ResponseTemplate {
     pub content_type: HeaderValue,
     /// The template.
     pub template: MappingTemplate,
+    is_passthrough: bool,
 }
 
 /// A header of the response.
@@ -68,12 +69,18 @@ impl ResponseTemplate {
     pub fn media_type(&self) -> &str {
         &self.media_type
     }
+
+    /// Returns whether the template is empty, so that the body passes through.
+    pub fn is_passthrough(&self) -> bool {
+        self.is_passthrough
+    }
 }
 
 impl ResponseMapping {
-    /// Returns the template for an answer of `media_type` (lower case, without parameters), else the first.
+    /// Returns the template for a client that accepts `media_type` (lower case, without parameters), else the JSON one, else the first.
     pub fn template(&self, media_type: &str) -> Option<&ResponseTemplate> {
-        self.templates.iter().find(|one| *one.media_type == *media_type).or(self.templates.first())
+        let find = |wanted: &str| self.templates.iter().find(|one| *one.media_type == *wanted);
+        find(media_type).or_else(|| find("application/json")).or(self.templates.first())
     }
 
     /// Says whether the body must be there as a whole before the head can be written.
@@ -111,8 +118,14 @@ fn template(content_type: &str, text: &str, problems: &mut Diagnostics) -> Optio
         problems.error("invalid-content-type", at, "expected a content type");
         return None;
     };
-    let template = MappingTemplate::compile(&at, text, problems)?;
-    Some(ResponseTemplate { media_type: plain_media_type(content_type), content_type: header, template })
+    let is_passthrough = content::is_passthrough(text);
+    let template = MappingTemplate::compile(&at, if is_passthrough { "" } else { text }, problems)?;
+    Some(ResponseTemplate {
+        media_type: plain_media_type(content_type),
+        content_type: header,
+        template,
+        is_passthrough,
+    })
 }
 
 /// One entry of `responseParameters`.

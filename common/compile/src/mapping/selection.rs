@@ -1,11 +1,10 @@
-//! Which integration response a status selects.
+//! Selects the integration response for a status code or for a function's error message.
 //!
-//! AWS: `selectionPattern` is a regular expression that the whole status must match; the response without one is the default.
-//! There are only 900 statuses, so the patterns are asked when compiling, and what is kept is where the answer changes. Of a
-//! function it is the message of its error that selects, if there is one.
+//! AWS: `selectionPattern` is a Java regular expression that must match the whole string. The response without a pattern is the default.
+//! There are only 900 status codes, so their selection is computed at compile time and stored as ranges.
 
-use fancy_regex::Regex;
 use sluice_model::Diagnostics;
+use sluice_model::selection_pattern::SelectionPattern;
 use sluice_proto::model::IntegrationResponse;
 
 /// The statuses that HTTP has.
@@ -20,14 +19,14 @@ pub(crate) struct Selection(Box<[(u16, Option<usize>)]>);
 pub(crate) enum Pattern {
     Default,
     Status(u16),
-    Regex(Box<Regex>),
+    Regex(Box<SelectionPattern>),
     /// It is wrong, which was said.
     Nothing,
 }
 
 impl Selection {
     pub(crate) fn of(patterns: &[Pattern]) -> Self {
-        let default = patterns.iter().position(|pattern| matches!(pattern, Pattern::Default));
+        let default = default(patterns);
         let mut runs: Vec<(u16, Option<usize>)> = Vec::new();
         for status in STATUSES {
             let selected = patterns.iter().position(|pattern| pattern.matches(status)).or(default);
@@ -45,10 +44,15 @@ impl Selection {
     }
 }
 
-/// The response that the error of a function selects, or that it had none.
+/// Selects by a function's error message. AWS, "Handle Lambda errors in API Gateway": success counts as an empty message.
 pub(crate) fn of_error(patterns: &[Pattern], message: Option<&str>) -> Option<usize> {
-    let selected = message.and_then(|message| patterns.iter().position(|pattern| pattern.matches_text(message)));
-    selected.or_else(|| patterns.iter().position(|pattern| matches!(pattern, Pattern::Default)))
+    let message = message.unwrap_or_default();
+    patterns.iter().position(|pattern| pattern.matches_text(message)).or_else(|| default(patterns))
+}
+
+/// Returns the index of the response without a pattern.
+pub(crate) fn default(patterns: &[Pattern]) -> Option<usize> {
+    patterns.iter().position(|pattern| matches!(pattern, Pattern::Default))
 }
 
 impl Pattern {
@@ -63,15 +67,14 @@ impl Pattern {
     fn matches_text(&self, text: &str) -> bool {
         match self {
             Self::Status(wanted) => text.parse() == Ok(*wanted) && text.len() == 3,
-            // One that takes too many steps does not match.
-            Self::Regex(regex) => regex.is_match(text).unwrap_or(false),
+            Self::Regex(regex) => regex.is_match(text),
             Self::Default | Self::Nothing => false,
         }
     }
 }
 
-/// Reads the pattern of a response.
-pub(crate) fn pattern(response: &IntegrationResponse, problems: &mut Diagnostics) -> Pattern {
+/// Compiles the pattern of a response with a step limit.
+pub(crate) fn pattern(response: &IntegrationResponse, steps_max: usize, problems: &mut Diagnostics) -> Pattern {
     let Some(text) = response.selection_pattern.as_deref().filter(|text| !text.is_empty()) else {
         return Pattern::Default;
     };
@@ -80,10 +83,10 @@ pub(crate) fn pattern(response: &IntegrationResponse, problems: &mut Diagnostics
     {
         return Pattern::Status(status);
     }
-    match Regex::new(&format!("^(?:{text})$")) {
+    match SelectionPattern::new(text, steps_max) {
         Ok(pattern) => Pattern::Regex(Box::new(pattern)),
-        Err(_) => {
-            let message = format!("expected a regular expression, found {text:?}");
+        Err(reason) => {
+            let message = format!("expected a regular expression in Java syntax, found {text:?}: {reason}");
             problems.error("invalid-pattern", "selectionPattern", message);
             Pattern::Nothing
         }
@@ -92,6 +95,8 @@ pub(crate) fn pattern(response: &IntegrationResponse, problems: &mut Diagnostics
 
 #[cfg(test)]
 mod tests {
+    use sluice_model::selection_pattern::{MESSAGE_STEPS_MAX, STATUS_STEPS_MAX};
+
     use super::*;
 
     #[test]
@@ -101,7 +106,7 @@ mod tests {
             let read = |text: &&str| {
                 let response =
                     IntegrationResponse { selection_pattern: Some((*text).into()), ..IntegrationResponse::default() };
-                pattern(&response, &mut problems)
+                pattern(&response, STATUS_STEPS_MAX, &mut problems)
             };
             let selection = Selection::of(&texts.iter().map(read).collect::<Vec<_>>());
             (selection, problems.len())
@@ -122,6 +127,7 @@ mod tests {
             let selection_pattern = Some(text.to_owned());
             pattern(
                 &IntegrationResponse { selection_pattern, ..IntegrationResponse::default() },
+                MESSAGE_STEPS_MAX,
                 &mut Diagnostics::new(),
             )
         };
@@ -134,5 +140,6 @@ mod tests {
             [Some(2), Some(3)]
         );
         assert_eq!(of_error(&patterns[2..], None), None);
+        assert_eq!(of_error(&[read(""), read(".+"), read(".*")], None), Some(2), "success is an empty message");
     }
 }

@@ -8,7 +8,12 @@ use super::{
     method::{response_header, status_code},
     text::{VERBS, is_media_type, is_stage_variable_name, is_variable_name},
 };
-use crate::{Diagnostics, credential::is_credential, limits};
+use crate::{
+    Diagnostics,
+    credential::is_credential,
+    limits,
+    selection_pattern::{MESSAGE_STEPS_MAX, SelectionPattern},
+};
 
 /// The types of integrations.
 pub const TYPES: [&str; 5] = ["HTTP", "HTTP_PROXY", "AWS", "AWS_PROXY", "MOCK"];
@@ -173,10 +178,9 @@ fn request_parameters(integration: &Integration, checker: &mut Checker) {
 fn response(at: &str, status: &str, response: &IntegrationResponse, checker: &mut Checker) {
     status_code(at, status, &response.status_code, checker);
     if let Some(pattern) = &response.selection_pattern
-        && let Err(problem) = regex::Regex::new(pattern)
+        && let Err(reason) = SelectionPattern::new(pattern, MESSAGE_STEPS_MAX)
     {
-        let reason = problem.to_string().lines().last().unwrap_or_default().trim().to_owned();
-        let message = format!("expected a regular expression, found {pattern:?}: {reason}");
+        let message = format!("expected a regular expression in Java syntax, found {pattern:?}: {reason}");
         checker.error("invalid-pattern", format!("{at}.selectionPattern"), message);
     }
     content_handling(&format!("{at}.contentHandling"), response.content_handling.as_ref(), checker);

@@ -2,7 +2,7 @@
 //!
 //! AWS: "Input format of a Lambda function for proxy integration", and events that were recorded there. The path and its variables
 //! stay as they were sent, queries are decoded, and a map without entries is null. Of a name that was sent more than once the
-//! simple maps hold the last value. Names of headers are shown as in mapping templates.
+//! simple maps hold the last value. Header names keep the client's spelling, as in mapping templates.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,11 +13,11 @@ use http::HeaderValue;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sluice_compile::ContextVariable;
-use sluice_integrate::{query, reaches_functions};
+use sluice_integrate::query;
 
 use crate::exchange::Authorized;
 use crate::gateway::Connection;
-use crate::values::{RequestValues, RouteView, lossy, title_case};
+use crate::values::{RequestValues, RouteView, VisibleHeaders, lossy};
 
 /// What an event says beside the values of its request.
 pub(super) struct Sent<'a> {
@@ -82,11 +82,12 @@ pub(crate) fn token_event(token: &str, method_arn: &str) -> String {
     json!({"type": "TOKEN", "methodArn": method_arn, "authorizationToken": token}).to_string()
 }
 
-/// Makes the event of an authorizer that is shown a request: all but the body, and an empty map is one. Headers that are `spelled` in
-/// some way have these names.
+/// Builds the event of a REQUEST authorizer, which has no body and has `{}` for empty maps.
+///
+/// Headers that are identity sources also appear in their configured spelling, so the function finds them however a client spells them.
 pub(crate) fn request_event(
     values: &RequestValues<'_>,
-    (trace_id, connection, spelled): (&HeaderValue, &Connection, &[Box<str>]),
+    (trace_id, connection, identity_headers): (&HeaderValue, &Connection, &[Box<str>]),
     method_arn: &str,
 ) -> String {
     let sent = Sent { body: &[], is_binary: false, is_undone: false, trace_id, connection };
@@ -98,8 +99,9 @@ pub(crate) fn request_event(
     }
     for map in ["headers", "multiValueHeaders"] {
         let Some(Value::Object(headers)) = fields.get_mut(map) else { continue };
-        for name in spelled {
-            if let Some(value) = headers.remove(&title_case(&name.to_ascii_lowercase())) {
+        for name in identity_headers {
+            let sent = headers.iter().find(|(sent, _)| sent.eq_ignore_ascii_case(name));
+            if let Some(value) = sent.map(|(_, value)| value.clone()) {
                 headers.insert(name.to_string(), value);
             }
         }
@@ -122,34 +124,10 @@ fn last_of_each<'a>(lists: &'a Lists<'_>) -> Single<'a> {
     lists.iter().filter_map(|(name, values)| Some((&**name, &**values.last()?))).collect()
 }
 
-/// The client's headers as a backend would be sent them, and what the gateway says of the connection.
 fn headers<'a>(values: &RequestValues<'a>, sent: &Sent<'a>) -> Lists<'a> {
-    let mut headers = Lists::new();
-    let mut forwarded = Vec::new();
-    for (name, value) in values.request.headers.iter().filter(|(name, value)| reaches_functions(name, value)) {
-        let value = lossy(value.as_bytes());
-        match name.as_str() {
-            "x-forwarded-for" => forwarded.push(value),
-            "content-encoding" if sent.is_undone => {}
-            // HTTP/2 splits it (RFC 9113, section 8.2.3).
-            "cookie" => match headers.entry("Cookie".into()).or_default().first_mut() {
-                Some(before) => *before = format!("{before}; {value}").into(),
-                None => drop(headers.insert("Cookie".into(), vec![value])),
-            },
-            name => headers.entry(title_case(name).into()).or_default().push(value),
-        }
-    }
-    let connection = sent.connection;
-    forwarded.push(Cow::Borrowed(&connection.address));
-    let own = [
-        ("Host", Cow::Borrowed(values.request.host())),
-        ("X-Amzn-Trace-Id", lossy(sent.trace_id.as_bytes())),
-        ("X-Forwarded-For", forwarded.join(", ").into()),
-        ("X-Forwarded-Port", Cow::Borrowed(&*connection.port)),
-        ("X-Forwarded-Proto", Cow::Borrowed(connection.scheme.as_str())),
-    ];
-    headers.extend(own.map(|(name, value)| (name.into(), vec![value])));
-    headers
+    let headers = VisibleHeaders { request: values.request, connection: sent.connection, trace_id: sent.trace_id };
+    let is_stale = |name: &str| sent.is_undone && name.eq_ignore_ascii_case("content-encoding");
+    headers.all().into_iter().filter(|(name, _)| !is_stale(name)).collect()
 }
 
 fn request_context(values: &RequestValues<'_>) -> Value {

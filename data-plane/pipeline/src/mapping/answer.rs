@@ -12,10 +12,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use http_body::Body as _;
 use sluice_compile::{MappingTemplate, ResponseHeader, ResponseMapping, ResponseSource, ResponseTemplate};
 use sluice_integrate::{Answer, Body, Upstreams, answered_as, media_type};
-use sluice_template::{ResponseOverride, Value, json};
+use sluice_template::{Map, ResponseOverride, Value, json, json_path::JsonPath};
 
 use super::request::TRACE_ID;
-use super::{HELD_BODY_BYTES_MAX, Next, Prepared, render, too_large};
+use super::{HELD_BODY_BYTES_MAX, Next, Prepared, too_large};
 use crate::exchange::Exchange;
 use crate::fault::{Fault, FaultKind};
 use crate::function;
@@ -27,6 +27,8 @@ use crate::values::{RequestValues, lossy};
 
 /// For how many headers of an answer there is room at first, those that every answer gets among them.
 const HEADERS: usize = 6;
+/// The API ID and deployment ID of the temporary API through which a control node runs `sluice function invoke`.
+const DIRECT_INVOCATION: &str = "invoke";
 
 /// Runs the integration response that the answer's status selects.
 pub(crate) async fn map_answer(
@@ -35,17 +37,11 @@ pub(crate) async fn map_answer(
     answer: Answer,
     exchange: &Exchange,
 ) -> Result<Reply, Fault> {
-    let Prepared { mapping, next, .. } = prepared;
-    let mut overrides = prepared.overrides.clone();
-    let unmapped = || Fault::new(FaultKind::ApiConfigurationError, "no integration response fits the answer");
-    let response = if prepared.is_function() {
-        mapping.response_to_function(function::error_of(&answer)?.as_deref())
-    } else {
-        mapping.response(answer.status.as_u16())
-    };
-    let response = response.ok_or_else(unmapped)?;
+    let mut state = prepared.state.clone();
+    let response = select(mapped, prepared, &answer)?;
     let answered_type = media_type(&answer.headers);
-    let chosen = response.template(&answered_type);
+    let selected = response.template(&payload::accepted(&mapped.routed.received.parts.headers));
+    let chosen = selected.filter(|template| !template.is_passthrough());
     let form = AnswerForm {
         payloads: mapped.routed.variant.api.payloads.as_deref(),
         handling: response.content_handling,
@@ -65,9 +61,8 @@ pub(crate) async fn map_answer(
     let values = mapped.values(exchange);
     let mut body = match chosen.map(|chosen| &chosen.template) {
         Some(MappingTemplate::Rendered(template)) => {
-            let (text, set) = render(template, &held, &values, overrides, (exchange, "map_response"))?;
-            overrides = set;
-            Body::of(made(text.into())?)
+            let request = (&values, mapped.routed.received.connection);
+            Body::of(made(state.render(template, &held, request, (exchange, "map_response"))?.into())?)
         }
         Some(MappingTemplate::Static(text)) => Body::of(text.clone()),
         None => streamed.unwrap_or_else(|| Body::of(held.clone())),
@@ -79,25 +74,43 @@ pub(crate) async fn map_answer(
     if is_decoded {
         body = payload::convert_answer(upstreams, body, Conversion::ToBinary, Duration::ZERO).await?;
     }
-    let answered = Answered { headers: &answer.headers, body: &held, values: &values };
-    let mut headers = unmapped_headers(next, &answered, chosen, &body);
+    let answered =
+        Answered { headers: &answer.headers, body: &held, values: &values, is_function: prepared.is_function() };
+    let mut headers = unmapped_headers(&prepared.next, &answered, selected, &body);
     map_headers(response, &answered, &mut headers);
-    let status = override_head(&overrides.response, response.status, &mut headers);
+    let status = override_head(&state.overrides.response, response.status, &mut headers);
     let mut reply = Response::new(body);
     *reply.status_mut() = status;
     *reply.headers_mut() = headers;
     Ok(reply)
 }
 
+/// Selects the integration response by the backend's status or the function's error message.
+fn select<'v>(mapped: &Mapped<'_>, prepared: &Prepared<'v>, answer: &Answer) -> Result<&'v ResponseMapping, Fault> {
+    let (mapping, routed) = (prepared.mapping, &mapped.routed);
+    let response = if !prepared.is_function() {
+        mapping.response(answer.status.as_u16())
+    } else if *routed.stage.api_id == *DIRECT_INVOCATION && *routed.variant.deployment_id == *DIRECT_INVOCATION {
+        // This API's only pattern means "any error". The one that 0.1.0 control nodes send also matches the empty message of a success.
+        match function::error_of(answer)? {
+            Some(_) => mapping.response_to_function(Some("error")),
+            None => mapping.default_function_response(),
+        }
+    } else {
+        mapping.response_to_function(function::error_of(answer)?.as_deref())
+    };
+    response.ok_or_else(|| Fault::new(FaultKind::ApiConfigurationError, "no integration response fits the answer"))
+}
+
 /// Headers that need no mapping.
 fn unmapped_headers(
     next: &Next<'_>,
     answered: &Answered<'_>,
-    chosen: Option<&ResponseTemplate>,
+    selected: Option<&ResponseTemplate>,
     body: &Body,
 ) -> HeaderMap {
-    let content_type = match chosen {
-        Some(chosen) => Some(chosen.content_type.clone()),
+    let content_type = match selected {
+        Some(selected) => Some(selected.content_type.clone()),
         None => (!body.is_end_stream()).then_some(HeaderValue::from_static("application/json")),
     };
     let mut headers = HeaderMap::with_capacity(HEADERS);
@@ -106,7 +119,8 @@ fn unmapped_headers(
     }
     // The coding, without which the client could not read a body that passes; and what the gateway itself says of the client's
     // connection: the backend's own word has another name here.
-    let passed = [header::CONNECTION].into_iter().chain(chosen.is_none().then_some(header::CONTENT_ENCODING));
+    let is_passthrough = selected.is_none_or(ResponseTemplate::is_passthrough);
+    let passed = [header::CONNECTION].into_iter().chain(is_passthrough.then_some(header::CONTENT_ENCODING));
     for name in passed {
         if let Some(value) = answered.headers.get(&name) {
             headers.insert(name, value.clone());
@@ -138,6 +152,7 @@ struct Answered<'a> {
     headers: &'a HeaderMap,
     body: &'a [u8],
     values: &'a RequestValues<'a>,
+    is_function: bool,
 }
 
 fn map_headers(response: &ResponseMapping, answered: &Answered<'_>, headers: &mut HeaderMap) {
@@ -166,10 +181,28 @@ impl Answered<'_> {
             ResponseSource::MultiHeader(name) => return self.backend(name).cloned().collect(),
             ResponseSource::Body => valid(&lossy(self.body)),
             ResponseSource::BodyPath(path) => {
-                document.and_then(|document| path.read(document)).and_then(|value| valid(&text_of(&value)))
+                document.and_then(|document| self.read(path, document)).and_then(|value| valid(&text_of(&value)))
             }
         };
         one.into_iter().collect()
+    }
+
+    /// Reads a path of the body. AWS, "Handle Lambda errors in API Gateway": a path continues into an `errorMessage` that contains JSON.
+    fn read(&self, path: &JsonPath, document: &Value) -> Option<Value> {
+        let found = path.read(document);
+        let is_missing =
+            found.as_ref().is_none_or(|found| matches!(found, Value::List(list) if list.0.borrow().is_empty()));
+        if is_missing
+            && self.is_function
+            && let Value::Map(error) = document
+            && let Some(Value::Text(message)) = error.get_text("errorMessage")
+            && let Some(custom @ (Value::Map(_) | Value::List(_))) = json::parse(&message)
+        {
+            let decoded = Map::default();
+            decoded.put_text("errorMessage", custom);
+            return path.read(&Value::Map(decoded)).or(found);
+        }
+        found
     }
 
     /// A header of the backend's, also one that is known by its remapped name only.

@@ -1,17 +1,16 @@
-//! What templates read of a request beside its body.
+//! The parts of a request that mapping templates read besides its body.
 //!
-//! AWS: "API Gateway mapping template and access logging variable reference". Values are made when a template asks for them. Path
-//! variables stay percent-encoded as they were sent, and queries are decoded, as for Lambda functions (recorded on AWS). Header
-//! names are lost in lower case before they come here, while AWS has them as they were sent: they are shown as most clients write
-//! them, `X-Api-Key`.
+//! AWS: "API Gateway mapping template and access logging variable reference". Values are built on demand. As in function events, path
+//! variables stay percent-encoded, query parameters are decoded, and the headers are the [`VisibleHeaders`].
 
 use std::borrow::Cow;
 
+use http::HeaderName;
 use sluice_compile::ContextVariable;
 use sluice_integrate::query;
 use sluice_template::{AsParameters, Map, Parameters, Value, Variables, json};
 
-use crate::values::{RequestValues, RouteView, lossy, title_case};
+use crate::values::{RequestValues, RouteView, VisibleHeaders};
 
 /// `$context`.
 pub(super) struct Context<'a>(pub(super) &'a RequestValues<'a>);
@@ -20,10 +19,10 @@ pub(super) struct Context<'a>(pub(super) &'a RequestValues<'a>);
 pub(super) struct Stage<'a>(pub(super) &'a RequestValues<'a>);
 
 /// `$input.params`.
-pub(super) struct Sent<'a>(pub(super) &'a RequestValues<'a>);
+pub(super) struct Sent<'a>(pub(super) &'a RequestValues<'a>, pub(super) VisibleHeaders<'a>);
 
 /// What `$context` shows as a whole.
-const NAMES: [&str; 16] = [
+const NAMES: [&str; 17] = [
     "accountId",
     "apiId",
     "deploymentId",
@@ -40,32 +39,38 @@ const NAMES: [&str; 16] = [
     "resourceId",
     "resourcePath",
     "stage",
+    "xrayTraceId",
 ];
-/// What `$context.identity` shows as a whole.
-const IDENTITY: [&str; 9] = [
+/// The members that `$context.identity` always has; unset ones are empty (recorded on AWS).
+const IDENTITY: [&str; 12] = [
     "identity.accessKey",
     "identity.accountId",
-    "identity.apiKey",
-    "identity.apiKeyId",
     "identity.caller",
+    "identity.cognitoAuthenticationProvider",
+    "identity.cognitoAuthenticationType",
+    "identity.cognitoIdentityId",
+    "identity.cognitoIdentityPoolId",
+    "identity.principalOrgId",
     "identity.sourceIp",
     "identity.user",
     "identity.userAgent",
     "identity.userArn",
 ];
+/// The members that it has only for a request with an API key.
+const KEY_IDENTITY: [&str; 2] = ["identity.apiKey", "identity.apiKeyId"];
 
 impl Variables for Context<'_> {
     fn variable(&self, name: &str) -> Option<Value> {
         match name {
             "" => {
                 let all = self.group(&NAMES);
-                all.put_text("identity", Value::Map(self.group(&IDENTITY)));
+                all.put_text("identity", self.identity());
                 if let Some(authorizer) = self.authorizer() {
                     all.put_text("authorizer", authorizer);
                 }
                 Some(Value::Map(all))
             }
-            "identity" => Some(Value::Map(self.group(&IDENTITY))),
+            "identity" => Some(self.identity()),
             "authorizer" => self.authorizer(),
             name => self.text(name).map(|value| text(&value)),
         }
@@ -74,7 +79,7 @@ impl Variables for Context<'_> {
     fn text(&self, name: &str) -> Option<Cow<'_, str>> {
         match name.strip_prefix("authorizer.") {
             Some(name) => self.0.authorizer(name),
-            None => self.0.context(ContextVariable::parse(name)?),
+            None => self.0.context(ContextVariable::parse_mapped(name)?),
         }
     }
 }
@@ -84,6 +89,14 @@ impl Context<'_> {
     fn authorizer(&self) -> Option<Value> {
         let context = self.0.authorized?.decision.context();
         json::parse(&serde_json::to_string(context).ok()?)
+    }
+
+    fn identity(&self) -> Value {
+        let identity = self.group(&KEY_IDENTITY);
+        for name in IDENTITY {
+            identity.put_text(name.trim_start_matches("identity."), text(&self.text(name).unwrap_or_default()));
+        }
+        Value::Map(identity)
     }
 
     fn group(&self, names: &[&str]) -> Map {
@@ -117,8 +130,8 @@ impl AsParameters for Sent<'_> {
     fn parameters(&self) -> Cow<'_, Parameters<'_>> {
         let request = &self.0.request;
         let query = query::parameters(request.uri.query().unwrap_or_default());
-        let header =
-            request.headers.iter().map(|(name, value)| (title_case(name.as_str()).into(), lossy(value.as_bytes())));
+        let headers = self.1.all().into_iter();
+        let header = headers.flat_map(|(name, values)| values.into_iter().map(move |value| (name.clone(), value)));
         Cow::Owned(Parameters {
             path: self
                 .0
@@ -133,6 +146,6 @@ impl AsParameters for Sent<'_> {
     }
 
     fn parameter(&self, name: &str) -> Option<Cow<'_, str>> {
-        self.0.parameter(name)
+        self.0.path_or_query(name).or_else(|| self.1.values(&HeaderName::from_bytes(name.as_bytes()).ok()?).pop())
     }
 }

@@ -8,9 +8,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, StatusCode};
 use sluice_compile::{Mapping, MappingTemplate, Passthrough, status_code};
 use sluice_integrate::{Call, Forwarded, Passed, RequestBody, media_type};
-use sluice_template::Overrides;
 
-use super::{Callee, HELD_BODY_BYTES_MAX, Next, Prepared, overridden::overridden, render};
+use super::{Callee, HELD_BODY_BYTES_MAX, Next, Prepared, TemplateState, overridden::overridden};
 use crate::authorize::Caller;
 use crate::core::Core;
 use crate::exchange::Exchange;
@@ -37,18 +36,18 @@ pub(crate) async fn map_request<'v>(
         return Err(Fault::new(FaultKind::UnsupportedMediaType, "no template for the request's media type"));
     }
     let conversion = payload::of_request(routed);
-    let (text, overrides) = match chosen {
+    let mut state = TemplateState::new(trace_id(core, &routed.received.parts.headers, exchange, "integrate"));
+    let text = match chosen {
         Ok(template) => {
             payload::check_transformable(routed)?;
-            let (text, overrides) = transformed(core, template, routed, caller, exchange).await?;
-            (Some(text), overrides)
+            Some(transformed(core, (template, &mut state), routed, caller, exchange).await?)
         }
-        Err(_) => (None, Overrides::default()),
+        Err(_) => None,
     };
     let (proxy, function) = match callee {
         Callee::Mock => {
             let next = Next::Status(mock_status(text.as_deref())?);
-            return Ok(Prepared { mapping, next, overrides });
+            return Ok(Prepared { mapping, next, state });
         }
         Callee::Http(proxy) => (proxy, None),
         Callee::Function(invocation) => (&invocation.backend, Some(invocation)),
@@ -72,26 +71,26 @@ pub(crate) async fn map_request<'v>(
         // Its signature covers the body, and S3 wants to know the length.
         core.upstreams.hold(&mut routed.received.body, HELD_BODY_BYTES_MAX).await.map_err(fault)?;
     }
-    let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "integrate");
-    let proxy = overridden(proxy, mapping, &overrides.request);
+    let trace_id = state.trace_id.clone();
+    let proxy = overridden(proxy, mapping, &state.overrides.request);
     let next = match function {
         Some(invocation) => Next::Invoke(proxy, trace_id, invocation),
         None => Next::Call(proxy, trace_id),
     };
-    Ok(Prepared { mapping, next, overrides })
+    Ok(Prepared { mapping, next, state })
 }
 
 /// What a template makes of the request, whose body is gone then.
 async fn transformed(
     core: &Core,
-    template: &MappingTemplate,
+    (template, state): (&MappingTemplate, &mut TemplateState),
     routed: &mut Routed<'_>,
     caller: &Caller<'_>,
     exchange: &Exchange,
-) -> Result<(Bytes, Overrides), Fault> {
+) -> Result<Bytes, Fault> {
     let mut body = std::mem::replace(&mut routed.received.body, RequestBody::empty());
     match template {
-        MappingTemplate::Static(text) => Ok((text.clone(), Overrides::default())),
+        MappingTemplate::Static(text) => Ok(text.clone()),
         MappingTemplate::Rendered(template) => {
             let mut held = core.upstreams.hold(&mut body, HELD_BODY_BYTES_MAX).await.map_err(fault)?;
             exchange.note_body("map_request", &held);
@@ -99,8 +98,9 @@ async fn transformed(
                 held = payload::converted(&held, Conversion::ToText)?;
             }
             let values = routed.values(caller, exchange);
-            let (text, overrides) = render(template, &held, &values, Overrides::default(), (exchange, "map_request"))?;
-            Ok((core.upstreams.keep(text.into()).map_err(fault)?, overrides))
+            let text =
+                state.render(template, &held, (&values, routed.received.connection), (exchange, "map_request"))?;
+            core.upstreams.keep(text.into()).map_err(fault)
         }
     }
 }

@@ -18,8 +18,10 @@ impl Asked {
     pub(crate) fn values<T>(&self, look: impl FnOnce(&RequestValues<'_>) -> T) -> T {
         let mut headers = HeaderMap::new();
         for (name, value) in self.headers {
-            headers.append(*name, value.parse().unwrap());
+            headers.append(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
         }
+        let mut extensions = Extensions::new();
+        extensions.insert(crate::HeaderSpelling::from_names(self.headers.iter().map(|(name, _)| *name)));
         let uri: Uri = format!("http://abc.execute-api.localhost:8080{}", self.target).parse().unwrap();
         let id = RequestIds::new(1).draw(0);
         let owned: Vec<_> =
@@ -31,6 +33,7 @@ impl Asked {
                 method: &self.method,
                 uri: &uri,
                 headers: &headers,
+                extensions: Some(&extensions),
                 version: Version::HTTP_11,
                 path_start: 4,
             },
@@ -57,6 +60,7 @@ impl Asked {
             id: &id,
             client: "192.0.2.1".parse().unwrap(),
             ended: None,
+            in_flight: None,
         })
     }
 }

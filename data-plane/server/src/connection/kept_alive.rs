@@ -23,7 +23,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt as _;
 
-use super::{ClientStream, Session, answer};
+use super::{ClientStream, Session, SpellingRecorder, answer};
 use crate::watch::Order;
 
 /// What became of a connection that an engine had.
@@ -70,9 +70,14 @@ pub(super) async fn serve(builder: &Builder, mut stream: ClientStream, session: 
 }
 
 /// Lets an engine have the connection until it ends or should rest.
-async fn engaged(builder: &Builder, stream: ClientStream, session: &Rc<Session>) -> hyper::Result<Left> {
+async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Session>) -> hyper::Result<Left> {
     let (watch, shared) = (&session.watch, Rc::clone(session));
-    let service = service_fn(move |request| answer(Rc::clone(&shared), request));
+    let spelling = Rc::new(SpellingRecorder::default());
+    stream.set_recorder(Some(Rc::clone(&spelling)));
+    let service = service_fn(move |mut request| {
+        spelling.attach(&mut request);
+        answer(Rc::clone(&shared), request, Some(Rc::clone(&spelling)))
+    });
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut told = None;
     let ended = poll_fn(|cx| {
@@ -108,6 +113,7 @@ async fn engaged(builder: &Builder, stream: ClientStream, session: &Rc<Session>)
         let parts = parts?;
         let mut stream = parts.io.into_inner();
         stream.put_back(&parts.read_buf);
+        stream.set_recorder(None);
         return Ok(Left::Resting(stream));
     }
     // Something was, after all: it is the last.

@@ -4,13 +4,15 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio_rustls::server::TlsStream;
 
 use super::socket::WatchedSocket;
+use super::spelling::SpellingRecorder;
 
 /// A client's bytes, decrypted.
 #[derive(Debug)]
@@ -18,6 +20,8 @@ pub(crate) struct ClientStream {
     carrier: Carrier,
     /// Read already, and to be read again.
     unread: Bytes,
+    /// Receives every byte that is read while hyper serves HTTP/1.
+    recorder: Option<Rc<SpellingRecorder>>,
 }
 
 #[derive(Debug)]
@@ -28,11 +32,15 @@ enum Carrier {
 
 impl ClientStream {
     pub(crate) fn plain(socket: WatchedSocket) -> Self {
-        Self { carrier: Carrier::Plain(socket), unread: Bytes::new() }
+        Self { carrier: Carrier::Plain(socket), unread: Bytes::new(), recorder: None }
     }
 
     pub(crate) fn tls(stream: TlsStream<WatchedSocket>) -> Self {
-        Self { carrier: Carrier::Tls(Box::new(stream)), unread: Bytes::new() }
+        Self { carrier: Carrier::Tls(Box::new(stream)), unread: Bytes::new(), recorder: None }
+    }
+
+    pub(super) fn set_recorder(&mut self, recorder: Option<Rc<SpellingRecorder>>) {
+        self.recorder = recorder;
     }
 
     /// Takes back what was read of it; INVARIANT: everything that was put back before has been read again.
@@ -66,24 +74,32 @@ impl ClientStream {
         };
         socket.poll_readable(cx)
     }
+
+    fn poll_fill(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let count = self.unread.len().min(buf.remaining());
+            buf.put_slice(&self.unread.split_to(count));
+            if self.unread.is_empty() {
+                // Releases the allocation.
+                self.unread = Bytes::new();
+            }
+            return Poll::Ready(Ok(()));
+        }
+        match &mut self.carrier {
+            Carrier::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
+            Carrier::Tls(tls) => Pin::new(tls).poll_read(cx, buf),
+        }
+    }
 }
 
 impl AsyncRead for ClientStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        if !this.unread.is_empty() {
-            let count = this.unread.len().min(buf.remaining());
-            buf.put_slice(&this.unread.split_to(count));
-            if this.unread.is_empty() {
-                // What it was part of may go.
-                this.unread = Bytes::new();
-            }
-            return Poll::Ready(Ok(()));
+        let (this, before) = (self.get_mut(), buf.filled().len());
+        ready!(this.poll_fill(cx, buf))?;
+        if let Some(recorder) = &this.recorder {
+            recorder.record(&buf.filled()[before..]);
         }
-        match &mut this.carrier {
-            Carrier::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
-            Carrier::Tls(tls) => Pin::new(tls).poll_read(cx, buf),
-        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -7,7 +7,7 @@ integration:
   responses:
     default: {statusCode: 200}
     'Not found.*': {statusCode: 404, responseTemplates: {application/json: '{"why": $input.json("$.errorMessage")}'}}
-    '.*': {statusCode: 500}
+    '.+': {statusCode: 500}
 request: {line: GET /pets/7}
 upstream: {line: POST /2015-03-31/functions/backend/invocations}
 ---
@@ -31,7 +31,7 @@ upstream: {body: '{}'}
 backend: {headers: {X-Amz-Function-Error: Handled}, body: '{"errorMessage": "Not found: 7", "errorType": "Error"}'}
 answer: {status: 404, body: '{"why": "Not found: 7"}'}
 ---
-name: without an error no pattern is looked at, whatever it matches
+name: patterns are not matched against a successful result, and .+ does not match its empty message
 source: Handle Lambda errors in API Gateway
 upstream: {body: '{}'}
 backend: {body: '"Not found: 7"'}

@@ -109,13 +109,13 @@ fn an_event_has_the_fields_of_aws_and_null_for_what_is_empty() {
 #[test]
 fn of_what_came_more_than_once_the_simple_maps_have_the_last() {
     let headers = &[
-        ("x-a", "1"),
+        ("X-A", "1"),
         ("x-a", "2"),
-        ("cookie", "a=1"),
+        ("Cookie", "a=1"),
         ("cookie", "b=2"),
         ("x-forwarded-for", "198.51.100.1"),
-        ("connection", "close"),
-        ("content-length", "0"),
+        ("Connection", "close"),
+        ("Content-Length", "0"),
         ("x-forwarded-proto", "https"),
     ];
     let event = Case { target: "/dev/pets/7?q=1&q=2%2B+3&flag", headers, ..PLAIN }.event();
@@ -137,7 +137,7 @@ fn a_body_is_a_text_or_its_base64_form() {
     assert_eq!(body(Case { body: "Grüße".as_bytes(), ..PLAIN }), ("Grüße".into(), false.into()));
     assert_eq!(body(Case { body: b"\x00\xff", is_binary: true, ..PLAIN }), ("AP8=".into(), true.into()));
     assert_eq!(body(Case { is_binary: true, ..PLAIN }), (Value::Null, false.into()));
-    let headers = &[("content-encoding", "gzip")];
+    let headers = &[("Content-Encoding", "gzip")];
     assert!(Case { headers, is_undone: true, ..PLAIN }.event()["headers"].get("Content-Encoding").is_none());
     assert_eq!(Case { headers, ..PLAIN }.event()["headers"]["Content-Encoding"], "gzip");
 }
@@ -150,4 +150,21 @@ fn variables_of_the_stage_and_the_key_are_there_where_they_are_known() {
     let identity = &event["requestContext"]["identity"];
     assert_eq!((&identity["apiKey"], &identity["apiKeyId"]), (&json!("secret"), &json!("k1")));
     assert_eq!(identity["userAgent"], "curl/8");
+}
+
+#[test]
+fn header_names_keep_the_spelling_of_the_client() {
+    let headers = &[("X-GitHub-Event", "push"), ("x-tenant", "a"), ("authorization", "b"), ("x-forwarded-for", "c")];
+    let request = Asked { method: Method::GET, target: "/dev/", headers, variables: &[], variant: None, key_id: None };
+    let connection = Connection::new("192.0.2.9".parse().unwrap(), 8080, Scheme::Http);
+    let sent = (&HeaderValue::from_static("Root=1-a"), &connection, &["X-Tenant".into()][..]);
+    let authorizer: Value = serde_json::from_str(&request.values(|values| request_event(values, sent, ""))).unwrap();
+    let proxy = Case { headers, ..PLAIN }.event();
+    for map in ["headers", "multiValueHeaders"] {
+        let names = |event: &Value| event[map].as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
+        let expected = "Authorization Host X-Amzn-Trace-Id X-Forwarded-For X-Forwarded-Port X-Forwarded-Proto \
+                        X-GitHub-Event x-tenant";
+        assert_eq!(names(&proxy), expected);
+        assert_eq!(names(&authorizer), format!("{expected} X-Tenant"), "with the identity source as configured");
+    }
 }

@@ -1,0 +1,37 @@
+//! The client's spelling of header names, which `HeaderMap` does not retain.
+
+/// A request extension with the header names as the client spelled them, for function events and mapping templates.
+///
+/// It only chooses the letter case of names that the request has, so it cannot add, remove or change a header. An HTTP/1 request without
+/// it has its names in `Title-Case`.
+#[derive(Clone, Default)]
+pub struct HeaderSpelling {
+    /// Lines that begin with `name:`. They are parsed only when a name is needed.
+    lines: Vec<u8>,
+}
+
+impl HeaderSpelling {
+    /// Creates the spelling from header names.
+    pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
+        Self { lines: names.into_iter().flat_map(|name| name.bytes().chain(*b":\n")).collect() }
+    }
+
+    /// Replaces the spelling with that of a raw HTTP/1 request head, and reuses the allocation.
+    pub fn set_head(&mut self, head: &[u8]) {
+        self.lines.clear();
+        self.lines.extend_from_slice(head);
+    }
+
+    /// Returns the names in the client's order. The request line may yield an extra item, which contains a space and so matches no header.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let lines = self.lines.split(|byte| *byte == b'\n');
+        lines.filter_map(|line| std::str::from_utf8(&line[..line.iter().position(|byte| *byte == b':')?]).ok())
+    }
+}
+
+/// Omits the header values, which may be credentials.
+impl std::fmt::Debug for HeaderSpelling {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HeaderSpelling").finish_non_exhaustive()
+    }
+}
