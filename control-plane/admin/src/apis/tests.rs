@@ -132,7 +132,7 @@ async fn a_file_with_an_error_changes_nothing_and_names_its_place() {
     let refused = run(&admin, start(), broken.as_bytes()).await.unwrap_err();
     assert!(!refused.diagnostics.is_empty());
     assert!(refused.diagnostics.iter().all(|one| !one.at.is_empty()), "{:?}", refused.diagnostics);
-    assert_eq!(admin.replica.log_index(), 1);
+    assert_eq!(admin.replica.log_index(), 2);
 }
 
 #[tokio::test]

@@ -223,14 +223,14 @@ async fn a_change_on_a_follower_is_made_by_the_leader() {
     let (admin, follower) = cluster(0);
     let reply = change(&follower, "5S", &new_api()).await.unwrap();
     assert_eq!(reply.results.len(), 1);
-    assert_eq!(admin.replica.log_index(), 2);
+    assert_eq!(admin.replica.log_index(), 3);
 }
 
 #[tokio::test]
 async fn a_leader_that_is_away_is_asked_again_until_it_is_there() {
     let (admin, follower) = cluster(5);
     change(&follower, "5S", &new_api()).await.unwrap();
-    assert_eq!(admin.replica.log_index(), 2);
+    assert_eq!(admin.replica.log_index(), 3);
 }
 
 #[tokio::test]
@@ -238,10 +238,10 @@ async fn a_leader_that_hangs_is_not_waited_for_once_another_leads() {
     let (admin, follower) = cluster(0);
     let follower = || Follower { hanging: Some(9), asked: Arc::default(), ..follower.clone() };
     change(&follower(), "3600S", &new_api()).await.unwrap();
-    assert_eq!(admin.replica.log_index(), 2);
+    assert_eq!(admin.replica.log_index(), 3);
     let deadline = Instant::now() + Duration::from_secs(3_600);
     propose::anywhere(&follower(), propose::change(stamp(), Vec::new()), deadline).await.unwrap();
-    assert_eq!(admin.replica.log_index(), 3);
+    assert_eq!(admin.replica.log_index(), 4);
 }
 
 #[tokio::test]
@@ -273,7 +273,7 @@ async fn a_change_whose_answer_was_lost_is_not_said_to_have_failed() {
     let status = change(&follower, "200m", &new_api()).await.unwrap_err();
     assert_eq!(ErrorDetails::decode(status.details()).unwrap().code, "outcome-unknown");
     assert!(status.message().contains("request id"), "{status}");
-    assert_eq!(admin.replica.log_index(), 2, "it was made");
+    assert_eq!(admin.replica.log_index(), 3, "it was made");
 
     let soon = Instant::now() + Duration::from_millis(200);
     let refused = propose::anywhere(&follower, propose::change(stamp(), Vec::new()), soon).await.unwrap_err();
@@ -307,7 +307,7 @@ async fn a_command_of_a_follower_is_stamped_and_proposed_by_the_leader() {
     let (admin, follower) = cluster(3);
     let deadline = Instant::now() + Duration::from_secs(5);
     let committed = propose::anywhere(&follower, propose::change(stamp(), Vec::new()), deadline).await.unwrap();
-    assert_eq!(committed.version, 2);
+    assert_eq!(committed.version, 3);
     assert!(admin.replica.view().stamp() > 0);
 }
 
@@ -357,5 +357,5 @@ async fn a_command_that_waits_for_a_leader_is_not_of_an_operator_who_was_deleted
         }
     };
     let refused = commit(&follower, &ann, request, how, plan, &|_, _| {}).await.unwrap_err();
-    assert_eq!((refused.reason, admin.replica.log_index()), (Reason::Denied, 3));
+    assert_eq!((refused.reason, admin.replica.log_index()), (Reason::Denied, 4));
 }

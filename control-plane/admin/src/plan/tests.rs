@@ -50,7 +50,7 @@ fn new_resource(parent: &str, api: &RestApi, part: &str) -> Resource {
 
 #[tokio::test]
 async fn a_document_above_the_level_of_the_cluster_is_refused() {
-    let admin = founded();
+    let admin = crate::testing::founded_at(level::FIRST);
     let named = |level| RestApi { name: "pets".into(), level, ..RestApi::default() };
     let (code, message) = admin.refused(put(named(2))).await;
     assert_eq!(code, "level");

@@ -206,7 +206,12 @@ async fn admit(port: &Port, path: &str) -> Bytes {
         "Cluster/RevokeToken" => port.done(path, &[RevokeTokenRequest { id: token_id, ..Default::default() }]).await,
         _ => {
             let (_, csr_pem) = certificate_request().unwrap();
-            let node = Some(Node { role: "data".into(), public_address: "h:8080".into(), level: 1, ..Node::default() });
+            let node = Some(Node {
+                role: "data".into(),
+                public_address: "h:8080".into(),
+                level: sluice_model::LEVEL,
+                ..Node::default()
+            });
             let token_secret = secret.expose().clone();
             port.done(path, &[JoinRequest { request_id, token_id, token_secret, csr_pem, node }]).await
         }

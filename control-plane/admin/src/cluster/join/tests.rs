@@ -26,7 +26,12 @@ async fn asked(admin: &Admin<MemoryReplica>, role: &str) -> JoinRequest {
         token_id: token.id.clone(),
         token_secret: token.secret.expose().clone(),
         csr_pem: String::new(),
-        node: Some(Node { role: role.into(), peer_address: "h:7101".into(), level: 1, ..Node::default() }),
+        node: Some(Node {
+            role: role.into(),
+            peer_address: "h:7101".into(),
+            level: sluice_model::LEVEL,
+            ..Node::default()
+        }),
     }
 }
 

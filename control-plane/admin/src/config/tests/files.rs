@@ -304,7 +304,7 @@ async fn every_fault_of_every_file_is_reported_with_its_file_and_nothing_is_made
     assert!(found.iter().any(|(at, _)| *at == "gold.yaml[0].spec.apiStages[0].api"), "{found:?}");
     assert!(found.iter().any(|(at, _)| *at == "gold.yaml[0].spec.throttle.rateLimit"), "{found:?}");
     assert!(found.iter().any(|(at, _)| *at == "alice.yaml[0].spec.value"), "{found:?}");
-    assert_eq!(admin.replica.log_index(), 1);
+    assert_eq!(admin.replica.log_index(), 2);
 }
 
 #[tokio::test]
