@@ -150,15 +150,15 @@ impl Gate for PeerGate {
             Some(Proof::Plaintext) => self.by_statement(headers)?,
             None => return refuse(Status::internal("the connection is not of a sluice listener")),
         };
+        if let Some(Seen(seen)) = extensions.get() {
+            // Set once per call, and before the check below, so that the audit trail names a removed node.
+            let _ = seen.set(peer.clone());
+        }
         if let Some(node_id) = peer.node_id.as_ref().filter(|id| self.revoked.contains(id)) {
             if let Some(connection) = connection {
                 connection.farewell.say();
             }
             return refuse(removed(node_id));
-        }
-        if let Some(Seen(seen)) = extensions.get() {
-            // Set once per call, here.
-            let _ = seen.set(peer.clone());
         }
         extensions.insert(peer);
         Ok(())

@@ -131,7 +131,7 @@ impl Command {
             Self::Restore(restore) => restore.run(session).await,
             Self::Promote { node } => members::promote(session, node).await,
             Self::Demote { node } => members::demote(session, node).await,
-            Self::Remove { node, consent } => members::remove(session, node, Role::Control, consent).await,
+            Self::Remove { node, consent } => members::remove_control_node(session, node, consent).await,
             Self::TransferLeader { node } => members::transfer_leader(session, node).await,
             Self::Token(Token::Create { role, ttl }) => create_token(session, role, ttl).await,
             Self::Token(Token::List(page)) => list_tokens(&session.reading(page.freshness), &page).await,

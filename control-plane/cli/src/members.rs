@@ -1,5 +1,7 @@
 //! Who is in the cluster, who votes, who leads: what `cluster` and `node` say to it.
 
+use std::time::Duration;
+
 use serde_json::json;
 use sluice_proto::admin::{DemoteRequest, MembersReply, PromoteRequest, RemoveNodeRequest, TransferLeaderRequest};
 use sluice_rpc::admin::cluster_client::ClusterClient;
@@ -12,6 +14,9 @@ use crate::{
     output::Changed,
     session::Session,
 };
+
+/// Bounds the deadline of a removal. The cluster rejects a longer drain timeout.
+const DRAIN_WAIT_MAX: Duration = Duration::from_secs(3 * 3_600);
 
 pub(crate) async fn promote(session: &Session, node: String) -> Result<(), Failure> {
     let message = PromoteRequest { node };
@@ -35,13 +40,47 @@ pub(crate) async fn demote(session: &Session, node: String) -> Result<(), Failur
     Ok(())
 }
 
-/// Takes a node of this role out for good, after consent.
-pub(crate) async fn remove(session: &Session, node: String, role: Role, consent: Consent) -> Result<(), Failure> {
-    session.consent(consent, &format!("take {} node {node} out of the cluster for good", role.name()))?;
-    let message = RemoveNodeRequest { node, role: Some(role.name()) };
+/// How a data node is drained before its removal.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct DrainOptions {
+    /// Cut the node off at once, without draining it. Usage, metrics and logs that it has not reported are lost
+    #[arg(long)]
+    force: bool,
+    /// Remove the node anyway if it has not drained after this time
+    #[arg(long, default_value = "60s", value_parser = crate::duration::parse, value_name = "TIME", conflicts_with = "force")]
+    drain_timeout: Duration,
+}
+
+/// Removes a control node permanently, after confirmation.
+pub(crate) async fn remove_control_node(session: &Session, node: String, consent: Consent) -> Result<(), Failure> {
+    session.consent(consent, &format!("take control node {node} out of the cluster for good"))?;
+    let message = RemoveNodeRequest { node, role: Some(Role::Control.name()), ..RemoveNodeRequest::default() };
+    remove(session, message, session.timeout).await
+}
+
+/// Drains a data node and removes it permanently, after confirmation.
+pub(crate) async fn remove_data_node(
+    session: &Session,
+    node: String,
+    DrainOptions { force, drain_timeout }: DrainOptions,
+    consent: Consent,
+) -> Result<(), Failure> {
+    session.consent(consent, &format!("take data node {node} out of the cluster for good"))?;
+    let drain_timeout_ms = Some(u64::try_from(drain_timeout.as_millis()).unwrap_or(u64::MAX));
+    let message = RemoveNodeRequest { node, role: Some(Role::Data.name()), force, drain_timeout_ms };
+    if force {
+        return remove(session, message, session.timeout).await;
+    }
+    // Without a leader, fail after `--timeout` rather than after the much longer timeout below.
+    ask_status(session).await.map_err(needing_a_majority)?;
+    // The client gives the first control node half of the time.
+    remove(session, message, 2 * (drain_timeout.min(DRAIN_WAIT_MAX) + session.timeout)).await
+}
+
+async fn remove(session: &Session, message: RemoveNodeRequest, timeout: Duration) -> Result<(), Failure> {
     let reply = session
         .client
-        .call(session.timeout, message, async |channel, request| ClusterClient::new(channel).remove_node(request).await)
+        .call(timeout, message, async |channel, request| ClusterClient::new(channel).remove_node(request).await)
         .await
         .map_err(needing_a_majority)?;
     print(session, "removed", &reply);

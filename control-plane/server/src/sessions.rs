@@ -72,5 +72,6 @@ fn order_of(wanted: Wanted) -> Order {
     match wanted {
         Wanted::Serving => Order::Serve,
         Wanted::Draining => Order::Drain,
+        Wanted::Leaving => Order::Leave,
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     control_nodes::ControlNodes,
     failure::FollowFailure,
     last_good::LastGood,
-    limits::{self, Counter, Counting, Purses, Quotas, Sharer, Way},
+    limits::{self, Counter, Counting, FinalSettlement, Purses, Quotas, Sharer, Way},
     meters::Meters,
     order::{Order, Standing},
     outage::Outage,
@@ -43,6 +43,8 @@ const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Control nodes that are remembered.
 const CONTROL_MAX: usize = 32;
+/// How long a leaving node waits for its usage to be committed and its removal to be confirmed. Covers several elections.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Keeps a node's configuration up to date.
 #[derive(Debug)]
@@ -56,9 +58,17 @@ pub struct Follower {
     tests: Option<mpsc::Receiver<Testing>>,
     leader: watch::Receiver<Option<Channel>>,
     control: Option<ControlNodes>,
+    limit_tasks: Option<LimitTasks>,
     stop: CancellationToken,
     tasks: TaskTracker,
     compiling: Compiling,
+}
+
+/// Handles that end the quota and rate limit tasks while the configuration stream stays open.
+#[derive(Debug)]
+struct LimitTasks {
+    settlement: FinalSettlement,
+    stop_sharing: CancellationToken,
 }
 
 /// What takes changes in.
@@ -101,7 +111,8 @@ impl Follower {
         let quotas = Quotas::of(follower.cell(), follower.holds.clone());
         let counting = Counting::new(Arc::clone(&purses), quotas);
         let counter = Counter::new(&cluster_id, &folder, counting, needing.credits, led.clone(), metrics);
-        follower.tasks.spawn(counter.run(follower.stop.clone()));
+        let (settlement, stop_sharing) = (FinalSettlement::default(), follower.stop.child_token());
+        follower.tasks.spawn(counter.run(follower.stop.clone(), settlement.clone()));
         follower.control = Some(ControlNodes::learned(cluster_id.clone(), dialer.clone(), follower.holds.clone()));
         let sharer = Sharer {
             way: Way::new(cluster_id, dialer, control, follower.holds.clone()),
@@ -111,7 +122,8 @@ impl Follower {
             folder,
             meters: limits::Meters::register(metrics),
         };
-        follower.tasks.spawn(limits::run(sharer, follower.stop.clone()));
+        follower.tasks.spawn(limits::run(sharer, stop_sharing.clone()));
+        follower.limit_tasks = Some(LimitTasks { settlement, stop_sharing });
         (follower.purses, follower.leader) = (Some(purses), led);
         if let Some(renewal) = renewal {
             let by = ByControl::new(&renewal, connection, metrics);
@@ -165,8 +177,22 @@ impl Follower {
         let stopped = stop.clone();
         tasks.spawn(async move { stopped.run_until_cancelled(chase.run()).await });
         let (status, holds, purses, tests) = (watched, own_holds, None, Some(tests));
-        let (leader, control) = (watch::channel(None).1, None);
-        Ok(Self { cell, status, orders, standing, holds, purses, tests, leader, control, stop, tasks, compiling })
+        let (leader, control, limit_tasks) = (watch::channel(None).1, None, None);
+        Ok(Self {
+            cell,
+            status,
+            orders,
+            standing,
+            holds,
+            purses,
+            tests,
+            leader,
+            control,
+            limit_tasks,
+            stop,
+            tasks,
+            compiling,
+        })
     }
 
     /// Returns the cell that traffic cores read.
@@ -217,7 +243,13 @@ impl Follower {
     }
 
     /// Ends the stream, and waits until the last change is on disk. What is served stays in the cell.
+    ///
+    /// After [`Order::Leave`], first commits the remaining usage and waits for the cluster to remove the node. Call it only
+    /// when no request is in flight and all logs are flushed.
     pub async fn stop(self) {
+        if *self.orders.borrow() == Order::Leave {
+            self.leave().await;
+        }
         self.stop.cancel();
         self.tasks.close();
         self.tasks.wait().await;
@@ -225,6 +257,28 @@ impl Follower {
         let joined = tokio::task::spawn_blocking(|| thread.join()).await;
         if !matches!(joined, Ok(Ok(()))) {
             error!("compiling thread panicked");
+        }
+    }
+
+    async fn leave(&self) {
+        let report_stopped = async {
+            if let Some(LimitTasks { settlement, stop_sharing }) = &self.limit_tasks {
+                // Sharing ends last, because its stream is how the node finds the leader.
+                settlement.complete().await;
+                stop_sharing.cancel();
+            }
+            self.standing.send_replace(Standing::Stopped);
+            std::future::pending::<()>().await;
+        };
+        let mut status = self.status.clone();
+        let removed = async { status.wait_for(|status| status.removed).await.is_ok() };
+        // Both branches only wait. The removal can come first: an operator may force it at any time.
+        let is_removed = tokio::select! {
+            is_removed = removed => is_removed,
+            _ = tokio::time::timeout(LEAVE_TIMEOUT, report_stopped) => false,
+        };
+        if !is_removed {
+            warn!("the cluster did not confirm the removal of this node; run `sluice node remove` again");
         }
     }
 }

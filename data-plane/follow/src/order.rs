@@ -12,6 +12,8 @@ pub enum Order {
     Serve,
     /// To send its clients elsewhere, until it is told to serve.
     Drain,
+    /// To drain and stop, because it is about to be removed. This order cannot be undone.
+    Leave,
 }
 
 /// Whether clients are welcome.
@@ -24,14 +26,50 @@ pub enum Standing {
     Draining,
     /// They have gone.
     Drained,
+    /// The node has completed [`Order::Leave`] and waits to be removed.
+    Stopped,
+}
+
+impl Order {
+    /// Returns the order that is in force after `drain` arrives.
+    pub(crate) fn after(self, drain: &sync::Drain) -> Self {
+        if self == Self::Leave || drain.leave {
+            Self::Leave
+        } else if drain.undo {
+            Self::Serve
+        } else {
+            Self::Drain
+        }
+    }
 }
 
 impl Standing {
-    pub(crate) fn to_message(self) -> sync::Standing {
+    /// Returns the state to report. A leaving node reports `Draining` until it has stopped, because the leader takes `Drained`
+    /// as the final state of a node that does not support [`Order::Leave`].
+    pub(crate) fn to_message(self, order: Order) -> sync::Standing {
         match self {
+            Self::Stopped => sync::Standing::Stopped,
+            _ if order == Order::Leave => sync::Standing::Draining,
             Self::Serving => sync::Standing::Serving,
             Self::Draining => sync::Standing::Draining,
             Self::Drained => sync::Standing::Drained,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leaving_node_ignores_later_orders_and_reports_draining_until_it_has_stopped() {
+        let undo = sync::Drain { undo: true, leave: false };
+        assert_eq!(Order::Drain.after(&undo), Order::Serve);
+        let leaving = Order::Drain.after(&sync::Drain { undo: false, leave: true });
+        assert_eq!([leaving, leaving.after(&undo), leaving.after(&sync::Drain::default())], [Order::Leave; 3]);
+        for standing in [Standing::Serving, Standing::Drained] {
+            assert_eq!(standing.to_message(leaving), sync::Standing::Draining);
+        }
+        assert_eq!(Standing::Stopped.to_message(leaving), sync::Standing::Stopped);
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use sluice_identity::{Revoked, says_removed, status_text};
 use sluice_model::{LEVEL, Revision, StateDigest};
 use sluice_proto::sync::{
-    Applied, Beat, Delta, FromControl, FromData, Hello, Resync, Stands, Welcome, from_control, from_data,
+    self, Applied, Beat, Delta, FromControl, FromData, Hello, Resync, Stands, Welcome, from_control, from_data,
 };
 use tokio::{
     sync::{
@@ -122,7 +122,7 @@ pub(crate) async fn follow<W: Wire>(
     let Ok(holds) = holds.await else { return Ended::Stopped };
     let (outgoing, queue) = mpsc::channel(OUTGOING_MAX);
     let (outcomes, mut told) = mpsc::channel(OUTCOMES_MAX);
-    let standing = *wires.standing.borrow_and_update();
+    let standing = wires.standing.borrow_and_update().to_message(*wires.order.borrow());
     let hello = Hello { runs_tests: !wires.tests.is_closed(), ..hello(wires.own, &holds, standing) };
     let mut session = Session { wires, outgoing, outcomes, delta: None, resync: Resyncing::No };
     let run = async {
@@ -217,8 +217,8 @@ impl Session<'_> {
             Kind::Detached(_) if self.wires.held.borrow().revision.is_some() => Err(Ended::Detached),
             Kind::Detached(_) => Ok(()),
             Kind::Drain(drain) => {
-                self.wires.order.send_replace(if drain.undo { Order::Serve } else { Order::Drain });
-                Ok(())
+                self.wires.order.send_modify(|order| *order = order.after(&drain));
+                if drain.leave { self.stand() } else { Ok(()) }
             }
             Kind::Test(test) => {
                 let number = test.number;
@@ -272,8 +272,8 @@ impl Session<'_> {
 
     /// Says whether clients are welcome.
     fn stand(&mut self) -> Result<(), Ended> {
-        let standing = *self.wires.standing.borrow_and_update();
-        self.say(from_data::Kind::Stands(Stands { standing: standing.to_message().into() }))
+        let standing = self.wires.standing.borrow_and_update().to_message(*self.wires.order.borrow());
+        self.say(from_data::Kind::Stands(Stands { standing: standing.into() }))
     }
 
     fn tell(&mut self, outcome: Outcome) -> Result<(), Ended> {
@@ -351,7 +351,7 @@ fn lost(reason: &str) -> Ended {
     Ended::Lost(reason.to_owned())
 }
 
-fn hello(Own { settings, incarnation, .. }: Own<'_>, holds: &Held, standing: Standing) -> Hello {
+fn hello(Own { settings, incarnation, .. }: Own<'_>, holds: &Held, standing: sync::Standing) -> Hello {
     Hello {
         cluster_id: settings.cluster_id.clone(),
         revision: holds.revision.as_ref().map(Into::into),
@@ -361,7 +361,7 @@ fn hello(Own { settings, incarnation, .. }: Own<'_>, holds: &Held, standing: Sta
         private_address: settings.private_address.clone().unwrap_or_default(),
         version: settings.version.clone(),
         level: LEVEL,
-        standing: standing.to_message().into(),
+        standing: standing.into(),
         runs_tests: false,
         runs_functions: Some(settings.runs_functions),
     }

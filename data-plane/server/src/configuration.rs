@@ -186,17 +186,19 @@ impl Configuration {
         Arc::clone(&self.source.0)
     }
 
-    /// Waits until the cluster has removed this node, notes that in its folder, and says so; for ever where no one is followed.
+    /// Waits until the cluster has removed this node or ordered it to leave. Never resolves for a node without a cluster.
     pub(crate) fn removed(&self) -> impl Future<Output = ConfigurationFailure> + use<> {
-        let following = self.follower.as_ref().map(Follower::status);
+        let following = self.follower.as_ref().map(|follower| (follower.status(), follower.orders()));
         let folder = self.folder.clone();
         async move {
-            let Some(mut following) = following else { return std::future::pending().await };
-            if following.wait_for(|status| status.removed).await.is_err() {
-                return std::future::pending().await;
-            }
-            if let Err(failure) = keep_removal(&folder, NodeRole::Data) {
-                warn!(%failure, "the removal is not noted: the next start will be refused by the control nodes");
+            let Some((mut status, mut orders)) = following else { return std::future::pending().await };
+            let removed = async { status.wait_for(|status| status.removed).await.is_ok() };
+            let leaving = async { orders.wait_for(|order| *order == Order::Leave).await.is_ok() };
+            // Both branches only wait. The removal of a leaving node is recorded by `stop`, once the cluster confirms it.
+            tokio::select! {
+                true = removed => record_removal(&folder),
+                true = leaving => {}
+                else => return std::future::pending().await,
             }
             IdentityFailure::Removed { folder }.into()
         }
@@ -205,8 +207,19 @@ impl Configuration {
     /// Stops following; what is served stays.
     pub(crate) async fn stop(self) {
         if let Some(follower) = self.follower {
+            let status = follower.status();
             follower.stop().await;
+            if status.borrow().removed {
+                record_removal(&self.folder);
+            }
         }
+    }
+}
+
+/// Marks the data directory, so that the node does not start from it again.
+fn record_removal(folder: &Path) {
+    if let Err(failure) = keep_removal(folder, NodeRole::Data) {
+        warn!(%failure, "the removal is not noted: the next start will be refused by the control nodes");
     }
 }
 

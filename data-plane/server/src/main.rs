@@ -68,10 +68,19 @@ async fn serve(settings: Settings) -> anyhow::Result<()> {
             anyhow::bail!("a traffic core ended by itself; see the log before this line");
         }
     }
+    // Only a second signal aborts the shutdown. A node that stops because of its removal has not had the first.
+    let signals_to_abort = if ended.is_ok() { 1 } else { 2 };
+    let aborted = async {
+        for _ in 0..signals_to_abort {
+            tokio::select! {
+                _ = terminate.recv() => {}
+                _ = interrupt.recv() => {}
+            }
+        }
+    };
     tokio::select! {
         () = node.shutdown() => ended,
-        _ = terminate.recv() => anyhow::bail!("stopped before requests in flight were finished, by a second signal"),
-        _ = interrupt.recv() => anyhow::bail!("stopped before requests in flight were finished, by a second signal"),
+        () = aborted => anyhow::bail!("stopped before requests in flight were finished, by a second signal"),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Promise: a call that is denied is recorded, whatever it was for; one that is refused for another reason is recorded
 //! when it would have changed something, also when the refusal ends a stream. Absent: calls that were carried out, whose
-//! entries ride in their commands; calls whose outcome is not known.
+//! entries ride in their commands; calls whose outcome is not known; the retries of a removed node.
 
 use std::{
     future::Future,
@@ -13,7 +13,7 @@ use std::{
 use http::{HeaderMap, Request, Response};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
-use sluice_identity::{Peer, Seen, roles};
+use sluice_identity::{Peer, Seen, roles, says_removed};
 use sluice_proto::{
     admin::ErrorDetails,
     raft::{AuditCall, AuditEntry},
@@ -117,6 +117,9 @@ impl Watch {
             ErrorDetails::decode(status.details()).unwrap_or_default();
         let Some(outcome) = outcome_of(&status, code, self.changes) else { return };
         let Peer { actor, role, .. } = self.seen.peer().cloned().unwrap_or_else(Peer::anonymous);
+        if says_removed(&status) && !self.recorder.should_record_removed_node(&actor) {
+            return;
+        }
         let Origin { address, taken_by, method } = self.origin.clone();
         let role = role.as_str().to_owned();
         let call = AuditCall { role, address, taken_by, method, rows: attempted, more_rows: more_attempted };

@@ -25,6 +25,8 @@ use crate::{
 /// How long entries are collected before they are proposed.
 const COLLECT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A removed node retries several times a second until it exits. One denial per node is recorded in this interval.
+const REMOVED_NODE_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// Collects entries. Cheap to clone.
 #[derive(Clone)]
@@ -32,6 +34,8 @@ pub(crate) struct Recorder {
     waiting: Arc<Mutex<Waiting>>,
     some: Arc<Notify>,
     lost: Counter,
+    /// When a denial of each removed node was last recorded, by actor.
+    removed_nodes: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 #[derive(Debug, Default)]
@@ -54,7 +58,19 @@ fn likeness(entry: &AuditEntry) -> Likeness {
 impl Recorder {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let lost = metrics.counter(&metric::BOUNDS_HIT, &[bound::REFUSED_CALLS]);
-        Self { waiting: Arc::default(), some: Arc::default(), lost }
+        Self { waiting: Arc::default(), some: Arc::default(), lost, removed_nodes: Arc::default() }
+    }
+
+    /// Returns whether a denied call of this removed node is the first in [`REMOVED_NODE_INTERVAL`].
+    pub(super) fn should_record_removed_node(&self, actor: &str) -> bool {
+        let mut recorded = self.removed_nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_recent = |at: &Instant| at.elapsed() < REMOVED_NODE_INTERVAL;
+        if recorded.get(actor).is_some_and(is_recent) {
+            return false;
+        }
+        recorded.retain(|_, at| is_recent(at));
+        recorded.insert(actor.to_owned(), Instant::now());
+        true
     }
 
     /// Takes an entry; never waits.

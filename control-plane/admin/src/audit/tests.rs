@@ -213,7 +213,7 @@ async fn what_is_refused_is_recorded_where_it_would_have_changed_something() {
 async fn a_node_that_was_not_removed_is_named() {
     let port = Port::open();
     port.join("c1", "control", 1);
-    let asked = RemoveNodeRequest { node: "c1".into(), role: Some("data".into()) };
+    let asked = RemoveNodeRequest { node: "c1".into(), role: Some("data".into()), ..Default::default() };
     let refused = port.call::<_, MembersReply>(OperatorRole::Admin, "Cluster/RemoveNode", &asked).await;
     assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
     let waiting = port.recorder.collected().unwrap();

@@ -17,6 +17,7 @@ use sluice_proto::{
 use tracing::info;
 
 use super::{
+    decommission,
     last_voter::or_promote,
     named::{Control, Named, named},
 };
@@ -76,12 +77,13 @@ pub(super) async fn demote<R: Replica>(
     Ok(reply(admin, &control.node, "learner", unchanged))
 }
 
-/// Takes a node out of the cluster.
+/// Removes a node from the cluster. A data node is drained first, unless the request forces the removal.
 pub(super) async fn remove<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
     message: RemoveNodeRequest,
 ) -> Result<MembersReply, Refused> {
+    let drain_timeout = decommission::drain_timeout(&message)?;
     barrier(&admin.replica, call.deadline).await?;
     let node = match named(&admin.replica.view(), &message.node)? {
         Named::Here(node) => node,
@@ -98,7 +100,18 @@ pub(super) async fn remove<R: Replica>(
     if node.role == NodeRole::Control.as_str() {
         let control = Control::of(&admin.replica.view(), &admin.replica.standing(), &node.id)?;
         take_vote(admin, call, &control).await?;
+    } else if !message.force {
+        return decommission::drain_and_remove(admin, call, node, drain_timeout).await;
     }
+    commit_removal(admin, call, &node).await
+}
+
+/// Commits the removal of a node. The cluster refuses the node from then on.
+pub(super) async fn commit_removal<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    node: &Node,
+) -> Result<MembersReply, Refused> {
     let removed = RemovedNode {
         id: node.id.clone(),
         role: node.role.clone(),
@@ -110,10 +123,14 @@ pub(super) async fn remove<R: Replica>(
         // Apply knows the times.
         ..RemovedNode::default()
     };
-    propose(admin, call, |stamp| Kind::RemoveNode(RemoveNode { stamp: Some(stamp), node: Some(removed) })).await?;
+    match propose(admin, call, |stamp| Kind::RemoveNode(RemoveNode { stamp: Some(stamp), node: Some(removed) })).await {
+        // A concurrent call removed the node first.
+        Err(error) if error.reason == Reason::Conflict => return Ok(reply(admin, node, "removed", true)),
+        proposed => proposed?,
+    }
     info!(node_id = %node.id, role = %node.role, actor = %call.actor, "node removed");
     gone(admin, call, node.raft_id).await?;
-    Ok(reply(admin, &node, "removed", false))
+    Ok(reply(admin, node, "removed", false))
 }
 
 /// Lets another voter lead.
@@ -266,7 +283,7 @@ fn frail(voters: u32) -> Option<Diagnostic> {
     Some(warning("even-voters", "cluster", message, "join one more, or demote or remove one"))
 }
 
-fn warning(code: &str, at: &str, message: impl Into<String>, hint: &str) -> Diagnostic {
+pub(super) fn warning(code: &str, at: &str, message: impl Into<String>, hint: &str) -> Diagnostic {
     Diagnostic {
         code: code.to_owned(),
         at: at.to_owned(),
@@ -312,7 +329,7 @@ mod tests {
         node: &str,
         role: Option<&str>,
     ) -> Result<MembersReply, Refused> {
-        let message = RemoveNodeRequest { node: node.into(), role: role.map(Into::into) };
+        let message = RemoveNodeRequest { node: node.into(), role: role.map(Into::into), ..Default::default() };
         remove(admin, &Call::of(&Request::new(())), message).await
     }
 
@@ -321,6 +338,7 @@ mod tests {
         let admin = with_nodes(&[("d1", "data", 0, "h:8080"), ("d2", "data", 0, "h:8081")]);
         let removed = remove_named(&admin, "h:8080", None).await.unwrap();
         assert_eq!((removed.node_id.as_str(), removed.state.as_str(), removed.unchanged), ("d1", "removed", false));
+        assert_eq!(removed.warnings[0].code, "not-drained", "the node is not connected");
         let kept = admin.replica.view().removed_node("d1").unwrap();
         assert_eq!((kept.certificate_serial.as_str(), kept.removed_by.as_str()), ("0a", "anonymous"));
         for again in ["d1", "h:8080"] {

@@ -1,6 +1,7 @@
 //! The service `Cluster`: its members, join tokens, nodes that join and go, their certificates, and the cluster key.
 
 mod announced;
+mod decommission;
 mod join;
 mod last_voter;
 mod members;

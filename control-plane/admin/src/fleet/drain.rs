@@ -60,6 +60,12 @@ async fn order<R: Replica>(admin: &Admin<R>, call: &Call, node: Node, wanted: Wa
     Ok(DrainReply { node_id: node.id, role: node.role })
 }
 
+/// Orders a data node to drain and stop. Returns whether the order reached the control node that it follows.
+pub(crate) async fn order_to_leave<R: Replica>(admin: &Admin<R>, call: &Call, node_id: &str) -> bool {
+    let Some(raft_id) = admin.sessions.place_of(node_id) else { return false };
+    tell(admin, call, raft_id, Some(node_id.to_owned()), Wanted::Leaving).await.unwrap_or(false)
+}
+
 fn not_connected(node: &Node) -> Refused {
     let message = format!(
         "data node {} follows no control node that the leader hears: is it running? one that is not reached is drained by stopping it",
@@ -99,7 +105,8 @@ async fn tell<R: Replica>(
         });
     }
     let cluster_id = admin.replica.view().cluster().unwrap_or_default().cluster_id;
-    let request = raft::DrainRequest { cluster_id, node_id, undo: wanted == Wanted::Serving };
+    let request =
+        raft::DrainRequest { cluster_id, node_id, undo: wanted == Wanted::Serving, leave: wanted == Wanted::Leaving };
     let reply = admin.replica.drain_at(place, request, leave_by(call.deadline)).await;
     let reply = reply.map_err(|status| {
         Refused::new(Reason::Unavailable, format!("control node {place} was not told: {}", status.message()))

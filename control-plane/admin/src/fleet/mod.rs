@@ -18,6 +18,7 @@ use sluice_proto::{
 use sluice_rpc::admin::fleet_server;
 use tonic::{Request, Response, Status};
 
+pub(crate) use self::drain::order_to_leave;
 use crate::{
     admin::Admin,
     call::{Call, leave_by},
@@ -34,6 +35,8 @@ pub enum Wanted {
     Serving,
     /// That its clients go elsewhere.
     Draining,
+    /// That it drains and stops, because it is about to be removed. For data nodes only.
+    Leaving,
 }
 
 /// What a data node holds of a limit; the leader where it has no id.

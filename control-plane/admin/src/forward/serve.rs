@@ -146,11 +146,11 @@ impl<R: Replica> peer_server::Peer for PeerCalls<R> {
     }
 
     async fn drain(&self, request: tonic::Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
-        let DrainRequest { cluster_id, node_id, undo } = request.into_inner();
+        let DrainRequest { cluster_id, node_id, undo, leave } = request.into_inner();
         self.of_this_cluster(&cluster_id)?;
         let wanted = if undo { Wanted::Serving } else { Wanted::Draining };
         let told = match node_id {
-            Some(node_id) => self.sessions.order(&node_id, wanted),
+            Some(node_id) => self.sessions.order(&node_id, if leave { Wanted::Leaving } else { wanted }),
             None => {
                 self.sessions.order_this(wanted);
                 true

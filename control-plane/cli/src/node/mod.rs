@@ -74,11 +74,15 @@ pub(crate) enum Command {
         #[command(flatten)]
         wait: WaitFor,
     },
-    /// Take a data node out of the cluster for good: it stops, and is not taken in again. Control nodes go by `cluster remove`
-    #[command(after_help = "Example:\n  sluice node remove 10.0.0.7:8080 --yes")]
+    /// Drain a data node, then remove it permanently. The node exits and cannot rejoin. For control nodes, use `cluster remove`
+    #[command(
+        after_help = "Examples:\n  sluice node remove 10.0.0.7:8080 --yes\n  sluice node remove 10.0.0.7:8080 --force --yes"
+    )]
     Remove {
         /// Id or address
         node: String,
+        #[command(flatten)]
+        drain: members::DrainOptions,
         #[command(flatten)]
         consent: Consent,
     },
@@ -102,7 +106,7 @@ impl Command {
             }
             Self::Get { node, freshness } => get(&session.reading(freshness), &node).await,
             Self::Drain { node, undo, wait } => drain::drain(session, node, undo, wait).await,
-            Self::Remove { node, consent } => members::remove(session, node, Role::Data, consent).await,
+            Self::Remove { node, drain, consent } => members::remove_data_node(session, node, drain, consent).await,
         }
     }
 }

@@ -39,6 +39,7 @@ use crate::{source::Source, stream::Gate, timing::Timing};
 
 const DRAINING: u32 = sync::Standing::Draining as u32;
 const DRAINED: u32 = sync::Standing::Drained as u32;
+const STOPPED: u32 = sync::Standing::Stopped as u32;
 
 /// The fleet as one control node knows it. Clones share it; when the last is dropped, its tasks and all streams end.
 #[derive(Clone)]
@@ -141,9 +142,9 @@ impl<S: Source> Fleet<S> {
     }
 
     /// The data nodes that are connected, or on their way from one control node to another; `None` where that cannot be said: this node
-    /// does not lead, or has not heard all others yet.
+    /// does not lead, has not heard all others yet, or is shutting down and has closed its own streams.
     pub fn here(&self) -> Option<BTreeSet<String>> {
-        wait::here(self)
+        wait::here(self).filter(|_| !self.inner.stop.is_cancelled())
     }
 
     /// Whether data nodes are sent elsewhere: an operator wants that, or no leader has taken this node's reports for so long
@@ -178,6 +179,7 @@ impl<S: Source> Fleet<S> {
             let state = match session.standing {
                 DRAINING => "draining",
                 DRAINED => "drained",
+                STOPPED => "stopped",
                 _ if session.generation != *generation => "connected",
                 _ if session.not_compiled.is_empty() => "serving",
                 _ => "broken",

@@ -73,6 +73,8 @@ pub enum Order {
     Serve,
     /// To send its clients elsewhere.
     Drain,
+    /// To drain and stop, because it is about to be removed. For data nodes only.
+    Leave,
 }
 
 impl Sessions {

@@ -237,8 +237,9 @@ where
             }
             () = sleep_until(self.resync_from), if waits => Ok(()),
             Ok(()) = self.orders.changed() => {
-                let undo = *self.orders.borrow_and_update() == Order::Serve;
-                self.say(from_control::Kind::Drain(Drain { undo })).await
+                let order = *self.orders.borrow_and_update();
+                let drain = Drain { undo: order == Order::Serve, leave: order == Order::Leave };
+                self.say(from_control::Kind::Drain(drain)).await
             }
             Some((test, reply)) = self.tests.recv() => self.test(test, reply).await,
             _ = self.beats.tick() => self.beat().await,

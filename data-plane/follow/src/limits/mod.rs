@@ -31,6 +31,6 @@ pub use purses::{PURSES_MAX, Purses};
 pub(crate) use quotas::Quotas;
 pub(crate) use share::{Sharer, run};
 pub(crate) use sharing::Meters;
-pub(crate) use usage::Counter;
+pub(crate) use usage::{Counter, FinalSettlement};
 pub use waiting::Waiting;
 pub(crate) use way::Way;

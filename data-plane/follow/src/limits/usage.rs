@@ -41,6 +41,21 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// For the last word of a node that stops.
 const GOODBYE_MAX: Duration = Duration::from_secs(2);
 
+/// Signals for the last batch of a node that leaves its cluster, where no later process can send it. Clones share the signals.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct FinalSettlement {
+    requested: CancellationToken,
+    committed: CancellationToken,
+}
+
+impl FinalSettlement {
+    /// Stops counting, and waits until a leader has committed all usage and taken back all unused credits.
+    pub(crate) async fn complete(&self) {
+        self.requested.cancel();
+        self.committed.cancelled().await;
+    }
+}
+
 /// Counts for the cluster.
 pub(crate) struct Counter {
     counting: Counting,
@@ -84,9 +99,14 @@ impl Counter {
         Self { counting, needy, told, speaker, line, file }
     }
 
-    /// Counts until `stop`, and gives all credits back then.
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
-        stop.run_until_cancelled(self.count()).await;
+    /// Counts until `stop` or the final settlement, then returns all unused credits.
+    pub(crate) async fn run(mut self, stop: CancellationToken, settlement: FinalSettlement) {
+        let counting = async {
+            settlement.requested.run_until_cancelled(self.count()).await;
+            self.leave().await;
+            settlement.committed.cancel();
+        };
+        stop.run_until_cancelled(counting).await;
         if timeout(GOODBYE_MAX, self.leave()).await.is_err() {
             // The next process tells it.
             self.close();

@@ -186,7 +186,7 @@ async fn keep_members(port: &Port, path: &str) {
             port.done(path, &[PromoteRequest { node: node() }]).await
         }
         "Cluster/Demote" => port.done(path, &[DemoteRequest { node: node() }]).await,
-        "Cluster/RemoveNode" => port.done(path, &[RemoveNodeRequest { node: "d1".into(), role: None }]).await,
+        "Cluster/RemoveNode" => port.done(path, &[RemoveNodeRequest { node: "d1".into(), ..Default::default() }]).await,
         "Cluster/TransferLeader" => {
             port.done(path, &[TransferLeaderRequest { node: Some(node()), ..Default::default() }]).await
         }
