@@ -14,8 +14,8 @@ use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use sluice_identity::{Channel, read_secret};
 use sluice_proto::admin::{
-    HistoryReply, HistoryRequest, Moment, RestoreReply, RestoreRequest, RestoreResult, RestoreStart, RewindRequest,
-    restore_reply, restore_request, rewind_request,
+    HistoryReply, HistoryRequest, Moment, RestoreReply, RestoreRequest, RestoreResult, RestoreStart, RestoredHistory,
+    RewindRequest, restore_reply, restore_request, rewind_request,
 };
 use sluice_rpc::admin::backups_client::BackupsClient;
 use tonic::{Status, Streaming};
@@ -25,7 +25,7 @@ use crate::{
     backup::{described, verified},
     client::streamed,
     counted::counted,
-    failure::Failure,
+    failure::{Failure, diagnostic_json},
     output::revision_json,
     session::Session,
     time::{self, utc},
@@ -40,6 +40,9 @@ const CHUNK_BYTES: usize = 256 * 1024;
 #[command(after_help = "\
 APIs, stages, deployments, plans, keys, alarms and settings become those of then, at once and as a new generation; nodes,
 join tokens, operators and certificates of the cluster stay, as does what alarms have found and who was told. Take a backup first if the present configuration may be wanted.
+
+A backup of another cluster also brings its usage, quota state and audit trail. They are merged into this cluster's, and
+nothing is counted twice. A restore never lowers usage.
 
 --to takes an earlier revision from the control node's own log, which reaches some way back: --list says how far. One from
 before the cluster key was rotated needs the key of then, as does the backup of another cluster: --cluster-key-file.
@@ -58,6 +61,9 @@ pub(crate) struct Restore {
     /// Cluster key of then, where it is another cluster's or was rotated out since
     #[arg(long, value_name = "FILE", conflicts_with = "list")]
     cluster_key_file: Option<PathBuf>,
+    /// Skip the usage, quota state and audit trail in a backup of another cluster
+    #[arg(long, conflicts_with_all = ["to", "list"])]
+    configuration_only: bool,
     /// Earlier revision: its number, or a time (UTC) such as 2026-11-28T14:00:00Z
     #[arg(long, value_name = "REVISION", value_parser = earlier, conflicts_with = "list")]
     to: Option<Earlier>,
@@ -104,7 +110,12 @@ impl Restore {
         let cluster_key = self.cluster_key()?;
         self.ask(session, &described(file, &summary))?;
         let digest = summary.end.digest.to_vec();
-        let start = RestoreStart { request_id: session.requests.next(), digest, cluster_key };
+        let start = RestoreStart {
+            request_id: session.requests.next(),
+            digest,
+            cluster_key,
+            configuration_only: self.configuration_only,
+        };
         let bar = upload::bar(session.output);
         bar.set_length(summary.end.rows);
         let result = session
@@ -117,7 +128,14 @@ impl Restore {
             })
             .await;
         bar.finish_and_clear();
-        tell(session, &file.display().to_string(), &result?);
+        let result = result?;
+        if result.history.is_none() && !self.configuration_only {
+            session.output.note(
+                "warning: this control node runs release 0.1.0, which does not restore usage, quota state or the audit trail \
+                 from a backup of another cluster",
+            );
+        }
+        tell(session, &file.display().to_string(), &result);
         Ok(())
     }
 
@@ -211,13 +229,28 @@ async fn restored(mut replies: Streaming<RestoreReply>, bar: &ProgressBar) -> Re
 fn tell(session: &Session, from: &str, result: &RestoreResult) {
     let (revision, replaced) =
         (result.revision.clone().unwrap_or_default(), result.replaced.clone().unwrap_or_default());
+    let history = result.history.unwrap_or_default();
+    let RestoredHistory { usage_rows, quota_rows, audit_entries } = history;
+    session.output.warnings(&result.warnings);
     let value = json!({
-        "restored": {"from": from, "rows": result.rows, "resealed": result.resealed},
+        "restored": {
+            "from": from,
+            "rows": result.rows,
+            "resealed": result.resealed,
+            "usageRows": usage_rows,
+            "quotaRows": quota_rows,
+            "auditEntries": audit_entries,
+        },
+        "warnings": result.warnings.iter().map(diagnostic_json).collect::<Vec<_>>(),
         "revision": revision_json(&revision),
         "replaced": revision_json(&replaced),
     });
+    let merged = match history == RestoredHistory::default() {
+        true => String::new(),
+        false => format!("\nmerged usage rows: {usage_rows}, quota rows: {quota_rows}, audit entries: {audit_entries}"),
+    };
     let text = format!(
-        "restored {}: {from}\ngeneration {}, revision {}\nbefore: generation {}, revision {}\ndata nodes take it as a whole: \
+        "restored {}: {from}{merged}\ngeneration {}, revision {}\nbefore: generation {}, revision {}\ndata nodes take it as a whole: \
          see `sluice node list`",
         counted(usize::try_from(result.rows).unwrap_or(usize::MAX), "row"),
         revision.generation,

@@ -9,6 +9,7 @@ use sluice_proto::raft::{Command, command::Kind};
 /// The least level of a cluster that may take `command`; above every level that this release knows for one that it does not.
 pub fn level_of(command: &Command) -> u32 {
     match &command.kind {
+        Some(Kind::Restore(restore)) if !restore.history_cluster_id.is_empty() => level::SECOND,
         Some(
             Kind::Change(_)
             | Kind::UploadContent(_)

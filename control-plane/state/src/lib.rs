@@ -23,7 +23,7 @@ pub use draft::{Draft, Writes};
 pub use frees::passes_full_disk;
 pub use level::level_of;
 pub use memory::MemoryTables;
-pub use on_restore::{OnRestore, on_restore};
+pub use on_restore::{OnRestore, is_history, on_restore};
 pub use tables::{Rows, Tables};
 pub use view::{AuditKey, Changed, Delta, EntryPage, Gone, Page, Processes, Stored, Used, View, VisibleRow};
 

@@ -4,6 +4,8 @@
 //! cluster, so that its nodes stay members, its operators stay able to sign in, and what they did stays on record; as does
 //! what alarms have found, so that nobody is told it twice. Beside the tables it keeps the cluster's id, CA, first operator's
 //! token and feature level, and the ids of answered requests; it makes a new generation, and forgets the index of changes.
+//!
+//! A backup of another cluster also brings its history: see [`is_history`].
 
 use sluice_proto::raft::Table;
 
@@ -74,6 +76,14 @@ pub fn on_restore(table: Table) -> OnRestore {
         | Table::UsageAnswer
         | Table::AlarmsJudged => OnRestore::Kept,
     }
+}
+
+/// Whether `table` holds history: usage, quota state or the audit trail.
+///
+/// A restore never replaces these rows. If the backup is from another cluster, its rows are merged into them. The cluster's
+/// own backups hold nothing that the cluster lacks.
+pub fn is_history(table: Table) -> bool {
+    matches!(table, Table::Usage | Table::Quota | Table::UsageProcess | Table::Audit | Table::RefusedCall)
 }
 
 /// Every table that this release knows.

@@ -84,7 +84,8 @@ pub(crate) fn grant(row: &mut QuotaRow, limit: u64, left: u64, out_of_reach: &[u
     row.extra = least(left).saturating_sub(least(held)).saturating_add(least(row.given)).saturating_sub(least(limit));
 }
 
-fn held(row: &QuotaRow) -> u64 {
+/// Credits that processes hold and have not reported as used.
+pub(crate) fn held(row: &QuotaRow) -> u64 {
     credits(row.holders.iter())
 }
 

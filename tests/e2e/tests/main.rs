@@ -70,6 +70,7 @@ mod released_data;
 mod released_interfaces;
 mod released_upgrade;
 mod reporting;
+mod restored_usage;
 mod rolling;
 mod rotation;
 mod secrets;

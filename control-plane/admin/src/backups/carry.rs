@@ -11,12 +11,12 @@ use sluice_proto::{
     admin::{RestoreProgress, RestoreReply, RestoreResult, restore_reply},
     raft::{BackupRow, RequestId},
 };
-use sluice_state::on_restore;
+use sluice_state::{is_history, on_restore};
 use tokio::sync::mpsc;
 use tonic::Status;
 use tracing::info;
 
-use super::{reseal::Resealer, staging::Staging};
+use super::{history::HistoryImport, reseal::Resealer, staging::Staging};
 use crate::{
     admin::Admin,
     call::Call,
@@ -36,7 +36,7 @@ pub(super) enum Read {
     /// Rows to stage, and how many rows were read so far.
     Rows(Vec<u8>, u64),
     /// All was read, and is as it should be.
-    Whole(Whole),
+    Whole(Box<Whole>),
 }
 
 /// What was read to its end.
@@ -45,14 +45,18 @@ pub(super) struct Whole {
     level: u32,
     rows: u64,
     resealed: u64,
+    history: HistoryImport,
 }
 
 /// Makes pieces of rows; on the reading thread.
 pub(super) struct Packer {
     out: mpsc::Sender<Result<Read, Refused>>,
     resealer: Resealer,
+    history: HistoryImport,
     data: Vec<u8>,
     rows: u64,
+    /// How many more bytes a restore can stage.
+    capacity: u64,
 }
 
 /// Why reading ends early.
@@ -84,12 +88,15 @@ pub(super) fn start(
 }
 
 impl Packer {
-    pub(super) fn new(out: &mpsc::Sender<Result<Read, Refused>>, resealer: Resealer) -> Self {
-        Self { out: out.clone(), resealer, data: Vec::new(), rows: 0 }
+    pub(super) fn new(out: &mpsc::Sender<Result<Read, Refused>>, resealer: Resealer, history: HistoryImport) -> Self {
+        Self { out: out.clone(), resealer, history, data: Vec::new(), rows: 0, capacity: limits::RESTORE_BYTES_MAX }
     }
 
     /// Takes a row, if it is one that comes into the cluster.
     pub(super) fn add(&mut self, row: BackupRow) -> Result<(), Ended> {
+        if is_history(row.table()) {
+            return self.history.add(row, self.capacity).map_or(Ok(()), |row| self.pack(&row));
+        }
         if !on_restore(row.table()).takes_rows() {
             return Ok(());
         }
@@ -98,22 +105,37 @@ impl Packer {
     }
 
     fn pack(&mut self, row: &BackupRow) -> Result<(), Ended> {
-        row.encode_length_delimited(&mut self.data).expect("a vector grows");
-        while self.data.len() >= limits::RESTORE_CHUNK_BYTES_MAX {
-            let rest = self.data.split_off(limits::RESTORE_CHUNK_BYTES_MAX);
-            let piece = std::mem::replace(&mut self.data, rest);
+        self.pack_encoded(&row.encode_length_delimited_to_vec())
+    }
+
+    fn pack_encoded(&mut self, mut encoded: &[u8]) -> Result<(), Ended> {
+        self.capacity = self.capacity.saturating_sub(encoded.len() as u64);
+        while let Some((head, rest)) = encoded.split_at_checked(limits::RESTORE_CHUNK_BYTES_MAX - self.data.len()) {
+            self.data.extend_from_slice(head);
+            let piece = std::mem::take(&mut self.data);
             self.hand_over(Read::Rows(piece, self.rows))?;
+            encoded = rest;
         }
+        self.data.extend_from_slice(encoded);
         Ok(())
     }
 
     /// There are no more rows, and all was well.
     pub(super) fn finish(mut self, level: u32) -> Result<(), Ended> {
         self.resealer.last().map_or(Ok(()), |row| self.pack(&row))?;
+        for day in self.history.finish(self.capacity) {
+            self.pack_encoded(&day)?;
+        }
         // Also when there is nothing: what is staged is taken.
         let rest = std::mem::take(&mut self.data);
         self.hand_over(Read::Rows(rest, self.rows))?;
-        self.hand_over(Read::Whole(Whole { level, rows: self.rows, resealed: self.resealer.resealed }))
+        let history = std::mem::take(&mut self.history);
+        self.hand_over(Read::Whole(Box::new(Whole {
+            level,
+            rows: self.rows,
+            resealed: self.resealer.resealed,
+            history,
+        })))
     }
 
     fn hand_over(&self, read: Read) -> Result<(), Ended> {
@@ -155,7 +177,8 @@ pub(super) async fn carry_out<R: Replica>(
     let taken = match whole {
         Ok(whole) => {
             let generation = uuid::Uuid::new_v4().to_string();
-            staging.take(request, generation, whole.level).await.map(|committed| (whole, committed))
+            let history_cluster_id = whole.history.cluster_id.clone().unwrap_or_default();
+            staging.take(request, generation, whole.level, history_cluster_id).await.map(|committed| (whole, committed))
         }
         Err(refused) => Err(refused),
     };
@@ -165,7 +188,7 @@ pub(super) async fn carry_out<R: Replica>(
     }
     let (whole, _) = taken?;
     commit::barrier(&admin.replica, call.deadline).await?;
-    Ok(result(admin.replica.view().revision(), replaced, &whole, &call.actor))
+    Ok(result(admin.replica.view().revision(), replaced, whole, &call.actor))
 }
 
 /// Stages what the thread hands over.
@@ -178,16 +201,23 @@ async fn stage<R: Replica>(staging: &mut Staging<'_, R>, rows: &mut Rows, replie
                 // One who does not listen misses a step of the bar.
                 let _ = replies.try_send(Ok(RestoreReply { kind: Some(progress) }));
             }
-            Some(Ok(Read::Whole(whole))) => return Ok(whole),
+            Some(Ok(Read::Whole(whole))) => return Ok(*whole),
             Some(Err(refused)) => return Err(refused),
             None => return Err(Refused::new(Reason::Unavailable, "reading ended early; nothing was changed")),
         }
     }
 }
 
-fn result(revision: Revision, replaced: Revision, whole: &Whole, actor: &str) -> RestoreReply {
-    let Whole { rows, resealed, .. } = *whole;
+fn result(revision: Revision, replaced: Revision, whole: Whole, actor: &str) -> RestoreReply {
+    let Whole { rows, resealed, history, .. } = whole;
     info!(actor, %revision, %replaced, rows, resealed, "configuration restored");
-    let result = RestoreResult { revision: Some(revision.into()), replaced: Some(replaced.into()), rows, resealed };
+    let result = RestoreResult {
+        revision: Some(revision.into()),
+        replaced: Some(replaced.into()),
+        rows,
+        resealed,
+        history: Some(history.counts),
+        warnings: history.warnings,
+    };
     RestoreReply { kind: Some(restore_reply::Kind::Result(result)) }
 }

@@ -3,6 +3,7 @@
 mod carry;
 mod create;
 mod feed;
+mod history;
 mod reseal;
 mod restore;
 mod rewind;

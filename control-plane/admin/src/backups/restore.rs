@@ -17,6 +17,7 @@ use tonic::Status;
 use super::{
     carry::{self, Ended, Packer, Replies},
     feed::Feed,
+    history::HistoryImport,
     reseal::Resealer,
 };
 use crate::{
@@ -60,7 +61,11 @@ pub(super) async fn restore<R: Replica>(
             Resealer::of(reader.header(), &start.cluster_key, &secrets, &cluster, &sealing)
         };
         let mut reader = Reader::open(Feed::new(feed)).map_err(damaged)?;
-        let mut packer = Packer::new(out, resealer(&reader)?);
+        let history = match start.configuration_only {
+            true => HistoryImport::default(),
+            false => HistoryImport::new(reader.header(), &cluster),
+        };
+        let mut packer = Packer::new(out, resealer(&reader)?, history);
         while let Some(rows) = reader.rows().map_err(damaged)? {
             rows.into_iter().try_for_each(|row| packer.add(row))?;
         }

@@ -14,6 +14,7 @@ use tracing::info;
 use super::{
     carry::{self, Packer, Replies},
     create::header_of,
+    history::HistoryImport,
     reseal::Resealer,
     restore::level_fits,
 };
@@ -59,7 +60,8 @@ pub(super) async fn rewind<R: Replica>(
         let header = header_of(&view)?;
         level_fits(header.level, &cluster)?;
         info!(revision = header.number, ?to, "an earlier state was made again");
-        let mut packer = Packer::new(out, Resealer::of(&header, &message.cluster_key, &secrets, &cluster, &sealing)?);
+        let resealer = Resealer::of(&header, &message.cluster_key, &secrets, &cluster, &sealing)?;
+        let mut packer = Packer::new(out, resealer, HistoryImport::default());
         view.backup_rows().try_for_each(|row| packer.add(row))?;
         packer.finish(header.level)
     });

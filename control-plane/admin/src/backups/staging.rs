@@ -54,11 +54,17 @@ impl<'a, R: Replica> Staging<'a, R> {
         Ok(())
     }
 
-    /// Puts the staged rows in place of the cluster's, as `generation`.
+    /// Puts the staged rows in place of the cluster's, as `generation`. `history_cluster_id` is empty unless history was staged.
     ///
     /// # Errors
     /// What apply refuses, and `Denied` for a caller who was deleted meanwhile; nothing has changed then.
-    pub(super) async fn take(&self, request: RequestId, generation: String, level: u32) -> Result<Committed, Refused> {
+    pub(super) async fn take(
+        &self,
+        request: RequestId,
+        generation: String,
+        level: u32,
+        history_cluster_id: String,
+    ) -> Result<Committed, Refused> {
         // Reading and staging may have taken long, and this is what changes something.
         let view = fresh_view(&self.admin.replica, self.call, false).await?;
         let staged = view.staged_restore().unwrap_or_default();
@@ -76,6 +82,7 @@ impl<'a, R: Replica> Staging<'a, R> {
             digest: staged.digest,
             generation,
             level,
+            history_cluster_id,
         };
         self.propose(command::Kind::Restore(restore)).await
     }

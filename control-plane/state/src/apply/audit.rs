@@ -5,6 +5,8 @@
 //! out nothing but each other. Data nodes see none of it, and the number does not move. Absent: who is audited; a command
 //! without a call leaves no entry.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 use sluice_model::limits;
 use sluice_proto::raft::{AuditEntry, RecordCalls, Stamp, StoredRow, Table};
@@ -68,15 +70,70 @@ impl<T: Tables> Run<'_, '_, T> {
     }
 
     fn keep_entry(&mut self, nth: usize, entry: &AuditEntry) {
-        let table = if entry.outcome == DONE { Table::Audit } else { Table::RefusedCall };
-        let id = RowId::of_parts(table, &[key(self.version, nth)]);
+        self.write_audit_entry(key(self.version, nth), entry);
+        self.drop_excess(table_of(entry));
+    }
+
+    fn write_audit_entry(&mut self, key: String, entry: &AuditEntry) {
+        let table = table_of(entry);
         let document = entry.encode_to_vec().into();
         let row = StoredRow { version: self.version, document, ..StoredRow::default() };
-        self.draft.put(keys::row(&id), row.encode_to_vec());
+        self.draft.put(keys::row(&RowId::new(table, key)), row.encode_to_vec());
         *self.entries(table) += 1;
+    }
+
+    /// Removes the oldest entries of a table that is over its limit.
+    fn drop_excess(&mut self, table: Table) {
         let most = if table == Table::Audit { self.bounds.audit_rows_max } else { self.bounds.refused_rows_max };
         let excess = self.entries(table).saturating_sub(most);
         self.drop_entries(table, usize::try_from(excess).unwrap_or(usize::MAX), |_| true);
+    }
+
+    /// Merges the entries of another cluster into the trail by time, except those that it already contains.
+    ///
+    /// Listing and trimming rely on key order being time order, and the keys of two clusters are unrelated log indexes. So
+    /// every entry gets a new key that sorts before those of this command and all later ones.
+    pub(super) fn merge_audit(&mut self, mut imported: Vec<AuditEntry>) {
+        let existing = self.take_entries();
+        // Counted, because two calls in the same millisecond can leave equal entries.
+        let mut copies: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
+        for entry in &existing {
+            *copies.entry(entry.encode_to_vec()).or_default() += 1;
+        }
+        imported.retain(|entry| match copies.get_mut(&entry.encode_to_vec()) {
+            Some(count) if *count > 0 => {
+                *count -= 1;
+                false
+            }
+            Some(_) | None => !has_aged(entry, self.stamp_ms),
+        });
+        let mut merged = imported;
+        merged.extend(existing);
+        merged.sort_by_key(|entry| entry.time_ms);
+        for (position, entry) in merged.iter().enumerate() {
+            // Spread over the earlier log indexes, so that `span` can skip entries as they are trimmed.
+            let log_index = position as u128 * u128::from(self.version) / merged.len() as u128;
+            self.write_audit_entry(format!("{log_index:016x}.{position:08x}"), entry);
+        }
+        self.drop_excess(Table::Audit);
+        self.drop_excess(Table::RefusedCall);
+    }
+
+    /// Empties both tables and returns their entries, oldest first.
+    fn take_entries(&mut self) -> Vec<AuditEntry> {
+        let mut taken = Vec::new();
+        for table in [Table::Audit, Table::RefusedCall] {
+            let (from, to) = span(table, &self.progress);
+            let stored: Vec<_> = self.draft.scan(&from, &to).collect();
+            for (key, row) in stored {
+                taken.push((keys::row_of(&key).map(|id| id.key), entry_of(&row)));
+                self.draft.delete(key);
+            }
+            *self.entries(table) = 0;
+        }
+        (self.progress.audit_from, self.progress.refused_from) = (0, 0);
+        taken.sort_by(|left, right| left.0.cmp(&right.0));
+        taken.into_iter().map(|(_, entry)| entry).collect()
     }
 
     /// Removes entries that have aged, of each table the oldest first and at most `most`.
@@ -111,6 +168,10 @@ impl<T: Tables> Run<'_, '_, T> {
     fn entries(&mut self, table: Table) -> &mut u64 {
         if table == Table::Audit { &mut self.progress.audit_rows } else { &mut self.progress.refused_rows }
     }
+}
+
+fn table_of(entry: &AuditEntry) -> Table {
+    if entry.outcome == DONE { Table::Audit } else { Table::RefusedCall }
 }
 
 /// Where the entries of a table stand: from the oldest on, so that a scan does not pass over those that have gone.

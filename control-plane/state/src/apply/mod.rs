@@ -12,6 +12,7 @@ mod cluster;
 mod content;
 mod deploy;
 mod entry;
+mod history;
 mod key;
 mod node;
 mod operator;

@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     keys::{self, RowId},
-    on_restore::{OnRestore, on_restore, tables},
+    on_restore::{OnRestore, is_history, on_restore, tables},
     rows,
     tables::Tables,
 };
@@ -71,13 +71,24 @@ impl<T: Tables> Run<'_, '_, T> {
         let number = self.progress.number + 1;
         let hasher = RowHasher::new(&cluster.cluster_id, &cluster.generation);
         let mut visible = Visible { number, hasher, digest: StateDigest::default() };
-        self.each_staged(staged.chunks, |run, row| run.place(row, &mut visible))?;
+        let has_history = !restore.history_cluster_id.is_empty();
+        let is_merged = |row: &BackupRow| has_history && is_history(row.table());
+        self.each_staged(
+            staged.chunks,
+            |run, row| if is_merged(&row) { Ok(()) } else { run.place(row, &mut visible) },
+        )?;
         let mut targets = BTreeSet::new();
-        self.each_staged(staged.chunks, |run, row| run.count_row(&row, &mut targets))?;
+        self.each_staged(
+            staged.chunks,
+            |run, row| if is_merged(&row) { Ok(()) } else { run.count_row(&row, &mut targets) },
+        )?;
         targets.iter().try_for_each(|target| self.expect_placed(target))?;
         self.drop_found_of_no_alarm();
         self.each_staged(staged.chunks, |run, row| run.derive(&row, &mut visible))?;
         self.see_counted(&mut visible);
+        if has_history {
+            self.merge_history(staged.chunks, &restore.history_cluster_id, &cluster.cluster_id)?;
+        }
         self.forget_staged();
         self.progress = Progress {
             number,

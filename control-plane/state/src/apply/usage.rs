@@ -165,19 +165,19 @@ impl<T: Tables> Run<'_, '_, T> {
         }
     }
 
-    fn document<M: Message + Default>(&self, id: &RowId) -> Option<M> {
+    pub(super) fn document<M: Message + Default>(&self, id: &RowId) -> Option<M> {
         self.stored(id).map(|row| rows::decode(row.document))
     }
 
     /// Writes a row to which nothing refers and that no data node sees.
-    fn keep_document<M: Message>(&mut self, id: &RowId, document: &M) {
+    pub(super) fn keep_document<M: Message>(&mut self, id: &RowId, document: &M) {
         let row =
             StoredRow { version: self.version, document: document.encode_to_vec().into(), ..StoredRow::default() };
         self.draft.put(keys::row(id), row.encode_to_vec());
     }
 }
 
-fn usage_id(plan_id: &str, key_id: &str, day: u32) -> RowId {
+pub(super) fn usage_id(plan_id: &str, key_id: &str, day: u32) -> RowId {
     RowId::of_parts(Table::Usage, &[&keys::day(day), plan_id, key_id])
 }
 

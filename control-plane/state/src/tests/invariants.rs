@@ -24,11 +24,11 @@ pub(super) fn visible(tables: &MemoryTables) -> Copy {
 }
 
 pub(super) fn digest_of(copy: &Copy) -> StateDigest {
-    digest_in("g1", copy)
+    digest_in("c1", "g1", copy)
 }
 
-fn digest_in(generation: &str, copy: &Copy) -> StateDigest {
-    let hasher = RowHasher::new("c1", generation);
+fn digest_in(cluster_id: &str, generation: &str, copy: &Copy) -> StateDigest {
+    let hasher = RowHasher::new(cluster_id, generation);
     let mut digest = StateDigest::default();
     for ((table, key), (_, value)) in copy {
         digest.add(hasher.row(*table, key, value));
@@ -41,9 +41,9 @@ pub(super) fn check(tables: &MemoryTables) {
     check_parts(&rows);
     let visible_ids = check_counts(tables, &rows);
     let copy = visible(tables);
-    let generation = View(tables).cluster().map_or("g1".to_owned(), |cluster| cluster.generation);
+    let cluster = View(tables).cluster().unwrap_or_default();
     assert_eq!(
-        digest_in(&generation, &copy),
+        digest_in(&cluster.cluster_id, &cluster.generation, &copy),
         View(tables).digest(),
         "the incremental digest is the digest of the visible rows"
     );

@@ -10,6 +10,7 @@ mod invariants;
 mod properties;
 mod removal;
 mod restore;
+mod restore_history;
 mod rules;
 mod rules_of_alarms;
 mod rules_of_apis;

@@ -32,7 +32,7 @@ fn piece(chunk: u32, data: &[u8]) -> command::Kind {
 }
 
 /// Stages `bytes` in pieces of `size`, and returns the command that takes them.
-fn staged(cluster: &mut Cluster, bytes: &[u8], size: usize) -> command::Kind {
+pub(super) fn staged(cluster: &mut Cluster, bytes: &[u8], size: usize) -> command::Kind {
     for (number, data) in bytes.chunks(size).enumerate() {
         done(cluster.apply(piece(u32::try_from(number).unwrap(), data)));
     }
@@ -44,6 +44,7 @@ fn staged(cluster: &mut Cluster, bytes: &[u8], size: usize) -> command::Kind {
         digest: staged.digest,
         generation: "g2".to_owned(),
         level: 1,
+        ..Restore::default()
     })
 }
 
@@ -177,7 +178,7 @@ fn pieces_come_in_order_and_only_what_is_whole_is_taken() {
         let digest = Bytes::copy_from_slice(digest);
         let restore_id = Bytes::copy_from_slice(&ID);
         let generation = "g2".to_owned();
-        command::Kind::Restore(Restore { stamp: None, restore_id, chunks, digest, generation, level: 1 })
+        command::Kind::Restore(Restore { restore_id, chunks, digest, generation, level: 1, ..Restore::default() })
     };
     let staged = cluster.view().staged_restore().unwrap();
     assert_eq!(code(cluster.apply(take(2, &staged.digest))), Code::NotFound);

@@ -156,7 +156,7 @@ impl<T: Tables> View<T> {
 
     /// With what processes had that have ended since the row was written.
     fn as_used(&self, plan_id: String, key_id: String, day: u32, row: UsageRow, living: &BTreeSet<u64>) -> Used {
-        let UsageRow { used, lost, left, key_name, plan_name } = row;
+        let UsageRow { used, lost, left, key_name, plan_name, .. } = row;
         let quota = left.and_then(|_| self.quota(&plan_id, &key_id)).filter(|quota| quota.day == day);
         let since = quota.map_or(0, |quota| quota::lost(&quota, living));
         let (lost, left) = (lost + since, left.map(|left| left.saturating_sub(since)));
