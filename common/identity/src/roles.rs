@@ -92,6 +92,8 @@ const DATA: &[Role] = &[Role::Data];
 const NODES: &[Role] = &[Role::Control, Role::Data];
 /// A node that has yet to join is anonymous over TLS, and looks like an operator on plaintext.
 const JOINING: &[Role] = &[Role::Anonymous, Role::Operator(OperatorRole::Admin)];
+/// Health probes have no credentials.
+const EVERYONE: &[Role] = &Role::ALL;
 
 /// Every method that a node serves.
 pub const METHODS: &[Method] = &[
@@ -167,6 +169,8 @@ pub const METHODS: &[Method] = &[
     row("/sluice.raft.v1.Peer/GetKeys", CONTROL, Runs::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Peer/Drain", CONTROL, Runs::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Peer/Test", CONTROL, Runs::Peer, AS_IT_COMES),
+    row("/grpc.health.v1.Health/Check", EVERYONE, Runs::Local, SMALL),
+    row("/grpc.health.v1.Health/Watch", EVERYONE, Runs::Local, SMALL),
     row("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", VIEWER, Runs::Local, AS_IT_COMES),
     row("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", VIEWER, Runs::Local, AS_IT_COMES),
 ];

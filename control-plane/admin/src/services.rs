@@ -168,5 +168,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
 }
 
 fn reflection() -> tonic_reflection::server::Builder<'static> {
-    tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(sluice_rpc::DESCRIPTORS)
+    tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(sluice_rpc::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }

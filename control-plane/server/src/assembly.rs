@@ -79,7 +79,7 @@ pub(crate) async fn assemble(
         data.founded()?;
     }
     let of_data_nodes = OfDataNodes { sync, limits, health, directory: DirectoryServer::new(raft.clone()) };
-    wiring.serve_admin(listeners.admin, &services, of_data_nodes, &keepers);
+    wiring.serve_admin(listeners.admin, &services, of_data_nodes, &keepers, report.clone());
     wiring.keep_telemetry(observer);
     wiring.watch_alarms(watch);
     wiring.keep_audit(&services);

@@ -10,6 +10,7 @@ mod certificates;
 mod data_dir;
 mod drain;
 mod failure;
+mod grpc_health;
 mod housekeeping;
 mod http;
 mod levels;

@@ -20,7 +20,9 @@ use tracing::{Instrument as _, Span};
 use crate::{
     calls::CallsLayer,
     certificates::ByLeader,
-    drain, housekeeping,
+    drain,
+    grpc_health::GrpcHealth,
+    housekeeping,
     http::{self, Report},
     levels,
     on_runtime::OnRuntime,
@@ -97,6 +99,7 @@ impl Wiring {
         services: &Services,
         of_data_nodes: OfDataNodes,
         keepers: &Keepers,
+        report: Arc<Report>,
     ) {
         let OfDataNodes { sync, limits, health, directory } = of_data_nodes;
         let router = grpc_server()
@@ -107,6 +110,7 @@ impl Wiring {
             .layer(RolesLayer)
             .layer(services.forward_layer())
             .add_routes(services.routes())
+            .add_service(GrpcHealth::server(report, self.stops.all_but_peers.clone()))
             .add_service(sync.into_service())
             .add_service(limits.into_service())
             .add_service(health.into_service())

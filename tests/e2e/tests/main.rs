@@ -35,6 +35,7 @@ mod function_runtime;
 mod functions;
 mod github;
 mod growth;
+mod grpc_health;
 mod health_checks;
 mod https;
 mod iam;

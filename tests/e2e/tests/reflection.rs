@@ -28,6 +28,7 @@ async fn a_caller_without_metadata_lists_describes_and_calls_as_local() {
         assert!(describes(&channel, &name).await, "{name} is not described");
     }
     assert!(describes(&channel, "sluice.admin.v1.ChangeRequest").await, "messages are described too");
+    assert!(describes(&channel, "grpc.health.v1.Health").await, "grpcurl finds the health service");
 
     let mut client = ClusterClient::new(channel);
     let request = CreateTokenRequest { role: "data".into(), ..CreateTokenRequest::default() };
