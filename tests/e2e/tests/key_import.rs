@@ -47,6 +47,24 @@ async fn an_import_of_keys_that_was_cut_off_goes_on_where_it_stopped() {
     assert_eq!((names.len(), names.iter().collect::<BTreeSet<_>>().len()), (ROWS, ROWS), "each key is there once");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn files_saved_on_windows_create_disable_and_overwrite_a_key() {
+    const VALUE: &str = "example1000000000000000000000000";
+    let cluster = Cluster::start(1, &[]).await;
+    let (cli, path) = (cluster.cli(), cluster.folder("input.txt"));
+    let file = path.to_str().unwrap();
+    std::fs::write(&path, format!("\u{feff}{VALUE}\r\n")).unwrap();
+    assert_eq!(cli.json(&["key", "create", "north", "--value-file", file])["value"], VALUE);
+
+    let sheet = format!("\u{feff}Name\tKey\tEnabled\r\nsouth\t{VALUE}\tFALSE\r\n\t\t\r\n");
+    std::fs::write(&path, sheet.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    let result = cli.json(&["key", "import", file]);
+    assert_eq!((&result["updated"], &result["diagnostics"][0]["code"]), (&1.into(), &"key-differs".into()));
+    assert_eq!(cli.json(&["key", "get", "north"])["enabled"], false);
+    assert_eq!(cli.json(&["key", "import", file, "--overwrite"])["updated"], 1);
+    assert_eq!(cli.json(&["key", "get", "south"])["enabled"], false);
+}
+
 fn keys(cluster: &Cluster) -> (PathBuf, String) {
     let mut csv = "name,key\n".to_owned();
     (0..ROWS).for_each(|row| writeln!(csv, "key-{row},value-of-key-number-{row:06}").unwrap());

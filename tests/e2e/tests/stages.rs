@@ -145,6 +145,46 @@ async fn a_canary_comes_goes_back_comes_again_and_is_promoted_without_one_failed
     dev.stop();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_canary_is_measured_apart_and_its_variables_are_restored_by_a_rollback() {
+    let folder = TempDir::new().unwrap();
+    let dev = Dev::start(1, 1, folder.path());
+    let cli = dev.cli();
+    let api = fixture::import(&cli, &fixture::mock(folder.path(), "first", &["/one"]), &[]);
+    let first = deploy(&cli, &api);
+    drop(cli.json(&["stage", "set", &api, "prod", "variables/v=1"]));
+    drop(fixture::import(&cli, &fixture::mock(folder.path(), "second", &["/two"]), &["--update", &api]));
+    let overrides = ["--canary-variable", "v=2", "--canary-variable", "w=3"];
+    let canary = [&["api", "deploy", &api, "--stage", "prod", "--canary", "50"], &overrides[..]].concat();
+    drop(cli.json(&canary));
+
+    // Only the canary has `/two`, so every client error belongs to the main deployment.
+    assert_eq!(statuses(&dev, &api).await, [200, 403]);
+    let by_canary = || {
+        let items = cli.json(&["metrics", &api, "--by", "canary"])["items"].as_array().cloned().unwrap();
+        let count: u64 = items.iter().filter_map(|item| item["Count"].as_u64()).sum();
+        if count == DRAWS as u64 { Ok(items) } else { Err(format!("{items:?}")) }
+    };
+    for item in eventually("all requests are counted", || std::future::ready(by_canary())).await {
+        let errors = if item["canary"].as_bool().unwrap() { &Value::from(0) } else { &item["Count"] };
+        assert_eq!(&item["4XXError"], errors, "{item}");
+    }
+    assert_eq!(cli.json(&["metrics", &api, "--canary"])["items"][0]["4XXError"], 0);
+
+    drop(cli.json(&["stage", "promote", &api, "prod"]));
+    let kept = cli.run(&["stage", "rollback", &api, "prod", "--yes"]);
+    let undo = format!("`sluice stage set {api} prod variables/v=1 variables/w-`");
+    assert!(kept.status.success() && String::from_utf8_lossy(&kept.stderr).contains(&undo), "{kept:?}");
+    drop(cli.json(&["stage", "set", &api, "prod", "variables/v=1", "variables/w-"]));
+
+    drop(cli.json(&canary));
+    drop(cli.json(&["stage", "promote", &api, "prod"]));
+    let restored = cli.json(&["stage", "rollback", &api, "prod", "--restore-variables", "--yes"]);
+    assert_eq!((&restored["deploymentId"], &restored["variables"]["restored"]), (&first.into(), &true.into()));
+    assert_eq!(cli.json(&["stage", "get", &api, "prod"])["variables"], serde_json::json!({"v": "1"}));
+    dev.stop();
+}
+
 /// What the route `/two`, which the second deployment has, answers to many requests.
 async fn statuses(dev: &Dev, api: &str) -> Vec<u16> {
     let path = fixture::route(api, "prod", "/two");
