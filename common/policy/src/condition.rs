@@ -1,20 +1,29 @@
 //! Conditions of statements.
 //!
-//! AWS, "IAM JSON policy elements: Condition operators": of several values one is enough, and of a negated operator none may be it. A
-//! key that a request does not have matches nothing, so that a negated operator holds; with `IfExists` every one does.
+//! AWS, "IAM JSON policy elements: Condition operators". One matching value is enough; a negated operator needs none to match. An absent
+//! key matches nothing, so a negated operator is true for it. Every key has at most one value, so `ForAnyValue:`, `ForAllValues:` and
+//! `IfExists` only decide the result for an absent key.
 
 use std::{cmp::Ordering, net::IpAddr};
 
 use ipnet::IpNet;
-use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+use time::{
+    OffsetDateTime,
+    format_description::well_known::{Iso8601, Rfc3339},
+};
 
-use crate::{pattern::Pattern, policy::Facts};
+use crate::{
+    key::KeyKind,
+    pattern::Pattern,
+    policy::{Facts, Polarity},
+};
 
 /// One key under one operator.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Condition {
     /// In lower case.
     pub(crate) key: Box<str>,
+    pub(crate) kind: KeyKind,
     pub(crate) test: Test,
 }
 
@@ -26,7 +35,7 @@ pub(crate) enum Test {
     /// Whether one of these is it.
     OneOf(Wanted, Otherwise),
     /// Whether none of these is it.
-    NoneOf(Wanted),
+    NoneOf(Wanted, Otherwise),
 }
 
 /// What holds where a request has no such key.
@@ -63,12 +72,12 @@ pub(crate) enum Relation {
 impl Condition {
     pub(crate) fn holds(&self, facts: &dyn Facts) -> bool {
         let found = facts.fact(&self.key);
+        let found = found.as_deref().map(|value| self.kind.normalize(value, Polarity::Restricts));
         match (&self.test, found) {
             (Test::Absent(wanted), found) => found.is_none() == *wanted,
             (Test::OneOf(wanted, _), Some(found)) => wanted.has(&found),
-            (Test::OneOf(_, otherwise), None) => *otherwise == Otherwise::Holds,
-            (Test::NoneOf(wanted), Some(found)) => !wanted.has(&found),
-            (Test::NoneOf(_), None) => true,
+            (Test::NoneOf(wanted, _), Some(found)) => !wanted.has(&found),
+            (Test::OneOf(_, otherwise) | Test::NoneOf(_, otherwise), None) => *otherwise == Otherwise::Holds,
         }
     }
 }
@@ -128,12 +137,13 @@ pub(crate) fn network(text: &str) -> Option<IpNet> {
     text.parse().ok().or_else(address)
 }
 
-/// `2026-12-23T10:00:00Z`, `2026-12-23`, or seconds since the epoch.
+/// Parses seconds since the epoch, or an ISO 8601 time of any precision from a month down. The default time zone is UTC.
 pub(crate) fn instant(text: &str) -> Option<i128> {
     if let Ok(seconds) = text.parse::<i64>() {
         return Some(i128::from(seconds) * 1_000_000_000);
     }
-    let parsed = OffsetDateTime::parse(text, &Rfc3339);
-    let parsed = parsed.or_else(|_| OffsetDateTime::parse(&format!("{text}T00:00:00Z"), &Rfc3339));
-    parsed.ok().map(OffsetDateTime::unix_timestamp_nanos)
+    let completed = |suffix: &str| OffsetDateTime::parse(&format!("{text}{suffix}"), &Iso8601::DEFAULT).ok();
+    let parsed = OffsetDateTime::parse(text, &Rfc3339).ok();
+    let parsed = parsed.or_else(|| ["", "Z", "T00:00:00Z", "-01T00:00:00Z"].into_iter().find_map(completed));
+    parsed.map(OffsetDateTime::unix_timestamp_nanos)
 }

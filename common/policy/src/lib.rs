@@ -1,14 +1,17 @@
-//! IAM policy documents: read once, evaluated for each request.
+//! IAM policy documents: parsed once, evaluated for each request.
 //!
-//! AWS: "IAM JSON policy elements reference". Promise: a deny wins, whatever else a document says; what this crate cannot evaluate is
-//! refused when a document is read, and never passed over. Absent: policy variables (`${aws:username}`), conditions on keys of
-//! several values (`ForAllValues:`, `ForAnyValue:`) and on binary ones, and single sessions of roles as principals.
+//! AWS: "IAM JSON policy elements reference". An explicit deny always wins. A document that cannot be evaluated in full is rejected;
+//! no element is skipped. Not supported: policy variables (`${aws:username}`), `BinaryEquals`, and role sessions as principals.
 
 mod condition;
+mod key;
+mod lint;
 mod pattern;
 mod policy;
 mod principal;
 mod read;
+mod resource;
 
+pub use lint::lint;
 pub use policy::{Asked, Facts, Policy, Ruling, Verdict};
 pub use read::Attached;

@@ -49,6 +49,9 @@ impl Pattern {
     /// The same of ARNs, whose first five parts each have a pattern of their own (`ArnLike`).
     pub(crate) fn matches_arn(&self, arn: &str) -> bool {
         const PARTS: usize = 6;
+        if &*self.text == "*" {
+            return true;
+        }
         let (mut wanted, mut found) = (self.text.splitn(PARTS, ':'), arn.splitn(PARTS, ':'));
         let same = |left: &u8, right: &u8| left == right;
         loop {

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, fmt};
 
-use crate::{condition::Condition, pattern::Pattern, principal::Callers};
+use crate::{condition::Condition, pattern::Pattern, principal::Callers, resource};
 
 /// A policy document.
 #[derive(Debug, Clone, PartialEq)]
@@ -73,6 +73,31 @@ pub(crate) enum Effect {
     Deny,
 }
 
+/// What a match of a value does to the caller. A value whose meaning on AWS is unknown is read so that it fails closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Polarity {
+    /// A match helps the caller: a value in an `Allow`, or a negated value in a `Deny`.
+    Grants,
+    /// A match counts against the caller.
+    Restricts,
+}
+
+impl Polarity {
+    pub(crate) fn new(effect: Effect) -> Self {
+        match effect {
+            Effect::Allow => Self::Grants,
+            Effect::Deny => Self::Restricts,
+        }
+    }
+
+    pub(crate) fn negated(self) -> Self {
+        match self {
+            Self::Grants => Self::Restricts,
+            Self::Restricts => Self::Grants,
+        }
+    }
+}
+
 /// `Action` or `NotAction`, `Resource` or `NotResource`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Scope {
@@ -113,11 +138,30 @@ impl Policy {
 
     /// The same policy with other resources: `renamed` is given each pattern as it was written.
     #[must_use]
-    pub fn with_resources(mut self, renamed: impl Fn(&str) -> String) -> Self {
+    pub fn with_resources(self, renamed: impl Fn(&str) -> String) -> Self {
+        self.map_resources(|pattern, _| renamed(pattern))
+    }
+
+    /// Binds a resource policy to the API with this ARN, whatever partition, region, account and API ID its resources name.
+    #[must_use]
+    pub fn bound_to_api(self, api_arn: &str) -> Self {
+        self.map_resources(|pattern, polarity| resource::bind_to_api(pattern, api_arn, polarity))
+    }
+
+    /// Binds an identity policy to `prefix`, which is `arn:PARTITION:execute-api:REGION:ACCOUNT`. API IDs stay as written.
+    #[must_use]
+    pub fn bound_to_account(self, prefix: &str) -> Self {
+        self.map_resources(|pattern, _| resource::bind_to_account(pattern, prefix))
+    }
+
+    fn map_resources(mut self, renamed: impl Fn(&str, Polarity) -> String) -> Self {
         for statement in &mut self.statements {
-            let (Scope::In(patterns) | Scope::NotIn(patterns)) = &mut statement.resources;
+            let (patterns, polarity) = match &mut statement.resources {
+                Scope::In(patterns) => (patterns, Polarity::new(statement.effect)),
+                Scope::NotIn(patterns) => (patterns, Polarity::new(statement.effect).negated()),
+            };
             for pattern in patterns {
-                *pattern = Pattern::new(&renamed(pattern.as_str()));
+                *pattern = Pattern::new(&renamed(pattern.as_str(), polarity));
             }
         }
         self

@@ -7,9 +7,10 @@ mod condition;
 use serde_json::{Map, Value};
 use sluice_model::Diagnostics;
 
+pub(crate) use self::condition::values_of;
 use crate::{
     pattern::Pattern,
-    policy::{Effect, Policy, Scope, Statement},
+    policy::{Effect, Polarity, Policy, Scope, Statement},
     principal::{Callers, Principal},
 };
 
@@ -20,6 +21,21 @@ pub enum Attached {
     ToCaller,
     /// What is called: each statement says whom it is about.
     ToResource,
+}
+
+/// Who wrote a document.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Author {
+    /// A person, for whom an empty or null element is probably a mistake.
+    Operator,
+    /// An authorizer function. Serializers write null for unset fields, and AWS's Java blueprint emits a statement without resources.
+    Authorizer,
+}
+
+impl Author {
+    fn element<'v>(self, elements: &'v Map<String, Value>, name: &str) -> Option<&'v Value> {
+        elements.get(name).filter(|value| self == Self::Operator || !value.is_null())
+    }
 }
 
 /// The elements of a document, and of a statement.
@@ -34,13 +50,26 @@ impl Policy {
     /// # Errors
     /// Everything that is wrong with it or cannot be evaluated, with the paths of its elements.
     pub fn read(document: &Value, attached: Attached) -> Result<Self, Diagnostics> {
+        Self::parse(document, attached, Author::Operator)
+    }
+
+    /// Reads the `policyDocument` of an authorizer's response. A null element counts as absent, and an empty `Action` or `Resource`
+    /// list matches nothing.
+    ///
+    /// # Errors
+    /// As [`Policy::read`].
+    pub fn from_authorizer(document: &Value) -> Result<Self, Diagnostics> {
+        Self::parse(document, Attached::ToCaller, Author::Authorizer)
+    }
+
+    fn parse(document: &Value, attached: Attached, author: Author) -> Result<Self, Diagnostics> {
         let mut problems = Diagnostics::new();
         let Value::Object(elements) = document else {
             problems.error("invalid-policy", "", "expected an object with statements");
             return Err(problems);
         };
         known_only(elements, &ELEMENTS, "", &mut problems);
-        if let Some(version) = elements.get("Version")
+        if let Some(version) = author.element(elements, "Version")
             && !VERSIONS.into_iter().any(|known| version == known)
         {
             let message = format!("expected {}, found {version}", VERSIONS[0]);
@@ -49,6 +78,7 @@ impl Policy {
         let statements = match elements.get("Statement") {
             Some(Value::Array(statements)) => statements.as_slice(),
             Some(one @ Value::Object(_)) => std::slice::from_ref(one),
+            Some(Value::Null) if author == Author::Authorizer => &[],
             _ => {
                 problems.error("invalid-policy", "Statement", "expected a statement or a list of them");
                 &[]
@@ -56,7 +86,7 @@ impl Policy {
         };
         let statements = statements.iter().enumerate().filter_map(|(place, statement)| {
             let mut found = Diagnostics::new();
-            let read = Reader { attached, problems: &mut found }.statement(place + 1, statement);
+            let read = Reader { attached, author, problems: &mut found }.statement(place + 1, statement);
             problems.absorb(&format!("Statement[{place}]"), found);
             read
         });
@@ -67,6 +97,7 @@ impl Policy {
 
 struct Reader<'a> {
     attached: Attached,
+    author: Author,
     problems: &'a mut Diagnostics,
 }
 
@@ -88,7 +119,8 @@ impl Reader<'_> {
         let callers = self.callers(elements);
         let actions = self.scope(elements, "Action", "NotAction");
         let resources = self.scope(elements, "Resource", "NotResource");
-        let conditions = condition::read(elements.get("Condition"), self.problems);
+        let polarity = Polarity::new(effect.unwrap_or(Effect::Deny));
+        let conditions = condition::read(self.author.element(elements, "Condition"), polarity, self.problems);
         Some(Statement {
             number,
             sid: elements.get("Sid").and_then(Value::as_str).filter(|sid| !sid.is_empty()).map(Into::into),
@@ -101,7 +133,7 @@ impl Reader<'_> {
     }
 
     fn callers(&mut self, elements: &Map<String, Value>) -> Option<Callers> {
-        let (of, but) = (elements.get("Principal"), elements.get("NotPrincipal"));
+        let (of, but) = (self.author.element(elements, "Principal"), self.author.element(elements, "NotPrincipal"));
         match (self.attached, of, but) {
             (Attached::ToCaller, None, None) => Some(Callers::Anyone),
             (Attached::ToResource, Some(principal), None) => {
@@ -155,7 +187,7 @@ impl Reader<'_> {
     }
 
     fn scope(&mut self, elements: &Map<String, Value>, within: &str, without: &str) -> Option<Scope> {
-        let (at, found) = match (elements.get(within), elements.get(without)) {
+        let (at, found) = match (self.author.element(elements, within), self.author.element(elements, without)) {
             (Some(found), None) => (within, found),
             (None, Some(found)) => (without, found),
             _ => {
@@ -163,7 +195,9 @@ impl Reader<'_> {
                 return None;
             }
         };
-        let Some(found) = texts(found).filter(|texts| !texts.is_empty()) else {
+        // An empty `NotResource` would match everything.
+        let may_be_empty = self.author == Author::Authorizer && at == within;
+        let Some(found) = texts(found).filter(|texts| may_be_empty || !texts.is_empty()) else {
             self.problems.error("invalid-policy", at, "expected a text or a list of texts");
             return None;
         };
@@ -174,7 +208,7 @@ impl Reader<'_> {
 }
 
 /// A text as a list of one, or a list of texts.
-fn texts(value: &Value) -> Option<Vec<&str>> {
+pub(crate) fn texts(value: &Value) -> Option<Vec<&str>> {
     match value {
         Value::String(text) => Some(vec![text]),
         Value::Array(items) => items.iter().map(Value::as_str).collect(),

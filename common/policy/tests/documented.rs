@@ -169,7 +169,7 @@ fn what_is_not_understood_is_refused_where_it_stands() {
         {"Effect": "Allow", "Principal": "*", "Action": "*"},
         {"Effect": "Deny", "Action": "*", "Resource": "*", "Condition": {
             "IpAddress": {"aws:SourceIp": "everywhere"},
-            "ForAllValues:StringEquals": {"aws:TagKeys": "a"},
+            "BinaryEquals": {"aws:TagKeys": "YQ=="},
             "NumericNotLessThan": {"aws:username": 1},
             "Null": {"aws:username": ["true", "false"]},
             "Bool": "true",
@@ -190,7 +190,7 @@ fn what_is_not_understood_is_refused_where_it_stands() {
             "Statement[3].Principal",
             "Statement[3].Resource",
             "Statement[4].Condition.IpAddress[\"aws:SourceIp\"]",
-            "Statement[4].Condition.ForAllValues:StringEquals[\"aws:TagKeys\"]",
+            "Statement[4].Condition.BinaryEquals[\"aws:TagKeys\"]",
             "Statement[4].Condition.NumericNotLessThan[\"aws:username\"]",
             "Statement[4].Condition.Null[\"aws:username\"]",
             "Statement[4].Condition.Bool",

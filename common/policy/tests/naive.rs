@@ -1,27 +1,70 @@
-//! Random policies and requests, judged also by an evaluator that is too simple to be wrong.
+//! Seeded property tests: random policies and requests, evaluated by the crate and by a naive evaluator.
+//!
+//! The naive evaluator sees a policy and a request as AWS would, in one account. The crate sees the same policy, bound to a cluster
+//! with another region, account and API ID. Both must reach the same verdict.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use proptest::{prelude::*, sample::select};
+use proptest::{
+    prelude::*,
+    sample::select,
+    test_runner::{RngAlgorithm, TestRng, TestRunner},
+};
 use serde_json::{Map, Value, json};
 use sluice_policy::{Asked, Attached, Facts, Policy, Verdict};
 
-struct Known(BTreeMap<String, String>);
+const CASES: u32 = 2_000;
+const ACTION: &str = "execute-api:Invoke";
 
-impl Facts for Known {
+/// Where a request is made. The IDs share no letter with the generated paths, so that a wildcard pattern cannot match one by chance.
+struct Site {
+    api_arn: &'static str,
+    account: &'static str,
+}
+
+const AWS: Site = Site { api_arn: "arn:aws:execute-api:eu-west-1:123456789012:q1q2q3q4q5", account: "123456789012" };
+const LOCAL: Site = Site { api_arn: "arn:aws:execute-api:us-east-1:210987654321:z9z8z7z6z5", account: "210987654321" };
+
+#[derive(Debug, Clone)]
+struct Request {
+    /// `/STAGE/METHOD/PATH`.
+    method: String,
+    /// `user/NAME` or `role/NAME`; `None` for an anonymous caller.
+    caller: Option<&'static str>,
+    user_agent: Option<String>,
+    /// The last byte of an address in 192.0.2.0/24, and also the time in seconds.
+    number: u8,
+}
+
+struct Context(BTreeMap<&'static str, String>);
+
+impl Facts for Context {
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
         self.0.get(key).map(|value| value.as_str().into())
     }
 }
 
-/// The definition of a pattern, letter by letter.
+impl Request {
+    fn context(&self, site: &Site) -> Context {
+        let keys = [
+            ("aws:principalarn", self.caller.map(|caller| format!("arn:aws:iam::{}:{caller}", site.account))),
+            ("aws:principalaccount", self.caller.map(|_| site.account.to_owned())),
+            ("aws:useragent", self.user_agent.clone()),
+            ("aws:sourceip", Some(format!("192.0.2.{}", self.number))),
+            ("aws:epochtime", Some(self.number.to_string())),
+        ];
+        Context(keys.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+    }
+}
+
+/// The definition of a wildcard pattern.
 fn is_like(pattern: &[char], text: &[char]) -> bool {
-    match (pattern.split_first(), text.split_first()) {
-        (None, None) => true,
-        (Some(('*', rest)), None) => is_like(rest, text),
-        (Some(('*', rest)), Some((_, left))) => is_like(rest, text) || is_like(pattern, left),
-        (Some((letter, rest)), Some((found, left))) => (*letter == '?' || letter == found) && is_like(rest, left),
-        _ => false,
+    match pattern.split_first() {
+        None => text.is_empty(),
+        Some(('*', rest)) => (0..=text.len()).any(|skipped| is_like(rest, &text[skipped..])),
+        Some((letter, rest)) => {
+            text.first().is_some_and(|found| *letter == '?' || letter == found) && is_like(rest, &text[1..])
+        }
     }
 }
 
@@ -29,86 +72,153 @@ fn matches(pattern: &str, text: &str) -> bool {
     is_like(&pattern.chars().collect::<Vec<_>>(), &text.chars().collect::<Vec<_>>())
 }
 
-fn texts(value: &Value) -> Vec<&str> {
-    value
-        .as_array()
-        .map_or_else(|| vec![value.as_str().unwrap()], |all| all.iter().map(|one| one.as_str().unwrap()).collect())
+fn texts(value: &Value) -> impl Iterator<Item = &str> {
+    value.as_array().unwrap().iter().map(|one| one.as_str().unwrap())
 }
 
-/// What a statement says of a text, by an element or its negated form.
-fn covers(statement: &Value, element: &str, text: &str) -> bool {
-    let any = |patterns: &Value| texts(patterns).iter().any(|pattern| matches(pattern, text));
-    statement.get(element).map_or_else(|| !any(&statement[format!("Not{element}")]), any)
-}
-
-fn holds(operator: &str, values: &Value, found: Option<&String>) -> bool {
-    let values = texts(values);
-    let Some(found) = found else { return operator.contains("Not") || operator.ends_with("IfExists") };
-    let same = |wanted: &&str| match operator {
-        "StringEquals" | "StringNotEquals" | "StringEqualsIfExists" => wanted == found,
-        _ => matches(wanted, found),
-    };
-    values.iter().any(same) != operator.contains("Not")
-}
-
-fn expected(document: &Value, resource: &str, facts: &BTreeMap<String, String>) -> Verdict {
-    let about = |effect: &str| {
-        document["Statement"].as_array().unwrap().iter().any(|statement| {
-            let mut conditions = statement["Condition"].as_object().unwrap().iter();
-            statement["Effect"] == effect
-                && covers(statement, "Action", "execute-api:Invoke")
-                && covers(statement, "Resource", resource)
-                && conditions.all(|(operator, keys)| {
-                    keys.as_object().unwrap().iter().all(|(key, values)| holds(operator, values, facts.get(key)))
-                })
-        })
-    };
-    if about("Deny") {
-        Verdict::Denied
-    } else if about("Allow") {
-        Verdict::Allowed
-    } else {
-        Verdict::Silent
+/// Evaluates an element such as `Action`, or its negated form.
+fn covers(statement: &Value, element: &str, is_match: impl Fn(&Value) -> bool) -> bool {
+    match (statement.get(element), statement.get(format!("Not{element}"))) {
+        (Some(values), _) => is_match(values),
+        (None, Some(values)) => !is_match(values),
+        (None, None) => true,
     }
 }
 
-fn pattern() -> impl Strategy<Value = String> {
-    prop_oneof![3 => "[ab*?/ä]{0,6}", 1 => Just("*".to_owned())]
+fn holds(operator: &str, values: &Value, found: Option<&str>) -> bool {
+    if operator == "Null" {
+        return texts(values).eq([found.is_none().to_string()]);
+    }
+    let name = operator.rsplit(':').next().unwrap().trim_end_matches("IfExists");
+    let compare = |found: &str, value: &str| match name.replace("Not", "").as_str() {
+        "StringEquals" => value == found,
+        "StringLike" | "ArnLike" | "ArnEquals" => matches(value, found),
+        "NumericLessThan" | "DateLessThan" => found.parse::<u8>().unwrap() < value.parse().unwrap(),
+        "NumericEquals" => found == value,
+        "IpAddress" => {
+            let last = |address: &str| address.rsplit('.').next().unwrap().parse::<u8>().unwrap();
+            last(found) / 4 == last(value.trim_end_matches("/30")) / 4
+        }
+        other => panic!("{other}"),
+    };
+    let test = |found: &str| texts(values).any(|value| compare(found, value)) != name.contains("Not");
+    match found {
+        None if operator.ends_with("IfExists") => true,
+        _ if operator.starts_with("ForAllValues:") => found.into_iter().all(test),
+        _ if operator.starts_with("ForAnyValue:") => found.into_iter().any(test),
+        _ => found.map_or(name.contains("Not"), test),
+    }
 }
 
-fn statement() -> impl Strategy<Value = Value> {
-    let patterns =
-        || prop_oneof![pattern().prop_map(Value::from), prop::collection::vec(pattern(), 1..3).prop_map(Value::from)];
-    const OPERATORS: [&str; 5] =
-        ["StringEquals", "StringNotEquals", "StringLike", "StringNotLike", "StringEqualsIfExists"];
-    let condition = (select(&OPERATORS[..]), select(&["aws:username", "aws:userid"][..]), patterns());
-    let action = select(&["*", "execute-api:*", "execute-api:Invoke", "s3:*"][..]);
-    let names = (select(&["Action", "NotAction"][..]), select(&["Resource", "NotResource"][..]));
-    let effect = select(&["Allow", "Deny"][..]);
-    (effect, names, action, patterns(), prop::collection::vec(condition, 0..3)).prop_map(
-        |(effect, (of_action, of_resource), action, resource, conditions)| {
-            let mut all = Map::new();
+fn expected(statements: &[Value], request: &Request) -> Verdict {
+    let (context, arn) = (request.context(&AWS), format!("{}{}", AWS.api_arn, request.method));
+    let value = |key: &str| context.0.get(key).map(String::as_str);
+    let expanded = |pattern: &str| {
+        pattern.strip_prefix("execute-api:").map_or(pattern.to_owned(), |rest| format!("{}{rest}", AWS.api_arn))
+    };
+    let applies = |statement: &&Value| {
+        let is_caller = |name: &str| name == "*" || Some(name) == value("aws:principalarn");
+        covers(statement, "Principal", |names| texts(&names["AWS"]).any(is_caller))
+            && covers(statement, "Action", |patterns| texts(patterns).any(|pattern| matches(pattern, ACTION)))
+            && covers(statement, "Resource", |patterns| texts(patterns).any(|one| matches(&expanded(one), &arn)))
+            && statement["Condition"].as_object().unwrap().iter().all(|(operator, keys)| {
+                keys.as_object().unwrap().iter().all(|(key, values)| holds(operator, values, value(key)))
+            })
+    };
+    let effects: Vec<&str> = statements.iter().filter(applies).map(|one| one["Effect"].as_str().unwrap()).collect();
+    match (effects.contains(&"Deny"), effects.is_empty()) {
+        (true, _) => Verdict::Denied,
+        (false, false) => Verdict::Allowed,
+        (false, true) => Verdict::Silent,
+    }
+}
+
+/// A strategy for one or two texts that match a regular expression.
+fn list(expression: &str) -> BoxedStrategy<Value> {
+    prop::collection::vec(prop::string::string_regex(expression).unwrap(), 1..3).prop_map(Value::from).boxed()
+}
+
+fn condition() -> impl Strategy<Value = (String, &'static str, Value)> {
+    let kind = |operators: &str, key: &'static str, values: &str| {
+        let operator = format!("(ForAnyValue:|ForAllValues:)?({operators})(IfExists)?");
+        (prop::string::string_regex(&operator).unwrap(), Just(key), list(values))
+    };
+    let strings = "String(Not)?(Equals|Like)";
+    let keys = select(&["aws:useragent", "aws:principalarn", "aws:principalorgid"][..]);
+    prop_oneof![
+        kind(strings, "aws:useragent", "[kä*?]{0,3}"),
+        kind(strings, "aws:principalorgid", "o-1"),
+        kind(strings, "aws:principalaccount", r"123456789012|1234\*|anonymous"),
+        kind(
+            "(String|Arn)(Not)?(Equals|Like)",
+            "aws:principalarn",
+            r"arn:aws:iam::(123456789012|\*|12\*):(\*|(user|role)/(ann|bob|a\*))",
+        ),
+        kind("(Not)?IpAddress", "aws:sourceip", r"192\.0\.2\.[048]/30"),
+        kind("NumericLessThan|DateLessThan|Numeric(Not)?Equals", "aws:epochtime", "[0-9]"),
+        (keys, any::<bool>()).prop_map(|(key, absent)| ("Null".to_owned(), key, json!([absent.to_string()]))),
+    ]
+}
+
+/// A statement whose resources have these patterns in the position of the API ID, or take one of the `other` forms.
+fn statement(api_ids: &str, other: &str) -> impl Strategy<Value = Value> + use<> {
+    let prefix = r"arn:(aws|\*):execute-api:(eu-west-1|eu-\*|\*):(123456789012|\*)";
+    let truncated = r"\*|arn:aws:execute-api:\*|arn:aws:execute-api:eu-west-1:\*";
+    let path = r"(/\*|/k|/GET|/m|/ä|/\?|\*|k\*){1,3}";
+    let resources = list(&format!("({prefix}:({api_ids})|{truncated}|{other}){path}"));
+    let actions = list(r"\*|execute-api:\*|execute-api:Invoke|s3:\*");
+    let names = (select(&["Action", "Action", "NotAction"][..]), select(&["Resource", "Resource", "NotResource"][..]));
+    let conditions = prop::collection::vec(condition(), 0..2);
+    (select(&["Allow", "Deny"][..]), names, actions, resources, conditions).prop_map(
+        |(effect, (action, resource), actions, resources, conditions)| {
+            let mut operators = Map::new();
             for (operator, key, values) in conditions {
-                all.entry(operator).or_insert_with(|| json!({}))[key] = values;
+                operators.entry(operator).or_insert_with(|| json!({}))[key] = values;
             }
-            json!({"Effect": effect, of_action: action, of_resource: resource, "Condition": all})
+            json!({"Effect": effect, action: actions, resource: resources, "Condition": operators})
         },
     )
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+fn request() -> impl Strategy<Value = Request> {
+    let caller = prop::option::of(select(&["user/ann", "user/bob", "role/ann"][..]));
+    ("/[km]/(GET|PUT)(/[kmä]{1,2}){1,2}", caller, prop::option::of("[kä]{0,3}"), 0..10_u8)
+        .prop_map(|(method, caller, user_agent, number)| Request { method, caller, user_agent, number })
+}
 
-    #[test]
-    fn a_policy_says_what_its_statements_say_one_by_one(
-        statements in prop::collection::vec(statement(), 0..5),
-        resource in "[ab/ä]{0,7}",
-        facts in prop::collection::btree_map("[kl]", "[ab]{0,3}", 0..3),
-    ) {
-        let document = json!({"Statement": statements});
-        let policy = Policy::read(&document, Attached::ToCaller).unwrap();
-        let known = Known(facts.clone());
-        let verdict = policy.judge(&Asked { action: "execute-api:Invoke", resource: &resource, facts: &known });
-        prop_assert_eq!(verdict, expected(&document, &resource, &facts));
-    }
+/// Compares both evaluators, and checks that the generated cases reach every verdict.
+fn compare(statement: impl Strategy<Value = Value>, compile: impl Fn(&Value) -> Policy) {
+    let config = ProptestConfig { cases: CASES, failure_persistence: None, ..ProptestConfig::default() };
+    let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
+    let counts = std::cell::RefCell::new(BTreeMap::new());
+    let outcome = runner.run(&(prop::collection::vec(statement, 1..4), request()), |(statements, request)| {
+        let policy = compile(&json!({"Statement": statements}));
+        let (resource, facts) = (format!("{}{}", LOCAL.api_arn, request.method), request.context(&LOCAL));
+        let verdict = policy.judge(&Asked { action: ACTION, resource: &resource, facts: &facts });
+        *counts.borrow_mut().entry(verdict.as_str()).or_insert(0) += 1;
+        prop_assert_eq!(verdict, expected(&statements, &request));
+        Ok(())
+    });
+    outcome.unwrap();
+    let counts = counts.into_inner();
+    assert!(counts.len() == 3 && counts.values().all(|count| *count > CASES / 20), "{counts:?}");
+}
+
+#[test]
+fn a_resource_policy_bound_to_an_api_decides_as_on_aws() {
+    let principals = list(r"\*|arn:aws:iam::123456789012:(user|role)/(ann|bob)");
+    let element = select(&["Principal", "Principal", "NotPrincipal"][..]);
+    let statement = statement(r"q1q2q3q4q5|\*|\?{10}", "execute-api:|arn:aws:s3:::bucket");
+    let statement = (statement, element, principals).prop_map(|(mut statement, element, names)| {
+        statement[element] = json!({"AWS": names});
+        statement
+    });
+    compare(statement, |document| Policy::read(document, Attached::ToResource).unwrap().bound_to_api(LOCAL.api_arn));
+}
+
+#[test]
+fn an_identity_policy_bound_to_the_cluster_decides_as_on_aws() {
+    let (prefix, _) = LOCAL.api_arn.rsplit_once(':').unwrap();
+    let statement = statement(r"\*|\?{10}|other00000", "arn:aws:s3:::bucket");
+    compare(statement, |document| Policy::read(document, Attached::ToCaller).unwrap().bound_to_account(prefix));
 }

@@ -6,33 +6,16 @@ use sluice_model::{Diagnostic, Diagnostics};
 use super::no_variable;
 use crate::{
     condition::{Condition, Otherwise, Relation, Test, Wanted, instant, network, number, truth},
+    key::{KeyKind, SUPPLIED},
     pattern::Pattern,
+    policy::Polarity,
 };
 
 /// What may stand behind `Not` in the name of an operator.
 const NEGATED: [&str; 4] = ["Equals", "EqualsIgnoreCase", "Like", "IpAddress"];
 
-/// The keys that a request has, or may have, in lower case: AWS does not look at their case.
-const KEYS: [&str; 15] = [
-    "aws:currenttime",
-    "aws:epochtime",
-    "aws:principalaccount",
-    "aws:principalarn",
-    "aws:principaltype",
-    "aws:referer",
-    "aws:requestedregion",
-    "aws:securetransport",
-    "aws:sourceip",
-    "aws:sourcevpc",
-    "aws:sourcevpce",
-    "aws:useragent",
-    "aws:userid",
-    "aws:username",
-    "aws:vpcsourceip",
-];
-
 /// Reads the element `Condition`; one that is wrong is left out beside its diagnostic.
-pub(super) fn read(element: Option<&Value>, problems: &mut Diagnostics) -> Box<[Condition]> {
+pub(super) fn read(element: Option<&Value>, polarity: Polarity, problems: &mut Diagnostics) -> Box<[Condition]> {
     let mut conditions = Vec::new();
     let operators = match element {
         None => return Box::default(),
@@ -50,18 +33,15 @@ pub(super) fn read(element: Option<&Value>, problems: &mut Diagnostics) -> Box<[
         };
         for (key, values) in keys {
             let at = format!("{at}[{key:?}]");
-            if !KEYS.contains(&&*key.to_ascii_lowercase()) {
-                let message = format!(
-                    "the condition key {key} is not known here: a statement with it would never hold, or always"
-                );
-                problems.push(
-                    Diagnostic::error("not-supported-yet", at.as_str(), message)
-                        .hint(format!("known are {}", KEYS.join(", "))),
-                );
+            let Some(kind) = KeyKind::new(key) else {
+                let message =
+                    format!("unknown condition key {key}: a condition on it would be always true or always false");
+                let hint = format!("requests have these keys: {}", SUPPLIED.join(", "));
+                problems.push(Diagnostic::error("not-supported-yet", at.as_str(), message).hint(hint));
                 continue;
-            }
-            match values_of(values).map(|values| test(operator, &values)) {
-                Some(Ok(test)) => conditions.push(Condition { key: key.to_ascii_lowercase().into(), test }),
+            };
+            match values_of(values).map(|values| test(operator, &values, kind, polarity)) {
+                Some(Ok(test)) => conditions.push(Condition { key: key.to_ascii_lowercase().into(), kind, test }),
                 Some(Err((code, message))) => problems.push(Diagnostic::error(code, at.as_str(), message)),
                 None => problems.error("invalid-policy", at.as_str(), "expected a value or a list of values"),
             }
@@ -74,7 +54,7 @@ pub(super) fn read(element: Option<&Value>, problems: &mut Diagnostics) -> Box<[
 }
 
 /// Values as texts: AWS takes numbers and truths with quotes and without.
-fn values_of(value: &Value) -> Option<Vec<String>> {
+pub(crate) fn values_of(value: &Value) -> Option<Vec<String>> {
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
@@ -88,22 +68,29 @@ fn values_of(value: &Value) -> Option<Vec<String>> {
 }
 
 /// The test of an operator, or the code and the text of what is wrong.
-fn test(operator: &str, values: &[String]) -> Result<Test, (&'static str, String)> {
-    let (name, otherwise) = match operator.strip_suffix("IfExists") {
-        Some(name) => (name, Otherwise::Holds),
-        None => (operator, Otherwise::Fails),
-    };
-    if name == "Null" && otherwise == Otherwise::Fails {
+fn test(operator: &str, values: &[String], kind: KeyKind, polarity: Polarity) -> Result<Test, (&'static str, String)> {
+    if operator == "Null" {
         return match parsed(values, truth, "true or false")?[..] {
             [absent] => Ok(Test::Absent(absent)),
             _ => Err(("invalid-policy", "expected one of true and false".to_owned())),
         };
     }
+    let (name, if_absent) = match operator.split_once(':') {
+        Some(("ForAllValues", name)) => (name, Some(Otherwise::Holds)),
+        Some(("ForAnyValue", name)) => (name, Some(Otherwise::Fails)),
+        _ => (operator, None),
+    };
+    let (name, if_absent) =
+        name.strip_suffix("IfExists").map_or((name, if_absent), |name| (name, Some(Otherwise::Holds)));
+    let normalized =
+        |polarity| values.iter().map(|value| kind.normalize(value, polarity).into_owned()).collect::<Vec<_>>();
     // `StringNotLike` is the opposite of `StringLike`.
-    let negated = name.split_once("Not").filter(|(_, rest)| NEGATED.contains(rest));
-    Ok(match negated {
-        Some((kind, rest)) => Test::NoneOf(wanted(&format!("{kind}{rest}"), operator, values)?),
-        None => Test::OneOf(wanted(name, operator, values)?, otherwise),
+    Ok(match name.split_once("Not").filter(|(_, rest)| NEGATED.contains(rest)) {
+        Some((family, rest)) => {
+            let values = wanted(&format!("{family}{rest}"), operator, &normalized(polarity.negated()))?;
+            Test::NoneOf(values, if_absent.unwrap_or(Otherwise::Holds))
+        }
+        None => Test::OneOf(wanted(name, operator, &normalized(polarity))?, if_absent.unwrap_or(Otherwise::Fails)),
     })
 }
 
@@ -141,7 +128,7 @@ fn relation(text: &str) -> Option<Relation> {
 }
 
 fn unknown(operator: &str) -> (&'static str, String) {
-    if operator.starts_with("ForA") || operator.starts_with("Binary") {
+    if operator.contains("Binary") {
         return ("not-supported-yet", format!("the operator {operator} is not evaluated yet"));
     }
     ("invalid-policy", format!("expected an operator such as IpAddress or StringEquals, found {operator:?}"))

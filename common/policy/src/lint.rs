@@ -1,0 +1,169 @@
+//! Checks of a new policy: finds statements that are readable but do not do what they appear to do.
+//!
+//! Stored policies are never subject to these checks.
+
+mod duplicates;
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value};
+use sluice_model::{Diagnostic, Diagnostics, iam::ACCOUNT};
+
+use crate::{
+    key::{KeyKind, selects_by_path},
+    pattern::Pattern,
+    read::{Attached, texts, values_of},
+    resource::{ApiId, SHORT_FORM, Shape},
+};
+
+/// The actions that requests are authorized for.
+const ACTIONS: [&str; 2] = ["execute-api:Invoke", "execute-api:InvalidateCache"];
+
+/// Checks the JSON text of a new policy, in addition to [`Policy::read`](crate::Policy::read).
+///
+/// `account_id` is the cluster's account ID, if one is set.
+pub fn lint(text: &str, attached: Attached, account_id: Option<&str>) -> Diagnostics {
+    let mut problems = Diagnostics::new();
+    if let Some(name) = duplicates::first(text) {
+        let message = format!("the key {name:?} appears twice in one object, and only one value can apply");
+        problems.push(Diagnostic::error("invalid-policy", "", message).hint("merge the two"));
+    }
+    let document = serde_json::from_str::<Value>(text).unwrap_or_default();
+    let statements = match &document["Statement"] {
+        Value::Array(statements) => statements.as_slice(),
+        one => std::slice::from_ref(one),
+    };
+    let mut accounts = BTreeSet::new();
+    for (index, statement) in statements.iter().enumerate() {
+        let mut linter = Linter { statement, accounts: &mut accounts, problems: Diagnostics::new() };
+        linter.conditions();
+        // An identity policy may also be about other services.
+        if attached == Attached::ToResource {
+            linter.principals();
+            linter.actions();
+            linter.resources();
+        }
+        problems.absorb(&format!("Statement[{index}]"), linter.problems);
+    }
+    accounts.extend(account_id.map(str::to_owned));
+    if accounts.len() > 1 {
+        let accounts = accounts.into_iter().collect::<Vec<_>>().join(", ");
+        let message = format!("the accounts {accounts} all stand for this cluster, which is a single account");
+        let hint = "distinguish callers by user or role name";
+        problems.push(Diagnostic::warning("policy-accounts-merged", "", message).hint(hint));
+    }
+    problems
+}
+
+struct Linter<'a> {
+    statement: &'a Value,
+    /// The account IDs that the policy uses to identify callers.
+    accounts: &'a mut BTreeSet<String>,
+    problems: Diagnostics,
+}
+
+impl Linter<'_> {
+    fn principals(&mut self) {
+        let statement = self.statement;
+        for element in ["Principal", "NotPrincipal"] {
+            for name in texts(&statement[element]["AWS"]).unwrap_or_default() {
+                self.note_account(name);
+                let identity = name.splitn(6, ':').nth(5).unwrap_or(name);
+                if name != "*" && identity.contains(['*', '?']) {
+                    let message = format!("a principal cannot contain a wildcard, found {name:?}");
+                    let hint = "use the principal \"*\" and an ArnLike condition on aws:PrincipalArn";
+                    self.problems.push(Diagnostic::error("invalid-policy", element, message).hint(hint));
+                } else if !(matches!(identity, "*" | "root")
+                    || identity.contains('/')
+                    || (!name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit())))
+                {
+                    let message = format!("the principal {name:?} matches no caller");
+                    let hint = "use an account ID, or the ARN of a user or role";
+                    self.problems.push(Diagnostic::warning("policy-never-matches", element, message).hint(hint));
+                }
+            }
+        }
+    }
+
+    fn actions(&mut self) {
+        let Some(actions) = texts(&self.statement["Action"]) else { return };
+        let is_used = |action: &&str| ACTIONS.iter().any(|known| Pattern::new(action).matches_any_case(known));
+        if !actions.iter().any(is_used) {
+            let message = format!("the statement has no effect: its actions match neither {}", ACTIONS.join(" nor "));
+            self.problems.warning("policy-never-matches", "Action", message);
+        }
+    }
+
+    fn resources(&mut self) {
+        let statement = self.statement;
+        for element in ["Resource", "NotResource"] {
+            for pattern in texts(&statement[element]).unwrap_or_default() {
+                let (is_void, is_partial) = match (pattern.strip_prefix(SHORT_FORM), Shape::new(pattern)) {
+                    (Some(rest), _) => (rest == "/" || !rest.starts_with(['/', '*']), false),
+                    (None, Shape::Complete(resource)) => {
+                        let (kind, _, rest) = ApiId::split(resource);
+                        // In `*d4e5/prod` the letters may be the end of an ID.
+                        let has_suffix =
+                            rest.split_once('/').is_some_and(|(id, _)| id.ends_with(char::is_alphanumeric));
+                        (rest.is_empty(), kind == ApiId::Partial || has_suffix)
+                    }
+                    (None, Shape::Truncated(..)) => (false, false),
+                    (None, Shape::Other) => (!pattern.starts_with('*'), false),
+                };
+                let hint = "write execute-api:/STAGE/METHOD/PATH, with * for any part";
+                if is_void {
+                    let message = format!("the resource {pattern:?} matches no request");
+                    self.problems.push(Diagnostic::warning("policy-never-matches", element, message).hint(hint));
+                } else if is_partial {
+                    let message =
+                        format!("{pattern:?} contains part of an API ID, and this API's ID differs from AWS's");
+                    self.problems.push(Diagnostic::warning("policy-partial-api-id", element, message).hint(hint));
+                }
+            }
+        }
+    }
+
+    fn conditions(&mut self) {
+        let statement = self.statement;
+        for (operator, keys) in statement["Condition"].as_object().into_iter().flatten() {
+            for (key, values) in keys.as_object().map(Map::iter).into_iter().flatten() {
+                let at = format!("Condition.{operator}[{key:?}]");
+                let values = values_of(values).unwrap_or_default();
+                match KeyKind::new(key) {
+                    Some(KeyKind::AlwaysAbsent) => {
+                        let message = format!("no request has the key {key} here, so it is evaluated as absent");
+                        let hint = "negated, IfExists and ForAllValues conditions on it are true; the others are false";
+                        self.problems.push(Diagnostic::warning("policy-key-absent", at, message).hint(hint));
+                    }
+                    Some(KeyKind::Account) => values.iter().for_each(|value| self.note_account(value)),
+                    Some(KeyKind::PrincipalArn) => values.iter().for_each(|value| self.principal_arn(value, &at)),
+                    Some(KeyKind::Plain) | None => {}
+                }
+            }
+        }
+    }
+
+    fn principal_arn(&mut self, pattern: &str, at: &str) {
+        self.note_account(pattern);
+        if pattern.contains(":assumed-role/") {
+            let message = format!("{pattern:?} matches no caller: aws:PrincipalArn holds the role's ARN, as on AWS");
+            let hint = "write arn:aws:iam::ACCOUNT:role/NAME";
+            self.problems.push(Diagnostic::warning("policy-never-matches", at, message).hint(hint));
+        } else if selects_by_path(pattern) {
+            let message = format!(
+                "users and roles have no paths here, so {pattern:?} matches all of them where it restricts access and none \
+                 where it grants access"
+            );
+            let hint = "select them by name or by aws:PrincipalTag";
+            self.problems.push(Diagnostic::warning("policy-iam-path", at, message).hint(hint));
+        }
+    }
+
+    /// Records the account of an ARN or a bare account ID.
+    fn note_account(&mut self, text: &str) {
+        let account = text.split(':').nth(4).unwrap_or(text);
+        if account.len() == ACCOUNT.len() && account != ACCOUNT && account.bytes().all(|byte| byte.is_ascii_digit()) {
+            self.accounts.insert(account.to_owned());
+        }
+    }
+}
