@@ -44,7 +44,10 @@ impl Issuer {
     /// emulates Cognito issues its tokens in the name of AWS, and so does a mirror of its keys.
     pub fn is_named(&self, name: &str) -> bool {
         let name = name.trim_end_matches('/');
-        name == &*self.url || name == &*self.pool
+        // Cognito also issues tokens under `https://issuer-cognito-idp.REGION.amazonaws.com/POOL`.
+        let is_updated_form =
+            name.strip_prefix("https://issuer-").is_some_and(|rest| self.pool.strip_prefix("https://") == Some(rest));
+        name == &*self.url || name == &*self.pool || is_updated_form
     }
 }
 
@@ -107,6 +110,8 @@ mod tests {
         assert!(named("http://login:8080/realms/shop/"));
         assert!(named("https://cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Own"), "as an emulator of Cognito is");
         assert!(!named(aws) && !named(""));
+        assert!(named("https://issuer-cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Own"));
+        assert!(!named("https://issuer-cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Aws"));
         assert!(issuer("arn:aws:cognito-idp:eu-west-1:123456789012:userpool/").is_err());
         assert!(issuer("eu-west-1_Own").is_err());
     }

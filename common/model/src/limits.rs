@@ -198,8 +198,8 @@ pub const VALIDATION_STEPS_PER_BYTE: u64 = 32;
 pub const VALIDATION_DEPTH_MAX: u32 = 500;
 /// Bytes of what is said of an invalid body.
 pub const VALIDATION_REPORT_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of what the function of an authorizer answers. AWS: 8 KB.
-pub const AUTHORIZER_RESULT_BYTES_MAX: usize = 8 * 1024;
+/// Bytes of a Lambda authorizer's response. AWS documents a limit only for WebSocket APIs.
+pub const AUTHORIZER_RESULT_BYTES_MAX: usize = 1024 * 1024;
 /// Calls that one authorizer may have at once on one core, and one client half of them; who comes then is refused, as where the function
 /// has reached its concurrency on AWS.
 pub const AUTHORIZER_CALLS_MAX: usize = 512;

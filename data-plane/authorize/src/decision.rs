@@ -6,7 +6,7 @@ use std::{borrow::Cow, fmt, time::Instant};
 
 use serde_json::{Map, Value};
 use sluice_model::limits;
-use sluice_policy::{Asked, Attached, Policy, Verdict};
+use sluice_policy::{Asked, Policy, Verdict};
 
 /// Where the context has what a token says.
 const CLAIMS: &str = "claims";
@@ -39,7 +39,7 @@ impl Decision {
     /// Reads what the function of an authorizer has answered.
     ///
     /// # Errors
-    /// What AWS refuses too: an answer without principal or policy, a policy that is none, values that have parts, more than 8 KB.
+    /// The response is too large, lacks a principal or a valid policy, or has a list or an object as a context value.
     pub fn read(answer: &[u8]) -> Result<Self, Malformed> {
         let malformed = |why: &str| Malformed(why.to_owned());
         if answer.len() > limits::AUTHORIZER_RESULT_BYTES_MAX {
@@ -51,7 +51,7 @@ impl Decision {
         let principal = answer_of.remove("principalId").as_ref().and_then(text_of);
         let principal = principal.ok_or_else(|| malformed("expected a text as principalId"))?;
         let policy = answer_of.get("policyDocument").ok_or_else(|| malformed("expected a policyDocument"))?;
-        let policy = Policy::read(policy, Attached::ToCaller).map_err(|problems| {
+        let policy = Policy::from_authorizer(policy).map_err(|problems| {
             let first = problems.iter().next().map(ToString::to_string);
             Malformed(format!("policyDocument: {}", first.unwrap_or_default()))
         })?;
@@ -60,6 +60,7 @@ impl Decision {
             Some(Value::Object(context)) => context,
             Some(_) => return Err(malformed("expected an object as context")),
         };
+        context.retain(|_, value| !value.is_null());
         for (name, value) in &mut context {
             let text = text_of(value);
             *value =
@@ -165,6 +166,31 @@ mod tests {
         assert_eq!(decision.usage_key(), Some("key"));
         let judge = |resource| decision.judge(&Asked { action: "execute-api:Invoke", resource, facts: &() });
         assert_eq!([judge("arn:a/b"), judge("arn:b")], [Verdict::Allowed, Verdict::Silent]);
+    }
+
+    #[test]
+    fn responses_from_blueprints_and_serializers_are_valid() {
+        let judge = |answer: &Value| {
+            let decision = read(answer).unwrap();
+            assert_eq!(decision.value("unset"), None);
+            decision.judge(&Asked { action: "execute-api:Invoke", resource: "arn:a/b", facts: &() })
+        };
+        let many: Vec<String> = (0..1_000).map(|number| format!("arn:other/prod/GET/pets/{number}")).collect();
+        for deny in [
+            json!({"Effect": "Deny", "Action": "execute-api:Invoke", "Resource": [], "Condition": {}}),
+            json!({"Effect": "Deny", "Action": [], "Resource": "*"}),
+            json!({"Sid": null, "Effect": "Deny", "Action": "*", "Resource": "x", "NotResource": null, "Condition": null}),
+            json!({"Effect": "Deny", "Action": "*", "Resource": many}),
+        ] {
+            let mut answer = answer();
+            answer["policyDocument"]["Statement"].as_array_mut().unwrap().push(deny);
+            answer["context"] = json!({"unset": null});
+            assert_eq!(judge(&answer), Verdict::Allowed);
+        }
+        let with = |statements: Value| json!({"principalId": "me", "policyDocument": {"Statement": statements}});
+        assert_eq!(judge(&with(Value::Null)), Verdict::Silent);
+        assert_eq!(judge(&with(json!({"Effect": "Allow", "Action": "*", "Resource": []}))), Verdict::Silent);
+        assert!(read(&with(json!({"Effect": "Allow", "Action": "*", "NotResource": []}))).is_err());
     }
 
     #[test]

@@ -84,6 +84,9 @@ impl Room {
 
     fn put(&mut self, identity: Identity, entry: Entry) {
         let (named, bytes) = (identity.bytes() + ENTRY_BYTES, entry.decision.bytes());
+        if named + bytes > self.bytes_max / 2 {
+            return;
+        }
         let is_full =
             self.young.entries.len() >= self.entries_max / 2 || self.young.bytes + named + bytes > self.bytes_max / 2;
         if is_full {

@@ -48,7 +48,7 @@ impl From<Flaw> for Refusal {
 #[derive(Deserialize)]
 struct Header {
     alg: String,
-    kid: String,
+    kid: Option<String>,
     /// Extensions that a verifier must understand; this one knows none.
     crit: Option<Value>,
 }
@@ -56,7 +56,9 @@ struct Header {
 impl Token {
     /// Reads a token, with `Bearer` before it or not; `None` for what is none, or is signed in another way.
     pub fn read(text: &str) -> Option<Self> {
-        let text = text.strip_prefix("Bearer ").unwrap_or(text).trim();
+        // RFC 9110, section 11.1: a scheme is case-insensitive.
+        let bearer = text.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
+        let text = bearer.map_or(text, |(_, token)| token).trim();
         let (signed, signature) = text.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
         let header: Header = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(header).ok()?).ok()?;
@@ -65,7 +67,7 @@ impl Token {
         }
         let claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        Some(Self { key_id: header.kid, claims, signed: signed.to_owned(), signature })
+        Some(Self { key_id: header.kid.unwrap_or_default(), claims, signed: signed.to_owned(), signature })
     }
 
     /// Returns who says to have issued it.
@@ -73,7 +75,7 @@ impl Token {
         self.claims.get("iss")?.as_str()
     }
 
-    /// Returns the id of the key that it is signed by.
+    /// Returns the ID of the signing key, or an empty string if the token has no `kid`.
     pub fn key_id(&self) -> &str {
         &self.key_id
     }

@@ -99,7 +99,6 @@ fn another_signature_or_algorithm_is_none() {
         json!({"alg": "none", "kid": "one"}),
         json!({"alg": "HS256", "kid": "one"}),
         json!({"alg": "RS512", "kid": "one"}),
-        json!({"alg": "RS256"}),
         json!({"alg": "RS256", "kid": "one", "crit": ["b64"]}),
     ] {
         assert!(Token::read(&signed(&header, &claims)).is_none(), "{header}");
@@ -114,4 +113,31 @@ fn another_signature_or_algorithm_is_none() {
     let key = keys().find("one").unwrap();
     assert_eq!(token.verify(&key, UNIX_EPOCH, |_| true).map(|_| ()), Err(Refusal::Unauthorized));
     assert!(keys().find("two").is_none() && keys().find("three").is_none(), "they sign no tokens");
+}
+
+#[test]
+fn the_scheme_is_case_insensitive() {
+    let token = signed(&header(), &json!({}));
+    for (scheme, is_read) in [("bearer ", true), ("BEARER  ", true), ("Basic ", false), ("Bearer", false)] {
+        assert_eq!(Token::read(&format!("{scheme}{token}")).is_some(), is_read, "{scheme}");
+    }
+}
+
+#[test]
+fn a_token_without_a_key_id_needs_an_issuer_with_one_signing_key() {
+    let token = Token::read(&signed(&json!({"alg": "RS256"}), &json!({"exp": NOW_S}))).unwrap();
+    let key = keys().find(token.key_id()).unwrap();
+    assert!(token.verify(&key, UNIX_EPOCH, |_| true).is_ok());
+    let key =
+        |id: Option<&str>, algorithm: &str| json!({"kty": "RSA", "kid": id, "alg": algorithm, "n": "AQ", "e": "AQ"});
+    for (set, id, is_found) in [
+        (json!([key(None, "RS256")]), "", true),
+        (json!([key(None, "RS256")]), "one", true),
+        (json!([key(Some("one"), "RS256")]), "two", false),
+        (json!([key(Some("one"), "RS256"), key(Some("two"), "RSA-OAEP")]), "", true),
+        (json!([key(Some("one"), "RS256"), key(Some("two"), "RS256")]), "", false),
+    ] {
+        let keys = Keys::read(json!({"keys": set}).to_string().as_bytes()).unwrap();
+        assert_eq!(keys.find(id).is_some(), is_found, "{set} {id}");
+    }
 }
