@@ -4,7 +4,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
 use ahash::AHashMap;
 use bytes::Bytes;
-use sluice_model::{CredentialKey, Diagnostic, Diagnostics, Digest};
+use sluice_model::{AwsAccount, CredentialKey, Diagnostic, Diagnostics, Digest};
 use sluice_policy::Policy;
 use sluice_proto::{model::RestApi, raft::Table};
 
@@ -39,6 +39,8 @@ pub struct CompiledApi {
     pub payloads: Option<Box<Payloads>>,
     /// Its ARN, without a stage.
     pub arn: Box<str>,
+    /// The settings that `arn` and `policy` were compiled with.
+    pub(crate) account: AwsAccount,
     /// Who may call it; `None`: whoever its authorizers let.
     pub policy: Option<Box<Policy>>,
     /// Where keys of callers come from.
@@ -114,7 +116,8 @@ pub fn compile_entries(
     let contents = |digest: &Digest| by_digest.get(digest).copied();
     let part = compile_part(&items, &contents, credentials, joined.as_ref(), &mut problems);
     let models = ModelTable::of(items.iter().map(|item| (item.table, item.key, item.digest)), &contents);
-    let api = CompiledApi::assemble(vec![Arc::new(part)], &models, previous, problems)?;
+    let account = staging.map(|staging| staging.callees.account.clone()).unwrap_or_default();
+    let api = CompiledApi::assemble(vec![Arc::new(part)], &models, &account, previous, problems)?;
     let Some(staging) = staging else { return Ok(api) };
     let mut found = Diagnostics::new();
     CompiledVariant::check(&api, staging, &mut found);
@@ -162,6 +165,7 @@ impl CompiledApi {
     pub(crate) fn assemble(
         parts: Vec<Arc<CompiledPart>>,
         models: &ModelTable<'_, '_>,
+        account: &AwsAccount,
         previous: Option<&Self>,
         mut problems: Diagnostics,
     ) -> Result<Arc<Self>, Diagnostics> {
@@ -180,7 +184,7 @@ impl CompiledApi {
             _ => KeySource::Header,
         };
         let authorizers = authorizers(&parts, &methods, key_source, &mut problems);
-        let arn = authorizer::arn(&settings.id, &parts);
+        let arn = authorizer::arn(&settings.id, &parts, account);
         let policy = settings.policy.as_deref().filter(|text| !text.is_empty());
         let policy = policy.and_then(|text| resource_policy::compile(text, &arn, &mut problems));
         let routes = build_routes(&parts, &methods, &mut problems);
@@ -197,6 +201,7 @@ impl CompiledApi {
             warnings: problems,
             payloads,
             arn,
+            account: account.clone(),
             policy,
             key_source,
             authorizers,

@@ -3,11 +3,11 @@
 //! AWS: "Use API Gateway Lambda authorizers", "Control access to REST APIs using Amazon Cognito user pools as an authorizer". A function is named
 //! as by an integration. Absent: asking it, and verifying tokens (`sluice-pipeline`).
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use prost::Message as _;
 use regex::Regex;
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics, Severity};
 use sluice_proto::model::{Authorizer, Integration};
 
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
 /// Seconds for which a decision is kept where its authorizer does not say. AWS: 300.
 const TTL_S_DEFAULT: i32 = 300;
 /// The type of an authorizer that takes tokens of user pools.
-const COGNITO: &str = "COGNITO_USER_POOLS";
+pub(crate) const COGNITO: &str = "COGNITO_USER_POOLS";
 /// Where a token is that its authorizer does not place.
 const AUTHORIZATION: &str = "method.request.header.Authorization";
 /// Where an API stands whose authorizers do not say it.
@@ -85,6 +85,8 @@ pub(crate) struct StagedAuthorizer {
     ttl: Duration,
     key_source: KeySource,
     hash: u128,
+    /// Whether only methods without an authorization type use it. Its errors then fail their requests, not the deployment.
+    is_implied: bool,
 }
 
 #[derive(Debug)]
@@ -101,32 +103,39 @@ pub(crate) fn authorizers(
     key_source: KeySource,
     problems: &mut Diagnostics,
 ) -> Box<[StagedAuthorizer]> {
-    let mut named = BTreeSet::new();
+    let mut named = BTreeMap::new();
     for method in methods {
         let Some(id) = method.judged.as_ref().map(|judged| &judged.authorizer) else { continue };
-        if !parts.iter().flat_map(|part| &part.authorizers).any(|authorizer| authorizer.id == **id) {
+        let exists = parts.iter().flat_map(|part| &part.authorizers).any(|authorizer| authorizer.id == **id);
+        if !exists && !method.is_authorizer_implied {
             let at = format!("{}.authorizerId", place_of(method));
             problems.error("authorizer-missing", at, format!("there is no authorizer {id:?}"));
         }
-        named.insert(&**id);
+        *named.entry(&**id).or_insert(true) &= method.is_authorizer_implied;
     }
     let mut documents: Vec<&Authorizer> =
-        parts.iter().flat_map(|part| &part.authorizers).filter(|one| named.contains(&*one.id)).collect();
+        parts.iter().flat_map(|part| &part.authorizers).filter(|one| named.contains_key(&*one.id)).collect();
     documents.sort_by(|left, right| left.id.cmp(&right.id));
     let compiled = documents.into_iter().filter_map(|document| {
         let mut found = Diagnostics::new();
         let compiled = StagedAuthorizer::compile(document, key_source, &mut found);
+        if named[&*document.id] {
+            return compiled.filter(|_| !found.has_errors()).map(|one| StagedAuthorizer { is_implied: true, ..one });
+        }
         problems.absorb(&place(&document.name), found);
         compiled
     });
     compiled.collect()
 }
 
-/// The ARN of an API up to its id, as its authorizers are told it: a cluster has neither region nor account, but those of the functions
-/// are the ones that policies from AWS name.
-pub(crate) fn arn(api_id: &str, parts: &[Arc<CompiledPart>]) -> Box<str> {
+/// Returns the ARN of an API, without a stage. A region or account ID that the cluster has not set comes from an authorizer's function
+/// URI, because authorizers written for AWS expect those.
+pub(crate) fn arn(api_id: &str, parts: &[Arc<CompiledPart>], settings: &AwsAccount) -> Box<str> {
     let mut uris = parts.iter().flat_map(|part| &part.authorizers).filter_map(|one| one.authorizer_uri.as_deref());
     let [partition, region, account] = uris.find_map(home).unwrap_or(HOME);
+    let (partition, region) =
+        settings.configured_region().map_or((partition, region), |set| (settings.partition(), set));
+    let account = settings.configured_id().unwrap_or(account);
     format!("arn:{partition}:execute-api:{region}:{account}:{api_id}").into()
 }
 
@@ -174,6 +183,7 @@ impl StagedAuthorizer {
             ttl: Duration::from_secs(seconds.unsigned_abs().into()),
             key_source,
             hash: hash128(&says),
+            is_implied: false,
         })
     }
 
@@ -189,9 +199,17 @@ impl StagedAuthorizer {
     ) -> Result<CompiledAuthorizer, Diagnostic> {
         let judge = self.judge.resolve(variables, callees).map_err(|problem| {
             let problem = of_uri(problem);
-            Diagnostic { at: format!("{}.{}", place(&self.name), problem.at), ..problem }
+            let severity = if self.is_implied { Severity::Warning } else { problem.severity };
+            Diagnostic { severity, at: format!("{}.{}", place(&self.name), problem.at), ..problem }
         })?;
         let mut names = [self.hash.to_le_bytes(), stage_hash.to_le_bytes()].concat();
+        // A cached policy names ARNs of the account, and stage variables can select another function, also for a canary.
+        let account =
+            [callees.account.configured_id(), callees.account.configured_region()].map(Option::unwrap_or_default);
+        for text in account.into_iter().chain(variables.iter().flat_map(|(name, value)| [name, value])) {
+            names.extend(text.len().to_le_bytes());
+            names.extend(text.as_bytes());
+        }
         if let Judge::Issuers(known) = &judge {
             // A pool that was given to another issuer has other users.
             known.issuers.iter().for_each(|issuer| names.extend(issuer.url.as_bytes()));

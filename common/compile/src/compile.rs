@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use ahash::AHashMap;
 use prost::Message;
 use sluice_model::{
-    CredentialKey, Diagnostic, Diagnostics, Digest, Revision, credential, ids::ACCOUNT_ID, part::join_key,
+    AwsAccount, CredentialKey, Diagnostic, Diagnostics, Digest, Revision, credential, ids::ACCOUNT_ID, part::join_key,
 };
 use sluice_proto::{
     model::{Account, Stage, UsagePlan},
@@ -210,7 +210,8 @@ fn compile_api(
     stages: &StageRows,
     previous: Option<&ApiUnit>,
 ) -> ApiUnit {
-    let mut deployments = Deployments { rows, credentials, api_id, previous, compiled: AHashMap::new() };
+    let mut deployments =
+        Deployments { rows, credentials, account: &callees.account, api_id, previous, compiled: AHashMap::new() };
     let compiled = stages.iter().map(|(name, stage)| {
         let mut problems = Diagnostics::new();
         let serving = match stage {
@@ -258,6 +259,7 @@ fn compile_stage(
 struct Deployments<'a> {
     rows: &'a dyn Rows,
     credentials: &'a CredentialKey,
+    account: &'a AwsAccount,
     api_id: &'a str,
     previous: Option<&'a ApiUnit>,
     compiled: AHashMap<String, Result<Arc<CompiledApi>, Diagnostics>>,
@@ -278,10 +280,11 @@ impl Deployments<'_> {
         }
     }
 
-    /// The deployment as the previous snapshot has it: deployments do not change.
+    /// The deployment as the previous snapshot has it: deployments do not change, but their ARNs follow the account.
     fn known(&self, id: &str) -> Option<Arc<CompiledApi>> {
         let variants = self.previous_variants();
-        variants.into_iter().find(|variant| &*variant.deployment_id == id).map(|variant| variant.api.clone())
+        let mut current = variants.into_iter().filter(|variant| variant.api.account == *self.account);
+        current.find(|variant| &*variant.deployment_id == id).map(|variant| variant.api.clone())
     }
 
     fn previous_variants(&self) -> Vec<&crate::stage::CompiledVariant> {
@@ -319,7 +322,7 @@ impl Deployments<'_> {
             .iter()
             .filter_map(|entry| Some((entry.table(), entry.key.as_slice(), Digest::from_slice(&entry.content)?)));
         let models = ModelTable::of(models, &contents);
-        CompiledApi::assemble(parts, &models, previous.map(|api| &**api), problems)
+        CompiledApi::assemble(parts, &models, self.account, previous.map(|api| &**api), problems)
     }
 
     fn part(

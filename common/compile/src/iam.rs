@@ -1,14 +1,14 @@
 //! Identities: who signs requests, with which access keys, and what their policies say.
 //!
-//! AWS: "Control access for invoking an API". Promise: whose policies cannot all be read may nothing. A cluster has neither region nor
-//! account: of the ARNs of APIs in policies counts what stands behind the account. Absent: signatures (`sluice-authorize`).
+//! AWS: "Control access for invoking an API". Promise: whose policies cannot all be read may nothing. The partition, region and
+//! account of API ARNs in policies are ignored. Absent: signatures (`sluice-authorize`).
 
-use std::{borrow::Cow, fmt, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 
 use ahash::AHashMap;
 use prost::Message;
 use serde_json::Value;
-use sluice_model::{CredentialKey, Diagnostics, LEVEL, iam, level::Leveled};
+use sluice_model::{AwsAccount, CredentialKey, Diagnostics, LEVEL, ids::ACCOUNT_ID, level::Leveled};
 use sluice_policy::{Asked, Attached, Policy, Ruling, Verdict};
 use sluice_proto::{
     model::{IamAccessKey, IamPolicy, IamRole, IamUser},
@@ -38,6 +38,8 @@ pub struct Identity {
     pub arn: Box<str>,
     /// The id by which it differs from one that had its name before.
     pub id: Box<str>,
+    account: AwsAccount,
+    tags: BTreeMap<String, String>,
     /// `None`: one of them cannot be read.
     policies: Option<Box<[Named]>>,
 }
@@ -52,6 +54,8 @@ pub struct Signatory {
     pub identity: Arc<Identity>,
     /// Who acts as the role.
     pub session: Option<Box<str>>,
+    /// When the session was issued, in seconds since the epoch.
+    pub issue_time: Option<i64>,
 }
 
 /// An access key that nobody has any more, or ever had.
@@ -70,8 +74,9 @@ impl fmt::Debug for Identities {
 }
 
 impl Identities {
-    /// Where they stand.
-    pub(crate) const TABLES: [Table; 4] = [Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
+    /// The tables that identities are built from.
+    pub(crate) const TABLES: [Table; 5] =
+        [Table::Account, Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
 
     /// Reads the documents of `rows`, whose secrets `key` opens.
     pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
@@ -80,12 +85,20 @@ impl Identities {
             Some((document.policy_name.clone(), (document.policy_name.into(), Arc::new(policy))))
         });
         let policies: AHashMap<String, Named> = policies.collect();
-        let identity = |arn: String, id: Option<String>, attached: &[String]| {
+        let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
+        let identity = |arn: String, id: Option<String>, tags, attached: &[String]| {
             let policies = attached.iter().map(|name| policies.get(name).cloned()).collect();
-            Arc::new(Identity { arn: arn.into(), id: id.unwrap_or_default().into(), policies })
+            Arc::new(Identity {
+                arn: arn.into(),
+                id: id.unwrap_or_default().into(),
+                account: account.clone(),
+                tags,
+                policies,
+            })
         };
         let users = documents::<IamUser>(rows, Table::IamUser).map(|user| {
-            let identity = identity(iam::user_arn(&user.user_name), user.user_id, &user.attached_policies);
+            let identity =
+                identity(account.user_arn(&user.user_name), user.user_id, user.tags, &user.attached_policies);
             (user.user_name, identity)
         });
         let users: AHashMap<String, Arc<Identity>> = users.collect();
@@ -96,7 +109,8 @@ impl Identities {
             Some((access_key.access_key_id.into(), (secret.into(), Arc::clone(user))))
         });
         let roles = documents::<IamRole>(rows, Table::IamRole).map(|role| {
-            let identity = identity(iam::role_arn(&role.role_name), role.role_id, &role.attached_policies);
+            let identity =
+                identity(account.role_arn(&role.role_name), role.role_id, role.tags, &role.attached_policies);
             (role.role_name.into(), identity)
         });
         Self(Arc::new(Known { access_keys: access_keys.collect(), roles: roles.collect(), key: Some(key.clone()) }))
@@ -116,7 +130,10 @@ impl Identities {
         let known = &*self.0;
         let Some(token) = token else {
             let (secret, identity) = known.access_keys.get(access_key_id).ok_or(NoSignatory::Unknown)?;
-            return Ok(((&**secret).into(), Signatory { identity: Arc::clone(identity), session: None }));
+            return Ok((
+                (&**secret).into(),
+                Signatory { identity: Arc::clone(identity), session: None, issue_time: None },
+            ));
         };
         let session = known.key.as_ref().and_then(|key| key.open_session(token));
         let session = session.filter(|session| session.access_key_id == access_key_id).ok_or(NoSignatory::Unknown)?;
@@ -126,11 +143,24 @@ impl Identities {
             return Err(NoSignatory::Expired);
         }
         let session_name = Some(session.role_session_name.into());
-        Ok((session.secret_access_key.into(), Signatory { identity, session: session_name }))
+        Ok((
+            session.secret_access_key.into(),
+            Signatory { identity, session: session_name, issue_time: session.issue_time },
+        ))
     }
 }
 
 impl Identity {
+    /// Returns the ID of the cluster's account.
+    pub fn account_id(&self) -> &str {
+        self.account.id()
+    }
+
+    /// Returns the value of a tag. As in IAM, the key's letter case is ignored.
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        self.tags.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
+    }
+
     /// Says what all its policies say together.
     pub fn judge(&self, asked: &Asked<'_>) -> Verdict {
         self.rule(asked).0
@@ -158,9 +188,10 @@ impl Signatory {
     /// The ARN of who signs: of a role, with who acts as it.
     pub fn arn(&self) -> Cow<'_, str> {
         let role = self.identity.arn.rsplit('/').next().unwrap_or_default();
-        self.session
-            .as_ref()
-            .map_or_else(|| (&*self.identity.arn).into(), |session| iam::session_arn(role, session).into())
+        self.session.as_ref().map_or_else(
+            || (&*self.identity.arn).into(),
+            |session| self.identity.account.session_arn(role, session).into(),
+        )
     }
 
     /// What AWS calls the principal's id.
@@ -177,11 +208,11 @@ impl Signatory {
 pub fn read_policy(text: &str) -> Result<Policy, Diagnostics> {
     let document = serde_json::from_str::<Value>(text).unwrap_or_default();
     let policy = Policy::read(&document, Attached::ToCaller)?;
-    Ok(policy.with_resources(|resource| of_the_cluster(resource).into_owned()))
+    let [partition, region, account] = HOME;
+    Ok(policy.bound_to_account(&format!("arn:{partition}:execute-api:{region}:{account}")))
 }
 
-/// An ARN, or a pattern of one, with the region and the account that this cluster stands for. Not with stars in their place: these
-/// would match what a path has behind a colon too.
+/// Returns a request's ARN with the partition, region and account that identity policies are bound to.
 fn of_the_cluster(arn: &str) -> Cow<'_, str> {
     let [partition, region, account] = HOME;
     let mut parts = arn.splitn(6, ':');
@@ -224,6 +255,7 @@ mod tests {
         };
         policy("pets", "Allow", "arn:aws:execute-api:us-west-2:210987654321:abc/*");
         policy("no-pets", "Deny", "*/pets");
+        policy("no-region", "Deny", "arn:aws:execute-api:eu-west-1:*");
         policy("broken", "Perhaps", "*");
         let mut user = |name: &str, policies: &[&str]| {
             let attached_policies = policies.iter().map(|name| (*name).to_owned()).collect();
@@ -240,6 +272,7 @@ mod tests {
         user("bob", &["pets", "no-pets"]);
         user("eve", &["pets", "broken"]);
         user("joe", &[]);
+        user("kim", &["pets", "no-region"]);
         let role_id = Some("AROA1".to_owned());
         let attached_policies = vec!["pets".to_owned()];
         let role = IamRole { role_name: "shop".into(), role_id, attached_policies, ..IamRole::default() };
@@ -262,6 +295,7 @@ mod tests {
         assert_eq!(verdict("ann", &ARN.replace("abc/prod/GET/pets", "other/prod/GET/a:abc/b")), Verdict::Silent);
         assert_eq!(verdict("bob", ARN), Verdict::Denied);
         assert_eq!(verdict("eve", ARN), Verdict::Denied);
+        assert_eq!(verdict("kim", ARN), Verdict::Denied);
         assert_eq!(verdict("joe", ARN), Verdict::Silent);
         assert_eq!(identities.find("AKIAnobody", None, 0).unwrap_err(), NoSignatory::Unknown);
     }
@@ -277,6 +311,7 @@ mod tests {
             role_id: "AROA1".into(),
             role_session_name: "ann".into(),
             expiration: 100,
+            issue_time: Some(40),
         };
         let find = |session: &IamSession, id, now| {
             let found = identities.find(id, Some(&key.seal_session(session)), now);

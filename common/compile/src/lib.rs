@@ -6,6 +6,7 @@
 //! document, whole parts by theirs, keys by shard. A panic while a stage is compiled is a diagnostic of that stage.
 //! Absent: files, sockets, clocks; evaluating what was compiled (`sluice-pipeline`, `sluice-integrate`).
 
+mod access_check;
 mod access_log;
 mod api;
 mod authorizer;
@@ -47,6 +48,7 @@ mod value;
 mod verb;
 mod vpc_link;
 
+pub use access_check::{check_access, check_identity_policy};
 pub use access_log::{AccessLogFormat, LogPiece, Place};
 pub use api::{CompiledApi, Endpoint, Entry, Exposure, KeySource, compile_entries};
 pub use authorizer::{CompiledAuthorizer, Judge, Shown, TokenIssuers};

@@ -33,6 +33,8 @@ pub struct CompiledMethod {
     pub signature: SignatureNeed,
     /// Who judges its callers; `None`: nobody.
     pub judged: Option<Box<Judged>>,
+    /// Whether the document names its authorizer without an authorization type.
+    pub(crate) is_authorizer_implied: bool,
     /// What answers.
     pub integration: MethodIntegration,
     /// Whether the integration is sent text or binary.
@@ -149,7 +151,8 @@ impl CompiledMethod {
                 Some("AWS_IAM") => SignatureNeed::Required,
                 _ => SignatureNeed::NotRequired,
             },
-            judged: authorizer_of(document).map(|authorizer| {
+            is_authorizer_implied: implied_authorizer(document).is_some(),
+            judged: authorizer_of(document).or_else(|| implied_authorizer(document)).map(|authorizer| {
                 let scopes = document.authorization_scopes.iter().map(|scope| scope.as_str().into()).collect();
                 Box::new(Judged { authorizer: authorizer.into(), scopes })
             }),
@@ -176,6 +179,11 @@ pub(crate) fn authorizer_of(method: &Method) -> Option<&str> {
     let is_judged = matches!(method.authorization_type.as_deref(), Some("CUSTOM" | "COGNITO_USER_POOLS"));
     // Without an id there is no authorizer of that name, which is an error of the API.
     is_judged.then(|| method.authorizer_id.as_deref().unwrap_or_default())
+}
+
+/// The authorizer of a method that has no authorization type. Release 0.1.0 stored such methods; they fail closed.
+fn implied_authorizer(method: &Method) -> Option<&str> {
+    method.authorizer_id.as_deref().filter(|id| method.authorization_type.is_none() && !id.is_empty())
 }
 
 fn maps_body(integration: &Integration) -> bool {

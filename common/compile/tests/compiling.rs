@@ -1,5 +1,6 @@
 //! Rows to snapshots: what is served, what is refused, what is shared.
 
+mod access;
 mod authorizers;
 mod caching;
 mod functions;

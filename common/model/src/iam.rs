@@ -8,28 +8,45 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use prost::Message as _;
 use sluice_proto::model::{IamAccessKey, IamSession};
 
-use crate::{CredentialKey, Diagnostics, credential::sealed_text};
+use crate::{AwsAccount, CredentialKey, Diagnostics, credential::sealed_text};
 
-/// The account that identities and APIs are of: a cluster is one, whatever number policies from AWS have for theirs.
+/// The account ID of a cluster that has not set one.
 pub const ACCOUNT: &str = "000000000000";
 
 /// What the cipher is told that it seals.
 const SESSION: &[u8] = b"session of a role";
 const SECRET: &[u8] = b"secret of an identity";
 
-/// The ARN of a user.
+/// The ARN of a user in the default account.
 pub fn user_arn(name: &str) -> String {
-    format!("arn:aws:iam::{ACCOUNT}:user/{name}")
+    AwsAccount::default().user_arn(name)
 }
 
-/// The ARN of a role.
+/// The ARN of a role in the default account.
 pub fn role_arn(name: &str) -> String {
-    format!("arn:aws:iam::{ACCOUNT}:role/{name}")
+    AwsAccount::default().role_arn(name)
 }
 
-/// The ARN of who acts as a role.
+/// The ARN of a role session in the default account.
 pub fn session_arn(role: &str, session: &str) -> String {
-    format!("arn:aws:sts::{ACCOUNT}:assumed-role/{role}/{session}")
+    AwsAccount::default().session_arn(role, session)
+}
+
+impl AwsAccount {
+    /// Returns the ARN of a user.
+    pub fn user_arn(&self, name: &str) -> String {
+        format!("arn:{}:iam::{}:user/{name}", self.partition(), self.id())
+    }
+
+    /// Returns the ARN of a role.
+    pub fn role_arn(&self, name: &str) -> String {
+        format!("arn:{}:iam::{}:role/{name}", self.partition(), self.id())
+    }
+
+    /// Returns the ARN of a role session.
+    pub fn session_arn(&self, role: &str, session: &str) -> String {
+        format!("arn:{}:sts::{}:assumed-role/{role}/{session}", self.partition(), self.id())
+    }
 }
 
 /// Whether an access key has a secret that anyone can read: then it may not become a row.

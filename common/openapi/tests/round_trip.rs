@@ -336,8 +336,8 @@ fn settled(mut method: Method, authorizers: &[Authorizer], validators: &[Request
     }
     let authorizer = one(authorizers, &method.authorizer_id);
     method.request_validator_id = one(validators, &method.request_validator_id).map(|one| one.id.clone());
-    method.authorizer_id = authorizer.map(|one| one.id.clone());
     let has_kind = matches!(method.authorization_type.as_deref(), Some("CUSTOM" | "COGNITO_USER_POOLS"));
+    method.authorizer_id = authorizer.filter(|_| has_kind).map(|one| one.id.clone());
     if let Some(authorizer) = authorizer.filter(|_| has_kind) {
         let is_cognito = authorizer.r#type == "COGNITO_USER_POOLS";
         method.authorization_type = Some(if is_cognito { authorizer.r#type.clone() } else { "CUSTOM".to_owned() });

@@ -5,7 +5,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use sluice_model::{check::iam::is_name, iam::session_arn, limits};
+use sluice_model::{check::iam::is_name, limits};
 use sluice_proto::{
     admin::{AssumeRoleReply, AssumeRoleRequest},
     model::{IamRole, IamSession},
@@ -14,7 +14,8 @@ use sluice_rpc::admin::iam_server;
 use tonic::{Request, Response, Status};
 
 use crate::{
-    admin::Admin, audit::record_done, call::Call, config::fresh_view, read, refused::Refused, replica::Replica,
+    admin::Admin, audit::record_done, call::Call, config::fresh_view, plan::aws_account, read, refused::Refused,
+    replica::Replica,
 };
 
 /// What ids of temporary access keys begin with. AWS: "IAM identifiers".
@@ -43,6 +44,7 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
         }
         record_done(self, &call, format!("assume role {role_name} as {role_session_name}")).await?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let now = i64::try_from(now).unwrap_or(i64::MAX);
         let make_text = || self.tools.secrets.make_value();
         let session = IamSession {
             access_key_id: format!("{TEMPORARY}{}", make_text().to_ascii_uppercase().split_at(ID_CHARS).0),
@@ -50,11 +52,12 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
             role_name,
             role_id: role.role_id.unwrap_or_default(),
             role_session_name,
-            expiration: i64::try_from(now).unwrap_or(i64::MAX).saturating_add(seconds.into()),
+            expiration: now.saturating_add(seconds.into()),
+            issue_time: Some(now),
         };
         Ok(Response::new(AssumeRoleReply {
             session_token: self.tools.secrets.credentials(&view)?.seal_session(&session),
-            assumed_role_arn: session_arn(&session.role_name, &session.role_session_name),
+            assumed_role_arn: aws_account(&view).session_arn(&session.role_name, &session.role_session_name),
             access_key_id: session.access_key_id,
             secret_access_key: session.secret_access_key,
             expiration: session.expiration,

@@ -1,23 +1,21 @@
 //! What others are told of a transition: the JSON that CloudWatch sends to SNS.
 //!
-//! Absent: fields that say where in AWS an alarm is (`Region`, `AlarmArn`).
+//! `Region` is omitted: CloudWatch puts a display name there, and `AlarmArn` has the region code.
 
 use serde_json::{Value as Json, json};
-use sluice_model::{
-    day::{DAY_MS, day_of_ms, text},
-    iam::ACCOUNT,
-};
+use sluice_model::day::{DAY_MS, day_of_ms, text};
 use sluice_proto::{model::Alarm, raft::AlarmState};
 
 use crate::watched::Watched;
 
 /// The text for the transition of `watched` to `state`.
 pub(crate) fn message(watched: &Watched, state: &AlarmState) -> String {
-    let Watched { alarm, state: before, .. } = watched;
+    let Watched { alarm, state: before, account, .. } = watched;
     let message = json!({
         "AlarmName": alarm.alarm_name,
         "AlarmDescription": alarm.alarm_description,
-        "AWSAccountId": ACCOUNT,
+        "AWSAccountId": account.id(),
+        "AlarmArn": format!("arn:{}:cloudwatch:{}:{}:alarm:{}", account.partition(), account.region(), account.id(), alarm.alarm_name),
         "NewStateValue": state.value().as_str_name(),
         "NewStateReason": state.reason,
         "StateChangeTime": time(state.time_ms),

@@ -1,7 +1,7 @@
 //! An alarm as the replicated state has it, and what is to be judged of it.
 
 use prost::Message;
-use sluice_model::limits::ALARMS_MAX;
+use sluice_model::{AwsAccount, ids::ACCOUNT_ID, limits::ALARMS_MAX};
 use sluice_proto::{
     model::Alarm,
     raft::{AlarmState, AlarmsJudged, Table},
@@ -19,6 +19,8 @@ const LOOK_BACK_MS: u64 = 30 * 60 * 1_000;
 pub(crate) struct Watched {
     pub(crate) alarm: Alarm,
     pub(crate) rule: Rule,
+    /// The account that notifications name.
+    pub(crate) account: AwsAccount,
     /// Of its row: another one is another alarm.
     pub(crate) version: u64,
     pub(crate) state: AlarmState,
@@ -33,10 +35,12 @@ impl Watched {
     pub(crate) fn all<T: Tables>(view: &View<T>) -> Vec<Self> {
         let page = view.list::<&str>(Table::Alarm, &[], None, ALARMS_MAX);
         let (judged, _) = committed(view);
-        page.items.into_iter().filter_map(|(_, stored)| Self::of(view, &stored, &judged)).collect()
+        let account =
+            AwsAccount::from_row(view.get(Table::Account, &[ACCOUNT_ID]).as_ref().map(|stored| &*stored.bytes));
+        page.items.into_iter().filter_map(|(_, stored)| Self::of(view, &stored, &judged, &account)).collect()
     }
 
-    fn of<T: Tables>(view: &View<T>, stored: &Stored, judged: &AlarmsJudged) -> Option<Self> {
+    fn of<T: Tables>(view: &View<T>, stored: &Stored, judged: &AlarmsJudged, account: &AwsAccount) -> Option<Self> {
         let alarm: Alarm = decode(stored)?;
         let rule = Rule::of(&alarm)?;
         let state = view.get(Table::AlarmState, &[&alarm.alarm_name]);
@@ -44,7 +48,7 @@ impl Watched {
         let state = state.map_or(Some(AlarmState::default()), |stored| decode(&stored))?;
         let is_judged = stored.version <= judged.version;
         let judged_ms = if is_judged { judged.up_to_ms / rule.period_ms * rule.period_ms } else { 0 };
-        Some(Self { alarm, rule, version: stored.version, state, state_version, judged_ms })
+        Some(Self { alarm, rule, account: account.clone(), version: stored.version, state, state_version, judged_ms })
     }
 
     /// The periods that are to be judged when those up to `judged_ms` were, and there is data up to `horizon_ms`; with those before

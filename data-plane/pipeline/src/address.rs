@@ -50,10 +50,22 @@ pub(crate) struct Address<'a> {
 
 /// Finds the address of a request by the first form that fits.
 ///
-/// `host` may carry a port.
-pub(crate) fn locate<'a>(host: &'a str, path: &'a str, forms: PathForms) -> Option<Address<'a>> {
-    if let Some(api_id) = api_of_host(host) {
-        let (stage, rest) = segment(path, usize::from(path.starts_with('/')));
+/// `host` may carry a port. `header` is the value of `x-apigw-api-id` on a private listener; it applies when the host names no API.
+/// As on AWS, extra slashes before the stage and directly after it are skipped.
+pub(crate) fn locate<'a>(
+    host: &'a str,
+    header: Option<&'a str>,
+    path: &'a str,
+    forms: PathForms,
+) -> Option<Address<'a>> {
+    let mut address = find(host, header, path, forms)?;
+    address.rest.start += leading_slashes(&path[address.rest.clone()]).saturating_sub(1);
+    Some(address)
+}
+
+fn find<'a>(host: &'a str, header: Option<&'a str>, path: &'a str, forms: PathForms) -> Option<Address<'a>> {
+    if let Some(api_id) = api_of_host(host).or(header).map(lower_case) {
+        let (stage, rest) = segment(path, leading_slashes(path));
         return Some(Address { api_id, stage: &path[stage], rest });
     }
     if forms == PathForms::Ignored {
@@ -76,21 +88,32 @@ pub(crate) fn locate<'a>(host: &'a str, path: &'a str, forms: PathForms) -> Opti
 
 /// Reads `{api-id}` from `{api-id}.execute-api.{anything}`, or from `{api-id}-{vpce-id}.execute-api.{anything}`, by which private
 /// APIs are called too; host names do not tell case apart.
-fn api_of_host(host: &str) -> Option<Cow<'_, str>> {
+fn api_of_host(host: &str) -> Option<&str> {
     let dot = place_of(b'.', host)?;
     let (label, after) = (&host[..dot], &host[dot + 1..]);
     let suffix = after.get(..EXECUTE_API.len())?;
     let dotted = after.as_bytes().get(EXECUTE_API.len()) == Some(&b'.');
     let named = after.len() > EXECUTE_API.len() + 1;
-    if !suffix.eq_ignore_ascii_case(EXECUTE_API) || !dotted || !named || label.is_empty() {
+    if !suffix.eq_ignore_ascii_case(EXECUTE_API) || !dotted || !named || label.is_empty() || is_vpc_endpoint(label) {
         return None;
     }
-    let by_endpoint = label.split_once('-').filter(|(_, endpoint)| endpoint.starts_with(VPC_ENDPOINT));
-    let label = by_endpoint.map_or(label, |(api_id, _)| api_id);
-    match label.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        true => Some(Cow::Owned(label.to_ascii_lowercase())),
-        false => Some(Cow::Borrowed(label)),
+    let by_endpoint = label.split_once('-').filter(|(_, endpoint)| is_vpc_endpoint(endpoint));
+    Some(by_endpoint.map_or(label, |(api_id, _)| api_id))
+}
+
+fn is_vpc_endpoint(label: &str) -> bool {
+    label.get(..VPC_ENDPOINT.len()).is_some_and(|start| start.eq_ignore_ascii_case(VPC_ENDPOINT))
+}
+
+fn lower_case(api_id: &str) -> Cow<'_, str> {
+    match api_id.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        true => Cow::Owned(api_id.to_ascii_lowercase()),
+        false => Cow::Borrowed(api_id),
     }
+}
+
+fn leading_slashes(path: &str) -> usize {
+    path.bytes().take_while(|byte| *byte == b'/').count()
 }
 
 /// The segment that begins at `from`, and what follows it with its leading slash.
@@ -114,7 +137,7 @@ mod tests {
     use super::*;
 
     fn check(host: &str, path: &str, expect: Option<(&str, &str, &str)>) {
-        let found = locate(host, path, PathForms::Read);
+        let found = locate(host, None, path, PathForms::Read);
         let found = found.map(|a| (a.api_id.into_owned(), a.stage.to_owned(), path[a.rest].to_owned()));
         let expect = expect.map(|(api, stage, rest)| (api.to_owned(), stage.to_owned(), rest.to_owned()));
         assert_eq!(found, expect, "{host} {path}");
@@ -136,6 +159,25 @@ mod tests {
     }
 
     #[test]
+    fn extra_slashes_around_the_stage_are_skipped() {
+        check("abc.execute-api.localhost", "//dev///pets//1", Some(("abc", "dev", "/pets//1")));
+        check("abc.execute-api.localhost", "/dev//", Some(("abc", "dev", "/")));
+        check("localhost", "/_aws/execute-api/abc/dev//pets", Some(("abc", "dev", "/pets")));
+        check("localhost", "/restapis/abc/dev/_user_request_//pets", Some(("abc", "dev", "/pets")));
+    }
+
+    #[test]
+    fn the_header_names_the_api_unless_the_host_does() {
+        for (host, expected) in [
+            ("vpce-0a1b-c2d3.execute-api.eu-west-1.vpce.amazonaws.com", "abc"),
+            ("10.0.0.1:8090", "abc"),
+            ("def.execute-api.localhost", "def"),
+        ] {
+            assert_eq!(locate(host, Some("ABC"), "/dev/x", PathForms::Ignored).unwrap().api_id, expected, "{host}");
+        }
+    }
+
+    #[test]
     fn anything_else_is_no_address() {
         for (host, path) in [
             ("localhost", "/pets"),
@@ -153,7 +195,7 @@ mod tests {
 
     #[test]
     fn path_forms_that_are_off_are_not_read() {
-        assert_eq!(locate("localhost", "/_aws/execute-api/abc/dev/pets", PathForms::Ignored), None);
-        assert!(locate("abc.execute-api.localhost", "/dev", PathForms::Ignored).is_some());
+        assert_eq!(locate("localhost", None, "/_aws/execute-api/abc/dev/pets", PathForms::Ignored), None);
+        assert!(locate("abc.execute-api.localhost", None, "/dev", PathForms::Ignored).is_some());
     }
 }

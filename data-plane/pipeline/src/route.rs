@@ -5,7 +5,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName};
 use sluice_compile::{Captures, CompiledStage, CompiledVariant, Exposure, Verb};
 
 use crate::address::{self, PathAddresses, PathForms};
@@ -19,6 +19,9 @@ use crate::trace::Because;
 use crate::traced::Traced;
 use crate::values::{Facts, HeldBody, KeptRoute, Variant};
 use crate::view::View;
+
+/// Names the API in a request to a VPC endpoint. AWS: "Invoke a private API".
+const API_ID: HeaderName = HeaderName::from_static("x-apigw-api-id");
 
 /// The first phase.
 #[derive(Debug)]
@@ -50,11 +53,14 @@ impl<'v> Phase<'v> for Route {
     async fn run(&self, received: Received<'v>, exchange: &mut Exchange) -> Flow<Box<Routed<'v>>> {
         let view = received.view.ok_or_else(|| Fault::new(FaultKind::NoConfiguration, "nothing is served yet"))?;
         let (stage, path_start) = self.locate(view, &received, exchange)?;
+        let variant = stage.variant(|| self.core.ids.percent());
+        // A canary has its own endpoint settings, and cannot be more exposed than the stage.
+        check_endpoint(&stage.main, &received)?;
+        check_endpoint(variant, &received)?;
         exchange.reached(view.seat(stage, &self.core));
         if stage.tracing {
             exchange.trace_as(Traced::begin(&self.core, &received, exchange));
         }
-        let variant = stage.variant(|| self.core.ids.percent());
         exchange.set_variant(Variant::of(stage, variant));
         let sent = &received.parts.headers;
         let headers = match exchange.logged() {
@@ -110,20 +116,32 @@ impl Route {
             PathAddresses::Loopback if exchange.client().is_loopback() => PathForms::Read,
             PathAddresses::Loopback | PathAddresses::Off => PathForms::Ignored,
         };
-        let address = address::locate(received.host(), received.parts.uri.path(), forms);
+        let address = address::locate(received.host(), api_id_header(received), received.parts.uri.path(), forms);
         let address = address.ok_or_else(|| unknown("neither host nor path names an api"))?;
         let unit = view.snapshot.stage(&address.api_id, address.stage);
         let unit = unit.ok_or_else(|| unknown("no such api or stage"))?;
         let broken = || Fault::new(FaultKind::ApiBroken, "the stage has never compiled on this node");
         let stage = unit.serving.as_ref().ok_or_else(broken)?;
-        if stage.main.api.endpoint == sluice_compile::Endpoint::Disabled {
-            return Err(unknown("the default endpoint of this api is disabled"));
-        }
-        if stage.main.api.exposure == Exposure::Private && received.connection.network.is_none() {
-            return Err(unknown("this api is private, and the listener is not"));
-        }
         Ok((stage, address.rest.start))
     }
+}
+
+/// Returns the API ID header of a request to a private listener, if there is exactly one.
+fn api_id_header<'r>(received: &'r Received<'_>) -> Option<&'r str> {
+    received.connection.network.as_ref()?;
+    let mut values = received.parts.headers.get_all(API_ID).iter();
+    values.next().filter(|_| values.next().is_none())?.to_str().ok()
+}
+
+/// Rejects a request that arrived at an endpoint that the deployment is not served on.
+fn check_endpoint(variant: &CompiledVariant, received: &Received<'_>) -> Result<(), Fault> {
+    if variant.api.endpoint == sluice_compile::Endpoint::Disabled {
+        return Err(Fault::new(FaultKind::UnknownApi, "the default endpoint of this api is disabled"));
+    }
+    if variant.api.exposure == Exposure::Private && received.connection.network.is_none() {
+        return Err(Fault::new(FaultKind::UnknownApi, "this api is private, and the listener is not"));
+    }
+    Ok(())
 }
 
 /// Keeps what gateway responses and the access log may name while the request itself travels on.

@@ -20,7 +20,6 @@ use sluice_compile::{
     Variables,
 };
 use sluice_integrate::query;
-use sluice_model::iam;
 use sluice_template::{Value, json};
 
 pub(crate) use self::headers::VisibleHeaders;
@@ -230,6 +229,13 @@ impl<'a> RequestView<'a> {
         if path.is_empty() { "/" } else { path }
     }
 
+    /// Like [`Self::path`], with the extra leading slashes that routing skips.
+    fn sent_path(&self) -> &'a str {
+        let path = self.uri.path();
+        let below_stage = &path[path[..self.path_start].trim_end_matches('/').len()..];
+        if below_stage.is_empty() { "/" } else { below_stage }
+    }
+
     /// The host the client asked for, with its port; empty where HTTP/1.0 named none.
     pub(crate) fn host(&self) -> &'a str {
         host(self.uri, self.headers)
@@ -327,7 +333,7 @@ impl<'a> RequestValues<'a> {
             ContextVariable::ErrorMessage => self.error.as_ref()?.fault.message()?,
             ContextVariable::ErrorResponseType => self.error.as_ref()?.fault.kind.answered().response_type?,
             ContextVariable::UserAgent => return self.request.header(&header::USER_AGENT).next_back(),
-            ContextVariable::Path => return Some(format!("/{}{}", stage?.name, self.request.path()).into()),
+            ContextVariable::Path => return Some(format!("/{}{}", stage?.name, self.request.sent_path()).into()),
             ContextVariable::ErrorMessageString => {
                 let message = self.error.as_ref()?.fault.message();
                 return Some(message.map_or("null".into(), |message| format!("\"{}\"", escaped(message)).into()));
@@ -344,7 +350,7 @@ impl<'a> RequestValues<'a> {
             ContextVariable::RequestTimeEpoch => return Some(epoch_ms(self.arrived()).to_string().into()),
             ContextVariable::SourceIp => return Some(self.client.to_string().into()),
             ContextVariable::AccessKey => &*self.signed?.access_key_id,
-            ContextVariable::CallerAccountId => self.signed.map(|_| iam::ACCOUNT)?,
+            ContextVariable::CallerAccountId => self.signed?.signatory.identity.account_id(),
             ContextVariable::Caller => return Some(self.signed?.signatory.id()),
             ContextVariable::UserArn => return Some(self.signed?.signatory.arn()),
             // The outcome of a failed check is recorded only after its gateway response is built.

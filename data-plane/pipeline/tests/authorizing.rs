@@ -33,7 +33,7 @@ async fn function(policy: impl Fn(&str) -> Value + 'static) -> (SocketAddr, Rc<R
                 let (kept, policy) = (Rc::clone(&kept), Rc::clone(&policy));
                 async move {
                     let event: Value = serde_json::from_slice(&request.collect().await?.to_bytes()).unwrap();
-                    let answer = policy(event["authorizationToken"].as_str().unwrap());
+                    let answer = policy(event["authorizationToken"].as_str().unwrap_or_default());
                     kept.borrow_mut().push(event);
                     hyper::Result::Ok(Response::new(Full::<bytes::Bytes>::from(answer.to_string())))
                 }
@@ -166,5 +166,25 @@ fn a_flood_of_tokens_leaves_the_authorizer_to_other_clients() {
         assert_eq!(asking.len(), AUTHORIZER_CALLS_MAX / 2);
         assert_eq!(rig.status_from("192.0.2.1", get("/dev/pets", "good")).await, 200);
         assert_eq!(seen.borrow().len(), 1);
+    });
+}
+
+#[test]
+fn a_request_authorizer_sees_a_valid_api_key_and_its_id() {
+    on_a_core(async || {
+        let (address, seen) = function(|_| policy("*", "none")).await;
+        let mut pets = Api::new("pets").keyed_method("GET", "/pets", mock("200", "pets")).judged();
+        pets.authorizers[0].r#type = "REQUEST".into();
+        pets.authorizers[0].identity_source = Some("context.identity.apiKeyId".into());
+        let disabled = "disabled-key-00000000";
+        let mut rows = Rows::default();
+        rows.deploy(&pets, stage()).function("judge", address).plan("plan", &[("pets", "dev")], None);
+        rows.key("k1", KEY, true, &["plan"]).key("k2", disabled, false, &["plan"]);
+        let rig = Rig::new(Board::of(&rows));
+        assert_eq!(rig.status("/dev/pets", Some(KEY)).await, 200);
+        assert_eq!(rig.status("/dev/pets", Some(disabled)).await, 401, "the identity source is missing");
+        let events = seen.take();
+        let identity = &events[0]["requestContext"]["identity"];
+        assert_eq!((events.len(), &identity["apiKey"], &identity["apiKeyId"]), (1, &json!(KEY), &json!("k1")));
     });
 }

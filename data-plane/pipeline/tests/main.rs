@@ -12,6 +12,7 @@ mod explaining;
 mod fixture;
 mod journey;
 mod parity;
+mod policies;
 mod redaction;
 mod rig;
 mod rust_functions;

@@ -193,3 +193,56 @@ async fn who_acts_as_a_role_is_known_by_a_token_until_the_role_is_gone() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn account_settings_and_caller_conditions_apply_to_a_role_session() {
+    if !is_here("botocore") {
+        let reason = "`python3` with the package `botocore` is not here; tests/run.sh --all installs it";
+        return skip("account_settings_and_caller_conditions_apply_to_a_role_session", reason);
+    }
+    let folder = TempDir::new().unwrap();
+    let dev = Dev::start(1, 1, folder.path());
+    let shop = Shop::open(&dev, folder.path());
+    let condition = json!({
+        "ArnEquals": {"aws:PrincipalArn": "arn:aws:iam::123456789012:role/service-role/keeper"},
+        "StringEquals": {"aws:PrincipalAccount": "123456789012", "aws:PrincipalTag/Team": "a", "aws:RequestedRegion": "eu-west-1"},
+        "DateGreaterThan": {"aws:TokenIssueTime": "2020-01-01T00:00Z"},
+        "Bool": {"aws:MultiFactorAuthPresent": false},
+    });
+    let statement = json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition});
+    let documents = [
+        json!({"kind": "IamPolicy", "name": "team", "spec": {"policyDocument": {"Statement": statement}}}),
+        json!({"kind": "IamRole", "name": "keeper", "spec": {"attachedPolicies": ["team"], "tags": {"team": "a"}}}),
+    ];
+    let file = folder.path().join("iam.yaml");
+    std::fs::write(&file, documents.map(|document| document.to_string()).join("\n---\n")).unwrap();
+    drop(shop.cli.json(&["apply", "-f", file.to_str().unwrap()]));
+
+    let refused = shop.cli.refused(1, &["account", "set", "--account-id", "1234"]);
+    assert_eq!(refused["error"]["diagnostics"][0]["at"], "accountId", "{refused}");
+    drop(shop.cli.json(&["account", "set", "--account-id", "012345678901", "--region", "eu-west-1"]));
+    let saved = folder.path().join("account.yaml");
+    std::fs::write(&saved, shop.cli.text(&["get", "Account"])).unwrap();
+    assert_eq!(shop.cli.json(&["diff", "-f", saved.to_str().unwrap()])["items"][0]["effect"], "unchanged");
+
+    let session = shop.cli.json(&["iam", "role", "assume", "keeper", "--session-name", "bob"]);
+    let arn = "arn:aws:sts::012345678901:assumed-role/keeper/bob";
+    assert!(session.to_string().contains(arn), "{session}");
+    let key = ["accessKeyId", "secretAccessKey", "sessionToken"].map(|name| session[name].as_str().unwrap());
+    let call = || shop.call(&key, json!([{"verb": "GET", "url": "/orders"}])).remove(0);
+    eventually("the running stage has the settings", || async {
+        let response = call();
+        if response == (200, json!({"arn": arn, "key": key[0]})) { Ok(()) } else { Err(response) }
+    })
+    .await;
+    // Removing a setting is idempotent.
+    for _ in 0..2 {
+        let account = shop.cli.json(&["account", "set", "--account-id", "none", "--region", "none"]);
+        assert!(account["accountId"].is_null() && account["region"].is_null(), "{account}");
+    }
+    eventually("the region condition is false", || async {
+        let response = call();
+        if response.0 == 403 { Ok(()) } else { Err(response) }
+    })
+    .await;
+}

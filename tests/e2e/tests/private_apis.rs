@@ -60,6 +60,10 @@ async fn a_private_api_is_served_on_private_listeners_alone() {
     let request = http::Request::get("/prod/entries").header("host", by_endpoint).body(Default::default()).unwrap();
     assert_eq!(sluice_e2e::http::send(dev.private(0), request).await.unwrap().status(), 200);
 
+    let request = http::Request::get("/prod/entries").header("host", "vpce-0a1b-c2d3.execute-api.localhost");
+    let request = request.header("x-apigw-api-id", &api).body(Default::default()).unwrap();
+    assert_eq!(sluice_e2e::http::send(dev.private(0), request).await.unwrap().status(), 200);
+
     let exported = cli.json(&["api", "export", &api, "--stage", "prod"]);
     let endpoint = &exported["servers"][0]["x-amazon-apigateway-endpoint-configuration"];
     assert_eq!(endpoint["types"], serde_json::json!(["PRIVATE"]), "{exported}");

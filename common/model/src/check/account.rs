@@ -6,12 +6,21 @@ use super::{
     checker::{Checker, at_key},
     integration::http_uri,
 };
-use crate::{Diagnostics, ids::ACCOUNT_ID};
+use crate::{Diagnostics, iam, ids::ACCOUNT_ID};
+
+/// The longest region name: it must fit into a DNS label.
+const REGION_BYTES_MAX: usize = 63;
 
 /// Checks the account.
 pub fn check(account: &Account) -> Diagnostics {
     let mut checker = Checker::of_level(account.level);
     checker.one_of("id", &account.id, &[ACCOUNT_ID]);
+    if let Some(id) = account.account_id.as_deref().filter(|id| !is_account_id(id)) {
+        checker.error("invalid-account-id", "accountId", format!("expected 12 digits, found {id:?}"));
+    }
+    if let Some(region) = account.region.as_deref().filter(|region| !is_region(region)) {
+        checker.error("invalid-region", "region", format!("expected a region such as eu-west-1, found {region:?}"));
+    }
     if let Some(throttle) = &account.throttle_settings {
         checker.throttle("throttleSettings", throttle);
     }
@@ -29,4 +38,47 @@ pub fn check(account: &Account) -> Diagnostics {
     }
     checker.redacted_names(&account.redacted_names);
     checker.finish()
+}
+
+fn is_account_id(text: &str) -> bool {
+    text.len() == iam::ACCOUNT.len() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Whether `text` is two or more lower-case words and a number, joined by hyphens.
+fn is_region(text: &str) -> bool {
+    let is_run = |part: &str, is_valid: fn(&u8) -> bool| !part.is_empty() && part.as_bytes().iter().all(is_valid);
+    text.len() <= REGION_BYTES_MAX
+        && text.rsplit_once('-').is_some_and(|(words, number)| {
+            words.contains('-')
+                && words.split('-').all(|word| is_run(word, u8::is_ascii_lowercase))
+                && is_run(number, u8::is_ascii_digit)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn errors(account_id: &str, region: &str) -> Vec<String> {
+        let (account_id, region) = (Some(account_id.to_owned()), Some(region.to_owned()));
+        let account = Account { level: 2, id: ACCOUNT_ID.into(), account_id, region, ..Account::default() };
+        check(&account).into_iter().map(|found| found.at).collect()
+    }
+
+    #[test]
+    fn account_id_and_region_must_have_the_form_that_aws_uses() {
+        for region in ["eu-west-1", "us-gov-east-1", "eusc-de-east-1", "on-prem-12"] {
+            assert!(errors("012345678901", region).is_empty(), "{region}");
+        }
+        for (id, region) in [
+            ("", ""),
+            ("12345678901", "eu-west"),
+            ("1234567890123", "EU-WEST-1"),
+            ("1234-5678-90", "eu-west-1a"),
+            ("12345678901*", "eu:x-west-1"),
+            (" 23456789012", "eu--1"),
+        ] {
+            assert_eq!(errors(id, region), ["accountId", "region"], "{id} {region}");
+        }
+    }
 }

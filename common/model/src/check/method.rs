@@ -42,6 +42,13 @@ pub fn check(method: &Method) -> Diagnostics {
     checker.finish()
 }
 
+/// Checks only the authorization type, authorizer and scopes of a method.
+pub fn check_authorization(method: &Method) -> Diagnostics {
+    let mut checker = Checker::of_level(method.level);
+    authorization(method, &mut checker);
+    checker.finish()
+}
+
 fn authorization(method: &Method, checker: &mut Checker) {
     let kind = method.authorization_type.as_deref().unwrap_or("NONE");
     checker.one_of("authorizationType", kind, &AUTHORIZATION_TYPES);
@@ -49,6 +56,14 @@ fn authorization(method: &Method, checker: &mut Checker) {
     if matches!(kind, "CUSTOM" | "COGNITO_USER_POOLS") && !named {
         let message = format!("expected an authorizer for authorizationType {kind}, found none");
         checker.error("required", "authorizerId", message);
+    }
+    if matches!(kind, "NONE" | "AWS_IAM") && named {
+        let found = method.authorization_type.as_deref().unwrap_or("missing");
+        let message = format!(
+            "the method names an authorizer, but its authorizationType is {found}; set it to CUSTOM or COGNITO_USER_POOLS, or \
+             remove the authorizer"
+        );
+        checker.error("authorizer-unused", "authorizationType", message);
     }
     if !method.authorization_scopes.is_empty() && kind != "COGNITO_USER_POOLS" {
         let message = format!("expected scopes only with COGNITO_USER_POOLS, found authorizationType {kind}");
@@ -115,6 +130,14 @@ mod tests {
         let custom = Method { authorization_type: Some("CUSTOM".to_owned()), ..method() };
         assert_eq!(found(&custom), ["authorizerId"]);
         assert!(found(&Method { authorizer_id: Some("abc123".to_owned()), ..custom }).is_empty());
+    }
+
+    #[test]
+    fn an_authorizer_needs_an_authorization_type_that_uses_it() {
+        for kind in [None, Some("NONE"), Some("AWS_IAM")] {
+            let (authorization_type, authorizer_id) = (kind.map(str::to_owned), Some("abc123".to_owned()));
+            assert_eq!(found(&Method { authorization_type, authorizer_id, ..method() }), ["authorizationType"]);
+        }
     }
 
     #[test]

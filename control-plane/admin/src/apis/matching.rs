@@ -89,7 +89,9 @@ pub(super) fn found<T: Tables>(
     let routes: Vec<Entry> = entries.iter().filter_map(route_alone).collect();
     let api = compile_entries(&routes, &tools.secrets.credentials(view)?, None, None);
     let api = api.map_err(|problems| Refused::faults(problems.into_messages()))?;
-    let (path, mut captures) = (target.path(), Captures::new());
+    // Data nodes skip extra slashes after the stage.
+    let path = format!("/{}", target.path().trim_start_matches('/'));
+    let (path, mut captures) = (path.as_str(), Captures::new());
     let method = Verb::parse(&message.http_method).and_then(|verb| api.route(verb, path, &mut captures));
     let Some(method) = method else {
         return Ok(unanswered(reason(&api, &message.http_method, path, message.stage_name.as_deref())));

@@ -63,6 +63,8 @@ fn place(line: &RouteLine) -> Vec<String> {
 /// A method as lists show it.
 pub(super) fn line(path: &str, method: Method) -> RouteLine {
     let integration = method.method_integration.unwrap_or_default();
+    // A stored method may name an authorizer without a type; the authorizer applies.
+    let default_type = if method.authorizer_id.is_some_and(|id| !id.is_empty()) { "CUSTOM" } else { "NONE" };
     RouteLine {
         path: path.to_owned(),
         http_method: method.http_method,
@@ -70,7 +72,7 @@ pub(super) fn line(path: &str, method: Method) -> RouteLine {
         integration_type: integration.r#type,
         uri: integration.uri.unwrap_or_default(),
         api_key_required: method.api_key_required.unwrap_or(false),
-        authorization_type: method.authorization_type.unwrap_or_else(|| "NONE".to_owned()),
+        authorization_type: method.authorization_type.unwrap_or_else(|| default_type.to_owned()),
         operation_name: method.operation_name.unwrap_or_default(),
         connection_id: integration.connection_id.unwrap_or_default(),
     }

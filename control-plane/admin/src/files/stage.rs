@@ -102,6 +102,9 @@ pub(super) fn plan<T: Tables>(
         if new_deployment {
             let compiled = planner.tools.compile(&planner.view, api_id, &parts.entries, Some(&after));
             plan.warnings.extend(compiled.map_err(|refused| refused.under("spec"))?);
+            if deployment.is_none() {
+                plan.warnings.extend(planner.access_warnings(&parts.entries).map_err(|refused| refused.under("spec"))?);
+            }
             plan.deployed.push(name);
         }
         let callees = planner.callees_of(&after, &parts.entries);

@@ -1,16 +1,16 @@
 //! Deploying: an immutable copy of an API, and a stage that serves it.
 
-use sluice_compile::models_needed;
+use sluice_compile::{Entry, check_access, models_needed};
 use sluice_model::level::leveled;
 use sluice_proto::{
     admin::{Deploy, DeployCanary},
-    model::{CanarySettings, Deployment, RestApi, Stage},
+    model::{CanarySettings, Deployment, Diagnostic, RestApi, Stage},
     raft::{self, RowChange, row_change},
 };
 use sluice_state::{Tables, View};
 
 use super::{
-    Answer, PENDING, Planned, Planner, checked, missing, planned, put_row,
+    Answer, PENDING, Planned, Planner, aws_account, checked, missing, planned, put_row,
     row::encoded,
     seconds,
     stage::{canary_as_stage, no_canary, stage_row, stage_stamped},
@@ -100,7 +100,8 @@ impl<T: Tables> Planner<'_, T> {
     ) -> Result<Planned, Refused> {
         let api_id = &api.document.id;
         let entries = self.tools.compiler.entries_of_api(&self.view, api_id);
-        let warnings = self.tools.compile(&self.view, api_id, &entries, serving)?;
+        let mut warnings = self.tools.compile(&self.view, api_id, &entries, serving)?;
+        warnings.extend(self.access_warnings(&entries)?);
         let version = (api.version != PENDING).then_some(api.version);
         let row = |(stage, expected)| stage_row(&self.view, stage, self.callees_of(stage, &entries), expected);
         let stage = stage.map(row).transpose()?;
@@ -110,6 +111,12 @@ impl<T: Tables> Planner<'_, T> {
             row.models = models_needed(&entries);
         }
         Ok(Planned { warnings, ..planned })
+    }
+
+    /// Checks the access settings of a new deployment, and returns the warnings.
+    pub(crate) fn access_warnings(&self, entries: &[Entry]) -> Result<Vec<Diagnostic>, Refused> {
+        let found = check_access(entries, &aws_account(&self.view));
+        if found.has_errors() { Err(Refused::faults(found.into_messages())) } else { Ok(found.into_messages()) }
     }
 
     /// Points a stage at a deployment that exists: a rollback, after which no canary is left.

@@ -1,13 +1,13 @@
 //! Identities: policies, users, roles and access keys. What is named by another cannot be deleted: apply sees to it.
 
-use sluice_model::check::iam;
+use sluice_model::{Diagnostics, check::iam};
 use sluice_proto::{
     model::{IamAccessKey, IamPolicy, IamRole, IamUser},
     raft::{RowRef, Table},
 };
 use sluice_state::Tables;
 
-use super::{Planned, Planner, checked, planned, seconds};
+use super::{Planned, Planner, aws_account, checked, planned, seconds};
 use crate::{
     noun::{Noun, row},
     read,
@@ -25,9 +25,18 @@ impl<T: Tables> Planner<'_, T> {
         self.known_by_name(&mut policy)?;
         let (found, expected) = self.present(&policy, expected)?;
         policy.create_date = found.map_or(Some(seconds(self.now_ms)), |found| found.document.create_date);
-        let warnings = checked(&policy)?;
+        let mut warnings = checked(&policy)?;
         sluice_compile::read_policy(&policy.policy_document)
             .map_err(|found| Refused::faults(found.into_messages()).under("policyDocument"))?;
+        let mut found = Diagnostics::new();
+        found.absorb(
+            "policyDocument",
+            sluice_compile::check_identity_policy(&policy.policy_document, &aws_account(&self.view)),
+        );
+        if found.has_errors() {
+            return Err(Refused::faults(found.into_messages()));
+        }
+        warnings.extend(found.into_messages());
         let rows = vec![self.row(&policy, Vec::new(), expected)?];
         Ok(Planned { warnings, ..planned(policy, rows) })
     }

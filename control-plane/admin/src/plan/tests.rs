@@ -1,5 +1,6 @@
 //! Operations against the real apply, on tables in memory.
 
+mod access;
 mod alarm;
 mod caching;
 mod canary;

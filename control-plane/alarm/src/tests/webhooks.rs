@@ -107,6 +107,8 @@ async fn a_receiver_that_fails_is_told_again_with_the_same_id_and_text() {
     let message: serde_json::Value = serde_json::from_str(&webhooks[0].body).unwrap();
     for (field, expected) in [
         ("/AlarmName", "errors"),
+        ("/AWSAccountId", "000000000000"),
+        ("/AlarmArn", "arn:aws:cloudwatch:us-east-1:000000000000:alarm:errors"),
         ("/OldStateValue", "INSUFFICIENT_DATA"),
         ("/NewStateValue", "ALARM"),
         ("/StateChangeTime", "2027-01-15T08:01:10.000+0000"),

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::LocalBoxFuture;
 use sluice_authorize::Refusal;
-use sluice_compile::{CompiledAuthorizer, Judge, Judged, ValueSource};
+use sluice_compile::{CompiledAuthorizer, Judge, Judged, KeyNeed, KeySource, Shown, ValueSource};
 use sluice_integrate::Values as _;
 use sluice_policy::{Asked, Policy, Verdict};
 
 use super::identity::identify;
 use super::invoking::Invoking;
 use super::reasons::{self, Origin as From};
-use super::{Caller, asking, bearer};
+use super::{Caller, asking, bearer, holder};
 use crate::bound::Bound;
 use crate::core::Core;
 use crate::exchange::{Authorized, Exchange};
@@ -50,6 +50,7 @@ pub(super) fn check<'a>(
     let invoking = Invoking::of(routed, exchange);
     let of_api = routed.variant.api.policy.as_deref().map(|policy| (policy, policy.judge(&invoking.asked())));
     if let Some((policy, _)) = of_api {
+        invoking.check_path()?;
         exchange.explain("authorize", "resource policy", || reasons::of_policy(policy, &invoking.asked()));
     }
     let Some(Judged { authorizer, scopes }) = routed.route.method.judged.as_deref() else {
@@ -62,7 +63,11 @@ pub(super) fn check<'a>(
     if matches!((of_api, &authorizer.judge), (Some((_, Verdict::Denied)), Judge::Function(..))) {
         return by_api_alone(of_api, &invoking).map(|()| None);
     }
-    let identity = identify(authorizer, &routed.values(&Caller::Anyone, exchange))?;
+    if matches!(authorizer.judge, Judge::Function(..)) {
+        invoking.check_path()?;
+    }
+    let caller = presented_key(authorizer, routed, exchange);
+    let identity = identify(authorizer, &routed.values(&caller, exchange))?;
     if exchange.trace().is_some() {
         hide_identity(authorizer, routed, exchange);
     }
@@ -78,7 +83,7 @@ pub(super) fn check<'a>(
         let decision = match &authorizer.judge {
             Judge::Function(shown, _) => {
                 let shown = (authorizer, shown);
-                let asked = asking::ask(core, shown, (identity, &access.invoking), (routed, exchange)).await;
+                let asked = asking::ask(core, shown, (identity, &access.invoking), (routed, &caller, exchange)).await;
                 asked.map_err(|refusal| fault(refusal, exchange))?
             }
             Judge::Issuers(known) => {
@@ -93,6 +98,14 @@ pub(super) fn check<'a>(
         access.decide(Authorized { decision, within: began.elapsed() }, exchange)
     };
     Ok(Some(Box::pin(asking)))
+}
+
+/// Returns the API key that a REQUEST authorizer sees: the one in the header, if the method requires a key and this one is valid.
+fn presented_key<'v>(authorizer: &CompiledAuthorizer, routed: &Routed<'v>, exchange: &Exchange) -> Caller<'v> {
+    let is_visible = matches!(authorizer.judge, Judge::Function(Shown::Request(_), _))
+        && authorizer.key_source == KeySource::Header
+        && routed.route.method.api_key == KeyNeed::Required;
+    if is_visible { holder(routed, exchange).unwrap_or(Caller::Anyone) } else { Caller::Anyone }
 }
 
 /// Whoever knows by what a caller is known could be taken for it: that is not shown, whatever it is called.

@@ -31,14 +31,14 @@ pub(super) async fn ask(
     core: &Rc<Core>,
     (authorizer, shown): (&Arc<CompiledAuthorizer>, &Shown),
     (identity, invoking): (Identity, &Invoking<'_>),
-    (routed, exchange): (&Routed<'_>, &Exchange),
+    (routed, caller, exchange): (&Routed<'_>, &Caller<'_>, &Exchange),
 ) -> Outcome {
     let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "authorize");
     let event = match shown {
         Shown::Token(_) => function::token_event(&identity.token(), &invoking.arn),
         Shown::Request(headers) => {
             let sent = (&trace_id, routed.received.connection, &**headers);
-            function::request_event(&routed.values(&Caller::Anyone, exchange), sent, &invoking.arn)
+            function::request_event(&routed.values(caller, exchange), sent, &invoking.arn)
         }
     };
     let asking = Asking {

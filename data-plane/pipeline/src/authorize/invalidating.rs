@@ -3,7 +3,7 @@
 //! AWS, "Invalidate an API Gateway cache entry": that takes `execute-api:InvalidateCache`. Promise: some policy has to allow it, of who
 //! signed the request, of what an authorizer says of the caller, or of the API; and none may deny it.
 
-use sluice_policy::{Asked, Verdict};
+use sluice_policy::{Asked, Facts, Verdict};
 
 use super::access::refused;
 use super::invoking::Invoking;
@@ -21,12 +21,14 @@ const ACTION: &str = "execute-api:InvalidateCache";
 /// What a caller is told who is to be refused for asking.
 pub(crate) fn may_invalidate(routed: &Routed<'_>, exchange: &Exchange) -> Result<(), Fault> {
     let invoking = Invoking::of(routed, exchange);
-    let asked = Asked { action: ACTION, ..invoking.asked() };
     let signatory = exchange.signed().map(|signed| &signed.signatory);
-    let of_signatory = signatory.map(|signatory| {
-        let facts = Caller { signatory, invoking: &invoking };
-        signatory.identity.judge(&Asked { facts: &facts, ..asked })
-    });
+    let caller = signatory.map(|signatory| Caller { signatory, invoking: &invoking });
+    let facts: &dyn Facts = match &caller {
+        Some(caller) => caller,
+        None => &invoking,
+    };
+    let asked = Asked { action: ACTION, resource: &invoking.arn, facts };
+    let of_signatory = signatory.map(|signatory| signatory.identity.judge(&asked));
     let decided = exchange.authorized().and_then(|authorized| authorized.decision.policy());
     let of_api = routed.variant.api.policy.as_deref();
     let of_policies = decided.into_iter().chain(of_api).map(|policy| policy.judge(&asked));

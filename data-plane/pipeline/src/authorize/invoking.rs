@@ -6,14 +6,16 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use http::{HeaderMap, header};
 use percent_encoding::percent_decode_str;
-use sluice_compile::Exposure;
+use sluice_compile::{Captures, Exposure, Verb};
 use sluice_policy::{Asked, Facts};
 
 use crate::exchange::Exchange;
+use crate::fault::{Fault, FaultKind};
 use crate::gateway::{PrivateNetwork, Scheme};
 use crate::route::Routed;
 use crate::time::epoch_ms;
@@ -27,6 +29,8 @@ const ACTION: &str = "execute-api:Invoke";
 pub(super) struct Invoking<'a> {
     /// What is called.
     pub(super) arn: String,
+    /// Whether the router and a policy would read the path differently.
+    is_ambiguous: bool,
     headers: &'a HeaderMap,
     client: IpAddr,
     scheme: Scheme,
@@ -37,18 +41,32 @@ pub(super) struct Invoking<'a> {
 impl<'a> Invoking<'a> {
     pub(super) fn of(routed: &Routed<'a>, exchange: &Exchange) -> Self {
         let received = &routed.received;
-        let path = canonical(received.as_view(routed.path_start).path());
+        let sent = received.as_view(routed.path_start).path();
+        let path = canonical(sent);
+        let is_ambiguous = matches!(path, Cow::Owned(_)) && is_ambiguous(routed, sent, &path);
         let (api, stage, verb) = (&routed.variant.api.arn, &routed.stage.name, &received.parts.method);
         let arn = [api, "/", stage, "/", verb.as_str(), &path].concat();
         let connection = received.connection;
         let is_private = routed.variant.api.exposure == Exposure::Private;
         Self {
             arn,
+            is_ambiguous,
             headers: &received.parts.headers,
             client: exchange.client(),
             scheme: connection.scheme,
             network: connection.network.as_deref().filter(|_| is_private),
         }
+    }
+
+    /// Rejects a request whose ARN may not describe the method that it was routed to.
+    pub(super) fn check_path(&self) -> Result<(), Fault> {
+        if self.is_ambiguous {
+            return Err(Fault::new(
+                FaultKind::AccessDenied,
+                "the path has a dot segment, or empty segments that change its route",
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn asked(&self) -> Asked<'_> {
@@ -67,11 +85,24 @@ impl Facts for Invoking<'_> {
             "aws:useragent" => header(header::USER_AGENT),
             "aws:referer" => header(header::REFERER),
             "aws:requestedregion" => self.arn.split(':').nth(3).map(Cow::Borrowed),
+            "aws:resourceaccount" => self.arn.split(':').nth(4).map(Cow::Borrowed),
             "aws:securetransport" => Some(if self.scheme == Scheme::Https { "true" } else { "false" }.into()),
             "aws:currenttime" | "aws:epochtime" => Some((epoch_ms(SystemTime::now()) / 1_000).to_string().into()),
             _ => None,
         }
     }
+}
+
+/// The router reads `/admin/../public` as a path below `/admin`, and so does a function. An HTTP backend reads it as `/public`. No single
+/// ARN is right for both.
+fn is_ambiguous(routed: &Routed<'_>, sent: &str, canonical: &str) -> bool {
+    let has_same_route = || {
+        let verb = Verb::parse(routed.received.parts.method.as_str());
+        let method = verb.and_then(|verb| routed.variant.api.route(verb, canonical, &mut Captures::new()));
+        method.is_some_and(|method| Arc::ptr_eq(method, routed.route.method))
+    };
+    sent.split('/').any(|segment| matches!(&*renamed(segment), "." | ".."))
+        || (sent.contains("//") && !has_same_route())
 }
 
 /// A path by the one name that all its spellings have. Routes compare what a path says, not how it is encoded, and backends take `//` for

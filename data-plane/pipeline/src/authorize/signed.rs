@@ -12,7 +12,6 @@ use std::time::SystemTime;
 use http::HeaderMap;
 use sluice_authorize::{BodyHash, Request, Signature, Unverified};
 use sluice_compile::{NoSignatory, Signatory};
-use sluice_model::iam;
 use sluice_policy::{Asked, Facts, Verdict};
 
 use super::access::refused;
@@ -63,6 +62,7 @@ pub(super) async fn check(core: &Rc<Core>, routed: &mut Routed<'_>, exchange: &m
 /// Whether who signed may call the method.
 fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Result<(), Fault> {
     let invoking = Invoking::of(routed, exchange);
+    invoking.check_path()?;
     let asked = Asked { facts: &Caller { signatory, invoking: &invoking }, ..invoking.asked() };
     let of_caller = signatory.identity.judge(&asked);
     let policy = routed.variant.api.policy.as_deref();
@@ -119,12 +119,18 @@ impl Facts for Caller<'_> {
         let identity = &*self.signatory.identity;
         match key {
             "aws:principalarn" => Some((&*identity.arn).into()),
-            "aws:principalaccount" => Some(iam::ACCOUNT.into()),
+            "aws:principalaccount" => Some(identity.account_id().into()),
+            "aws:principalisawsservice" | "aws:viaawsservice" => Some("false".into()),
+            "aws:multifactorauthpresent" => self.signatory.session.as_ref().map(|_| "false".into()),
+            "aws:tokenissuetime" => self.signatory.issue_time.map(|seconds| seconds.to_string().into()),
             "aws:principaltype" if self.signatory.session.is_some() => Some("AssumedRole".into()),
             "aws:principaltype" => Some("User".into()),
             "aws:userid" => Some(self.signatory.id()),
             "aws:username" if self.signatory.session.is_none() => identity.arn.rsplit('/').next().map(Cow::Borrowed),
-            _ => self.invoking.fact(key),
+            _ => match key.strip_prefix("aws:principaltag/") {
+                Some(tag) => identity.tag(tag).map(Cow::Borrowed),
+                None => self.invoking.fact(key),
+            },
         }
     }
 }

@@ -88,3 +88,34 @@ upstream:
           user: AIDAANN
           userArn: arn:aws:iam::000000000000:user/ann
 backend: {body: '{"statusCode": 200}'}
+---
+name: a Deny on aws:PrincipalArn matches the caller whatever account it names
+source: AWS condition keys that can be used in API Gateway resource policies
+api:
+  x-amazon-apigateway-policy:
+    Statement: {Effect: Deny, Principal: '*', Action: '*', Resource: '*', Condition: {ArnEquals: {aws:PrincipalArn: 'arn:aws:iam::123456789012:user/ann'}}}
+request: {signed: {by: ann}}
+answer:
+  status: 403
+  body: '{"Message":"User: arn:aws:iam::000000000000:user/ann is not authorized to perform: execute-api:Invoke on resource: arn:aws:execute-api:us-east-1:********0000:abcdef1234/dev/GET/pets/7 with an explicit deny"}'
+---
+name: an Allow on aws:PrincipalAccount matches every signed caller
+source: AWS condition keys that can be used in API Gateway resource policies
+api:
+  x-amazon-apigateway-policy:
+    Statement: {Effect: Allow, Principal: '*', Action: '*', Resource: '*', Condition: {StringEquals: {aws:PrincipalAccount: '123456789012'}}}
+request: {signed: {by: bob}}
+upstream: {line: GET /pets/7}
+---
+name: a Deny of InvalidateCache in the resource policy applies to the signed caller that it names
+source: Invalidate an API Gateway cache entry
+api:
+  x-amazon-apigateway-policy:
+    Statement: {Effect: Deny, Principal: {AWS: 'arn:aws:iam::123456789012:user/ann'}, Action: 'execute-api:InvalidateCache', Resource: '*'}
+stage:
+  cacheClusterEnabled: true
+  methodSettings: {'*/*': {cachingEnabled: true, unauthorizedCacheControlHeaderStrategy: FAIL_WITH_403}}
+request: {signed: {by: ann}, headers: {Cache-Control: max-age=0}}
+answer:
+  status: 403
+  body: '{"Message":"User: arn:aws:iam::000000000000:user/ann is not authorized to perform: execute-api:InvalidateCache on resource: arn:aws:execute-api:us-east-1:********0000:abcdef1234/dev/GET/pets/7 with an explicit deny"}'
