@@ -11,6 +11,9 @@ image:
 # operator once the cluster is founded; until then only the founding node starts.
 operatorSecret: sluice-operator
 
+# The IP families of the pod network, the primary one first: [IPv6], [IPv4, IPv6] or [IPv6, IPv4]. Empty means IPv4.
+ipFamilies: []
+
 control:
   # 1, 3, 5 or 7. It can grow, by two at a time, and not shrink: the chart takes no control node out of the cluster.
   replicas: 3
@@ -31,6 +34,13 @@ control:
     limits: {memory: 2Gi}
   nodeSelector: {}
   tolerations: []
+  # As for data nodes, below.
+  serviceAccountName: ""
+  podAnnotations: {}
+  env: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 data:
   replicas: 2
@@ -66,6 +76,15 @@ data:
     limits: {memory: 2Gi}
   nodeSelector: {}
   tolerations: []
+  # An existing service account, such as one that is bound to an IAM role. Default: the namespace's default account.
+  serviceAccountName: ""
+  podAnnotations: {}
+  # Additional environment of the node's container, in Kubernetes' format.
+  env: [] # - {name: AWS_REGION, value: eu-west-1}
+  envFrom: [] # - secretRef: {name: aws-keys}
+  # Additional volumes, such as a backend CA file. The names node, settings, operator and tls are reserved.
+  extraVolumes: [] # - {name: backend-ca, configMap: {name: backend-ca}}
+  extraVolumeMounts: [] # - {name: backend-ca, mountPath: /etc/sluice/backend-ca, readOnly: true}
 
 networkPolicy:
   enabled: true

@@ -54,7 +54,8 @@ fn the_chart_passes_helm_with_any_of_its_values_and_its_parts_find_each_other() 
     let rendered = |values: &Value| {
         std::fs::write(&file, values.to_string()).unwrap();
         let output = render(&file);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        // `helm lint` prints its findings to standard output.
+        let said = String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
         if output.status.success() { Ok(String::from_utf8(output.stdout).unwrap()) } else { Err(said) }
     };
     let anywhere = json!({"nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "gateway", "operator": "Exists"}]});
@@ -83,10 +84,80 @@ fn the_chart_passes_helm_with_any_of_its_values_and_its_parts_find_each_other() 
     for (values, said) in [
         (json!({"control": {"replicas": 2}}), "replicas"),
         (json!({"contol": {}}), "contol"),
+        (json!({"ipFamilies": ["ipv6"]}), "ipFamilies"),
+        (json!({"data": {"env": [{"name": "SLUICE_LIMITS__FUNCTIONS", "value": 8}]}}), "value"),
+        (json!({"data": {"extraVolumes": [{"name": "operator", "emptyDir": {}}]}}), "extraVolumes"),
         (json!({"data": {"service": {"type": "Any"}}}), "type"),
     ] {
         let refused = rendered(&values).unwrap_err();
         assert!(refused.contains(said), "{refused}");
+    }
+}
+
+/// The manifests that the chart renders from `values`.
+fn manifests(render: Render, values: &Value) -> Vec<Value> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, values.to_string()).unwrap();
+    let output = render(file.path());
+    assert!(output.status.success(), "{output:?}");
+    let manifests: Vec<Value> = serde_saphyr::from_multiple(&String::from_utf8(output.stdout).unwrap()).unwrap();
+    manifests.into_iter().filter(|one| !one.is_null()).collect()
+}
+
+fn find<'a>(manifests: &'a [Value], kind: &str, name: &str) -> &'a Value {
+    manifests.iter().find(|one| one["kind"] == kind && one["metadata"]["name"] == name).unwrap()
+}
+
+#[test]
+fn pods_get_their_service_account_environment_annotations_and_volumes() {
+    let Some(render) = helm() else {
+        return skip("pods_get_their_service_account_environment_annotations_and_volumes", "Helm is not installed");
+    };
+    let extras = |name: &str| {
+        json!({
+            "serviceAccountName": name,
+            "podAnnotations": {"example.com/role": name},
+            "env": [{"name": "ROLE", "value": name}],
+            "envFrom": [{"secretRef": {"name": name}}],
+            "extraVolumes": [{"name": name, "secret": {"secretName": name}}],
+            "extraVolumeMounts": [{"name": name, "mountPath": "/etc/extra"}]
+        })
+    };
+    let manifests = manifests(render, &json!({"control": extras("control"), "data": extras("data")}));
+    whole(&manifests);
+    for name in ["control", "data"] {
+        let template = &find(&manifests, "StatefulSet", &format!("sluice-{name}"))["spec"]["template"];
+        let (annotations, pod, expected) = (&template["metadata"]["annotations"], &template["spec"], extras(name));
+        let container = &pod["containers"][0];
+        assert!(annotations["example.com/role"] == name && annotations["checksum/settings"].is_string());
+        assert_eq!(pod["serviceAccountName"], name);
+        assert_eq!(container["envFrom"], expected["envFrom"]);
+        assert_eq!(list(&container["env"]).last(), Some(&expected["env"][0]));
+        assert_eq!(list(&pod["volumes"]).last(), Some(&expected["extraVolumes"][0]));
+        assert_eq!(list(&container["volumeMounts"]).last(), Some(&expected["extraVolumeMounts"][0]));
+    }
+}
+
+#[test]
+fn addresses_follow_the_ip_families() {
+    let Some(render) = helm() else { return skip("addresses_follow_the_ip_families", "Helm is not installed") };
+    for (families, listen, advertise, policy) in [
+        // Absent, as after `helm upgrade --reuse-values` of a release that predates the value.
+        (Value::Null, "0.0.0.0:", "$(POD_IP):", Value::Null),
+        (json!(["IPv6"]), "[::]:", "[$(POD_IP)]:", json!("SingleStack")),
+        (json!(["IPv4", "IPv6"]), "[::]:", "$(POD_IP):", json!("RequireDualStack")),
+    ] {
+        let manifests = manifests(render, &json!({"ipFamilies": families, "data": {"tls": {"secret": "web"}}}));
+        let count = |workload: &str, prefix: &str, host: &str| {
+            let env = &find(&manifests, "StatefulSet", workload)["spec"]["template"]["spec"]["containers"][0]["env"];
+            let variables = list(env).filter(|variable| variable["name"].as_str().unwrap().starts_with(prefix));
+            variables.filter(|variable| variable["value"].as_str().unwrap().starts_with(host)).count()
+        };
+        assert_eq!(count("sluice-control", "SLUICE_LISTEN__", listen), 3, "{families}");
+        assert_eq!(count("sluice-data", "SLUICE_LISTEN__", listen), 4, "{families}");
+        assert_eq!(count("sluice-data", "SLUICE_ADVERTISE", advertise), 2, "{families}");
+        let service = &find(&manifests, "Service", "sluice-data")["spec"];
+        assert_eq!((&service["ipFamilies"], &service["ipFamilyPolicy"]), (&families, &policy));
     }
 }
 

@@ -64,3 +64,13 @@ securityContext:
   capabilities:
     drop: [ALL]
 {{- end -}}
+
+{{/* The host that listeners bind. On Linux, [::] also accepts IPv4. Values may be absent after an upgrade with --reuse-values. */}}
+{{- define "sluice.anyHost" -}}
+{{- ternary "[::]" "0.0.0.0" (has "IPv6" (.Values.ipFamilies | default list)) -}}
+{{- end -}}
+
+{{/* The pod's primary address as the host of HOST:PORT. */}}
+{{- define "sluice.podHost" -}}
+{{- ternary "[$(POD_IP)]" "$(POD_IP)" (eq "IPv6" (first (.Values.ipFamilies | default (list "IPv4")))) -}}
+{{- end -}}

@@ -21,8 +21,14 @@ spec:
         app.kubernetes.io/component: control
       annotations:
         checksum/settings: {{ .Values.control.settings | sha256sum }}
+        {{- with .Values.control.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       {{- include "sluice.pod" . | nindent 6 }}
+      {{- with .Values.control.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       # To hand leadership over and to close the disk, beside the drain.
       terminationGracePeriodSeconds: {{ add .Values.control.drainTimeoutSeconds 25 }}
       topologySpreadConstraints:
@@ -49,13 +55,20 @@ spec:
             - name: SLUICE_ADVERTISE
               value: "$(POD_NAME).{{ include "sluice.control" . }}.{{ .Release.Namespace }}.svc:7101"
             - name: SLUICE_LISTEN__ADMIN
-              value: "0.0.0.0:7100"
+              value: "{{ include "sluice.anyHost" . }}:7100"
             - name: SLUICE_LISTEN__PEER
-              value: "0.0.0.0:7101"
+              value: "{{ include "sluice.anyHost" . }}:7101"
             - name: SLUICE_LISTEN__HTTP
-              value: "0.0.0.0:7180"
+              value: "{{ include "sluice.anyHost" . }}:7180"
             - name: SLUICE_DRAIN_TIMEOUT
               value: "{{ .Values.control.drainTimeoutSeconds }}s"
+            {{- with .Values.control.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.control.envFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: admin, containerPort: 7100}
             - {name: peer, containerPort: 7101}
@@ -80,12 +93,18 @@ spec:
             - {name: node, mountPath: /var/lib/sluice}
             - {name: settings, mountPath: /etc/sluice/settings, readOnly: true}
             - {name: operator, mountPath: /etc/sluice/operator, readOnly: true}
+            {{- with .Values.control.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: settings
           configMap: {name: {{ include "sluice.name" . }}-settings}
         # A control node holds the key of the whole cluster: the operator's token adds nothing to what it may do.
         - name: operator
           secret: {secretName: {{ .Values.operatorSecret | quote }}, optional: true, defaultMode: 0440}
+        {{- with .Values.control.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with .Values.control.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}

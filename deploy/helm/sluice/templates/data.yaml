@@ -26,8 +26,14 @@ spec:
         app.kubernetes.io/component: data
       annotations:
         checksum/settings: {{ .Values.data.settings | sha256sum }}
+        {{- with .Values.data.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       {{- include "sluice.pod" . | nindent 6 }}
+      {{- with .Values.data.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       # More than both parts of the drain together.
       terminationGracePeriodSeconds: {{ add .Values.data.drainDelaySeconds .Values.data.drainTimeoutSeconds 30 }}
       topologySpreadConstraints:
@@ -68,29 +74,36 @@ spec:
             - name: SLUICE_JOIN_TOKEN_FILE
               value: /var/lib/sluice/join-token
             - name: SLUICE_ADVERTISE
-              value: "$(POD_IP):8080"
+              value: "{{ include "sluice.podHost" . }}:8080"
             - name: SLUICE_LISTEN__HTTP
-              value: "0.0.0.0:8080"
+              value: "{{ include "sluice.anyHost" . }}:8080"
             {{- if .Values.data.tls.secret }}
             - name: SLUICE_LISTEN__HTTPS
-              value: "0.0.0.0:8443"
+              value: "{{ include "sluice.anyHost" . }}:8443"
             - name: SLUICE_TLS__CERTIFICATES
               value: /etc/sluice/tls/tls.crt
             - name: SLUICE_TLS__KEYS
               value: /etc/sluice/tls/tls.key
             {{- end }}
             - name: SLUICE_LISTEN__OPERATIONS
-              value: "0.0.0.0:7280"
+              value: "{{ include "sluice.anyHost" . }}:7280"
             - name: SLUICE_LISTEN__PEER
-              value: "0.0.0.0:7290"
+              value: "{{ include "sluice.anyHost" . }}:7290"
             - name: SLUICE_ADVERTISE_PEER
-              value: "$(POD_IP):7290"
+              value: "{{ include "sluice.podHost" . }}:7290"
             - name: SLUICE_CORES
               value: {{ .Values.data.cores | quote }}
             - name: SLUICE_DRAIN_DELAY
               value: "{{ .Values.data.drainDelaySeconds }}s"
             - name: SLUICE_DRAIN_TIMEOUT
               value: "{{ .Values.data.drainTimeoutSeconds }}s"
+            {{- with .Values.data.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.data.envFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: http, containerPort: 8080}
             {{- if .Values.data.tls.secret }}
@@ -122,6 +135,9 @@ spec:
             # A changed secret comes here by itself, and is served then.
             - {name: tls, mountPath: /etc/sluice/tls, readOnly: true}
             {{- end }}
+            {{- with .Values.data.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: settings
           configMap: {name: {{ include "sluice.name" . }}-settings}
@@ -135,6 +151,9 @@ spec:
         {{- if not $stateful }}
         - name: node
           emptyDir: {sizeLimit: {{ .Values.data.storage.size }}}
+        {{- end }}
+        {{- with .Values.data.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with .Values.data.nodeSelector }}
       nodeSelector:
@@ -172,6 +191,10 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.data.service.type }}
+  {{- with .Values.ipFamilies }}
+  ipFamilyPolicy: {{ ternary "RequireDualStack" "SingleStack" (gt (len .) 1) }}
+  ipFamilies: {{ toJson . }}
+  {{- end }}
   {{- if ne .Values.data.service.type "ClusterIP" }}
   externalTrafficPolicy: {{ .Values.data.service.externalTrafficPolicy }}
   {{- end }}
