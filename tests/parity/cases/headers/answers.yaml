@@ -15,12 +15,17 @@ answer:
     x-amzn-remapped-server: nginx
   body: ok
 ---
+name: the request ID of a backend is remapped
+source: LocalStack, test_apigateway_http.snapshot.json (test_http_proxy_integration_request_data_mappings)
+backend: {headers: {x-amzn-RequestId: inner-1}}
+answer: {headers: {x-amzn-requestid: '*', x-amzn-remapped-x-amzn-requestid: inner-1}}
+---
 name: a proxy's answer asks for authentication under its own name
 backend: {status: 401, headers: {WWW-Authenticate: Basic}}
 answer: {status: 401, headers: {www-authenticate: Basic, x-amzn-remapped-www-authenticate: null}}
 ---
 name: an answer has the ids of its request, and a proxy's no trace
-answer: {headers: {x-amzn-requestid: '*', x-amz-apigw-id: '*', x-amzn-trace-id: null}}
+answer: {headers: {x-amzn-requestid: '*', x-amz-apigw-id: '*', x-amzn-trace-id: null, x-amzn-remapped-x-amzn-requestid: null}}
 ---
 name: an answer that is mapped has its trace
 integration: {type: http, responses: {default: {statusCode: 200}}}
