@@ -42,6 +42,8 @@ pub struct CompiledStage {
     pub rate_limit_headers: bool,
     /// Whether its requests are traced.
     pub tracing: bool,
+    /// Whether HTTP_PROXY integrations act as a reverse proxy for web applications.
+    pub reverse_proxy: bool,
     /// What is logged of each request; `None`: nothing.
     pub access_log: Option<Arc<AccessLogFormat>>,
     /// What is logged of how requests are answered; `None`: nothing.
@@ -226,6 +228,7 @@ impl CompiledStage {
             canary,
             rate_limit_headers: stage.rate_limit_headers == Some(true),
             tracing: stage.tracing_enabled == Some(true),
+            reverse_proxy: stage.reverse_proxy == Some(true),
             access_log: AccessLogFormat::of(stage).map(Arc::new),
             execution_logs: ExecutionLogs::of(stage).map(Box::new),
             cache_epoch: stage.cache_epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or(0),

@@ -80,6 +80,7 @@ impl_leveled!(Resource);
 impl_leveled!(RestApi);
 impl_leveled!(Stage, |stage| {
     stage.previous_variables.is_some()
+        || stage.reverse_proxy.is_some()
         || stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
 });
 impl_leveled!(UsagePlan);

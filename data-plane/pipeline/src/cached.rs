@@ -28,7 +28,7 @@ use crate::core::Core;
 use crate::exchange::Exchange;
 use crate::fault::{Fault, FaultKind};
 use crate::function;
-use crate::integrate::answer_fault;
+use crate::integrate::{ReverseProxy, answer_fault};
 use crate::map_request::{Mapped, Target};
 use crate::phase::{Flow, Reply};
 use crate::tally::CacheResult;
@@ -72,6 +72,7 @@ struct Fetching {
 pub(crate) async fn look_up(
     core: &Core,
     mapped: &Mapped<'_>,
+    reverse_proxy: Option<&ReverseProxy>,
     caching: &Caching,
     exchange: &mut Exchange,
 ) -> Result<(Option<Answer>, Box<Cached>), Fault> {
@@ -79,7 +80,7 @@ pub(crate) async fn look_up(
     let mut cached = Box::new(Cached { fetching: None, is_ignored });
     let Some(answers) = &core.answers else { return Ok((None, cached)) };
     let epoch = mapped.routed.stage.cache_epoch;
-    let Some(key) = key(mapped, exchange) else {
+    let Some(key) = key(mapped, reverse_proxy, exchange) else {
         exchange.looked_up(CacheResult::Miss);
         let why = "miss: its backend may read something else from it than the key has";
         exchange.explain(LOOKING, "cache", || Because::new(why.to_owned()).with("result", CacheResult::Miss.as_str()));

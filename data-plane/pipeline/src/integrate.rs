@@ -3,6 +3,8 @@
 //! Promise: one answer or one fault; dropping it closes the connection to the backend. Absent: the client itself, which
 //! is `sluice-integrate`.
 
+mod reverse_proxy;
+
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -11,6 +13,8 @@ use http::HeaderMap;
 use sluice_compile::{HttpProxy, Scheme as UriScheme};
 use sluice_integrate::{Answer, Body, Call, FaultKind as Failed, Passed, RequestBody, answer_mock};
 
+pub(crate) use self::reverse_proxy::ReverseProxy;
+use self::reverse_proxy::rewrite_location;
 use crate::cached::fitness::without_conditions;
 use crate::cached::{Cached, look_up};
 use crate::core::Core;
@@ -48,10 +52,12 @@ impl<'v> Phase<'v> for Integrate {
 
     async fn run(&self, mut mapped: Mapped<'v>, exchange: &mut Exchange) -> Flow<Integrated<'v>> {
         let mut cached = None;
+        let reverse_proxy = ReverseProxy::new(&self.core, &mapped, exchange);
+        let reverse_proxy = reverse_proxy.as_deref();
         if let Some(caching) = mapped.routed.route.caching {
             // In a box: the journeys of other requests need no room for it.
-            match Box::pin(look_up(&self.core, &mapped, caching, exchange)).await? {
-                (Some(answer), found) => return Ok(kept(answer, mapped, found)),
+            match Box::pin(look_up(&self.core, &mapped, reverse_proxy, caching, exchange)).await? {
+                (Some(answer), found) => return Ok(from_cache(answer, mapped, found, reverse_proxy)),
                 (None, looked_up) => cached = Some(looked_up),
             }
         }
@@ -62,19 +68,17 @@ impl<'v> Phase<'v> for Integrate {
         let values = mapped.values(exchange);
         let began = Instant::now();
         let outcome = match &mapped.target {
-            Target::Mock(mock) => {
-                let answered = answer_mock(mock, values.request.headers, &values);
-                answered.inspect_err(|fault| self.core.upstreams.counters().failed(fault.kind))
-            }
+            Target::Mock(mock) => answer_mock(mock, values.request.headers, &values)
+                .inspect_err(|fault| self.core.upstreams.counters().failed(fault.kind)),
             Target::HttpProxy { proxy, trace_id } => {
+                let proxy = reverse_proxy.map_or(*proxy, |reverse_proxy| &reverse_proxy.integration);
                 let is_for_all = cached.as_ref().is_some_and(|cached| cached.is_fetching());
                 let unconditional = is_for_all.then(|| without_conditions(values.request.headers)).flatten();
                 let headers = unconditional.as_ref().unwrap_or(values.request.headers);
                 let query = values.request.uri.query().unwrap_or_default();
-                let trace_id = trace_id.as_ref();
                 let traceparent = exchange.traced().map(Traced::traceparent);
                 let call = call_with(headers, body, &mapped.routed, &values);
-                let mut call = Call { query, trace_id, traceparent, ..call };
+                let mut call = Call { query, trace_id: trace_id.as_ref(), traceparent, ..call };
                 note_call(exchange, proxy, &mut call);
                 self.core.upstreams.call(proxy, call).await
             }
@@ -121,14 +125,21 @@ impl<'v> Phase<'v> for Integrate {
         if let Some(cached) = &mut cached {
             answer = Box::pin(cached.take(answer, &mapped, exchange)).await?;
         }
+        rewrite_location(reverse_proxy, &mut answer.headers);
         // Not by a function: what most requests let go of here is large, and would be copied for it.
         let mapped = (!mapped.is_answered_as_is()).then(|| Box::new(mapped));
         Ok(Integrated { answer, mapped, cached })
     }
 }
 
-/// An answer that the stage has kept.
-fn kept<'v>(answer: Answer, mapped: Mapped<'v>, found: Box<Cached>) -> Integrated<'v> {
+/// A response from the stage's cache.
+fn from_cache<'v>(
+    mut answer: Answer,
+    mapped: Mapped<'v>,
+    found: Box<Cached>,
+    reverse_proxy: Option<&ReverseProxy>,
+) -> Integrated<'v> {
+    rewrite_location(reverse_proxy, &mut answer.headers);
     let mapped = (!mapped.is_answered_as_is()).then(|| Box::new(mapped));
     Integrated { answer, mapped, cached: Some(found) }
 }

@@ -16,6 +16,7 @@ mod hostile;
 mod passing;
 mod proxy_protocol;
 mod resting;
+mod reverse_proxy;
 mod rig;
 mod serving;
 mod settings;

@@ -1,5 +1,7 @@
 //! Web applications of Python that `mangum` runs as functions: it reads the events that are made here, and answers them.
 
+mod reverse_proxy;
+
 use serde_json::{Value, json};
 use sluice_e2e::{
     dev::Dev,

@@ -7,13 +7,14 @@ use sluice_integrate::Values as _;
 
 use crate::coding;
 use crate::exchange::Exchange;
+use crate::integrate::ReverseProxy;
 use crate::map_request::{Mapped, Target};
 
 /// What backends compress their answers with: who does not take one of them must not be sent such an answer.
 const CODINGS: [&str; 4] = ["br", "deflate", "gzip", "zstd"];
 
 /// The key of a request's answer; `None` where its backend may read another one from the same values than is read here.
-pub(super) fn key(mapped: &Mapped<'_>, exchange: &Exchange) -> Option<Key> {
+pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exchange: &Exchange) -> Option<Key> {
     let routed = &mapped.routed;
     let method = routed.route.method;
     let mut parts = KeyParts::default();
@@ -28,6 +29,9 @@ pub(super) fn key(mapped: &Mapped<'_>, exchange: &Exchange) -> Option<Key> {
         // The backend is sent what the client takes, and chooses from that.
         let asked = &routed.received.parts.headers;
         parts.add(&CODINGS.map(|coding| u8::from(coding::accepts(asked, coding))));
+    }
+    if let Some(reverse_proxy) = reverse_proxy {
+        reverse_proxy.add_to_cache_key(&mut parts);
     }
     let values = mapped.values(exchange);
     let parameters = key.map(|key| &*key.parameters).unwrap_or_default();
