@@ -73,6 +73,7 @@ pub(crate) async fn remove_data_node(
     }
     // Without a leader, fail after `--timeout` rather than after the much longer timeout below.
     ask_status(session).await.map_err(needing_a_majority)?;
+    session.output.note(&format!("draining data node {} before its removal; `--force` skips this", message.node));
     // The client gives the first control node half of the time.
     remove(session, message, 2 * (drain_timeout.min(DRAIN_WAIT_MAX) + session.timeout)).await
 }
