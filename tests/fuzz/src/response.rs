@@ -91,7 +91,7 @@ pub fn run(input: &[u8]) {
 fn read(asked: Asked, pieces: &[&[u8]]) -> Result<Seen, String> {
     let (mut reader, mut buffer, mut pieces) = (HeadReader::default(), BytesMut::new(), pieces.iter());
     let head = head(asked, &mut reader, &mut buffer, &mut pieces)?;
-    let Head { status, headers, framing, persistent } = head;
+    let Head { status, headers, framing, persistent, .. } = head;
     let mut seen = Seen { status, headers, persistent, body: Vec::new(), trailers: None, ending: Ending::Closed };
     body(framing, &mut buffer, &mut pieces, &mut seen)?;
     if let Ending::Told { behind } = &mut seen.ending {
