@@ -76,7 +76,8 @@ impl_leveled!(IamUser);
 impl_leveled!(Method);
 impl_leveled!(Model);
 impl_leveled!(RequestValidator);
-impl_leveled!(Resource);
+// Control nodes of release 0.1.0 reject a comma whenever they check the resource again.
+impl_leveled!(Resource, |resource| resource.path_part().contains(','));
 impl_leveled!(RestApi);
 impl_leveled!(Stage, |stage| {
     stage.previous_variables.is_some()

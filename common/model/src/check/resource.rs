@@ -51,8 +51,8 @@ pub fn parse_path_part(part: &str) -> Option<Segment<'_>> {
     if is_dots(part) {
         return None;
     }
-    // AWS: "Resource's path part only allow a-zA-Z0-9._-: or a valid greedy path variable ...".
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:".contains(&byte);
+    // AWS, "Important notes": alphanumeric characters, underscores, hyphens, periods, commas and colons.
+    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:,".contains(&byte);
     (!part.is_empty() && part.bytes().all(allowed)).then_some(Segment::Literal(part))
 }
 
@@ -124,6 +124,7 @@ mod tests {
     fn path_parts_are_literals_variables_or_greedy() {
         assert_eq!(parse_path_part("pets"), Some(Segment::Literal("pets")));
         assert_eq!(parse_path_part("v1.0-beta_2:x"), Some(Segment::Literal("v1.0-beta_2:x")));
+        assert_eq!(parse_path_part("lat,lon"), Some(Segment::Literal("lat,lon")));
         assert_eq!(parse_path_part("{id}"), Some(Segment::Variable("id")));
         assert_eq!(parse_path_part("{proxy+}"), Some(Segment::Greedy("proxy")));
         for bad in ["", ".", "..", "{", "{}", "{+}", "{a}b", "a{b}", "{a b}", "{a++}", "a b", "a/b", "a?b", "$a", "é"]
@@ -142,6 +143,14 @@ mod tests {
         assert_eq!(codes("/{a}/{a}"), ["duplicate-variable"]);
         assert_eq!(codes("a"), ["invalid-path"]);
         assert_eq!(codes("/a//b"), ["invalid-path-part"]);
+    }
+
+    #[test]
+    fn a_comma_needs_the_second_feature_level() {
+        use crate::level::{FIRST, Leveled as _, SECOND};
+
+        let resource = |part: &str| Resource { path_part: Some(part.to_owned()), ..Resource::default() };
+        assert_eq!([resource("lat").level_needed(), resource("lat,lon").level_needed()], [FIRST, SECOND]);
     }
 
     #[test]
