@@ -34,11 +34,12 @@ impl Backend {
             .variables()
             .map(|name| (format!("integration.request.path.{name}"), format!("method.request.path.{name}")))
             .collect();
+        let slash = if path.has_trailing_slash && !path.parts.is_empty() { "/" } else { "" };
         Integration {
             r#type: "HTTP_PROXY".to_owned(),
             http_method: Some(verb.to_owned()),
             // A greedy variable is named without its plus in the backend's URI.
-            uri: Some(format!("{}{}", self.base, path.to_string().replace("+}", "}"))),
+            uri: Some(format!("{}{}{slash}", self.base, path.to_string().replace("+}", "}"))),
             request_parameters,
             ..Integration::default()
         }

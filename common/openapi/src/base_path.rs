@@ -5,6 +5,7 @@
 use crate::{
     node::{Dialect, Node},
     path::{PathProblem, PathTemplate},
+    rest_api::servers,
 };
 
 /// Where OpenAPI 3 has it, by a convention of AWS.
@@ -25,7 +26,7 @@ pub enum BasePath {
 impl BasePath {
     /// What stands before every path of the file; mostly nothing.
     pub(crate) fn read<'d>(self, root: &Node<'d>) -> PathTemplate<'d> {
-        let nothing = PathTemplate { parts: Vec::new() };
+        let nothing = PathTemplate::default();
         let Some((text, at)) = found(root) else { return nothing };
         if self == Self::Ignore {
             warn(root, text, at);
@@ -52,7 +53,7 @@ fn found<'d>(root: &Node<'d>) -> Option<(&'d str, &'static str)> {
     if root.document.dialect == Dialect::Swagger2 {
         return Some((root.field("basePath")?.value.as_str()?, "basePath"));
     }
-    let servers = root.items_of("servers");
+    let servers = servers(root);
     let variable = |server: &Node<'d>| server.value.pointer("/variables/basePath/default")?.as_str();
     if let Some(path) = servers.iter().find_map(variable) {
         return Some((path, VARIABLE));

@@ -3,7 +3,7 @@
 use sluice_model::check;
 use sluice_proto::model::GatewayResponse;
 
-use crate::{LEVEL, fields, node::Node};
+use crate::{LEVEL, fields, integration::mappings, node::Node};
 
 /// Where a file has them.
 pub(crate) const FIELD: &str = "x-amazon-apigateway-gateway-responses";
@@ -18,7 +18,7 @@ pub(crate) fn read(root: &Node<'_>) -> Vec<GatewayResponse> {
             api_id: String::new(),
             response_type: response_type.to_owned(),
             status_code: node.text("statusCode"),
-            response_parameters: node.text_map("responseParameters"),
+            response_parameters: mappings(&node, "responseParameters"),
             response_templates: node.text_map("responseTemplates"),
         };
         node.absorb(check::gateway_response::check(&response));

@@ -19,21 +19,35 @@ pub(crate) fn read(operation: &Node<'_>) -> Option<Integration> {
     fields::INTEGRATION.check(&node);
     Some(Integration {
         r#type: kind(&node)?,
-        http_method: node.text("httpMethod").map(|verb| verb.to_ascii_uppercase()),
+        http_method: node.keyword("httpMethod"),
         uri: node.text("uri"),
-        connection_type: node.text("connectionType"),
-        connection_id: node.text("connectionId"),
-        credentials: node.text("credentials"),
-        request_parameters: node.text_map("requestParameters"),
+        connection_type: node.keyword("connectionType"),
+        connection_id: node.non_empty_text("connectionId"),
+        credentials: node.non_empty_text("credentials"),
+        request_parameters: mappings(&node, "requestParameters"),
         request_templates: node.text_map("requestTemplates"),
-        passthrough_behavior: node.text("passthroughBehavior").map(|text| text.to_ascii_uppercase()),
-        content_handling: node.text("contentHandling").map(|text| text.to_ascii_uppercase()),
+        passthrough_behavior: node.keyword("passthroughBehavior"),
+        content_handling: node.keyword("contentHandling"),
         timeout_in_millis: node.whole("timeoutInMillis"),
         cache_namespace: node.text("cacheNamespace"),
         cache_key_parameters: node.texts("cacheKeyParameters"),
         integration_responses: responses(&node),
         tls_config: node.field("tlsConfig").map(|tls| tls_config(&tls)),
     })
+}
+
+/// Reads parameter mappings. As on AWS, a boolean or number is skipped with a warning.
+pub(crate) fn mappings<'d>(owner: &Node<'d>, key: &'d str) -> BTreeMap<String, String> {
+    let entries = owner.entries_of(key).into_iter().filter_map(|(name, node)| {
+        let text = node.as_text()?;
+        if node.value.is_string() {
+            return Some((name.to_owned(), text));
+        }
+        let message = format!("expected a mapping expression, found {text}; this mapping is ignored");
+        node.warn("mapping-ignored", message, format!("write \"'{text}'\" for a static value"));
+        None
+    });
+    entries.collect()
 }
 
 fn tls_config(node: &Node<'_>) -> TlsConfig {
@@ -67,9 +81,9 @@ fn responses(node: &Node<'_>) -> BTreeMap<String, IntegrationResponse> {
         let made = IntegrationResponse {
             status_code: status_code.clone(),
             selection_pattern: (pattern != "default").then(|| pattern.to_owned()),
-            response_parameters: response.text_map("responseParameters"),
+            response_parameters: mappings(&response, "responseParameters"),
             response_templates: response.text_map("responseTemplates"),
-            content_handling: response.text("contentHandling").map(|text| text.to_ascii_uppercase()),
+            content_handling: response.keyword("contentHandling"),
         };
         if found.insert(status_code.clone(), made).is_some() {
             let message =

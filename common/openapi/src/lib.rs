@@ -11,7 +11,6 @@ mod canonical;
 mod fields;
 mod gateway_response;
 mod integration;
-mod json;
 mod model;
 mod model_name;
 mod node;
@@ -26,6 +25,7 @@ mod response;
 mod rest_api;
 mod schema;
 mod security;
+pub mod source;
 mod text;
 mod write;
 
@@ -33,7 +33,13 @@ use serde_json::Value;
 use sluice_model::diagnostic::Diagnostics;
 use sluice_proto::model::{Authorizer, GatewayResponse, Method, Model, RequestValidator, Resource, RestApi};
 
-use crate::{backend::Backend, model::Models, node::Document, problems::Problems};
+use crate::{
+    backend::Backend,
+    model::Models,
+    node::Document,
+    problems::Problems,
+    source::{Parameters, Resolver, Spellings, Substitution},
+};
 pub use crate::{
     base_path::BasePath,
     write::{Extensions, Format, Written, write},
@@ -80,21 +86,54 @@ pub struct ImportedApi {
     pub warnings: Diagnostics,
 }
 
-/// Reads one API description.
+/// Reads one API description, with default values for the AWS pseudo parameters.
 ///
-/// `text` is JSON or YAML, not compressed; `file_name` decides between them only where the text does not, and names the
-/// file in messages.
+/// `text` is uncompressed JSON or YAML. `file_name` names the file in messages, and selects the syntax if the text is
+/// ambiguous.
 ///
 /// # Errors
-/// All problems of the file, errors and warnings, when at least one is an error.
+/// All errors and warnings of the file, if there is at least one error.
 pub fn read(text: &[u8], file_name: &str, options: &Options<'_>) -> Result<ImportedApi, Diagnostics> {
-    let problems = Problems::default();
-    read_tree(text::parse(text, file_name, &problems), problems, options)
+    read_with_parameters(text, file_name, options, &Parameters::default())
 }
 
-/// The same of a file that was parsed; none, with the problems reported, when it was not.
-fn read_tree(root: Option<Value>, problems: Problems, options: &Options<'_>) -> Result<ImportedApi, Diagnostics> {
-    let read = root.and_then(|root| Document::new(root, &problems).map(|document| api(&document, options)));
+/// Like [`read`], with values for CloudFormation references and AWS variables.
+///
+/// # Errors
+/// As for [`read`]. All missing parameters are listed in one error.
+pub fn read_with_parameters(
+    text: &[u8],
+    file_name: &str,
+    options: &Options<'_>,
+    parameters: &Parameters,
+) -> Result<ImportedApi, Diagnostics> {
+    let mut resolver = Resolver::new(parameters);
+    let root = text::parse(text, file_name, &mut resolver).map_err(|error| Diagnostics::from_iter([error]))?;
+    let spellings = resolver.take_spellings();
+    let problems = Problems::default();
+    problems.absorb("", resolver.finish());
+    read_tree(root, spellings, problems, options)
+}
+
+/// Checks that `text` is an API description whose functions can be evaluated, and returns the parameters that it needs.
+///
+/// Errors and missing names are added to `resolver`, with paths below `at`.
+pub fn check_references(text: &[u8], file_name: &str, at: &str, resolver: &mut Resolver<'_>) -> Substitution {
+    let mut file_resolver = Resolver::new(resolver.parameters());
+    if let Err(error) = text::parse(text, file_name, &mut file_resolver) {
+        resolver.include_errors(Diagnostics::from_iter([error]), at);
+    }
+    resolver.include(file_resolver, at)
+}
+
+/// Converts a parsed file. `root` is `None` if `problems` has errors that prevented parsing.
+fn read_tree(
+    root: Option<Value>,
+    spellings: Spellings,
+    problems: Problems,
+    options: &Options<'_>,
+) -> Result<ImportedApi, Diagnostics> {
+    let read = root.and_then(|root| Document::new(root, spellings, &problems).map(|document| api(&document, options)));
     match (read, problems.into_result()) {
         (Some(mut api), Ok(warnings)) => {
             api.warnings = warnings;
@@ -107,7 +146,7 @@ fn read_tree(root: Option<Value>, problems: Problems, options: &Options<'_>) -> 
 fn api(document: &Document<'_>, options: &Options<'_>) -> ImportedApi {
     let root = document.root();
     let backend = options.backend.and_then(|url| Backend::parse(url, document.problems));
-    let mut models = Models::of_components(document, options.api_id);
+    let mut models = document.problems.tolerating_missing_models(|| Models::of_components(document, options.api_id));
     let security = security::Schemes::read(document);
     let validators = request_validator::Validators::read(&root);
     let operations = operation::Operations { security: &security, validators: &validators, backend: backend.as_ref() };

@@ -6,9 +6,12 @@
 use std::{collections::BTreeMap, fmt::Write as _, rc::Rc};
 
 use serde_json::{Map, Value};
-use sluice_model::Diagnostics;
+use sluice_model::{Diagnostic, Diagnostics};
 
-use crate::problems::Problems;
+use crate::{
+    problems::Problems,
+    source::{Spellings, excerpt},
+};
 
 /// References that lead to references; more than this is a cycle.
 const REFERENCE_HOPS_MAX: usize = 16;
@@ -20,34 +23,44 @@ pub(crate) enum Dialect {
     OpenApi3,
 }
 
+impl Dialect {
+    /// Selects the dialect from the fields `openapi` and `swagger`.
+    pub(crate) fn from_versions(openapi: Option<String>, swagger: Option<String>) -> Result<Self, Diagnostic> {
+        match (openapi, swagger) {
+            (Some(version), _) if version == "3" || version.starts_with("3.0") || version.starts_with("3.1") => {
+                Ok(Self::OpenApi3)
+            }
+            (None, Some(version)) if version == "2" || version.starts_with("2.0") => Ok(Self::Swagger2),
+            (Some(found), _) | (None, Some(found)) => {
+                let message = format!("expected OpenAPI 3.0 or 3.1, or Swagger 2.0, found version {}", excerpt(&found));
+                Err(Diagnostic::error("version-unknown", "openapi", message).hint("convert the file to OpenAPI 3.0"))
+            }
+            (None, None) => Err(Self::missing()),
+        }
+    }
+
+    /// Returns the error for a file that has no version field.
+    pub(crate) fn missing() -> Diagnostic {
+        let message = "expected `openapi: 3.0.x`, `openapi: 3.1.x` or `swagger: \"2.0\"`, found neither";
+        Diagnostic::error("version-unknown", "", message).hint("is this an API description?")
+    }
+}
+
 /// A whole file.
 pub(crate) struct Document<'p> {
     root: Value,
+    spellings: Spellings,
     pub(crate) dialect: Dialect,
     pub(crate) problems: &'p Problems,
 }
 
 impl<'p> Document<'p> {
     /// The file with its dialect, or `None` with the problem reported.
-    pub(crate) fn new(root: Value, problems: &'p Problems) -> Option<Self> {
+    pub(crate) fn new(root: Value, spellings: Spellings, problems: &'p Problems) -> Option<Self> {
         let version = |key| root.get(key).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-        let dialect = match (version("openapi"), version("swagger")) {
-            (Some(version), _) if version == "3" || version.starts_with("3.0") || version.starts_with("3.1") => {
-                Dialect::OpenApi3
-            }
-            (None, Some(version)) if version == "2" || version.starts_with("2.0") => Dialect::Swagger2,
-            (Some(found), _) | (None, Some(found)) => {
-                let message = format!("expected OpenAPI 3.0 or 3.1, or Swagger 2.0, found version {found}");
-                problems.error("version-unknown", "openapi".to_owned(), message, "convert the file to OpenAPI 3.0");
-                return None;
-            }
-            (None, None) => {
-                let message = "expected `openapi: 3.0.x`, `openapi: 3.1.x` or `swagger: \"2.0\"`, found neither";
-                problems.error("version-unknown", String::new(), message, "is this an API description?");
-                return None;
-            }
-        };
-        Some(Self { root, dialect, problems })
+        let dialect = Dialect::from_versions(version("openapi"), version("swagger"));
+        let dialect = dialect.map_err(|error| problems.absorb("", Diagnostics::from_iter([error]))).ok()?;
+        Some(Self { root, spellings, dialect, problems })
     }
 
     pub(crate) fn root(&self) -> Node<'_> {
@@ -204,11 +217,13 @@ impl<'d> Node<'d> {
         items.iter().enumerate().map(|(index, value)| node.below(value, Step::Index(index))).collect()
     }
 
-    /// The value as text. Numbers and booleans count: YAML authors write `statusCode: 200`.
+    /// The value as text. Numbers and booleans count, as the file spells them: `statusCode: 200`, `version: 1.10`.
     pub(crate) fn as_text(&self) -> Option<String> {
         match self.value {
             Value::String(text) => Some(text.clone()),
-            Value::Number(_) | Value::Bool(_) => Some(self.value.to_string()),
+            Value::Number(_) | Value::Bool(_) => {
+                Some(self.document.spellings.get(&self.at()).cloned().unwrap_or_else(|| self.value.to_string()))
+            }
             Value::Null | Value::Array(_) | Value::Object(_) => {
                 self.wrong_type("a string");
                 None
@@ -218,6 +233,16 @@ impl<'d> Node<'d> {
 
     pub(crate) fn text(&self, key: &'d str) -> Option<String> {
         self.field(key)?.as_text()
+    }
+
+    /// Like [`Node::text`], but an empty string counts as absent. Generators write one for an unset option.
+    pub(crate) fn non_empty_text(&self, key: &'d str) -> Option<String> {
+        self.text(key).filter(|text| !text.trim().is_empty())
+    }
+
+    /// Reads an enumeration, which files spell in any case and the model in upper case.
+    pub(crate) fn keyword(&self, key: &'d str) -> Option<String> {
+        self.non_empty_text(key).map(|text| text.to_ascii_uppercase())
     }
 
     pub(crate) fn texts(&self, key: &'d str) -> Vec<String> {
@@ -232,7 +257,8 @@ impl<'d> Node<'d> {
         let node = self.field(key)?;
         match node.value {
             Value::Bool(flag) => Some(*flag),
-            Value::String(text) if text == "true" || text == "false" => Some(text == "true"),
+            Value::String(text) if text.eq_ignore_ascii_case("true") => Some(true),
+            Value::String(text) if text.eq_ignore_ascii_case("false") => Some(false),
             _ => {
                 node.wrong_type("true or false");
                 None
@@ -244,7 +270,8 @@ impl<'d> Node<'d> {
         let node = self.field(key)?;
         let number = match node.value {
             Value::String(text) => text.parse().ok(),
-            other => other.as_i64(),
+            // Some generators write every number with a fraction: `5000.0`.
+            other => other.as_f64().and_then(|number| number.to_string().parse::<i64>().ok()),
         };
         let number = number.and_then(|number| i32::try_from(number).ok());
         if number.is_none() {

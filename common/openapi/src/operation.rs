@@ -1,5 +1,7 @@
 //! One operation of a path to one method.
 
+use std::collections::BTreeMap;
+
 use sluice_model::{Diagnostics, check};
 use sluice_proto::model::Method;
 
@@ -37,27 +39,34 @@ impl Operations<'_> {
         let root = operation.document.root();
         let operation_name = operation.text("operationId");
         models.name_after(operation_name.as_deref().unwrap_or(""), verb, path);
-        let mut parameters = Parameters::read(path, item, operation);
-        let request_models = match operation.document.dialect {
-            Dialect::OpenApi3 => {
-                let body = operation.resolved_field("requestBody");
-                body.iter().for_each(|body| fields::REQUEST_BODY.check(body));
-                body.map(|body| models.of_content(&body, "Request")).unwrap_or_default()
-            }
-            Dialect::Swagger2 => parameters.body_models(&media_types(operation, "consumes"), models),
+        let parameters = Parameters::read(path, item, operation);
+        let request_validator_id = self.validators.of_operation(operation);
+        let is_validated = self.validators.validates_body(request_validator_id.as_deref());
+        let is_openapi3 = operation.document.dialect == Dialect::OpenApi3;
+        let body = is_openapi3.then(|| operation.resolved_field("requestBody")).flatten();
+        body.iter().for_each(|body| fields::REQUEST_BODY.check(body));
+        let mut read_models = || match &body {
+            Some(body) => models.of_content(body, "Request"),
+            None if is_openapi3 => BTreeMap::new(),
+            None => parameters.body_models(&media_types(operation, "consumes"), models),
+        };
+        // Without its model, a validator would accept any body.
+        let request_models = if is_validated {
+            read_models()
+        } else {
+            operation.document.problems.tolerating_missing_models(read_models)
         };
         let authorization = self.security.of_operation(&root, operation);
         let mut method_integration = integration::read(operation);
         if let (None, Some(backend)) = (&method_integration, self.backend) {
             method_integration = Some(backend.integration(path, verb));
-            parameters.require_path_variables(path);
         }
         let method = Method {
             level: LEVEL,
             api_id: String::new(),
             resource_id: path.to_string(),
             http_method: verb.to_owned(),
-            request_validator_id: self.validators.of_operation(operation),
+            request_validator_id,
             operation_name,
             request_parameters: parameters.required,
             request_models,

@@ -17,7 +17,9 @@ pub(crate) struct Parameters<'d> {
 
 impl<'d> Parameters<'d> {
     pub(crate) fn read(path: &PathTemplate<'d>, item: &Node<'d>, operation: &Node<'d>) -> Self {
-        let mut found = Self { required: BTreeMap::new(), body: None };
+        // As on AWS, every path variable is a required parameter, even if the file does not declare it.
+        let required = path.variables().map(|name| (location("path", name), true)).collect();
+        let mut found = Self { required, body: None };
         for owner in [item, operation] {
             for parameter in owner.items_of("parameters") {
                 if let Some(parameter) = parameter.resolved() {
@@ -36,12 +38,8 @@ impl<'d> Parameters<'d> {
             return;
         };
         let is_required = parameter.flag("required").unwrap_or(false);
-        match place.as_str() {
-            "path"
-                if path.variables().any(|variable| variable == name || variable.strip_suffix('+') == Some(&name)) =>
-            {
-                self.required.insert(location("path", &name), true);
-            }
+        match place.to_ascii_lowercase().as_str() {
+            "path" if path.variables().any(|variable| variable == name.strip_suffix('+').unwrap_or(&name)) => {}
             "path" => {
                 let message = format!("no variable `{{{name}}}` in {path}; this parameter is left out");
                 parameter.warn("parameter-left-out", message, "correct its name, or the path");
@@ -49,9 +47,9 @@ impl<'d> Parameters<'d> {
             "query" => drop(self.required.insert(location("querystring", &name), is_required)),
             "header" => drop(self.required.insert(location("header", &name), is_required)),
             "body" => self.body = Some(parameter),
-            "cookie" | "formData" => {}
-            other => {
-                let message = format!("expected path, query, header, cookie, body or formData, found `{other}`");
+            "cookie" | "formdata" => {}
+            _ => {
+                let message = format!("expected path, query, header, cookie, body or formData, found `{place}`");
                 parameter.error("parameter-invalid", message, "correct `in`");
             }
         }
@@ -64,13 +62,6 @@ impl<'d> Parameters<'d> {
             return BTreeMap::new();
         };
         media_types.iter().map(|media_type| (media_type.clone(), model.clone())).collect()
-    }
-
-    /// A backend whose URI names the variables needs them declared, which files may forget.
-    pub(crate) fn require_path_variables(&mut self, path: &PathTemplate<'_>) {
-        for name in path.variables() {
-            self.required.insert(location("path", name), true);
-        }
     }
 }
 

@@ -6,9 +6,11 @@ use sluice_model::{
 };
 
 /// A path that the model can express.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PathTemplate<'d> {
     pub(crate) parts: Vec<Part<'d>>,
+    /// Whether the file ends the path with a slash. Routing ignores it, but a backend may need it.
+    pub(crate) has_trailing_slash: bool,
 }
 
 /// A segment of a path, as it is written and as it is understood.
@@ -36,7 +38,7 @@ impl<'d> PathTemplate<'d> {
     /// The first problem of the path.
     pub(crate) fn parse(path: &'d str) -> Result<Self, PathProblem<'d>> {
         match path.strip_prefix('/') {
-            Some(rest) => Self::below_root(rest),
+            Some(rest) => Ok(Self { has_trailing_slash: path.ends_with('/'), ..Self::below_root(rest)? }),
             None => Err(wrong("expected a path that begins with `/`", "add the slash")),
         }
     }
@@ -47,7 +49,7 @@ impl<'d> PathTemplate<'d> {
     /// As of [`PathTemplate::parse`].
     pub(crate) fn below_root(rest: &'d str) -> Result<Self, PathProblem<'d>> {
         if rest.is_empty() {
-            return Ok(Self { parts: Vec::new() });
+            return Ok(Self::default());
         }
         let rest = rest.strip_suffix('/').unwrap_or(rest);
         if rest.len() >= PATH_CHARS_MAX || rest.split('/').count() > PATH_SEGMENTS_MAX {
@@ -62,7 +64,7 @@ impl<'d> PathTemplate<'d> {
         if let Some(name) = names.iter().enumerate().find_map(|(at, name)| names[..at].contains(name).then_some(name)) {
             return Err(wrong(&format!("the variable `{name}` is used twice"), "name each variable once"));
         }
-        Ok(Self { parts })
+        Ok(Self { parts, has_trailing_slash: false })
     }
 
     /// This path below another.
@@ -125,7 +127,7 @@ fn part(text: &str) -> Result<Part<'_>, PathProblem<'_>> {
         let hint = "it is taken out of a path before it is requested; leave it out, or name it otherwise";
         return Err(wrong(&format!("`{text}` is no segment of a path"), hint));
     }
-    let hint = "a segment is letters, digits and `._-:`, or one variable {name} or {name+}";
+    let hint = "a segment is letters, digits and `._-:,`, or one variable {name} or {name+}";
     Err(wrong(&format!("`{text}` is no segment of a path"), hint))
 }
 

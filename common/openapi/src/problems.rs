@@ -4,7 +4,7 @@
 //! that a file earns hundreds of times is listed a few times and then counted.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::{BTreeMap, HashSet},
 };
 
@@ -26,11 +26,30 @@ pub(crate) struct Problems {
     alike: RefCell<BTreeMap<String, (usize, Diagnostic)>>,
     /// Where objects lie whose fields were reported.
     reported: RefCell<HashSet<usize>>,
+    /// See [`Problems::tolerating_missing_models`].
+    tolerates_missing_models: Cell<bool>,
 }
 
 impl Problems {
     pub(crate) fn error(&self, code: &'static str, at: String, message: impl Into<String>, hint: impl Into<String>) {
-        self.push(Severity::Error, code, at, message.into(), hint.into());
+        let is_tolerated = code == "reference-missing" && self.tolerates_missing_models.get();
+        self.push(
+            if is_tolerated { Severity::Warning } else { Severity::Error },
+            code,
+            at,
+            message.into(),
+            hint.into(),
+        );
+    }
+
+    /// Runs `read_schemas` with references to undefined models reported as warnings, as AWS does.
+    ///
+    /// A deployment rejects a model with such a reference if a request validator uses it.
+    pub(crate) fn tolerating_missing_models<T>(&self, read_schemas: impl FnOnce() -> T) -> T {
+        let before = self.tolerates_missing_models.replace(true);
+        let result = read_schemas();
+        self.tolerates_missing_models.set(before);
+        result
     }
 
     pub(crate) fn warn(&self, code: &'static str, at: String, message: impl Into<String>, hint: impl Into<String>) {
@@ -79,8 +98,12 @@ impl Problems {
     }
 
     fn push(&self, severity: Severity, code: &'static str, at: String, message: String, hint: String) {
-        if self.seen.borrow_mut().insert((code, at.clone(), message.clone())) {
-            self.found.borrow_mut().push(Diagnostic { severity, code: code.into(), at, message, hint });
+        let (mut seen, mut found) = (self.seen.borrow_mut(), self.found.borrow_mut());
+        let key = (code, at.clone(), message.clone());
+        // A full list only counts further problems, so they are not remembered either.
+        let is_new = if found.len() < DIAGNOSTICS_MAX { seen.insert(key) } else { !seen.contains(&key) };
+        if is_new {
+            found.push(Diagnostic { severity, code: code.into(), at, message, hint });
         }
     }
 

@@ -43,6 +43,11 @@ impl Validators {
         if operation.field(USE).is_some() { self.named_by(operation) } else { self.default.clone() }
     }
 
+    /// Whether the validator with this ID checks request bodies.
+    pub(crate) fn validates_body(&self, id: Option<&str>) -> bool {
+        self.documents.iter().any(|one| Some(one.id.as_str()) == id && one.validate_request_body == Some(true))
+    }
+
     fn named_by(&self, node: &Node<'_>) -> Option<String> {
         let field = node.field(USE)?;
         let name = field.as_text()?;

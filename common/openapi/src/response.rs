@@ -47,14 +47,14 @@ fn method_response<'d>(
     models: &mut Models<'d>,
 ) -> MethodResponse {
     let role = format!("Response{status}");
-    let response_models = match response.document.dialect {
+    let response_models = response.document.problems.tolerating_missing_models(|| match response.document.dialect {
         Dialect::OpenApi3 => models.of_content(response, &role),
         Dialect::Swagger2 => {
             let model = response.field("schema").and_then(|schema| models.of_schema(&schema, &role));
             let types = model.as_ref().map(|_| media_types(operation, "produces")).unwrap_or_default();
             types.into_iter().filter_map(|media_type| Some((media_type, model.clone()?))).collect()
         }
-    };
+    });
     let headers = response.entries_of("headers").into_iter().map(|(name, header)| {
         let is_required = header.value.get("required").and_then(Value::as_bool);
         (format!("method.response.header.{name}"), is_required.unwrap_or(false))

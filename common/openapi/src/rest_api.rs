@@ -40,7 +40,7 @@ pub(crate) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
     if title.is_none() {
         root.document.problems.error("name-missing", "info.title".to_owned(), "expected a title", "or say --name NAME");
     }
-    let servers = root.items_of("servers");
+    let servers = servers(root);
     servers.iter().for_each(|server| fields::SERVER.check(server));
     let endpoint = root.field(ENDPOINT).or_else(|| servers.iter().find_map(|server| server.field(ENDPOINT)));
     let api = RestApi {
@@ -48,7 +48,7 @@ pub(crate) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
         name: title.unwrap_or_default(),
         description: info.as_ref().and_then(description),
         version: info.as_ref().and_then(|info| info.text("version")).filter(|version| !version.is_empty()),
-        api_key_source: root.text("x-amazon-apigateway-api-key-source").map(|text| text.to_ascii_uppercase()),
+        api_key_source: root.keyword("x-amazon-apigateway-api-key-source"),
         binary_media_types: root.texts("x-amazon-apigateway-binary-media-types"),
         minimum_compression_size: root.whole("x-amazon-apigateway-minimum-compression-size"),
         endpoint_configuration: endpoint.as_ref().and_then(endpoint_configuration),
@@ -63,6 +63,24 @@ pub(crate) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
     // A missing name is reported above, with what to do about it.
     root.absorb(found.filter(|diagnostic| !api.name.is_empty() || diagnostic.at != "info.title").collect());
     api
+}
+
+/// Returns the servers of a file. Samples that AWS publishes have a single mapping in place of the list.
+pub(crate) fn servers<'d>(root: &Node<'d>) -> Vec<Node<'d>> {
+    let Some(node) = root.field("servers") else { return Vec::new() };
+    let mut servers = if node.value.is_array() {
+        root.items_of("servers")
+    } else {
+        node.warn("servers-invalid", "`servers` must be a list; it is read as one server", "write it as a list");
+        vec![node]
+    };
+    servers.retain(|server| {
+        if server.value.is_string() {
+            server.warn("servers-invalid", "a server must be a mapping; this one is ignored", "write `url: URL`");
+        }
+        !server.value.is_string()
+    });
+    servers
 }
 
 /// What files say of an API may be a whole page; the model has room for its beginning.
@@ -93,7 +111,7 @@ fn endpoint_configuration(node: &Node<'_>) -> Option<EndpointConfiguration> {
     // The model has the fourth field elsewhere.
     let is_any = ["types", "vpcEndpointIds", "ipAddressType"].iter().any(|field| node.field(field).is_some());
     is_any.then(|| EndpointConfiguration {
-        types: node.texts("types"),
+        types: node.texts("types").iter().map(|kind| kind.to_ascii_uppercase()).collect(),
         vpc_endpoint_ids: node.texts("vpcEndpointIds"),
         ip_address_type: node.text("ipAddressType"),
     })

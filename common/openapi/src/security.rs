@@ -23,6 +23,8 @@ pub(crate) const IAM: &str = "awsSigv4";
 /// What AWS writes as the header of a scheme that has none.
 pub(crate) const UNUSED: &str = "Unused";
 const AUTH: &str = "x-amazon-apigateway-auth";
+/// AWS SAM writes this undefined scheme for `Authorizer: NONE`.
+const SAM_NONE: &str = "NONE";
 
 /// What a scheme asks of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,9 +91,9 @@ impl Schemes {
             return Scheme::Iam;
         }
         let (kind, place, header) = (text("type"), text("in"), text("name"));
-        match (kind.as_str(), place.as_str()) {
-            ("apiKey", "header") if header.eq_ignore_ascii_case("x-api-key") => Scheme::ApiKey,
-            ("apiKey", _) => {
+        match (kind.to_ascii_lowercase().as_str(), place.to_ascii_lowercase().as_str()) {
+            ("apikey", "header") if header.eq_ignore_ascii_case("x-api-key") => Scheme::ApiKey,
+            ("apikey", _) => {
                 let message =
                     format!("`{name}` reads `{header}` in {place}; API keys are read from the header x-api-key");
                 unenforced(node, message)
@@ -109,21 +111,52 @@ impl Schemes {
             for (name, scopes) in requirement.entries() {
                 self.require(name, &scopes, requirement, &mut asked);
             }
+            self.reject_combined_authorizers(requirement);
         }
         let is_enforced = asked.is_key_required || asked.kind != "NONE";
-        if requirements.len() > 1 && is_enforced {
+        let alternatives = requirements.iter().filter(|requirement| !self.is_sam_none(requirement)).count();
+        if alternatives > 1 && is_enforced {
             let message = "alternatives: every one of them that can be enforced is required";
             owner.warn("security-alternatives", message, "keep one requirement to say what you mean");
         }
         if let Some(auth) = operation.field(AUTH).or_else(|| root.field(AUTH)) {
             fields::AUTH.check(&auth);
-            match auth.text("type").as_deref() {
-                Some("AWS_IAM") => asked.kind = "AWS_IAM",
-                Some("NONE") => asked.kind = "NONE",
+            let overrides_default = operation.field(AUTH).is_some() && operation.field("security").is_none();
+            match auth.keyword("type").as_deref() {
+                Some("AWS_IAM") => {
+                    if let Some(name) = asked.authorizer_id.take() {
+                        let message = format!("type AWS_IAM replaces the authorizer `{name}`, which is not called");
+                        auth.warn("auth-conflict", message, "remove one of them");
+                    }
+                    asked = Authorization { kind: "AWS_IAM", scopes: Vec::new(), ..asked };
+                }
+                Some("NONE") if overrides_default || asked.kind == "NONE" => {
+                    asked = Authorization { kind: "NONE", authorizer_id: None, scopes: Vec::new(), ..asked };
+                }
+                Some("NONE") => {
+                    let message = "type NONE contradicts `security`, which is enforced";
+                    auth.warn("auth-conflict", message, "write `security: []` to make an operation public");
+                }
                 _ => auth.error("auth-invalid", "expected `type`: AWS_IAM or NONE", "correct it"),
             }
         }
         asked
+    }
+
+    /// A requirement needs all of its schemes, but a method has only one authorization type and one authorizer.
+    fn reject_combined_authorizers(&self, requirement: &Node<'_>) {
+        let names = requirement.entries().map(|(name, _)| name);
+        let mut authorizers =
+            names.filter(|name| matches!(self.schemes.get(*name), Some(Scheme::Iam | Scheme::Authorizer(_))));
+        if let (Some(first), Some(second)) = (authorizers.next(), authorizers.next()) {
+            let message = format!("`{first}` and `{second}` are both required, but a method can enforce only one");
+            requirement.error("security-conflict", message, "remove one of them");
+        }
+    }
+
+    fn is_sam_none(&self, requirement: &Node<'_>) -> bool {
+        let only_none = requirement.value.as_object().is_some_and(|names| names.keys().eq([SAM_NONE]));
+        only_none && !self.schemes.contains_key(SAM_NONE)
     }
 
     fn require(&self, name: &str, scopes: &Node<'_>, requirement: &Node<'_>, asked: &mut Authorization) {
@@ -142,6 +175,7 @@ impl Schemes {
                 let hint = "protect them with an API key (header x-api-key) or an authorizer";
                 requirement.document.problems.warn("security-not-enforced", at.clone(), message, hint);
             }
+            None if name == SAM_NONE => {}
             None => {
                 requirement.error("scheme-missing", format!("the security scheme `{name}` does not exist"), "add it")
             }
@@ -175,11 +209,11 @@ fn authorizer(name: &str, scheme: &Node<'_>, node: &Node<'_>) -> Option<Authoriz
         r#type: kind.to_owned(),
         provider_arns: node.texts("providerARNs"),
         auth_type: scheme.text(AUTH_TYPE),
-        authorizer_uri: node.text("authorizerUri"),
-        authorizer_credentials: node.text("authorizerCredentials"),
+        authorizer_uri: node.non_empty_text("authorizerUri"),
+        authorizer_credentials: node.non_empty_text("authorizerCredentials"),
         // A REQUEST authorizer says where its identity is; the others read the scheme's own header.
-        identity_source: node.text("identitySource").or_else(|| header.filter(|_| kind != "REQUEST")),
-        identity_validation_expression: node.text("identityValidationExpression"),
+        identity_source: node.non_empty_text("identitySource").or_else(|| header.filter(|_| kind != "REQUEST")),
+        identity_validation_expression: node.non_empty_text("identityValidationExpression"),
         authorizer_result_ttl_in_seconds: node.whole("authorizerResultTtlInSeconds"),
     };
     node.absorb(check::authorizer::check(&authorizer));

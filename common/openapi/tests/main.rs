@@ -3,6 +3,9 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod cases;
+mod cloudformation;
 mod github;
+mod lenient;
 mod robust;
 mod round_trip;
+mod syntax;

@@ -4,7 +4,11 @@
 //! a release that this one does not know. Absent: rules.
 
 use prost::Message;
-use sluice_model::limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
+use sluice_model::{
+    AwsAccount,
+    ids::ACCOUNT_ID,
+    limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX},
+};
 use sluice_proto::{
     model::{ApiKey, Document, Kind, Ref, UsagePlan, document},
     raft::{DeploymentRow, KeyView, Table},
@@ -21,6 +25,11 @@ use crate::{
 const ENTRIES_MAX: usize = 1_000_000;
 /// Rows read of an index at a time.
 const INDEX_PAGE: usize = 1_000;
+
+/// Returns the cluster's account ID and region.
+pub(crate) fn aws_account<T: Tables>(view: &View<T>) -> AwsAccount {
+    AwsAccount::from_row(view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes).as_deref())
+}
 
 /// A document with the version of its row.
 #[derive(Debug, Clone, PartialEq)]

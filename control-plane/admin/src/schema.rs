@@ -63,6 +63,34 @@ impl Schema {
         self.messages.get(message).expect("shapes name messages of the same package")
     }
 
+    /// Converts strings to numbers and booleans where a field needs one, because CloudFormation parameters are text.
+    pub(crate) fn coerce(&self, shape: &Shape, value: &mut Value) {
+        match (shape, &mut *value) {
+            (Shape::Message(name), Value::Object(object)) => {
+                let fields = self.fields(name);
+                for (field, value) in object {
+                    fields.get(field).into_iter().for_each(|shape| self.coerce(shape, value));
+                }
+            }
+            (Shape::Map(of), Value::Object(object)) => object.values_mut().for_each(|value| self.coerce(of, value)),
+            (Shape::List(of), Value::Array(items)) => items.iter_mut().for_each(|item| self.coerce(of, item)),
+            (Shape::Flag | Shape::Whole { .. } | Shape::Real, Value::String(text)) => {
+                if let Some(typed) =
+                    serde_json::from_str(&text.to_ascii_lowercase()).ok().filter(|typed| fits(shape, typed))
+                {
+                    *value = typed;
+                }
+            }
+            // Some generators write every number with a fraction: `1000.0`.
+            (Shape::Whole { .. }, Value::Number(number)) if number.is_f64() => {
+                if let Some(whole) = number.as_f64().and_then(|real| real.to_string().parse::<i64>().ok()) {
+                    *value = whole.into();
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Reports every unknown field and every value of the wrong type.
     pub(crate) fn check(&self, shape: &Shape, value: &Value, at: &str, faults: &mut Vec<Diagnostic>) {
         match (shape, value) {
@@ -215,6 +243,16 @@ mod tests {
         let old = json!({"name": "pool", "providerArns": ["arn:x"]});
         schema.check(&Shape::Message("Authorizer".into()), &old, "", &mut faults);
         assert_eq!(faults[0].hint, "did you mean `providerARNs`");
+    }
+
+    #[test]
+    fn values_are_converted_only_where_the_field_needs_it() {
+        let throttle = json!({"rateLimit": "2.5", "burstLimit": 10.0});
+        let mut plan = json!({"description": "5", "throttle": throttle, "quota": {"limit": "1.5", "offset": 0.5}});
+        let expected =
+            json!({"description": "5", "throttle": {"rateLimit": 2.5, "burstLimit": 10}, "quota": plan["quota"]});
+        Schema::new().coerce(&Shape::Message("UsagePlan".into()), &mut plan);
+        assert_eq!(plan, expected);
     }
 
     #[test]

@@ -14,7 +14,8 @@ use crate::{
     session::{Session, ShowValue},
 };
 
-const ACCOUNT: Noun = Noun { kind: Kind::Account, word: "account", id_chars: None, columns: &[], absent: &[] };
+pub(crate) const ACCOUNT: Noun =
+    Noun { kind: Kind::Account, word: "account", id_chars: None, columns: &[], absent: &[] };
 
 /// The flag value that removes a setting.
 const NONE: &str = "none";

@@ -1,13 +1,19 @@
 //! `api`: create, list, get, delete, import, export, deploy.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
+use bytes::Bytes;
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use sluice_identity::Channel;
 use sluice_model::ids::API_ID_CHARS;
 use sluice_proto::{
-    admin::{Deploy, ImportReply, ImportRequest, ImportResult, ImportStart, import_reply, import_request},
+    admin::{
+        Deploy, ImportParameters, ImportReply, ImportRequest, ImportResult, ImportStart, import_reply, import_request,
+    },
     model::{Kind, RestApi, document},
 };
 use sluice_rpc::admin::apis_client::ApisClient;
@@ -27,6 +33,7 @@ use crate::{
     node::broken_on,
     noun::Noun,
     output::revision_json,
+    parameters::{ParameterFlags, explain_if_unsupported},
     session::{Session, ShowValue},
     table::{column, time},
     upload,
@@ -83,7 +90,8 @@ pub(crate) enum Command {
 Examples:
   sluice api import pets.yaml
   sluice api import github.json.zst --backend http://127.0.0.1:9000
-  sluice api import pets.yaml --update pets --mode merge")]
+  sluice api import pets.yaml --update pets --mode merge
+  sluice api import pets.yaml --parameter Pets.Arn=arn:aws:lambda:us-east-1:123456789012:function:pets")]
     Import(#[command(flatten)] Import),
     /// Print an API as OpenAPI or Swagger, with all that `import` reads; JSON unless `-o yaml`
     #[command(after_help = "\
@@ -165,6 +173,8 @@ pub(crate) struct Import {
     /// Change nothing if there is a warning
     #[arg(long)]
     fail_on_warnings: bool,
+    #[command(flatten)]
+    parameters: ParameterFlags,
 }
 
 impl Command {
@@ -217,7 +227,7 @@ impl Import {
             fail_on_warnings: self.fail_on_warnings,
             ..ImportStart::default()
         };
-        let result = import(session, &self.file, start).await?;
+        let result = import(session, &self.file, start, self.parameters.values()?).await?;
         session.output.warnings(&result.diagnostics);
         session.output.either(&imported_json(&result), &imported_text(verb, &result));
         Ok(())
@@ -230,8 +240,13 @@ fn word(choice: impl ValueEnum) -> String {
 }
 
 /// Sends a file as `start` says; the rest of `start` is filled in here.
-pub(crate) async fn import(session: &Session, file: &Path, start: ImportStart) -> Result<ImportResult, Failure> {
-    let bytes = upload::read(file)?;
+pub(crate) async fn import(
+    session: &Session,
+    file: &Path,
+    start: ImportStart,
+    parameters: BTreeMap<String, String>,
+) -> Result<ImportResult, Failure> {
+    let bytes = Bytes::from(upload::read(file)?);
     let start = ImportStart {
         request_id: session.requests.next(),
         file_name: file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default(),
@@ -243,14 +258,17 @@ pub(crate) async fn import(session: &Session, file: &Path, start: ImportStart) -
         .client
         .attempt(None, async |channel: Channel, _| {
             let start = import_request::Kind::Start(start.clone());
-            let messages = upload::messages(start, &bytes, import_request::Kind::Chunk);
-            let stream = tokio_stream::iter(messages.into_iter().map(|kind| ImportRequest { kind: Some(kind) }));
+            let parameters = (!parameters.is_empty()).then(|| ImportParameters { values: parameters.clone() });
+            let messages = std::iter::once(start)
+                .chain(parameters.map(import_request::Kind::Parameters))
+                .chain(upload::chunks(bytes.clone()).map(import_request::Kind::Chunk));
+            let stream = tokio_stream::iter(messages.map(|kind| ImportRequest { kind: Some(kind) }));
             let replies = streamed(ApisClient::new(channel).import(stream).await?)?;
             imported(replies, &bar).await
         })
         .await;
     bar.finish_and_clear();
-    result
+    result.map_err(explain_if_unsupported)
 }
 
 /// Follows the progress of an import to its result.

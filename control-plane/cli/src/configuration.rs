@@ -4,18 +4,21 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
+use sluice_model::{AwsAccount, ids::ACCOUNT_ID};
 use sluice_proto::{
     admin::{ApplyReply, ApplyRequest, ExportReply, ExportRequest, Object, ObjectResult},
-    model::Diagnostic,
+    model::{Diagnostic, document},
 };
 
 use crate::{
+    account::ACCOUNT,
     args::Consent,
     failure::{Exit, Failure, diagnostic_json},
     freshness::Freshness,
-    objects,
+    objects::{Configuration, SourceFiles},
     output::{Format, marked, revision_json, yaml},
-    session::{Session, config},
+    parameters::{ParameterFlags, explain_if_unsupported},
+    session::{Session, ShowValue, config},
     table::{self, Column, column},
 };
 
@@ -31,6 +34,28 @@ pub(crate) struct Files {
     /// File or folder; - is stdin; may be repeated
     #[arg(short = 'f', long = "file", required = true, value_name = "FILE|DIR|-")]
     files: Vec<PathBuf>,
+    #[command(flatten)]
+    parameters: ParameterFlags,
+}
+
+impl Files {
+    async fn load(&self, session: &Session) -> Result<Configuration, Failure> {
+        let values = self.parameters.values()?;
+        let sources = SourceFiles::read(&self.files)?;
+        let account = if sources.needs_account() { aws_account(session).await? } else { AwsAccount::default() };
+        sources.resolve(values, account)
+    }
+}
+
+async fn aws_account(session: &Session) -> Result<AwsAccount, Failure> {
+    let stored = match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
+        Err(failure) if failure.code == "not-found" => None,
+        stored => stored?.document.and_then(|document| document.kind),
+    };
+    Ok(match stored {
+        Some(document::Kind::Account(account)) => AwsAccount::from_document(&account),
+        _ => AwsAccount::default(),
+    })
 }
 
 /// Whose files these are.
@@ -49,6 +74,7 @@ pub(crate) struct Ownership {
 Examples:
   sluice apply -f pets.yaml
   sluice apply -f config/ --dry-run
+  sluice apply -f config/ --parameter Stage=prod
   sluice apply -f config/ --owner shop --prune --yes")]
 pub(crate) struct Apply {
     #[command(flatten)]
@@ -96,7 +122,7 @@ enum Commit {
 
 impl Apply {
     pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
-        let objects = objects::read(&self.files.files)?;
+        let Configuration { objects, warnings } = self.files.load(session).await?;
         let commit = if self.dry_run { Commit::No } else { Commit::Yes };
         if self.ownership.prune && commit == Commit::Yes && !self.consent.yes {
             let planned = apply(session, objects.clone(), &self.ownership, Commit::No).await?;
@@ -105,7 +131,7 @@ impl Apply {
             }
         }
         let reply = apply(session, objects, &self.ownership, commit).await?;
-        print(session, &reply);
+        print(session, reply, warnings);
         Ok(())
     }
 }
@@ -113,17 +139,16 @@ impl Apply {
 impl Diff {
     /// Exits 1 for differences, so that a failure must exit with more.
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, Failure> {
-        let objects = objects::read(&self.files.files);
-        let reply = match objects {
-            Ok(objects) => apply(session, objects, &self.ownership, Commit::No).await,
-            Err(failure) => Err(failure),
+        let compare = async {
+            let Configuration { objects, warnings } = self.files.load(session).await?;
+            Ok((apply(session, objects, &self.ownership, Commit::No).await?, warnings))
         };
-        let reply = reply.map_err(|failure| match failure.exit {
+        let (reply, warnings) = compare.await.map_err(|failure: Failure| match failure.exit {
             Exit::Failed => Failure { exit: Exit::Usage, ..failure },
             _ => failure,
         })?;
-        print(session, &reply);
         let is_same = reply.objects.iter().all(|object| object.effect == "unchanged");
+        print(session, reply, warnings);
         Ok(if is_same { Exit::Done } else { Exit::Failed })
     }
 }
@@ -138,12 +163,13 @@ async fn apply(
     let message = ApplyRequest { objects, owner, prune, ..ApplyRequest::default() };
     let (client, timeout) = (&session.client, session.timeout);
     let send = async |channel, request| config(channel).apply(request).await;
-    match commit {
+    let reply = match commit {
         Commit::Yes => {
             client.call(timeout, ApplyRequest { request_id: session.requests.next(), ..message }, send).await
         }
         Commit::No => client.read(timeout, ApplyRequest { dry_run: true, ..message }, send).await,
-    }
+    };
+    reply.map_err(explain_if_unsupported)
 }
 
 /// What an apply deletes, in words; none when it deletes nothing.
@@ -158,9 +184,10 @@ fn deleted(reply: &ApplyReply) -> Option<String> {
     }
 }
 
-fn print(session: &Session, reply: &ApplyReply) {
+fn print(session: &Session, mut reply: ApplyReply, file_warnings: Vec<Diagnostic>) {
+    reply.diagnostics.splice(..0, file_warnings);
     session.output.warnings(&reply.diagnostics);
-    session.output.either(&reply_json(reply), &reply_text(reply));
+    session.output.either(&reply_json(&reply), &reply_text(&reply));
 }
 
 fn reply_json(reply: &ApplyReply) -> Value {
@@ -262,7 +289,7 @@ mod tests {
         let documents = [object("gold"), object("no")].iter().map(document).collect::<Result<Vec<_>, _>>().unwrap();
         let file = tempfile::NamedTempFile::with_suffix(".yaml").unwrap();
         std::fs::write(file.path(), yaml_documents(&documents)).unwrap();
-        let back = objects::read(&[file.path().to_path_buf()]).unwrap();
+        let back = crate::objects::tests::read(&[file.path().to_path_buf()]).unwrap();
         assert_eq!(back.len(), 2);
         for (object, name) in back.iter().zip(["gold", "no"]) {
             assert_eq!((object.kind.as_str(), object.name.as_str()), ("UsagePlan", name));

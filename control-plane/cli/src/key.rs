@@ -163,7 +163,7 @@ async fn set_enabled(session: &Session, key: &str, verb: &str, value: &str) -> R
 }
 
 async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart) -> Result<(), Failure> {
-    let bytes = upload::read(file)?;
+    let bytes = bytes::Bytes::from(upload::read(file)?);
     let start = ImportCsvStart { size: bytes.len() as u64, ..start };
     let bar = upload::bar(session.output);
     bar.set_message("rows");
@@ -171,12 +171,9 @@ async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart
     let result = session
         .client
         .attempt(None, async |channel: Channel, _| {
-            let messages = upload::messages(
-                import_csv_request::Kind::Start(start.clone()),
-                &bytes,
-                import_csv_request::Kind::Chunk,
-            );
-            let stream = tokio_stream::iter(messages.into_iter().map(|kind| ImportCsvRequest { kind: Some(kind) }));
+            let chunks = upload::chunks(bytes.clone()).map(import_csv_request::Kind::Chunk);
+            let messages = std::iter::once(import_csv_request::Kind::Start(start.clone())).chain(chunks);
+            let stream = tokio_stream::iter(messages.map(|kind| ImportCsvRequest { kind: Some(kind) }));
             imported(streamed(KeysClient::new(channel).import_csv(stream).await?)?, &bar).await
         })
         .await;

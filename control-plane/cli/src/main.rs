@@ -58,6 +58,7 @@ mod noun;
 mod objects;
 mod operator;
 mod output;
+mod parameters;
 mod plan;
 mod plan_key;
 mod printable;

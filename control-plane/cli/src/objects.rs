@@ -1,40 +1,116 @@
-//! Configuration files to objects: `kind`, `name`, `spec`; several documents per file, YAML or JSON.
+//! Converts configuration files to objects. A file is YAML or JSON, with documents that have `kind`, `name` and `spec`.
 //!
-//! Promise: what only this machine knows is put in place here: `valueFrom` becomes the secret, `openapi: FILE` the text
-//! of that file (both relative to the file that names them); all problems of all files are reported at once. Absent:
-//! any check of a spec, which the cluster does.
+//! Resolves everything that only this machine knows: CloudFormation parameters, `valueFrom` secrets, and the file that
+//! `openapi` names. The problems of all files are reported together. The cluster validates the specs.
 
-use std::path::{Path, PathBuf};
+mod expectation;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use serde_json::{Map, Value};
-use sluice_proto::{admin::Object, model::Diagnostic};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics};
+use sluice_openapi::source::{self, Parameters, Resolver, Substitution, Syntax, Tree, outline};
+use sluice_proto::{admin::Object, model};
 
+use self::expectation::{ConfigurationFile, Rejection};
 use crate::{counted::counted, failure::Failure, upload};
 
 /// Endings of the files of a folder that hold configuration.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
+/// The fields of a document.
+const KEYS: [&str; 3] = ["kind", "name", "spec"];
 
-/// Reads files and folders; `-` is stdin.
-///
-/// # Errors
-/// Every problem found, with its file and place.
-pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Object>, Failure> {
-    let mut reader = Reader::default();
-    for path in paths {
-        for file in files(path)? {
-            reader.file(&file)?;
+/// The text of the files to apply.
+pub(crate) struct SourceFiles {
+    /// The arguments of `-f`, for messages.
+    arguments: String,
+    files: Vec<(PathBuf, String)>,
+}
+
+/// The contents of the files, ready to send.
+#[derive(Debug)]
+pub(crate) struct Configuration {
+    pub(crate) objects: Vec<Object>,
+    pub(crate) warnings: Vec<model::Diagnostic>,
+}
+
+impl SourceFiles {
+    /// Reads files and directories; `-` is stdin.
+    ///
+    /// # Errors
+    /// A file is unreadable, too large, or not text.
+    pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
+        let mut texts = Vec::new();
+        for path in paths {
+            for file in files(path)? {
+                let text = upload::read_text(&file)?;
+                texts.push((file, text));
+            }
         }
+        let arguments = paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ");
+        Ok(Self { arguments, files: texts })
     }
-    if reader.problems.is_empty() {
+
+    /// Whether the files may use a pseudo parameter, and so need the cluster's account ID and region.
+    pub(crate) fn needs_account(&self) -> bool {
+        self.files.iter().any(|(_, text)| text.contains("AWS::"))
+    }
+
+    /// Parses the files and resolves their references.
+    ///
+    /// # Errors
+    /// Every problem, with its file and field.
+    pub(crate) fn resolve(
+        self,
+        values: BTreeMap<String, String>,
+        account: AwsAccount,
+    ) -> Result<Configuration, Failure> {
+        let parsed: Vec<_> = self.files.iter().map(|(path, text)| (path, parse(text))).collect();
+        let trees = parsed.iter().flat_map(|(_, documents)| documents.iter().flatten());
+        let declared = declared_account(trees, &Parameters::new(values.clone(), account.clone()));
+        let parameters = Parameters::new(values, declared.unwrap_or(account));
+        let mut reader =
+            Reader { resolver: Resolver::new(&parameters), objects: Vec::new(), problems: Diagnostics::new() };
+        for (path, documents) in parsed {
+            reader.file(path, documents);
+        }
+        let mut diagnostics = reader.resolver.finish();
+        diagnostics.absorb("", reader.problems);
+        if diagnostics.has_errors() {
+            let count = diagnostics.iter().filter(|one| one.is_error()).count() + diagnostics.omitted();
+            let failure = Failure::failed(format!("{} in the files; nothing was changed", counted(count, "problem")));
+            return Err(Failure { diagnostics: diagnostics.into_messages(), code: "invalid".to_owned(), ..failure });
+        }
         if reader.objects.is_empty() {
-            let places = paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ");
             let expected = "expected documents with kind, name and spec in files that end in .yaml, .yml or .json";
-            return Err(Failure::failed(format!("{places}: {expected}, found none")));
+            return Err(Failure::failed(format!("{}: {expected}, found none", self.arguments)));
         }
-        return Ok(reader.objects);
+        Ok(Configuration { objects: reader.objects, warnings: diagnostics.into_messages() })
     }
-    let message = format!("{} in the files; nothing was changed", counted(reader.problems.len(), "problem"));
-    Err(Failure { diagnostics: reader.problems, code: "invalid".to_owned(), ..Failure::failed(message) })
+}
+
+fn parse(text: &str) -> Result<Vec<Tree<'_>>, Rejection> {
+    outline::check(text, Syntax::Yaml, &mut ConfigurationFile::default())?;
+    Ok(source::documents(text)?)
+}
+
+/// Returns the account that the files set. Pseudo parameters follow it, so that a second `apply` changes nothing.
+fn declared_account<'t, 'a: 't>(
+    documents: impl Iterator<Item = &'t Tree<'a>>,
+    parameters: &Parameters,
+) -> Option<AwsAccount> {
+    let mut objects = documents.flat_map(|tree| tree.get("items").map_or(std::slice::from_ref(tree), Tree::items));
+    let account = objects.find(|tree| tree.get("kind").and_then(Tree::as_str) == Some("Account"))?;
+    // Errors are reported when the document is resolved together with the others.
+    let (account, _) = Resolver::new(parameters).resolve_partially(account.clone(), "");
+    let field = |name: &str| account["spec"][name].as_str().map(str::to_owned);
+    let document = model::Account { account_id: field("accountId"), region: field("region"), ..Default::default() };
+    Some(AwsAccount::from_document(&document))
 }
 
 /// The files of a folder, by name; anything else is itself.
@@ -51,27 +127,28 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(found)
 }
 
-#[derive(Default)]
-struct Reader {
+struct Reader<'p> {
+    resolver: Resolver<'p>,
     objects: Vec<Object>,
-    problems: Vec<Diagnostic>,
+    problems: Diagnostics,
 }
 
-impl Reader {
-    fn file(&mut self, path: &Path) -> Result<(), Failure> {
-        let shown = path.display().to_string();
-        let text = String::from_utf8(upload::read(path)?);
-        let text = text.map_err(|_| Failure::failed(format!("{shown}: expected text in UTF-8")))?;
-        let folder = path.parent().unwrap_or(Path::new(""));
-        match documents(&text) {
-            Ok(documents) => {
-                for (index, document) in documents.into_iter().enumerate() {
-                    self.document(folder, &format!("{shown}[{index}]"), document);
-                }
-            }
-            Err(message) => self.problem(&shown, message, "expected YAML or JSON documents with kind, name and spec"),
+impl Reader<'_> {
+    fn file(&mut self, path: &Path, documents: Result<Vec<Tree<'_>>, Rejection>) {
+        let (shown, folder) = (path.display().to_string(), path.parent().unwrap_or(Path::new("")));
+        let documents = documents.unwrap_or_else(|Rejection(message)| {
+            self.problem(&shown, message, "expected YAML or JSON documents with kind, name and spec");
+            Vec::new()
+        });
+        for (index, tree) in documents.into_iter().enumerate() {
+            let source = format!("{shown}[{index}]");
+            let (document, is_complete) = self.resolver.resolve_partially(tree, &source);
+            // An incomplete document is still read, because its `openapi` file may lack further parameters. Its own
+            // problems may be the result of the placeholders, so they are discarded.
+            let earlier = (!is_complete).then(|| std::mem::take(&mut self.problems));
+            self.document(folder, &source, document);
+            earlier.into_iter().for_each(|earlier| self.problems = earlier);
         }
-        Ok(())
     }
 
     /// One document, or a list of them as `get -o json` writes it.
@@ -81,9 +158,9 @@ impl Reader {
             Value::Object(fields) => fields,
             _ => return self.problem(source, "expected a mapping with kind, name and spec".to_owned(), ""),
         };
-        if let (Some(Value::Array(items)), None) = (fields.get("items"), fields.get("kind")) {
-            for (index, item) in items.iter().enumerate() {
-                self.document(folder, &format!("{source}.items[{index}]"), item.clone());
+        if let (false, Some(Value::Array(items))) = (fields.contains_key("kind"), fields.get_mut("items")) {
+            for (index, item) in std::mem::take(items).into_iter().enumerate() {
+                self.document(folder, &format!("{source}.items[{index}]"), item);
             }
             return;
         }
@@ -97,8 +174,8 @@ impl Reader {
             let message = format!("unknown field `{key}`");
             self.problem(&format!("{source}.{key}"), message, "a document has kind, name and spec");
         }
-        let openapi = self.openapi(folder, source, &mut spec);
         self.secrets(folder, &format!("{source}.spec"), &mut spec);
+        let openapi = self.openapi(folder, source, &mut spec);
         if let (Some(kind), Some(name)) = (kind, name) {
             let spec_json = Value::Object(spec).to_string();
             self.objects.push(Object { kind, name, spec_json, openapi, source: source.to_owned() });
@@ -119,13 +196,25 @@ impl Reader {
         }
     }
 
+    /// Returns the text of the `openapi` file, and adds the parameters that it uses to the spec.
     fn openapi(&mut self, folder: &Path, source: &str, spec: &mut Map<String, Value>) -> Option<String> {
         let at = format!("{source}.spec.openapi");
+        if spec.contains_key("parameters") {
+            let message = "unknown field `parameters`".to_owned();
+            self.problem(&format!("{source}.spec.parameters"), message, "pass values with --parameter NAME=VALUE");
+        }
         let Value::String(file) = spec.remove("openapi")? else {
             self.problem(&at, "expected the name of a file".to_owned(), "relative to this one");
             return None;
         };
-        self.resolved(&at, upload_text(&folder.join(file)))
+        let text = self.resolved(&at, upload::read_text(&folder.join(&file)).map_err(|failure| failure.message))?;
+        let at = format!("{source}.openapi");
+        if let Substitution::Needed(values) =
+            sluice_openapi::check_references(text.as_bytes(), &file, &at, &mut self.resolver)
+        {
+            spec.insert("parameters".to_owned(), Value::from_iter(values));
+        }
+        Some(text)
     }
 
     /// Puts the secret in the place of every `valueFrom`.
@@ -167,37 +256,8 @@ impl Reader {
     }
 
     fn problem(&mut self, at: &str, message: String, hint: &str) {
-        self.problems.push(Diagnostic {
-            code: "invalid".to_owned(),
-            at: at.to_owned(),
-            message,
-            hint: hint.to_owned(),
-            severity: "error".to_owned(),
-        });
+        self.problems.push(Diagnostic::error("invalid", at, message).hint(hint));
     }
-}
-
-fn documents(text: &str) -> Result<Vec<Value>, String> {
-    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|failure| in_words(&failure))
-}
-
-/// What is wrong with a file: the parser's words where they are about the file, ours where they are about itself.
-fn in_words(failure: &serde_saphyr::Error) -> String {
-    use serde_saphyr::Error;
-    let words = match failure {
-        Error::DuplicateMappingKey { key, .. } => {
-            let key = key.as_ref().map(|key| format!("`{key}`"));
-            format!("expected each key once, found {} twice", key.as_deref().unwrap_or("one"))
-        }
-        Error::AliasError { error, .. } => return in_words(error),
-        Error::AliasReplayLimitExceeded { .. } | Error::AliasReplayStackDepthExceeded { .. } | Error::Budget { .. } => {
-            "expected a smaller file, or fewer anchors and aliases".to_owned()
-        }
-        other => return other.to_string(),
-    };
-    let place = failure.location().map(|place| format!(" at line {}, column {}", place.line(), place.column()));
-    words + &place.unwrap_or_default()
 }
 
 fn secret(folder: &Path, reference: &Value) -> Result<String, String> {
@@ -207,104 +267,8 @@ fn secret(folder: &Path, reference: &Value) -> Result<String, String> {
             std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))
         }
         [(key, Value::String(file))] if *key == "file" => {
-            upload_text(&folder.join(file)).map(|text| text.trim_end_matches(['\r', '\n']).to_owned())
+            upload::text(folder.join(file)).map_err(|failure| failure.message)
         }
         _ => Err("expected {env: NAME} or {file: PATH}".to_owned()),
-    }
-}
-
-fn upload_text(path: &Path) -> Result<String, String> {
-    let bytes = upload::read(path).map_err(|failure| failure.message)?;
-    String::from_utf8(bytes).map_err(|_| format!("{}: expected text in UTF-8", path.display()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {
-        let folder = tempfile::tempdir().unwrap();
-        for (name, text) in files {
-            std::fs::write(folder.path().join(name), text).unwrap();
-        }
-        folder
-    }
-
-    #[test]
-    fn documents_of_a_folder_are_read_in_order_with_what_they_refer_to() {
-        let folder = folder(&[
-            ("b.json", r#"{"items": [{"kind": "UsagePlan", "name": "gold", "spec": {"throttle": {"rateLimit": 5}}}]}"#),
-            (
-                "a.yaml",
-                "kind: RestApi\nname: pets\nspec: {openapi: pets.txt, description: x}\n---\nkind: ApiKey\nname: \"yes\"\nspec: {valueFrom: {file: key.txt}}\n---\n",
-            ),
-            ("pets.txt", "openapi: 3.0.0"),
-            ("key.txt", "0123456789abcdefghij\n"),
-        ]);
-        let objects = read(&[folder.path().to_path_buf()]).unwrap();
-        let shown = objects
-            .iter()
-            .map(|object| {
-                (object.kind.as_str(), object.name.as_str(), object.spec_json.as_str(), object.openapi.as_deref())
-            })
-            .collect::<Vec<_>>();
-        assert_eq!(
-            shown,
-            [
-                ("RestApi", "pets", r#"{"description":"x"}"#, Some("openapi: 3.0.0")),
-                ("ApiKey", "yes", r#"{"value":"0123456789abcdefghij"}"#, None),
-                ("UsagePlan", "gold", r#"{"throttle":{"rateLimit":5}}"#, None),
-            ]
-        );
-        assert!(objects[1].source.ends_with("a.yaml[1]"), "{}", objects[1].source);
-    }
-
-    #[test]
-    fn a_secret_that_stands_alone_is_the_text_of_its_field() {
-        let spec = "{accessKeyId: AKID, secretAccessKey: {valueFrom: {file: shop.key}}}";
-        let file = format!("kind: Credential\nname: shop\nspec: {spec}\n");
-        let folder = folder(&[("a.yaml", &file), ("shop.key", "wJalr\n")]);
-        let objects = read(&[folder.path().join("a.yaml")]).unwrap();
-        assert_eq!(objects[0].spec_json, r#"{"accessKeyId":"AKID","secretAccessKey":"wJalr"}"#);
-    }
-
-    #[test]
-    fn all_problems_are_reported_at_once() {
-        let folder = folder(&[(
-            "a.yaml",
-            "- 1\n---\nname: x\nextra: 1\n---\nkind: ApiKey\nname: k\nspec: {valueFrom: {env: SLUICE_TEST_UNSET}}\n---\nkind: RestApi\nname: a\nspec: {openapi: none.yaml}\n",
-        )]);
-        let failure = read(&[folder.path().join("a.yaml")]).unwrap_err();
-        let places =
-            failure.diagnostics.iter().map(|found| found.at.rsplit_once("a.yaml").unwrap().1).collect::<Vec<_>>();
-        assert_eq!(places, ["[0]", "[1].kind", "[1].extra", "[2].spec.valueFrom", "[3].spec.openapi"]);
-    }
-
-    #[test]
-    fn a_folder_without_configuration_is_named() {
-        let folder = folder(&[("notes.txt", "kind: RestApi"), ("empty.yaml", "---\n")]);
-        let failure = read(&[folder.path().to_path_buf()]).unwrap_err();
-        assert!(failure.message.starts_with(&folder.path().display().to_string()), "{}", failure.message);
-        assert!(failure.message.ends_with("found none"), "{}", failure.message);
-    }
-
-    #[test]
-    fn a_key_that_stands_twice_is_refused_also_in_json() {
-        for (name, text) in
-            [("a.yaml", "kind: ApiKey\nname: a\nname: b\n"), ("a.json", r#"{"name": "a", "name": "b"}"#)]
-        {
-            let folder = folder(&[(name, text)]);
-            let failure = read(&[folder.path().to_path_buf()]).unwrap_err();
-            let message = &failure.diagnostics[0].message;
-            assert!(message.starts_with("expected each key once, found `name` twice at line"), "{message}");
-        }
-    }
-
-    #[test]
-    fn a_syntax_error_names_its_file() {
-        let folder = folder(&[("a.yaml", "kind: [")]);
-        let failure = read(&[folder.path().join("a.yaml")]).unwrap_err();
-        assert_eq!(failure.message, "1 problem in the files; nothing was changed");
-        assert!(failure.diagnostics[0].at.ends_with("a.yaml"));
     }
 }

@@ -1,6 +1,7 @@
 //! Reads input files, and uploads them in chunks with a progress bar.
 
 use std::{
+    borrow::Cow,
     io::Read as _,
     path::{Path, PathBuf},
     time::Duration,
@@ -42,8 +43,11 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 /// Those of [`read`], or the file is not text.
 pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
     let bytes = read(path)?;
-    let text = sluice_model::text::decode(&bytes).map_err(|error| Failure::file(path, &error.into()))?;
-    Ok(text.into_owned())
+    match sluice_model::text::decode(&bytes).map_err(|error| Failure::file(path, &error.into()))? {
+        // Plain UTF-8 needs no copy.
+        Cow::Borrowed(text) if text.len() == bytes.len() => Ok(String::from_utf8(bytes).unwrap_or_default()),
+        text => Ok(text.into_owned()),
+    }
 }
 
 /// Reads a text file, such as a policy or a secret, without its final line ends.
@@ -62,10 +66,9 @@ pub(crate) fn token(file: PathBuf) -> Result<String, Failure> {
     Ok(read_text(&file)?.trim().to_owned())
 }
 
-/// The chunks of a file as messages of a stream, `start` first.
-pub(crate) fn messages<M>(start: M, bytes: &[u8], chunk: impl Fn(Vec<u8>) -> M) -> Vec<M> {
-    let chunks = bytes.chunks(CHUNK_BYTES).map(|part| chunk(part.to_vec()));
-    std::iter::once(start).chain(chunks).collect()
+/// Splits a file into chunks, each of which is copied only when it is sent.
+pub(crate) fn chunks(file: bytes::Bytes) -> impl Iterator<Item = Vec<u8>> {
+    (0..file.len()).step_by(CHUNK_BYTES).map(move |start| file[start..file.len().min(start + CHUNK_BYTES)].to_vec())
 }
 
 /// A bar for people; invisible for scripts.
@@ -84,10 +87,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_goes_in_chunks_after_its_start() {
-        let sizes = messages(0, &vec![1; CHUNK_BYTES + 1], |chunk| chunk.len());
-        assert_eq!(sizes, [0, CHUNK_BYTES, 1]);
-        assert_eq!(messages(0, &[], |chunk| chunk.len()), [0]);
+    fn a_file_is_split_into_chunks() {
+        let sizes: Vec<_> = chunks(vec![1; CHUNK_BYTES + 1].into()).map(|chunk| chunk.len()).collect();
+        assert_eq!(sizes, [CHUNK_BYTES, 1]);
+        assert_eq!(chunks(bytes::Bytes::new()).count(), 0);
     }
 
     #[test]

@@ -148,3 +148,63 @@ async fn all_faults_of_a_file_are_told_however_many() {
     assert!(refused["error"]["diagnostics"].as_array().is_some_and(|faults| faults.len() >= 400), "{refused}");
     dev.stop();
 }
+
+const PARAMETERIZED_API: &str = r#"
+openapi: 3.0.1
+info: {title: shop, version: 1.10}
+paths:
+  /open,late:
+    get:
+      responses: {200: {description: ok, content: {application/json: {schema: {$ref: '#/components/schemas/Empty'}}}}}
+      x-amazon-apigateway-integration:
+        type: mock
+        requestTemplates: {application/json: '{"statusCode": 200}'}
+        responses:
+          default:
+            statusCode: 200
+            responseTemplates:
+              application/json: !Sub '${Orders.Arn} ${AWS::Region} ${stageVariables.colour}'
+"#;
+const PARAMETERIZED_FILES: &str = "
+kind: Account
+name: account
+spec: {region: eu-west-1}
+---
+kind: RestApi
+name: applied
+spec: {openapi: api.yaml, stages: {prod: {deploy: !Ref Deploy}}}
+---
+kind: UsagePlan
+name: !Sub gold-${AWS::Region}
+spec: {throttle: {rateLimit: !Ref Rate, burstLimit: 10}}
+";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_and_import_resolve_cloudformation_parameters() {
+    let folder = TempDir::new().unwrap();
+    let dev = Dev::start(1, 1, folder.path());
+    let cli = dev.cli();
+    let (api, files) = (folder.path().join("api.yaml"), folder.path().join("files.yaml"));
+    std::fs::write(&api, PARAMETERIZED_API).unwrap();
+    std::fs::write(&files, PARAMETERIZED_FILES).unwrap();
+
+    let error = cli.refused(1, &["apply", "-f", path(&files)])["error"]["diagnostics"][0].to_string();
+    assert!(["`Deploy`", "`Orders.Arn`", "`Rate`"].iter().all(|name| error.contains(name)), "{error}");
+    let values = ["--parameter=Orders.Arn=arn:orders", "--parameter=Deploy=true", "--parameter=Rate=2.5"];
+    drop(cli.json(&[&["apply", "-f", path(&files)][..], &values].concat()));
+    assert_eq!(cli.run(&[&["diff", "-f", path(&files)][..], &values].concat()).status.code(), Some(0));
+    assert_eq!(cli.json(&["get", "UsagePlan", "gold-eu-west-1"])["items"][0]["spec"]["throttle"]["rateLimit"], 2.5);
+
+    let error = cli.refused(1, &["api", "import", path(&api)]);
+    assert_eq!(error["error"]["diagnostics"][0]["code"], "parameter-missing");
+    drop(cli.json(&["api", "import", path(&api), values[0]]));
+    for name in ["applied", "shop"] {
+        drop(cli.json(&["api", "deploy", name, "--stage", "prod", "--variable", "colour=red"]));
+        let stored = cli.json(&["api", "get", name]);
+        assert_eq!(stored["version"], "1.10");
+        let route = fixture::route(stored["id"].as_str().unwrap(), "prod", "/open,late");
+        let response = get(dev.gateway(0), &route, &[]).await.unwrap();
+        assert_eq!(response.body().as_ref(), b"arn:orders eu-west-1 red");
+    }
+    dev.stop();
+}

@@ -34,6 +34,13 @@ pub const TARGET: Target = Target {
         "default:",
         "components:",
         "securitySchemes:",
+        "!Sub ",
+        "!Ref ",
+        "!Join [a, [",
+        "Fn::GetAtt:",
+        "${AWS::Region}",
+        "${!",
+        "!!int ",
         "&a",
         "*a",
         "<<: *a",
@@ -68,6 +75,10 @@ fn written(api: &ImportedApi) {
     for format in [Format::OpenApi3, Format::Swagger2] {
         let written = write(api.clone(), format, &Extensions::All);
         let text = written.description.to_string();
+        if text.contains("${AWS::") {
+            // The literal that `${!AWS::Region}` produced is a variable to the next import.
+            continue;
+        }
         let options = Options { api_id: &api.rest_api.id, ..Options::default() };
         let read = read(text.as_bytes(), "api.json", &options).map(|read| read.canonical());
         assert_eq!(read.as_ref(), Ok(&expected), "{text}");

@@ -28,6 +28,7 @@ use crate::{
     problems::Problems,
     read_tree, request_validator,
     rest_api::{DOCUMENTATION, ENDPOINT, POLICY, TAG_VALUE},
+    source::Spellings,
 };
 
 /// What an API is written as.
@@ -63,7 +64,7 @@ pub fn write(api: ImportedApi, format: Format, extensions: &Extensions) -> Writt
         return Written { description, warnings: Diagnostics::default() };
     }
     let options = Options { api_id: &api.rest_api.id, ..Options::default() };
-    let problems = match read_tree(Some(description.clone()), Problems::default(), &options) {
+    let problems = match read_tree(Some(description.clone()), Spellings::new(), Problems::default(), &options) {
         Ok(read) => {
             if let (Some(patch), Value::Object(root)) = (patch::between(&read, &api), &mut description) {
                 root.insert(patch::FIELD.to_owned(), patch);

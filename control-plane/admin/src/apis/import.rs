@@ -3,13 +3,16 @@
 //! Received, inflated and parsed on the node that took the call, on a blocking thread; checked as a whole; uploaded in
 //! pieces that no one sees; then one change replaces the API's parts. Promise: a file with an error changes nothing.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::Stream;
 use sluice_model::limits::IMPORT_BYTES_MAX;
-use sluice_openapi::{BasePath, Options};
+use sluice_openapi::{BasePath, Options, source::Parameters};
 use sluice_proto::{
-    admin::{ImportProgress, ImportReply, ImportRequest, ImportResult, ImportStart, import_reply, import_request},
+    admin::{
+        ImportParameters, ImportProgress, ImportReply, ImportRequest, ImportResult, ImportStart, import_reply,
+        import_request,
+    },
     model::Diagnostic,
     raft::{ReplaceParts, RowChange, Stamp, row_change},
 };
@@ -73,19 +76,21 @@ pub(super) async fn import<R: Replica>(
     place: imports::Place,
 ) -> Result<ImportReply, Refused> {
     let start = started(&mut requests).await?;
-    let bytes = received(&mut requests, start.size, replies).await?;
+    let (bytes, values) = received(&mut requests, start.size, replies).await?;
     let view = fresh_view(&admin.replica, call, false).await?;
-    let asked = [&prost::Message::encode_to_vec(&start)[..], blake3::hash(&bytes).as_bytes()].concat();
+    let mut asked = [&prost::Message::encode_to_vec(&start)[..], blake3::hash(&bytes).as_bytes()].concat();
+    asked.extend(prost::Message::encode_to_vec(&ImportParameters { values: values.clone() }));
     let request = admin.request_id_of(call, &start.request_id, &asked)?;
     let ids = Ids::of_request(&call.actor, &request.id);
     let (api_id, update) = target(&view, &start, &mut ids.clone())?;
+    let parameters = Parameters::new(values, read::aws_account(&view));
     drop(view);
     let size = bytes.len() as u64;
     // Held by the thread too, which may outlive the call.
     let held = place.clone();
     let parsed = aside(move || {
         let _place = held;
-        parse(bytes, start, api_id, update)
+        parse(bytes, start, &parameters, api_id, update)
     });
     let parsed = parsed.await??;
     tell(replies, "parsed", size, size).await;
@@ -134,16 +139,24 @@ async fn started(
     }
 }
 
+/// Receives the file and the values of its parameters.
 async fn received(
     requests: &mut (impl Stream<Item = Result<ImportRequest, Status>> + Unpin),
     size: u64,
     replies: &Replies,
-) -> Result<Vec<u8>, Refused> {
-    let mut bytes = Vec::new();
+) -> Result<(Vec<u8>, BTreeMap<String, String>), Refused> {
+    // Growing the buffer would copy it. Pages that are never written cost nothing.
+    let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or(usize::MAX).min(IMPORT_BYTES_MAX));
+    let mut values = BTreeMap::new();
     let mut told = 0;
     while let Some(request) = imports::next(requests).await? {
-        let Some(import_request::Kind::Chunk(chunk)) = request.kind else {
-            return Err(Refused::invalid("chunk", "expected a piece of the file, found something else", ""));
+        let chunk = match request.kind {
+            Some(import_request::Kind::Chunk(chunk)) => chunk,
+            Some(import_request::Kind::Parameters(parameters)) if values.is_empty() && bytes.is_empty() => {
+                values = parameters.values;
+                continue;
+            }
+            _ => return Err(Refused::invalid("chunk", "expected the next chunk of the file", "")),
         };
         if bytes.len() + chunk.len() > IMPORT_BYTES_MAX {
             return Err(too_large(IMPORT_BYTES_MAX));
@@ -154,7 +167,7 @@ async fn received(
             tell(replies, "received", told, size.max(told)).await;
         }
     }
-    Ok(bytes)
+    Ok((bytes, values))
 }
 
 /// The API that the import makes or updates.
@@ -178,7 +191,13 @@ fn target<T: Tables>(view: &View<T>, start: &ImportStart, ids: &mut Ids) -> Resu
     }
 }
 
-fn parse(bytes: Vec<u8>, start: ImportStart, api_id: String, update: Option<Mode>) -> Result<Parsed, Refused> {
+fn parse(
+    bytes: Vec<u8>,
+    start: ImportStart,
+    parameters: &Parameters,
+    api_id: String,
+    update: Option<Mode>,
+) -> Result<Parsed, Refused> {
     let (text, file_name) = inflated(bytes, &start.file_name, IMPORT_BYTES_MAX)?;
     let name = start.name.filter(|name| !name.is_empty());
     let base_path = match start.basepath.as_deref() {
@@ -191,7 +210,7 @@ fn parse(bytes: Vec<u8>, start: ImportStart, api_id: String, update: Option<Mode
         }
     };
     let options = Options { api_id: &api_id, name: name.as_deref(), backend: start.backend.as_deref(), base_path };
-    let mut imported = sluice_openapi::read(&text, &file_name, &options)
+    let mut imported = sluice_openapi::read_with_parameters(&text, &file_name, &options, parameters)
         .map_err(|diagnostics| Refused::faults(diagnostics.into_messages()))?;
     let warnings = std::mem::take(&mut imported.warnings).into_messages();
     let fail_on_warnings = start.fail_on_warnings;

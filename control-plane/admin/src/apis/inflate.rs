@@ -20,7 +20,8 @@ pub(super) fn inflated(bytes: Vec<u8>, file_name: &str, bytes_max: usize) -> Res
 }
 
 fn bounded(decoder: impl Read, bytes_max: usize, form: &str) -> Result<Vec<u8>, Refused> {
-    let mut out = Vec::new();
+    // Growing the buffer would copy it. Pages that are never written cost nothing.
+    let mut out = Vec::with_capacity(bytes_max.saturating_add(1));
     // One byte more than fits tells a full file from one that goes on.
     let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
     decoder.take(limit).read_to_end(&mut out).map_err(|error| broken(form, &error))?;

@@ -15,7 +15,8 @@
 //! ```
 //! With `openapi`, the text of that file stands in the place of everything but stages.
 
-use sluice_openapi::Options;
+use sluice_model::AwsAccount;
+use sluice_openapi::{Options, source::Parameters};
 use sluice_proto::{
     admin::Object,
     model::{Authorizer, Diagnostic, GatewayResponse, Method, Model, RequestValidator, Resource, RestApi},
@@ -108,7 +109,7 @@ fn wanted<T: Tables>(planner: &Planner<'_, T>, object: &Object, api_id: &str) ->
     let stages = stage::read(&mut spec);
     let mut warnings = Vec::new();
     let contents = match &object.openapi {
-        Some(text) => from_openapi(&mut spec, object, text, api_id, &mut warnings)?,
+        Some(text) => from_openapi(&mut spec, object, text, api_id, read::aws_account(&planner.view), &mut warnings)?,
         None => from_spec(&mut spec, object),
     };
     if spec.faults.is_empty() { Ok(Wanted { contents, stages, warnings }) } else { Err(Refused::faults(spec.faults)) }
@@ -119,14 +120,16 @@ fn from_openapi(
     object: &Object,
     text: &str,
     api_id: &str,
+    account: AwsAccount,
     warnings: &mut Vec<Diagnostic>,
 ) -> Result<Contents, Refused> {
     // The caller has replaced the path by the text.
     spec.take("openapi");
     let backend = spec.take_text("backend");
+    let parameters = Parameters::new(spec.take_text_map("parameters"), account);
     spec.nothing_left();
     let options = Options { api_id, name: Some(&object.name), backend: backend.as_deref(), ..Options::default() };
-    match sluice_openapi::read(text.as_bytes(), &object.source, &options) {
+    match sluice_openapi::read_with_parameters(text.as_bytes(), &object.source, &options, &parameters) {
         Ok(mut imported) => {
             warnings.extend(std::mem::take(&mut imported.warnings).into_messages());
             Ok(imported.into())

@@ -1,5 +1,7 @@
 //! The JSON of a spec: read field by field, every unknown or wrong one reported.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 use sluice_proto::model::Diagnostic;
 
@@ -97,7 +99,9 @@ impl<'a> Spec<'a> {
 
     /// Takes true or false out; absent is false.
     pub(super) fn take_flag(&mut self, field: &'static str) -> bool {
-        match self.take(field) {
+        let mut value = self.take(field);
+        value.iter_mut().for_each(|value| self.schema.coerce(&Shape::Flag, value));
+        match value {
             None => false,
             Some(Value::Bool(flag)) => flag,
             Some(_) => {
@@ -119,6 +123,15 @@ impl<'a> Spec<'a> {
         }
     }
 
+    /// Takes out a mapping of strings; empty when absent.
+    pub(super) fn take_text_map(&mut self, field: &'static str) -> BTreeMap<String, String> {
+        let map = self.take(field).map(serde_json::from_value).transpose().unwrap_or_else(|_| {
+            self.faults.push(fault("wrong-type", join(&self.at, field), "expected a mapping of strings", ""));
+            None
+        });
+        map.unwrap_or_default()
+    }
+
     /// What is left as a document. `not_here` are fields of the document that files do not hold, each with the reason.
     pub(super) fn document<N: Noun>(&mut self, not_here: &[(&str, &str)]) -> Option<N> {
         let before = self.faults.len();
@@ -136,8 +149,10 @@ impl<'a> Spec<'a> {
             self.faults.push(fault("unknown-field", join(&self.at, &field), message, hint));
             self.fields.shift_remove(&field);
         }
-        let value = Value::Object(std::mem::take(&mut self.fields));
-        self.schema.check(&Shape::Message(N::MESSAGE.to_owned()), &value, &self.at, &mut self.faults);
+        let (shape, mut value) =
+            (Shape::Message(N::MESSAGE.to_owned()), Value::Object(std::mem::take(&mut self.fields)));
+        self.schema.coerce(&shape, &mut value);
+        self.schema.check(&shape, &value, &self.at, &mut self.faults);
         match serde_json::from_value(value) {
             Ok(document) => {
                 self.check(&document, not_here);

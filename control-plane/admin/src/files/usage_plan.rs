@@ -83,9 +83,10 @@ fn read_stages<T: Tables>(planner: &Planner<'_, T>, spec: &mut Spec<'_>, names: 
         };
         let mut one = Spec::of(&planner.tools.schema, fields, at.clone());
         let (api, stage) = (one.take_text("api"), one.take_text("stage"));
-        let throttle = one.take("throttle").unwrap_or_else(|| serde_json::json!({}));
+        let mut throttle = one.take("throttle").unwrap_or_else(|| serde_json::json!({}));
         one.nothing_left();
         let shape = planner.tools.schema.fields("ApiStage")["throttle"].clone();
+        planner.tools.schema.coerce(&shape, &mut throttle);
         planner.tools.schema.check(&shape, &throttle, &format!("{at}.throttle"), &mut one.faults);
         let (Some(api), Some(stage)) = (api, stage) else {
             one.faults.push(fault("required", at, "expected api and stage", ""));

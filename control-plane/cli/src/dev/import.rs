@@ -19,6 +19,7 @@ use crate::{
     deploy::deploy,
     failure::Failure,
     fleet::Wait,
+    parameters::ParameterFlags,
     session::{Session, ShowValue},
 };
 
@@ -38,12 +39,17 @@ pub(crate) struct Import {
     /// Stage of the deployment
     #[arg(long, requires = "import", default_value = "dev", value_parser = stage_name, value_name = "STAGE")]
     stage: String,
+    #[command(flatten)]
+    parameters: ParameterFlags,
 }
 
 impl Import {
     /// Refuses a file that cannot be read before anything is started.
     pub(super) fn check(&self) -> Result<(), Failure> {
-        let Some(file) = &self.import else { return Ok(()) };
+        let values = self.parameters.values()?;
+        let Some(file) = &self.import else {
+            return if values.is_empty() { Ok(()) } else { Err(Failure::usage("--parameter needs --import")) };
+        };
         std::fs::File::open(file).map(drop).map_err(|failure| Failure::file(file, &failure))
     }
 
@@ -57,7 +63,7 @@ impl Import {
         let path = file.canonicalize().map_err(|failure| Failure::file(file, &failure))?;
         let api_id = remembered.living(session, &path).await?;
         let start = ImportStart { api_id, backend: self.backend.clone(), ..ImportStart::default() };
-        let result = import(session, &path, start).await?;
+        let result = import(session, &path, start, self.parameters.values()?).await?;
         session.output.warnings(&result.diagnostics);
         remembered.keep(&path, &result.api_id)?;
         let what = Deploy { api_id: result.api_id.clone(), stage_name: self.stage.clone(), ..Deploy::default() };

@@ -1,0 +1,28 @@
+//! Parser events, common to JSON and YAML.
+
+use super::scalar::Scalar;
+
+/// One step through a file. The keys and values of a mapping alternate.
+pub(super) enum Event<'a> {
+    Scalar(Scalar<'a>, Properties),
+    StartList(Properties),
+    StartMapping(Properties),
+    /// Ends the innermost list or mapping.
+    End,
+    /// Refers to an anchor by its ID.
+    Alias(usize),
+}
+
+/// The YAML properties of a node.
+#[derive(Default)]
+pub(super) struct Properties {
+    pub(super) anchor: Option<usize>,
+    /// A tag that is not one of YAML's own, as written: `!Ref`.
+    pub(super) tag: Option<String>,
+}
+
+/// Consumes events.
+pub(super) trait Sink<'a> {
+    /// An error stops the parser, which adds the position to the message.
+    fn accept(&mut self, event: Event<'a>) -> Result<(), String>;
+}

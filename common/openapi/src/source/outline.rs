@@ -1,0 +1,195 @@
+//! Checks the top level of a large file without loading it.
+//!
+//! A loaded file takes up to 50 times its size in memory. This pass retains only the top-level keys, so a file that is
+//! malformed or of the wrong kind is rejected at little more than the cost of its text.
+
+use super::{
+    Syntax, SyntaxError,
+    event::{Event, Sink},
+    excerpt, parse,
+    scalar::ScalarKind,
+};
+
+/// A file up to this size is not checked: loading it is cheap, and reports all problems instead of the first.
+const SMALL_FILE_BYTES: usize = 256 * 1024;
+/// Keys and values of a file. A file of the maximum size stays below this, unless it is mostly punctuation.
+const VALUES_MAX: usize = 16_000_000;
+/// Fields of one outline.
+const FIELDS_MAX: usize = 10_000;
+
+/// The top level of a document.
+#[derive(Debug, Default)]
+pub struct Outline {
+    /// The type of the document.
+    pub shape: Shape,
+    /// The fields, if the document is a mapping.
+    pub fields: Vec<Field>,
+    /// Whether the last field has its key but not yet its value.
+    awaits_value: bool,
+}
+
+/// A top-level field.
+#[derive(Debug)]
+pub struct Field {
+    /// Long keys are shortened.
+    pub key: String,
+    /// The type of the value.
+    pub shape: Shape,
+    /// The number of keys and values inside the value.
+    pub size: usize,
+}
+
+/// The type of a node.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub enum Shape {
+    /// Null, or empty.
+    #[default]
+    Null,
+    /// Any other scalar. Long text is shortened.
+    Scalar(String),
+    /// A list.
+    List,
+    /// A mapping.
+    Mapping,
+    /// An alias or a tagged scalar, whose type is known only after loading.
+    Unknown,
+}
+
+impl Outline {
+    /// Returns the field with this key.
+    pub fn field(&self, key: &str) -> Option<&Field> {
+        self.fields.iter().find(|field| field.key == key)
+    }
+
+    /// Records a node that starts `depth` levels below the root.
+    fn record(&mut self, depth: usize, event: &Event<'_>) -> Result<(), String> {
+        if depth == 0 {
+            *self = Self { shape: shape(event), ..Self::default() };
+        } else if depth == 1 && !self.awaits_value {
+            if self.fields.len() == FIELDS_MAX {
+                return Err(format!("the document has more than {FIELDS_MAX} top-level fields"));
+            }
+            let key = if let Event::Scalar(key, _) = event { excerpt(&key.text) } else { String::new() };
+            self.fields.push(Field { key, shape: Shape::Null, size: 0 });
+            self.awaits_value = true;
+        } else if let Some(field) = self.fields.last_mut() {
+            if depth == 1 {
+                field.shape = shape(event);
+                self.awaits_value = false;
+            } else {
+                field.size += 1;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn shape(event: &Event<'_>) -> Shape {
+    match event {
+        Event::Scalar(_, properties) if properties.tag.is_some() => Shape::Unknown,
+        Event::Scalar(scalar, _) if scalar.kind == ScalarKind::Null => Shape::Null,
+        Event::Scalar(scalar, _) => Shape::Scalar(excerpt(&scalar.text)),
+        Event::StartList(_) => Shape::List,
+        Event::StartMapping(_) => Shape::Mapping,
+        Event::Alias(_) | Event::End => Shape::Unknown,
+    }
+}
+
+/// Describes the kind of file that a caller expects.
+pub trait Expectation {
+    /// The reason for a rejection.
+    type Error: From<SyntaxError>;
+
+    /// Every valid file contains one of these words.
+    const KEYWORDS: &'static [&'static str];
+    /// A top-level field that lists further documents.
+    const LIST_FIELD: Option<&'static str> = None;
+
+    /// Returns the error for a file or document that is of a different kind altogether.
+    fn wrong_kind(&self) -> Self::Error;
+
+    /// Checks a document that is a mapping. Listed documents are checked before the one that lists them.
+    ///
+    /// # Errors
+    /// The reason to reject the file.
+    fn check(&mut self, outline: &Outline) -> Result<(), Self::Error>;
+}
+
+/// Checks the syntax of a large file and the top level of its documents. Small files always pass.
+///
+/// # Errors
+/// The first problem.
+pub fn check<E: Expectation>(text: &str, syntax: Syntax, expectation: &mut E) -> Result<(), E::Error> {
+    if text.len() <= SMALL_FILE_BYTES {
+        return Ok(());
+    }
+    if !E::KEYWORDS.iter().any(|keyword| text.contains(keyword)) || starts_with_scalar(text, syntax) {
+        return Err(expectation.wrong_kind());
+    }
+    let mut scanner = Scanner { expectation, rejection: None, outlines: Default::default(), depth: 0, values: 0 };
+    parse(text, syntax, &mut scanner).map_err(|error| scanner.rejection.unwrap_or_else(|| error.into()))
+}
+
+/// To YAML, a CSV or log file is one long scalar, which the parser would copy. Its first lines are enough to decide.
+fn starts_with_scalar(text: &str, syntax: Syntax) -> bool {
+    struct FirstNode(Shape);
+
+    impl Sink<'_> for FirstNode {
+        fn accept(&mut self, event: Event<'_>) -> Result<(), String> {
+            self.0 = shape(&event);
+            Err(String::new())
+        }
+    }
+
+    let line_end = text.bytes().take(SMALL_FILE_BYTES).enumerate().filter(|(_, byte)| *byte == b'\n').last();
+    let end = line_end.map(|(end, _)| end).or_else(|| (0..=SMALL_FILE_BYTES).rfind(|end| text.is_char_boundary(*end)));
+    let mut first = FirstNode(Shape::Null);
+    // The sink always stops the parser, so the result carries no information.
+    drop(parse(&text[..end.unwrap_or_default()], syntax, &mut first));
+    matches!(first.0, Shape::Scalar(_))
+}
+
+struct Scanner<'e, E: Expectation> {
+    expectation: &'e mut E,
+    rejection: Option<E::Error>,
+    /// The current document, and the current item of its list field.
+    outlines: [Outline; 2],
+    /// Open collections.
+    depth: usize,
+    values: usize,
+}
+
+impl<E: Expectation> Scanner<'_, E> {
+    /// Returns the index of the outline that the current position belongs to, and the depth within that outline.
+    fn position(&self) -> (usize, usize) {
+        let is_list = |field: &Field| Some(field.key.as_str()) == E::LIST_FIELD && field.shape == Shape::List;
+        let is_listed = self.depth >= 2 && self.outlines[0].fields.last().is_some_and(is_list);
+        if is_listed { (1, self.depth - 2) } else { (0, self.depth) }
+    }
+
+    fn reject(&mut self, error: E::Error) -> String {
+        self.rejection = Some(error);
+        String::new()
+    }
+}
+
+impl<E: Expectation> Sink<'_> for Scanner<'_, E> {
+    fn accept(&mut self, event: Event<'_>) -> Result<(), String> {
+        if matches!(event, Event::End) {
+            self.depth = self.depth.saturating_sub(1);
+            let (index, 0) = self.position() else { return Ok(()) };
+            return self.expectation.check(&self.outlines[index]).map_err(|error| self.reject(error));
+        }
+        self.values += 1;
+        if self.values > VALUES_MAX {
+            return Err(format!("the file has more than {VALUES_MAX} keys and values"));
+        }
+        let (index, depth) = self.position();
+        self.outlines[index].record(depth, &event)?;
+        if matches!(self.outlines[index].shape, Shape::Scalar(_) | Shape::List) {
+            return Err(self.reject(self.expectation.wrong_kind()));
+        }
+        self.depth += usize::from(matches!(event, Event::StartList(_) | Event::StartMapping(_)));
+        Ok(())
+    }
+}

@@ -1,0 +1,261 @@
+//! Builds the tree of a document from parser events, with limits on nesting and alias expansion.
+
+use std::{
+    borrow::Cow,
+    collections::{HashMap, HashSet},
+    rc::Rc,
+};
+
+use sluice_model::limits::IMPORT_BYTES_MAX;
+
+use super::{
+    Syntax,
+    event::{Event, Properties, Sink},
+    excerpt,
+    scalar::{Scalar, ScalarKind},
+};
+
+/// Keys and values that the aliases of a file may repeat. A repeated value costs as much memory as a written one.
+const REPEATED_VALUES_MAX: usize = 250_000;
+/// Nested collections, after alias expansion. `serde_json` has the same limit.
+const DEPTH_MAX: usize = 128;
+
+/// A parsed document, or a part of one. A [`Resolver`](super::Resolver) converts it to a JSON value.
+#[derive(Debug, Clone)]
+pub struct Tree<'a>(pub(super) Content<'a>);
+
+pub(super) type Entries<'a> = Vec<(Cow<'a, str>, Tree<'a>)>;
+
+#[derive(Debug, Clone)]
+pub(super) enum Content<'a> {
+    Scalar(Scalar<'a>),
+    List(Vec<Tree<'a>>),
+    Mapping(Entries<'a>),
+    /// A node with a tag such as `!Ref`.
+    Tagged(Box<(String, Tree<'a>)>),
+    /// An anchored node, or an alias of it.
+    Shared(Rc<Tree<'a>>),
+}
+
+impl<'a> Tree<'a> {
+    /// Returns a field of a mapping.
+    pub fn get(&self, key: &str) -> Option<&Self> {
+        match self.content() {
+            Content::Mapping(entries) => entries.iter().find(|(name, _)| name == key).map(|(_, value)| value),
+            _ => None,
+        }
+    }
+
+    /// Returns the items of a list; empty for any other node.
+    pub fn items(&self) -> &[Self] {
+        match self.content() {
+            Content::List(items) => items,
+            _ => &[],
+        }
+    }
+
+    /// Returns the text of an untagged scalar.
+    pub fn as_str(&self) -> Option<&str> {
+        match self.content() {
+            Content::Scalar(scalar) => Some(&scalar.text),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_null(&self) -> bool {
+        matches!(self.content(), Content::Scalar(Scalar { kind: ScalarKind::Null, .. }))
+    }
+
+    /// Returns the content, following aliases.
+    pub(super) fn content(&self) -> &Content<'a> {
+        match &self.0 {
+            Content::Shared(tree) => tree.content(),
+            content => content,
+        }
+    }
+
+    fn into_content(self) -> Content<'a> {
+        match self.0 {
+            Content::Shared(tree) => Rc::unwrap_or_clone(tree).into_content(),
+            content => content,
+        }
+    }
+}
+
+/// The size of a node after alias expansion.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    values: usize,
+    bytes: usize,
+    depth: usize,
+}
+
+/// A collection whose end has not been reached.
+struct Frame<'a> {
+    collection: Collection<'a>,
+    properties: Properties,
+    size: Size,
+}
+
+enum Collection<'a> {
+    List(Vec<Tree<'a>>),
+    Mapping(MappingBuilder<'a>),
+}
+
+pub(super) struct TreeBuilder<'a> {
+    syntax: Syntax,
+    /// Non-empty documents that may still follow.
+    documents_left: usize,
+    documents: Vec<Tree<'a>>,
+    stack: Vec<Frame<'a>>,
+    anchors: HashMap<usize, (Rc<Tree<'a>>, Size)>,
+    repeated: Size,
+}
+
+impl<'a> TreeBuilder<'a> {
+    pub(super) fn new(syntax: Syntax, documents_max: usize) -> Self {
+        Self {
+            syntax,
+            documents_left: documents_max,
+            documents: Vec::new(),
+            stack: Vec::new(),
+            anchors: HashMap::new(),
+            repeated: Size::default(),
+        }
+    }
+
+    pub(super) fn finish(self) -> Vec<Tree<'a>> {
+        self.documents
+    }
+
+    fn start(&mut self, collection: Collection<'a>, properties: Properties) -> Result<(), String> {
+        self.check_depth(1)?;
+        self.stack.push(Frame { collection, properties, size: Size { values: 1, bytes: 0, depth: 1 } });
+        Ok(())
+    }
+
+    fn end(&mut self) -> Result<(), String> {
+        let Some(Frame { collection, properties, size }) = self.stack.pop() else { return Ok(()) };
+        let content = match collection {
+            Collection::List(items) => Content::List(items),
+            Collection::Mapping(mapping) => Content::Mapping(mapping.finish()),
+        };
+        self.add(content, properties, size)
+    }
+
+    fn alias(&mut self, anchor: usize) -> Result<(), String> {
+        let (tree, size) = self.anchors.get(&anchor).cloned().ok_or("an alias cannot be used inside its own anchor")?;
+        self.repeated.values += size.values;
+        self.repeated.bytes += size.bytes;
+        if self.repeated.values > REPEATED_VALUES_MAX || self.repeated.bytes > IMPORT_BYTES_MAX {
+            let mebibytes = IMPORT_BYTES_MAX >> 20;
+            return Err(format!("aliases expand to more than {REPEATED_VALUES_MAX} values or {mebibytes} MiB"));
+        }
+        self.check_depth(size.depth)?;
+        self.add(Content::Shared(tree), Properties::default(), size)
+    }
+
+    fn check_depth(&self, added: usize) -> Result<(), String> {
+        if self.stack.len() + added > DEPTH_MAX {
+            return Err(format!("lists and mappings are nested more than {DEPTH_MAX} deep"));
+        }
+        Ok(())
+    }
+
+    /// Adds a complete node to its parent.
+    fn add(&mut self, content: Content<'a>, properties: Properties, size: Size) -> Result<(), String> {
+        let mut tree = Tree(content);
+        if let Some(tag) = properties.tag {
+            tree = Tree(Content::Tagged(Box::new((tag, tree))));
+        }
+        if let Some(anchor) = properties.anchor {
+            let shared = Rc::new(tree);
+            self.anchors.insert(anchor, (shared.clone(), size));
+            tree = Tree(Content::Shared(shared));
+        }
+        let Some(parent) = self.stack.last_mut() else {
+            self.documents.push(tree);
+            return Ok(());
+        };
+        parent.size.values += size.values;
+        parent.size.bytes += size.bytes;
+        parent.size.depth = parent.size.depth.max(size.depth + 1);
+        match &mut parent.collection {
+            Collection::List(items) => items.push(tree),
+            Collection::Mapping(mapping) => mapping.add(tree, self.syntax)?,
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Sink<'a> for TreeBuilder<'a> {
+    fn accept(&mut self, event: Event<'a>) -> Result<(), String> {
+        if self.stack.is_empty() && !matches!(event, Event::Scalar(Scalar { kind: ScalarKind::Null, .. }, _)) {
+            self.documents_left = self.documents_left.checked_sub(1).ok_or("expected one document, found several")?;
+        }
+        match event {
+            Event::Scalar(scalar, properties) => {
+                let size = Size { values: 1, bytes: scalar.text.len(), depth: 0 };
+                self.add(Content::Scalar(scalar), properties, size)
+            }
+            Event::StartList(properties) => self.start(Collection::List(Vec::new()), properties),
+            Event::StartMapping(properties) => self.start(Collection::Mapping(MappingBuilder::default()), properties),
+            Event::End => self.end(),
+            Event::Alias(anchor) => self.alias(anchor),
+        }
+    }
+}
+
+#[derive(Default)]
+struct MappingBuilder<'a> {
+    entries: Entries<'a>,
+    /// The key whose value comes next.
+    key: Option<Scalar<'a>>,
+    /// YAML only. The resolver reports the duplicate keys of JSON, all at once.
+    keys: HashSet<Cow<'a, str>>,
+    /// Entries from merge keys, in order of precedence.
+    merged: Entries<'a>,
+}
+
+impl<'a> MappingBuilder<'a> {
+    fn add(&mut self, tree: Tree<'a>, syntax: Syntax) -> Result<(), String> {
+        match self.key.take() {
+            None => self.add_key(tree, syntax),
+            Some(key) if key.kind == ScalarKind::MergeKey => self.merge(tree),
+            Some(key) => {
+                self.entries.push((key.text, tree));
+                Ok(())
+            }
+        }
+    }
+
+    fn add_key(&mut self, tree: Tree<'a>, syntax: Syntax) -> Result<(), String> {
+        let key = match tree.into_content() {
+            Content::Scalar(key) => key,
+            Content::Tagged(tagged) => return Err(format!("a key cannot have the tag `{}`", excerpt(&tagged.0))),
+            _ => return Err("a key cannot be a list or a mapping".to_owned()),
+        };
+        if syntax == Syntax::Yaml && key.kind != ScalarKind::MergeKey && !self.keys.insert(key.text.clone()) {
+            return Err(format!("expected each key once, found `{}` twice", excerpt(&key.text)));
+        }
+        self.key = Some(key);
+        Ok(())
+    }
+
+    fn merge(&mut self, tree: Tree<'a>) -> Result<(), String> {
+        match tree.into_content() {
+            Content::Mapping(entries) => self.merged.extend(entries),
+            Content::List(items) => items.into_iter().try_for_each(|item| self.merge(item))?,
+            Content::Scalar(Scalar { kind: ScalarKind::Null, .. }) => {}
+            Content::Tagged(tagged) => return Err(format!("`<<` cannot merge the tag `{}`", excerpt(&tagged.0))),
+            _ => return Err("`<<` needs a mapping or a list of mappings".to_owned()),
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Entries<'a> {
+        let Self { mut entries, mut keys, merged, .. } = self;
+        entries.extend(merged.into_iter().filter(|(key, _)| keys.insert(key.clone())));
+        entries
+    }
+}

@@ -1,0 +1,56 @@
+//! Rejects a large file that does not hold `kind`, `name` and `spec` documents, before it is loaded.
+
+use sluice_openapi::source::{
+    SyntaxError,
+    outline::{Expectation, Outline, Shape},
+};
+
+use super::KEYS;
+
+/// Keys and values in the specs of all objects other than APIs: 400 for each of the 5,000 objects of one `apply`.
+const SPEC_VALUES_MAX: usize = 2_000_000;
+/// Keys and values beside a list of `items`, which are ignored.
+const IGNORED_VALUES_MAX: usize = 1_000;
+
+#[derive(Default)]
+pub(super) struct ConfigurationFile {
+    spec_values: usize,
+}
+
+pub(super) struct Rejection(pub(super) String);
+
+impl From<SyntaxError> for Rejection {
+    fn from(error: SyntaxError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl Expectation for ConfigurationFile {
+    type Error = Rejection;
+
+    const KEYWORDS: &'static [&'static str] = &["kind"];
+    const LIST_FIELD: Option<&'static str> = Some("items");
+
+    fn wrong_kind(&self) -> Rejection {
+        Rejection("this is not a configuration file".to_owned())
+    }
+
+    fn check(&mut self, outline: &Outline) -> Result<(), Rejection> {
+        let size: usize = outline.fields.iter().map(|field| field.size).sum();
+        let kind = outline.field("kind").map(|field| &field.shape);
+        if kind.is_none() && outline.field("<<").is_none() {
+            let is_list = outline.field("items").is_some() && size <= IGNORED_VALUES_MAX;
+            return if is_list { Ok(()) } else { Err(self.wrong_kind()) };
+        }
+        if let Some(unknown) = outline.fields.iter().find(|field| field.key != "<<" && !KEYS.contains(&&*field.key)) {
+            return Err(Rejection(format!("unknown field `{}`", unknown.key)));
+        }
+        if matches!(kind, Some(Shape::Scalar(kind)) if kind != "RestApi") {
+            self.spec_values += size;
+        }
+        if self.spec_values > SPEC_VALUES_MAX {
+            return Err(Rejection(format!("objects other than APIs have more than {SPEC_VALUES_MAX} keys and values")));
+        }
+        Ok(())
+    }
+}
