@@ -25,7 +25,7 @@ pub(crate) fn read(operation: &Node<'_>) -> Option<Integration> {
         connection_id: node.non_empty_text("connectionId"),
         credentials: node.non_empty_text("credentials"),
         request_parameters: mappings(&node, "requestParameters"),
-        request_templates: node.text_map("requestTemplates"),
+        request_templates: templates(&node, "requestTemplates"),
         passthrough_behavior: node.keyword("passthroughBehavior"),
         content_handling: node.keyword("contentHandling"),
         timeout_in_millis: node.whole("timeoutInMillis"),
@@ -48,6 +48,12 @@ pub(crate) fn mappings<'d>(owner: &Node<'d>, key: &'d str) -> BTreeMap<String, S
         None
     });
     entries.collect()
+}
+
+/// Reads mapping templates. Null, which YAML gives for a key without a value, is an empty template.
+fn templates<'d>(owner: &Node<'d>, key: &'d str) -> BTreeMap<String, String> {
+    let text = |node: &Node<'d>| if node.value.is_null() { Some(String::new()) } else { node.as_text() };
+    owner.entries_of(key).into_iter().filter_map(|(name, node)| Some((name.to_owned(), text(&node)?))).collect()
 }
 
 fn tls_config(node: &Node<'_>) -> TlsConfig {
@@ -82,7 +88,7 @@ fn responses(node: &Node<'_>) -> BTreeMap<String, IntegrationResponse> {
             status_code: status_code.clone(),
             selection_pattern: (pattern != "default").then(|| pattern.to_owned()),
             response_parameters: mappings(&response, "responseParameters"),
-            response_templates: response.text_map("responseTemplates"),
+            response_templates: templates(&response, "responseTemplates"),
             content_handling: response.keyword("contentHandling"),
         };
         if found.insert(status_code.clone(), made).is_some() {

@@ -49,6 +49,12 @@ integration:
   requestTemplates: {application/json: __passthrough__}
   responses: {default: {responseTemplates: {application/json: __passthrough__}}}
 ---
+name: a null template in an OpenAPI definition is an empty template
+integration:
+  passthroughBehavior: never
+  requestTemplates: {application/json: null}
+  responses: {default: {responseTemplates: {application/json: null, text/xml: <m/>}}}
+---
 name: a template that renders nothing produces an empty body
 integration:
   requestTemplates: {application/json: '## nothing'}
