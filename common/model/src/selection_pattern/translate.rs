@@ -256,7 +256,9 @@ impl<'a> Translator<'a> {
         let Some(first @ ('?' | '*' | '+' | '{')) = self.peek() else { return Ok(()) };
         self.take();
         let quantifier = if first == '{' { self.counts()? } else { first.to_string() };
-        self.out.insert_str(start, "(?:");
+        // The engine repeats an anchor or an empty group only inside a capture or a sequence. A linear pattern has no backreferences, so an
+        // extra capture is harmless.
+        self.out.insert_str(start, if self.step.is_empty() { "(" } else { "(?:" });
         self.out.push_str(&format!("{}){quantifier}", self.step));
         if self.eat('?') {
             self.out.push('?');
