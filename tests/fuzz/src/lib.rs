@@ -20,9 +20,11 @@ pub mod openapi;
 pub mod patches;
 pub mod policies;
 pub mod proxy_protocol;
+pub mod request_heads;
 pub mod response;
 pub mod rows;
 pub mod schemas;
+pub mod selection_patterns;
 pub mod settings;
 pub mod signatures;
 pub mod stream;
@@ -55,7 +57,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 16] = [
+pub const TARGETS: [Target; 18] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
@@ -64,9 +66,11 @@ pub const TARGETS: [Target; 16] = [
     patches::TARGET,
     policies::TARGET,
     proxy_protocol::TARGET,
+    request_heads::TARGET,
     response::TARGET,
     rows::TARGET,
     schemas::TARGET,
+    selection_patterns::TARGET,
     settings::TARGET,
     signatures::TARGET,
     stream::TARGET,

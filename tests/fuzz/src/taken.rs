@@ -50,3 +50,7 @@ pub(crate) mod signature;
 // PROXY headers (`sluice-data`).
 #[path = "../../../data-plane/server/src/entry/proxy_protocol.rs"]
 pub(crate) mod proxy_protocol;
+
+// Raw request heads (`sluice-data`).
+#[path = "../../../data-plane/server/src/connection/head_buffer.rs"]
+pub(crate) mod head_buffer;

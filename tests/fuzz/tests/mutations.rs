@@ -258,3 +258,13 @@ fn any_schema_compiles_or_is_refused_and_judges_any_body() {
 fn any_template_renders_within_its_budget_or_is_refused() {
     mutated("templates");
 }
+
+#[test]
+fn request_heads_are_the_same_for_any_read_size() {
+    mutated("request_heads");
+}
+
+#[test]
+fn any_selection_pattern_compiles_or_is_rejected() {
+    mutated("selection_patterns");
+}

@@ -8,6 +8,8 @@ use bytes::{Buf as _, BytesMut};
 
 /// hyper buffers at most 64 KiB. More pending bytes than this mean that the two have lost step.
 const PENDING_BYTES_MAX: usize = 256 * 1024;
+/// A buffer that has held more than this is released when it is empty, so that an idle connection does not retain it.
+const RETAINED_BYTES_MAX: usize = 4 * 1024;
 
 /// The bytes of one connection that may contain request heads.
 #[derive(Default)]
@@ -68,7 +70,11 @@ impl HeadBuffer {
             None => Position::ChunkSize(0),
         };
         let left = self.position.skip_body(&bytes[end..]).len();
-        self.pending.advance(self.pending.len() - left);
+        if left == 0 && self.pending.len() > RETAINED_BYTES_MAX {
+            self.pending = BytesMut::new();
+        } else {
+            self.pending.advance(self.pending.len() - left);
+        }
     }
 }
 
