@@ -45,8 +45,9 @@ pub(crate) struct Render {
     #[arg(long, value_name = "FILE")]
     params: Option<PathBuf>,
     /// What `$context` holds
+    // This flag shadows the global `--context`, and clap panics unless both have the same type.
     #[arg(long, value_name = "FILE")]
-    context: Option<PathBuf>,
+    context: Option<String>,
     /// What `$stageVariables` holds
     #[arg(long, value_name = "FILE")]
     stage_variables: Option<PathBuf>,
@@ -71,7 +72,7 @@ impl Render {
         let told = json!({
             "body": self.body.as_deref().map(exact_body).transpose()?,
             "params": self.params.as_deref().map(object).transpose()?,
-            "context": self.context.as_deref().map(object).transpose()?,
+            "context": self.context.as_deref().map(Path::new).map(object).transpose()?,
             "stageVariables": self.stage_variables.as_deref().map(object).transpose()?,
         });
         let sample = Sample::from_json(&told.to_string()).map_err(Failure::usage)?;
@@ -138,7 +139,7 @@ mod tests {
             template: file("t.vtl", template),
             body: Some(file("body", body)),
             params: Some(file("params", r#"{"querystring": {"page": "2"}}"#)),
-            context: Some(file("context", r#"{"stage": "prod"}"#)),
+            context: Some(file("context", r#"{"stage": "prod"}"#).display().to_string()),
             stage_variables: Some(file("variables", r#"{"backend": "b1"}"#)),
         };
         command.rendered()
@@ -154,5 +155,20 @@ mod tests {
     fn a_mistake_is_told_with_its_place() {
         let failure = render("a\n #if(", "").unwrap_err();
         assert!(failure.diagnostics[0].at.contains("t.vtl:2:"), "{failure:?}");
+    }
+
+    #[test]
+    fn the_command_line_takes_a_context_file_and_files_saved_on_windows() {
+        use clap::Parser as _;
+
+        let directory = tempfile::tempdir().unwrap();
+        let [template, context] = ["t.vtl", "c.json"].map(|name| directory.path().join(name).display().to_string());
+        std::fs::write(&template, "\u{feff}$context.stage\r\n").unwrap();
+        std::fs::write(&context, "\u{feff}{\"stage\": \"prod\"}\r\n").unwrap();
+        let cli = crate::args::Cli::try_parse_from(["sluice", "template", "render", &template, "--context", &context]);
+        let crate::args::Command::Template(Command::Render(render)) = cli.unwrap().command else {
+            panic!("expected `template render`");
+        };
+        assert_eq!(render.rendered().unwrap(), "prod\n");
     }
 }
