@@ -37,7 +37,7 @@ pub(super) enum SyntaxError {
 /// The fields of a record, without surrounding white space.
 pub(super) type Fields<'t> = Vec<Cow<'t, str>>;
 
-/// Iterates over the records of a text with LF line ends. Skips records whose fields are all empty.
+/// Iterates over the records of a text with LF line ends. Skips records without data.
 pub(super) struct Records<'t> {
     pub(super) text: &'t str,
     pub(super) next: Position,
@@ -58,11 +58,16 @@ impl<'t> Iterator for Records<'t> {
             };
             let line_breaks = if length > first_line.len() { rest[..length].matches('\n').count() } else { 0 };
             self.next = Position { offset: start.offset + length + 1, line: start.line + line_breaks as u64 + 1 };
-            if !fields.as_ref().is_ok_and(|fields| fields.iter().all(|field| field.is_empty())) {
+            if !fields.as_deref().is_ok_and(is_blank) {
                 return Some((start, fields));
             }
         }
     }
+}
+
+/// Whether a record has only empty fields, or is a Markdown code fence that was copied with the table.
+fn is_blank(fields: &[Cow<'_, str>]) -> bool {
+    fields.iter().all(|field| field.is_empty()) || matches!(fields, [only] if only.starts_with("```"))
 }
 
 impl Dialect {

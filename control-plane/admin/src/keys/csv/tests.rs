@@ -46,6 +46,7 @@ fn equivalent_files_give_the_same_row() {
         (plain.replace('\n', ",\n,,,,\n  \n"), 4, 0),
         (plain.replace("usageplanIds", "Usage Plan IDs"), 2, 0),
         (plain.replace("name,", "owner,name,").replace("\na,", "\nsales,a,"), 2, 1),
+        (format!("```csv\n{plain}```\n"), 3, 0),
         (format!("Customer list\n\n{plain}"), 4, 1),
         ("sep=;\nname;key;description;enabled;usageplanIds\na;K1;x, \"y\";false;p1,p2".to_owned(), 3, 0),
         ("usageplanIds\tEnabled\tkey\tName\tdescription\n'p1, p2'\tFalse\tK1\ta\tx, \"y\"\n".to_owned(), 2, 0),
