@@ -144,7 +144,7 @@ pub(crate) enum Command {
     Top(top::Top),
     /// Alarms: what is watched of requests, and who is told
     #[command(subcommand)]
-    Alarm(alarm::Command),
+    Alarm(Box<alarm::Command>),
     /// What holds for the whole cluster
     #[command(subcommand)]
     Account(account::Command),

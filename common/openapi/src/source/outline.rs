@@ -141,8 +141,8 @@ fn starts_with_scalar(text: &str, syntax: Syntax) -> bool {
         }
     }
 
-    let line_end = text.bytes().take(SMALL_FILE_BYTES).enumerate().filter(|(_, byte)| *byte == b'\n').last();
-    let end = line_end.map(|(end, _)| end).or_else(|| (0..=SMALL_FILE_BYTES).rfind(|end| text.is_char_boundary(*end)));
+    let line_end = text.bytes().take(SMALL_FILE_BYTES).rposition(|byte| byte == b'\n');
+    let end = line_end.or_else(|| (0..=SMALL_FILE_BYTES).rfind(|end| text.is_char_boundary(*end)));
     let mut first = FirstNode(Shape::Null);
     // The sink always stops the parser, so the result carries no information.
     drop(parse(&text[..end.unwrap_or_default()], syntax, &mut first));
