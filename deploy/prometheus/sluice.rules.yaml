@@ -1,5 +1,5 @@
-# Alerts over the metrics of Sluice. What to do for each is in deploy/docs/monitoring.md, under its name.
-# `severity: page` is for what clients feel or will feel soon; `ticket` can wait for the morning.
+# Prometheus alerts for Sluice. deploy/docs/monitoring.md describes how to respond to each.
+# `severity: page` means that clients are affected or soon will be; `ticket` can wait for working hours.
 groups:
   - name: sluice-clients
     rules:
@@ -8,11 +8,13 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: no data node answers, and so no client is served
+          summary: no data node is up, so no client is served
+      # The minimum count keeps a single failure on a quiet stage from paging.
       - alert: SluiceRequestsFail
         expr: >-
           sum by (api_id, stage) (rate(sluice_requests_total{status="5xx"}[5m]))
           / sum by (api_id, stage) (rate(sluice_requests_total[5m])) > 0.05
+          and sum by (api_id, stage) (increase(sluice_requests_total{status="5xx"}[5m])) >= 5
         for: 2m
         labels: {severity: page}
         annotations:
@@ -28,7 +30,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} closes connections of clients because a bound is met"
+          summary: "{{ $labels.instance }} closes client connections because it reached a resource limit"
       - alert: SluiceHandshakesFail
         expr: >-
           sum by (instance) (rate(sluice_handshakes_failed_total[5m]))
@@ -42,12 +44,12 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.file }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
       - alert: SluiceClientCertificateRefused
         expr: increase(sluice_tls_reloads_total{kind="refused"}[10m]) > 0 unless ignoring (kind) increase(sluice_tls_reloads_total{kind="served"}[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} serves an old certificate, since the new one does not fit its key"
+          summary: "{{ $labels.instance }} serves an old certificate, since the new one does not match its key"
       - alert: SluiceTargetsUnhealthy
         expr: max by (vpc_link) (sluice_unhealthy_targets) > 0
         for: 5m
@@ -55,7 +57,10 @@ groups:
         annotations:
           summary: "{{ $value }} backends of the VPC link {{ $labels.vpc_link }} fail their health check"
       - alert: SluiceTargetFails
-        expr: sum by (vpc_link, target) (rate(sluice_target_failures_total[5m])) / sum by (vpc_link, target) (rate(sluice_target_requests_total[5m])) > 0.1
+        expr: >-
+          sum by (vpc_link, target) (rate(sluice_target_failures_total[5m]))
+          / sum by (vpc_link, target) (rate(sluice_target_requests_total[5m])) > 0.1
+          and sum by (vpc_link, target) (increase(sluice_target_failures_total[5m])) >= 5
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -70,7 +75,7 @@ groups:
         expr: increase(sluice_request_panics_total[5m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} answered requests with 500 because of a defect of Sluice"
+          summary: "{{ $labels.instance }} returned 500 because of a bug in Sluice"
 
   - name: sluice-data
     rules:
@@ -79,53 +84,54 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} ({{ $labels.job }}) does not answer"
+          summary: "{{ $labels.instance }} ({{ $labels.job }}) is down"
       - alert: SluiceDataNodeCutOff
         expr: sluice_follow_connected == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} reaches no control node; it serves what it has"
+          summary: "{{ $labels.instance }} reaches no control node; it serves its last configuration"
+      # Nodes are scraped at different moments, so each is compared with the newest revision of a minute ago.
       - alert: SluiceDataNodeBehind
-        expr: scalar(max(sluice_revision_number)) - sluice_revision_number > 0
+        expr: scalar(max(sluice_revision_number offset 1m)) - sluice_revision_number > 0
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} revisions behind"
+          summary: "{{ $labels.instance }} is at least {{ $value }} revisions behind"
       - alert: SluiceLimitsNotShared
         expr: sluice_limits_shared == 0
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} counts limits by itself, since it hears no leader"
+          summary: "{{ $labels.instance }} enforces limits locally, because it cannot reach the leader"
       - alert: SluiceApiBroken
         expr: sluice_apis_broken > 0
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} APIs do not compile on {{ $labels.instance }} and are kept as they were"
+          summary: "{{ $value }} APIs do not compile on {{ $labels.instance }}; their previous versions are served"
       - alert: SluiceConfigurationNotCompiled
         expr: sluice_configuration_not_compiled > 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} takes over no change because of a defect of Sluice"
+          summary: "{{ $labels.instance }} cannot apply configuration changes because of a bug in Sluice"
       - alert: SluiceAccessLogLost
         expr: increase(sluice_access_log_lost_total[5m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} loses lines of access logs ({{ $labels.kind }})"
+          summary: "{{ $labels.instance }} drops access log lines ({{ $labels.kind }})"
       - alert: SluiceReportLost
         expr: increase(sluice_report_lost_total[5m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} loses counts or logs on their way to control nodes ({{ $labels.kind }})"
+          summary: "{{ $labels.instance }} drops metrics or logs before they reach the control nodes ({{ $labels.kind }})"
       - alert: SluiceTelemetryLost
         expr: increase(sluice_otlp_lost_total[5m]) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "the OpenTelemetry receiver does not take all {{ $labels.signal }} of {{ $labels.instance }} ({{ $labels.kind }})"
+          summary: "the OpenTelemetry receiver does not accept all {{ $labels.signal }} of {{ $labels.instance }} ({{ $labels.kind }})"
 
   - name: sluice-control
     rules:
@@ -152,7 +158,7 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "alarms are judged only up to {{ $value | humanizeDuration }} ago"
+          summary: "alarms were last evaluated {{ $value | humanizeDuration }} ago"
       - alert: SluiceWebhooksGivenUp
         expr: increase(sluice_alarm_webhooks_total{kind=~"given_up|dropped"}[10m]) > 0
         labels: {severity: ticket}
@@ -165,7 +171,7 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} entries of the log behind"
+          summary: "{{ $labels.instance }} is {{ $value }} log entries behind"
       - alert: SluiceDiskFull
         expr: sluice_disk_free_bytes < 2e9
         for: 5m
@@ -177,4 +183,4 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not renew its certificate, which ends in {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} does not renew its certificate, which expires in {{ $value | humanizeDuration }}"

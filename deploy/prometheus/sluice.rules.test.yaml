@@ -1,0 +1,62 @@
+# Run with `promtool test rules sluice.rules.test.yaml`.
+rule_files: [sluice.rules.yaml]
+evaluation_interval: 15s
+tests:
+  - name: nodes that are scraped 3 s apart during one change a second are not behind
+    interval: 15s
+    input_series:
+      - {series: 'sluice_revision_number{instance="a"}', values: 103+15x40}
+      - {series: 'sluice_revision_number{instance="b"}', values: 100+15x40}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: SluiceDataNodeBehind}
+      - {eval_time: 10m, alertname: SluiceDataNodeBehind}
+
+  - name: a node that misses one change is behind
+    interval: 15s
+    input_series:
+      - {series: 'sluice_revision_number{instance="a"}', values: 100x4 101x36}
+      - {series: 'sluice_revision_number{instance="b"}', values: 100x40}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: SluiceDataNodeBehind}
+      - eval_time: 5m
+        alertname: SluiceDataNodeBehind
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: b}
+            exp_annotations: {summary: b is at least 1 revisions behind}
+
+  - name: one failure among ten requests does not page
+    interval: 15s
+    input_series:
+      - {series: 'sluice_requests_total{api_id="shop", stage="prod", status="2xx"}', values: 0x20 9x40}
+      - {series: 'sluice_requests_total{api_id="shop", stage="prod", status="5xx"}', values: 0x20 1x40}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: SluiceRequestsFail}
+      - {eval_time: 9m, alertname: SluiceRequestsFail}
+
+  - name: sustained failures page only above five percent
+    interval: 15s
+    input_series:
+      - {series: 'sluice_requests_total{api_id="shop", stage="prod", status="2xx"}', values: 0+9x40}
+      - {series: 'sluice_requests_total{api_id="shop", stage="prod", status="5xx"}', values: 0+1x40}
+      - {series: 'sluice_requests_total{api_id="shop", stage="busy", status="2xx"}', values: 0+990x40}
+      - {series: 'sluice_requests_total{api_id="shop", stage="busy", status="5xx"}', values: 0+10x40}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: SluiceRequestsFail
+        exp_alerts:
+          - exp_labels: {severity: page, api_id: shop, stage: prod}
+            exp_annotations: {summary: 10% of the requests of shop/prod fail}
+
+  - name: a target alerts for sustained failures, but not for one every few minutes
+    interval: 15s
+    input_series:
+      - {series: 'sluice_target_requests_total{vpc_link="app", target="busy"}', values: 0+4x60}
+      - {series: 'sluice_target_failures_total{vpc_link="app", target="busy"}', values: 0+1x60}
+      - {series: 'sluice_target_requests_total{vpc_link="app", target="quiet"}', values: 0x14 2x14 4x14 6x14}
+      - {series: 'sluice_target_failures_total{vpc_link="app", target="quiet"}', values: 0x14 1x14 2x14 3x14}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SluiceTargetFails
+        exp_alerts:
+          - exp_labels: {severity: ticket, vpc_link: app, target: busy}
+            exp_annotations: {summary: "busy, a backend of the VPC link app, fails 25% of its requests"}
