@@ -1,10 +1,11 @@
-//! Access keys that have to be fetched: fetched when a credential is first signed with, and kept fresh while it is in use.
+//! Fetches access keys from their sources, and refreshes them while they are in use.
 //!
-//! Promise: a key is there before the one before it ends; who asks waits for the first only. A credential that nobody has signed
-//! with since its key was last fetched is forgotten.
+//! Only the first request of a credential waits for its key. A temporary key is cached until it expires, also while its source
+//! fails or no request uses it.
 
 use std::{
     collections::HashMap,
+    error::Error,
     sync::{
         Arc, PoisonError, RwLock,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -29,16 +30,34 @@ use crate::{
 
 /// How long a source may take; AWS's SDKs try that of instances for some seconds.
 const FETCH_WITHIN: Duration = Duration::from_secs(10);
-/// When a source that has failed is asked again.
-const FETCH_AGAIN_AFTER: Duration = Duration::from_secs(5);
 /// When a key without an end is read again: its file may have changed.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(300);
+
+/// When keys are fetched again.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Schedule {
+    /// The delay after a failure, and the shortest delay between two fetches.
+    pub(crate) retry: Duration,
+    /// The longest delay before the refresh of a key that is in use.
+    pub(crate) refresh_max: Duration,
+}
+
+impl Schedule {
+    /// A role session lasts at most 12 hours.
+    const DEFAULT: Self = Self { retry: Duration::from_secs(5), refresh_max: Duration::from_secs(6 * 3600) };
+
+    /// A key is refreshed after half of its remaining life.
+    fn refresh_after(self, key: &Credential) -> Duration {
+        remaining(key).map_or(READ_AGAIN_AFTER, |remaining| remaining / 2).clamp(self.retry, self.refresh_max)
+    }
+}
 
 /// The keys of a node's credentials.
 #[derive(Debug)]
 pub(crate) struct Keys {
     runtime: Handle,
     context: Context,
+    schedule: Schedule,
     /// By the names of credentials. It is written once for each of them, and read for a moment.
     kept: RwLock<HashMap<Box<str>, Kept>>,
 }
@@ -56,7 +75,11 @@ type Latest = Option<Result<Credential, Arc<str>>>;
 
 impl Keys {
     pub(crate) fn new(runtime: Handle, context: Context) -> Self {
-        Self { runtime, context, kept: RwLock::default() }
+        Self::with_schedule(runtime, context, Schedule::DEFAULT)
+    }
+
+    pub(crate) fn with_schedule(runtime: Handle, context: Context, schedule: Schedule) -> Self {
+        Self { runtime, context, schedule, kept: RwLock::default() }
     }
 
     /// The key to sign with.
@@ -76,6 +99,10 @@ impl Keys {
         let mut latest = kept.latest;
         let found = latest.wait_for(Option::is_some).await.ok().and_then(|latest| latest.clone());
         let found = found.unwrap_or_else(|| Err("the node is stopping".into()));
+        let found = found.and_then(|key| match remaining(&key) {
+            Some(Duration::ZERO) => Err("its key has expired, and its source has not issued a new one".into()),
+            _ => Ok(key),
+        });
         found.map_err(|why| Unsigned::NoKey { credential: credential.name.clone(), why })
     }
 
@@ -95,11 +122,11 @@ impl Keys {
         if let Some(kept) = all.get(&credential.name).filter(is_kept) {
             return kept.clone();
         }
-        let (told, latest) = watch::channel(None);
+        let (sender, latest) = watch::channel(None);
         let kept = Kept { is_used: Arc::new(AtomicBool::new(true)), latest, credential };
         let sources = source::of(signing, &self.context);
-        let refreshed =
-            refresh(sources, self.context.clone(), kept.credential.name.clone(), Arc::clone(&kept.is_used), told);
+        let (name, is_used) = (kept.credential.name.clone(), Arc::clone(&kept.is_used));
+        let refreshed = refresh(sources, self.context.clone(), self.schedule, name, is_used, sender);
         // It ends when its credential is forgotten, at the latest with the node.
         self.runtime.spawn(refreshed);
         all.insert(kept.credential.name.clone(), kept.clone());
@@ -107,39 +134,51 @@ impl Keys {
     }
 }
 
-/// Fetches a key again and again, while it is used.
+/// Refreshes a key while it is in use. Ends when it is unused and there is no temporary key left to cache.
 async fn refresh(
     sources: Vec<Source>,
     context: Context,
+    schedule: Schedule,
     name: Box<str>,
     is_used: Arc<AtomicBool>,
-    told: watch::Sender<Latest>,
+    latest: watch::Sender<Latest>,
 ) {
-    while is_used.swap(false, Relaxed) {
-        let late = |_| Err(format!("its source did not answer in {FETCH_WITHIN:?}"));
-        let fetched = timeout(FETCH_WITHIN, fetch(&sources, &context)).await.unwrap_or_else(late);
-        let pause = match fetched {
-            Ok(key) => {
-                let pause = pause(&key, SystemTime::now());
-                told.send_replace(Some(Ok(key)));
-                pause
-            }
-            Err(why) => {
-                warn!(credential = %name, %why, "no access key");
-                told.send_if_modified(|latest| {
-                    let is_good = matches!(latest, Some(Ok(key)) if left(key, SystemTime::now()) > Some(FETCH_WITHIN));
-                    if !is_good {
-                        *latest = Some(Err(why.into()));
+    // A key without an expiry comes from a file or the environment, where its removal is deliberate.
+    let cached_for = || {
+        let remaining = latest.borrow().as_ref().and_then(|latest| remaining(latest.as_ref().ok()?));
+        remaining.filter(|remaining| !remaining.is_zero())
+    };
+    loop {
+        let delay = if is_used.swap(false, Relaxed) {
+            let late = |_| Err(format!("its source did not respond within {FETCH_WITHIN:?}"));
+            match timeout(FETCH_WITHIN, fetch(&sources, &context)).await.unwrap_or_else(late) {
+                Ok(key) => {
+                    let delay = schedule.refresh_after(&key);
+                    latest.send_replace(Some(Ok(key)));
+                    delay
+                }
+                Err(why) => {
+                    if let Some(remaining) = cached_for() {
+                        let expires_in_s = remaining.as_secs();
+                        warn!(credential = %name, %why, expires_in_s, "access key refresh failed; using the cached key");
+                    } else {
+                        warn!(credential = %name, %why, "no access key");
+                        latest.send_replace(Some(Err(why.into())));
                     }
-                    !is_good
-                });
-                FETCH_AGAIN_AFTER
+                    schedule.retry
+                }
+            }
+        } else {
+            // The task ends before an unused key expires, so that the next request waits for a new key and does not fail.
+            match cached_for() {
+                Some(remaining) if remaining > FETCH_WITHIN + schedule.retry => schedule.retry,
+                _ => return,
             }
         };
         // Both branches are cancel-safe: neither takes anything.
         tokio::select! {
-            () = sleep(pause) => {}
-            () = told.closed() => return,
+            () = sleep(delay) => {}
+            () = latest.closed() => return,
         }
     }
 }
@@ -147,7 +186,7 @@ async fn refresh(
 async fn fetch(sources: &[Source], context: &Context) -> Result<Credential, String> {
     let mut key = None;
     for source in sources {
-        key = source.provide_credential_dyn(context).await.map_err(|error| error.to_string())?;
+        key = source.provide_credential_dyn(context).await.map_err(|error| error_chain(&error))?;
         if key.is_none() {
             break;
         }
@@ -155,12 +194,32 @@ async fn fetch(sources: &[Source], context: &Context) -> Result<Credential, Stri
     key.ok_or_else(|| "its source has none on this data node".to_owned())
 }
 
-/// Until the half of its time is over there is a new one, if its source is there at all.
-fn pause(key: &Credential, now: SystemTime) -> Duration {
-    left(key, now).map_or(READ_AGAIN_AFTER, |left| (left / 2).max(FETCH_AGAIN_AFTER))
+/// An error with its context and its causes. `Display` of reqsign's error has only the outermost message.
+fn error_chain(error: &(dyn Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |&error| error.source());
+    let mut messages: Vec<String> = chain
+        .map(|error| match error.downcast_ref::<reqsign_core::Error>().map(reqsign_core::Error::context) {
+            Some(context) if !context.is_empty() => format!("{error} ({})", context.join("; ")),
+            _ => error.to_string(),
+        })
+        .collect();
+    messages.dedup();
+    messages.join(": ")
 }
 
-/// `None` for a key without an end.
-fn left(key: &Credential, now: SystemTime) -> Option<Duration> {
-    key.expires_in.map(|end| end.as_system_time().duration_since(now).unwrap_or_default())
+/// The time until a key expires; `None` if it never does.
+fn remaining(key: &Credential) -> Option<Duration> {
+    key.expires_in.map(|end| end.as_system_time().duration_since(SystemTime::now()).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_chain_has_every_cause_and_context() {
+        let inner = reqsign_core::Error::unexpected("request failed").with_source(std::io::Error::other("refused"));
+        let outer = reqsign_core::Error::unexpected("no role").with_context("role: a").with_source(inner);
+        assert_eq!(error_chain(&outer), "no role (role: a): request failed: refused");
+    }
 }

@@ -21,6 +21,8 @@ use tokio::net::TcpListener;
 
 use super::*;
 
+mod outage;
+
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
 /// A signer on a machine with this environment.
