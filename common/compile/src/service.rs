@@ -1,14 +1,14 @@
-//! Services of AWS: what integrations of the type AWS call beside functions.
+//! Integrations of the type `AWS` that call a service other than Lambda.
 //!
-//! AWS, "Integration": the URI is `arn:aws:apigateway:REGION:[SUBDOMAIN.]SERVICE:action/NAME&PARAMETER=VALUE` or `:path/PATH`. A
-//! path goes to the service as it stands; what becomes of an action, `protocol` says. Promise: a call is signed, and leads to
-//! AWS unless its credential names another endpoint. Absent: functions, which have names and endpoints of their own.
+//! The URI is `arn:aws:apigateway:REGION:[SUBDOMAIN.]SERVICE:action/NAME&PARAMETER=VALUE` or `...:path/PATH` (AWS API
+//! reference, "Integration"). Every call is signed, and goes to AWS unless its credential names another endpoint.
 
-mod protocol;
+mod action;
+mod catalog;
 
 use std::sync::Arc;
 
-use http::{HeaderName, HeaderValue, Method};
+use http::HeaderName;
 use sluice_model::{
     Diagnostic, Diagnostics,
     check::expression::{Place, target},
@@ -18,11 +18,11 @@ use sluice_proto::model::Integration;
 use crate::{
     credential::{Credentials, Signing, named_with},
     function,
-    http_proxy::{HeaderMapping, HttpProxy, ProxyForm, QueryMapping, substitute},
+    http_proxy::{HttpProxy, ProxyForm, substitute},
     stage::Variables,
-    value::ValueSource,
 };
-use protocol::Protocol;
+use action::Action;
+use catalog::Service;
 
 /// An integration that calls a service, before a stage says which, and with what credential.
 #[derive(Debug, Clone)]
@@ -36,17 +36,15 @@ pub struct StagedService {
 #[derive(Debug, PartialEq, Eq)]
 struct Target<'a> {
     region: &'a str,
-    subdomain: Option<&'a str>,
-    service: &'a str,
-    asked: Asked<'a>,
+    service: Service<'a>,
+    operation: Operation<'a>,
 }
 
-/// What a service is asked for.
+/// The last part of a URI.
 #[derive(Debug, PartialEq, Eq)]
-enum Asked<'a> {
-    /// An operation, and parameters that begin with `&` if there are some.
-    Action(&'a str, &'a str),
-    /// A path, without a slash at its start.
+enum Operation<'a> {
+    Action(Action<'a>),
+    /// A path without its leading slash.
     Path(&'a str),
 }
 
@@ -92,47 +90,20 @@ impl StagedService {
         let uri = substitute(&self.uri, "uri", variables)?;
         let target = Target::parse(&uri)?;
         let credential = credentials.find(&named_with(variables, self.credentials.as_deref())?, "credentials")?;
-        let proxy = self.call(&target, credential.endpoint(target.service, target.region))?;
-        let region = protocol::region(target.service, target.region).into();
-        let signing = Signing { credential, service: protocol::signed_as(target.service).into(), region };
-        Ok(HttpProxy { signing: Some(Arc::new(signing)), ..proxy })
+        // Endpoints are keyed by the last label: `runtime.sagemaker` uses the endpoint of `sagemaker`.
+        let endpoint_key = target.service.name.rsplit('.').next().unwrap_or_default();
+        let proxy = self.call(&target, credential.endpoint(endpoint_key, target.region))?;
+        let (service, region) = (target.service.signing_name().into(), target.service.signing_region().into());
+        Ok(HttpProxy { signing: Some(Arc::new(Signing { credential, service, region })), ..proxy })
     }
 
-    /// The call without its signature; `endpoint` stands for the service, if it is there.
+    /// The unsigned call, to `endpoint` if there is one and otherwise to AWS.
     fn call(&self, target: &Target<'_>, endpoint: Option<&str>) -> Result<HttpProxy, Diagnostic> {
-        let base = endpoint.map_or_else(|| target.address(), str::to_owned);
-        let (action, parameters) = match target.asked {
-            Asked::Path(path) => return self.proxy(&format!("{base}/{path}")),
-            Asked::Action(action, parameters) => (action, parameters),
-        };
-        let Some(protocol) = Protocol::of(target.service) else {
-            let message = format!("the actions of {} are not known", target.service);
-            let hint = "write path/PATH instead of action/NAME, and map the headers that the service wants";
-            return Err(Diagnostic::error("unknown-action", "uri", message).hint(hint));
-        };
-        if let Protocol::Query { version } = protocol {
-            let mut proxy = self.proxy(&format!("{base}/?Action={action}{parameters}"))?;
-            if !parameters.contains("&Version=") && !proxy.query.iter().any(|mapped| &*mapped.name == "Version") {
-                let version = QueryMapping { name: "Version".into(), value: ValueSource::Static(version.into()) };
-                proxy.query = proxy.query.into_iter().chain([version]).collect();
-            }
-            return Ok(proxy);
+        let base = endpoint.map_or_else(|| format!("https://{}", target.service.host()), str::to_owned);
+        match &target.operation {
+            Operation::Path(path) => self.proxy(&format!("{base}/{path}")),
+            Operation::Action(action) => action.request(&target.service, &|path| self.proxy(&format!("{base}{path}"))),
         }
-        if !parameters.is_empty() {
-            let message = format!("expected action/{action} and no parameters, found {parameters:?}");
-            let hint = "put them into the body, by a template";
-            return Err(Diagnostic::error("invalid-uri", "uri", message).hint(hint));
-        }
-        let (path, headers) = protocol.json(action).ok_or_else(|| {
-            let message = format!("{} has no action {action:?}", target.service);
-            Diagnostic::error("unknown-action", "uri", message).hint("write it as AWS's reference of the service does")
-        })?;
-        let proxy = self.proxy(&format!("{base}{path}"))?;
-        if proxy.verb != Some(Method::POST) {
-            let message = format!("expected POST, by which {} is called, found another verb", target.service);
-            return Err(Diagnostic::error("invalid-verb", "httpMethod", message));
-        }
-        Ok(with_headers(proxy, headers))
     }
 
     fn proxy(&self, url: &str) -> Result<HttpProxy, Diagnostic> {
@@ -148,19 +119,6 @@ pub(crate) fn is_called(integration: &Integration) -> bool {
     integration.r#type == "AWS" && !function::is_called(integration)
 }
 
-/// What an author maps goes before what the service wants.
-fn with_headers(mut proxy: HttpProxy, headers: impl IntoIterator<Item = (&'static str, String)>) -> HttpProxy {
-    let mut all = proxy.headers.into_vec();
-    for (name, value) in headers {
-        let name = HeaderName::from_static(name);
-        if HeaderValue::from_str(&value).is_ok() && all.iter().all(|mapped| mapped.name != name) {
-            all.push(HeaderMapping { name, value: ValueSource::Static(value.into()) });
-        }
-    }
-    proxy.headers = all.into();
-    proxy
-}
-
 impl<'a> Target<'a> {
     fn parse(uri: &'a str) -> Result<Self, Diagnostic> {
         Self::read(uri).ok_or_else(|| {
@@ -173,35 +131,23 @@ impl<'a> Target<'a> {
     fn read(uri: &'a str) -> Option<Self> {
         let mut parts = uri.splitn(6, ':');
         let (arn, _, apigateway) = (parts.next()?, parts.next()?, parts.next()?);
-        let (region, service, asked) = (parts.next()?, parts.next()?, parts.next()?);
-        let (subdomain, service) = match service.rsplit_once('.') {
-            Some((subdomain, service)) => (Some(subdomain), service),
-            None => (None, service),
-        };
+        let (region, service, operation) = (parts.next()?, parts.next()?, parts.next()?);
         let is_name = |text: &str| {
             !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'.')
         };
-        let is_sound = (arn, apigateway) == ("arn", "apigateway") && is_name(region) && is_name(service);
-        if !is_sound || !subdomain.is_none_or(is_name) {
+        let service = Service::new(service, region);
+        let is_sound = (arn, apigateway) == ("arn", "apigateway") && is_name(region) && is_name(service.name);
+        if !is_sound || !service.subdomain.is_none_or(is_name) {
             return None;
         }
-        let asked = if let Some(path) = asked.strip_prefix("path/") {
-            Asked::Path(path.trim_start_matches('/'))
+        let operation = if let Some(path) = operation.strip_prefix("path/") {
+            Operation::Path(path.trim_start_matches('/'))
         } else {
-            let action = asked.strip_prefix("action/")?;
+            let action = operation.strip_prefix("action/")?;
             let (name, parameters) = action.split_at(action.find('&').unwrap_or(action.len()));
-            Asked::Action(Some(name).filter(|name| is_name(name))?, parameters)
+            Operation::Action(Action { name: Some(name).filter(|name| is_name(name))?, parameters })
         };
-        Some(Self { region, subdomain, service, asked })
-    }
-
-    /// Where AWS serves it.
-    fn address(&self) -> String {
-        let host = protocol::host(self.service, self.region);
-        match self.subdomain {
-            Some(subdomain) => format!("https://{subdomain}.{host}"),
-            None => format!("https://{host}"),
-        }
+        Some(Self { region, service, operation })
     }
 }
 

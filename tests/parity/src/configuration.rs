@@ -22,8 +22,8 @@ pub(crate) const API_ID: &str = "abcdef1234";
 pub(crate) const STAGE: &str = "dev";
 
 /// The services of AWS for which the backend stands.
-const SERVICES: [&str; 10] =
-    ["athena", "dynamodb", "events", "kinesis", "rds-data", "s3", "secretsmanager", "sns", "sqs", "states"];
+const SERVICES: [&str; 11] =
+    ["athena", "dynamodb", "events", "kinesis", "rds-data", "s3", "secretsmanager", "sns", "sqs", "ssm", "states"];
 
 /// A configuration that does not change.
 #[derive(Debug)]

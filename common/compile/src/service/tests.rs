@@ -5,7 +5,7 @@ use sluice_model::CredentialKey;
 use sluice_proto::model::Credential;
 
 use super::*;
-use crate::uri::Piece;
+use crate::{uri::Piece, value::ValueSource};
 
 const ROLE: &str = "arn:aws:iam::123456789012:role/shop";
 
@@ -122,9 +122,76 @@ fn what_cannot_be_called_is_told() {
     assert_eq!(uri("arn:aws:apigateway:eu-west-1:dynamodb:PutItem"), "invalid-uri");
     assert_eq!(uri("arn:aws:apigateway:eu-west-1:dynamodb:action/PutItem&TableName=a"), "invalid-uri");
     assert_eq!(uri("arn:aws:apigateway:eu-west-1:s3:path/{nothing}"), "invalid-uri");
-    assert_eq!(uri("arn:aws:apigateway:eu-west-1:s3:action/GetObject"), "unknown-action");
+    assert_eq!(uri("arn:aws:apigateway:eu-west-1:s3:action/DeleteObject&Bucket=b"), "invalid-uri");
+    assert_eq!(uri("arn:aws:apigateway:eu-west-1:s3:action/DeleteObject&Bucket=b&Key="), "invalid-uri");
+    assert_eq!(uri("arn:aws:apigateway:eu-west-1:s3:action/GetObject&Bucket=b&Key=k&Range=1"), "invalid-uri");
+    assert_eq!(uri("arn:aws:apigateway:eu-west-1:s3:action/CopyObject&Bucket=b&Key=k"), "unknown-action");
+    assert_eq!(uri("arn:aws:apigateway:eu-west-1:bedrock-runtime:action/InvokeModel"), "unknown-action");
     assert_eq!(uri("arn:aws:apigateway:eu-west-1:rds-data:action/Drop"), "unknown-action");
     assert_eq!(code(&|one| one.http_method = Some("GET".into())), "invalid-verb");
     assert_eq!(code(&|one| one.credentials = None), "required");
     assert_eq!(code(&|one| one.credentials = Some("arn:aws:iam::1:role/other".into())), "credential-missing");
+}
+
+#[test]
+fn hosts_and_credential_scopes_follow_the_service_models() {
+    let none = credentials(&[]);
+    for (service, host, scope) in [
+        ("us-east-1:bedrock-runtime", "bedrock-runtime.us-east-1.amazonaws.com", "us-east-1/bedrock"),
+        ("us-east-1:bedrock-agent-runtime", "bedrock-agent-runtime.us-east-1.amazonaws.com", "us-east-1/bedrock"),
+        ("eu-west-1:abc.appsync-api", "abc.appsync-api.eu-west-1.amazonaws.com", "eu-west-1/appsync"),
+        ("eu-west-1:personalize-runtime", "personalize-runtime.eu-west-1.amazonaws.com", "eu-west-1/personalize"),
+        ("eu-west-1:runtime.sagemaker", "runtime.sagemaker.eu-west-1.amazonaws.com", "eu-west-1/sagemaker"),
+        ("eu-west-1:data-ats.iot", "data-ats.iot.eu-west-1.amazonaws.com", "eu-west-1/iotdata"),
+        ("eu-west-1:a.b.s3", "a.b.s3.eu-west-1.amazonaws.com", "eu-west-1/s3"),
+        ("eu-west-1:unheard-of", "unheard-of.eu-west-1.amazonaws.com", "eu-west-1/unheard-of"),
+        ("eu-west-1:qbusiness", "qbusiness.eu-west-1.api.aws", "eu-west-1/qbusiness"),
+        ("eu-west-1:sts", "sts.eu-west-1.amazonaws.com", "eu-west-1/sts"),
+        ("eusc-de-east-1:sqs", "sqs.eusc-de-east-1.amazonaws.eu", "eusc-de-east-1/sqs"),
+        ("us-isob-east-1:sqs", "sqs.us-isob-east-1.sc2s.sgov.gov", "us-isob-east-1/sqs"),
+        ("us-gov-east-1:iam", "iam.us-gov.amazonaws.com", "us-gov-west-1/iam"),
+        ("cn-northwest-1:iam", "iam.cn-north-1.amazonaws.com.cn", "cn-north-1/iam"),
+        ("eu-west-1:organizations", "organizations.us-east-1.amazonaws.com", "us-east-1/organizations"),
+    ] {
+        let proxy = compiled(&integration(&format!("{service}:path/")), &none).unwrap();
+        let signing = proxy.signing.unwrap();
+        assert_eq!((&*proxy.uri.origin.host, &*format!("{}/{}", signing.region, signing.service)), (host, scope));
+    }
+}
+
+#[test]
+fn every_json_and_query_service_has_actions() {
+    for (action, target) in [
+        ("translate:action/TranslateText", "AWSShineFrontendService_20170701.TranslateText"),
+        ("comprehend:action/DetectSentiment", "Comprehend_20171127.DetectSentiment"),
+        ("athena:action/StartQueryExecution", "AmazonAthena.StartQueryExecution"),
+        ("streams.dynamodb:action/ListStreams", "DynamoDBStreams_20120810.ListStreams"),
+    ] {
+        assert_eq!(called(&format!("eu-west-1:{action}")).1["x-amz-target"], target);
+    }
+    for (service, version) in
+        [("ec2", "2016-11-15"), ("sqs", "2012-11-05"), ("monitoring", "2010-08-01"), ("email", "2010-12-01")]
+    {
+        let url = format!("{service}.eu-west-1.amazonaws.com/?Action=A");
+        assert_eq!(called(&format!("eu-west-1:{service}:action/A")), (url, set(&[("Version", version)])));
+    }
+}
+
+#[test]
+fn s3_actions_become_methods_and_paths() {
+    for (uri, method, url) in [
+        ("s3:action/GetObject&Bucket=b&Key={key}", "GET", "s3.eu-west-1.amazonaws.com/b/{}?"),
+        (
+            "s3:action/DeleteObject&VersionId=7&Key=a/k&Bucket=b",
+            "DELETE",
+            "s3.eu-west-1.amazonaws.com/b/a/k?versionId=7",
+        ),
+        ("s3:action/ListObjectsV2&Bucket=b&Prefix={key}", "GET", "s3.eu-west-1.amazonaws.com/b?list-type=2&prefix={}"),
+        ("s3:action/ListBuckets", "GET", "s3.eu-west-1.amazonaws.com/?"),
+        ("b.s3:action/PutObject&Key=k", "PUT", "b.s3.eu-west-1.amazonaws.com/k?"),
+    ] {
+        let uri = format!("eu-west-1:{uri}");
+        assert_eq!(called(&uri), (url.to_owned(), BTreeMap::new()));
+        assert_eq!(compiled(&integration(&uri), &credentials(&[])).unwrap().verb.unwrap(), method);
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! AWS, "Set up HTTP integrations", "Set up Lambda custom integrations": a backend sees of the client's headers and query what is mapped, and the content type.
 
-use std::time::Instant;
+use std::{borrow::Cow, time::Instant};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, StatusCode};
@@ -73,6 +73,8 @@ pub(crate) async fn map_request<'v>(
     }
     let trace_id = state.trace_id.clone();
     let proxy = overridden(proxy, mapping, &state.overrides.request);
+    let body = routed.received.body.as_replayable().map(|bytes| &**bytes).unwrap_or_default();
+    let proxy = proxy.for_service_body(body).map_or(proxy, Cow::Owned);
     let next = match function {
         Some(invocation) => Next::Invoke(proxy, trace_id, invocation),
         None => Next::Call(proxy, trace_id),

@@ -111,3 +111,30 @@ backend:
   headers: {Content-Type: application/x-amz-json-1.0}
   body: '{"__type": "ConditionalCheckFailedException", "message": "The conditional request failed"}'
 answer: {status: 409, body: '{"why": "The conditional request failed"}'}
+---
+name: a JSON service is called with the query protocol when parameters are mapped and there is no body
+source: 'LocalStack, test_apigateway_ssm.snapshot.json: a recording of AWS, from which the request is inferred'
+integration:
+  uri: arn:aws:apigateway:eu-west-1:ssm:action/GetParameter
+  requestParameters: {integration.request.querystring.Name: "'colour'"}
+request: {line: GET /pets/7, body: ''}
+upstream: {line: 'POST /?Name=colour&Action=GetParameter&Version=2014-11-06', headers: {X-Amz-Target: null}}
+answer: {status: 200}
+---
+name: a JSON body keeps the JSON protocol although parameters are mapped
+source: 'AWS Systems Manager API reference: GetParameter'
+integration:
+  uri: arn:aws:apigateway:eu-west-1:ssm:action/GetParameter
+  requestParameters: {integration.request.querystring.Name: "'colour'"}
+upstream:
+  line: POST /?Name=colour
+  headers: {X-Amz-Target: AmazonSSM.GetParameter, Content-Type: application/x-amz-json-1.1}
+  body: '{"name": "Rex"}'
+answer: {status: 200}
+---
+name: an action of S3 is the same call as its path
+source: 'API Gateway API reference: Integration, uri'
+integration: {httpMethod: GET, uri: 'arn:aws:apigateway:eu-west-1:s3:action/GetObject&Bucket=pets&Key={id}'}
+request: {line: GET /pets/7, body: ''}
+upstream: {line: GET /pets/7}
+answer: {status: 200}
