@@ -1,19 +1,23 @@
-//! Models as validators of bodies: JSON Schema draft 4.
+//! Validates request bodies against models: JSON Schema from draft 4 to 2020-12, with OpenAPI's additions.
 //!
-//! Promise: a body is judged in time that is linear in its size, with a bound whatever the schema; what is wrong with it is
-//! told as AWS tells it. All models of an API are one table of schemas: what several methods or models use is there once.
-//! Absent: reading a body from its client.
+//! Validation takes time linear in the size of the body, whatever the schema, and reports errors in AWS's words. All models of
+//! an API share one table of schemas. Every constraint is enforced, or named in a diagnostic of the deployment.
 
+mod body;
 mod build;
 mod documents;
+mod form;
 mod format;
 mod judge;
 mod keywords;
+mod later_keywords;
 mod node;
 mod number;
 mod pattern;
 mod report;
 mod tape;
+mod unenforced;
+mod unevaluated;
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
@@ -26,6 +30,7 @@ use self::{
     report::{UNREADABLE, report},
     tape::{Tape, Unread},
 };
+pub use body::BodyFormat;
 pub(crate) use documents::ModelTable;
 pub use documents::models_needed;
 
@@ -37,6 +42,8 @@ pub(crate) struct Schemas {
     roots: BTreeMap<Box<str>, NodeId>,
     /// All that was read for them; no digest where AWS's own model took the place of one.
     sources: Box<[(Box<str>, Option<Digest>)]>,
+    /// Repeated for each deployment that reuses these schemas.
+    warnings: Diagnostics,
 }
 
 /// A model, ready to judge bodies.
@@ -66,20 +73,22 @@ impl Schemas {
         problems: &mut Diagnostics,
     ) -> Arc<Self> {
         if let Some(previous) = previous.filter(|previous| previous.is_still(wanted, models)) {
+            problems.absorb("", previous.warnings.clone());
             return Arc::clone(previous);
         }
         let documents = models.read(wanted.iter().copied(), problems);
         let mut builder = Builder::new(&documents);
         let roots = wanted.iter().filter_map(|name| Some(((*name).into(), builder.model(name)?))).collect();
-        let (nodes, found) = builder.finish();
-        problems.absorb("", found);
+        let (nodes, errors, warnings) = builder.finish();
+        problems.absorb("", errors);
+        problems.absorb("", warnings.clone());
         let sources = documents.keys().map(|name| (name.clone(), models.digests.get(&**name).copied()));
-        Arc::new(Self { nodes, roots, sources: sources.collect() })
+        Arc::new(Self { nodes, roots, sources: sources.collect(), warnings })
     }
 
     fn is_still(&self, wanted: &[&str], models: &ModelTable<'_, '_>) -> bool {
         let mut sources = self.sources.iter();
-        wanted.iter().all(|name| self.roots.contains_key(*name))
+        self.roots.keys().map(|name| &**name).eq(wanted.iter().copied())
             && sources.all(|(name, digest)| models.digests.get(&**name) == digest.as_ref())
     }
 
@@ -91,37 +100,63 @@ impl Schemas {
 }
 
 impl CompiledModel {
-    /// Judges a body.
+    /// Validates a JSON body.
     ///
-    /// AWS reads bytes that are no UTF-8 as U+FFFD, and passes over a byte order mark.
+    /// As on AWS, invalid UTF-8 is read as U+FFFD and a byte order mark is skipped.
     ///
     /// # Errors
-    /// Why it does not pass.
+    /// The reason why the body is rejected.
     pub fn judge(&self, body: &[u8]) -> Result<(), Unfit> {
-        let text = text_of(body);
-        let tape = match Tape::read(&text) {
-            Ok(tape) => tape,
-            Err(Unread::Malformed) => return Err(Unfit::Invalid(UNREADABLE.to_owned())),
-            Err(Unread::TooMany) => return Err(Unfit::TooCostly),
-        };
-        let judge = Judge::new(&self.schemas.nodes, &tape, body.len());
-        let holds = judge.holds(self.root, 0, 0);
-        if judge.is_spent() {
-            return Err(Unfit::TooCostly);
-        }
-        if holds {
-            return Ok(());
-        }
-        Err(Unfit::Invalid(report(&Judge::new(&self.schemas.nodes, &tape, body.len()), self.root, &|_| false)))
+        self.validate(&BodyFormat::Json, body)
     }
 
-    /// What is wrong with a body that was judged invalid, with `***` for values that are members, or within members, whose names
-    /// `is_hidden`.
+    /// Validates a body of any format.
+    ///
+    /// # Errors
+    /// The reason why the body is rejected.
+    pub fn validate(&self, format: &BodyFormat, body: &[u8]) -> Result<(), Unfit> {
+        let result = self.with_tape(format, body, |tape| {
+            let judge = Judge::new(&self.schemas.nodes, tape, body.len());
+            let holds = judge.holds(self.root, 0, 0);
+            if judge.is_spent() {
+                return Err(Unfit::TooCostly);
+            }
+            if holds && judge.is_ambiguous() {
+                return Err(Unfit::Invalid("[object has duplicate property names]".to_owned()));
+            }
+            if holds {
+                return Ok(());
+            }
+            Err(Unfit::Invalid(report(&Judge::new(&self.schemas.nodes, tape, body.len()), self.root, &|_| false)))
+        });
+        result.map_err(|unread| match unread {
+            Unread::Malformed => Unfit::Invalid(UNREADABLE.to_owned()),
+            Unread::TooMany => Unfit::TooCostly,
+        })?
+    }
+
+    /// [`Self::redacted_errors`] for a JSON body.
     pub fn errors_without(&self, body: &[u8], is_hidden: &dyn Fn(&str) -> bool) -> String {
-        match Tape::read(&text_of(body)) {
-            Ok(tape) => report(&Judge::new(&self.schemas.nodes, &tape, body.len()), self.root, is_hidden),
-            Err(_) => UNREADABLE.to_owned(),
+        self.redacted_errors(&BodyFormat::Json, body, is_hidden)
+    }
+
+    /// The errors of an invalid body, with `***` for the values in and below properties whose name `is_hidden`.
+    pub fn redacted_errors(&self, format: &BodyFormat, body: &[u8], is_hidden: &dyn Fn(&str) -> bool) -> String {
+        let errors = |tape: &Tape<'_>| report(&Judge::new(&self.schemas.nodes, tape, body.len()), self.root, is_hidden);
+        self.with_tape(format, body, errors).unwrap_or_else(|_| UNREADABLE.to_owned())
+    }
+
+    /// Whether the schema describes text or a file, and not a structure.
+    pub(crate) fn describes_text(&self) -> bool {
+        self.schemas.nodes[self.root as usize].describes_text()
+    }
+
+    fn with_tape<T>(&self, format: &BodyFormat, body: &[u8], read: impl FnOnce(&Tape<'_>) -> T) -> Result<T, Unread> {
+        if let Some(value) = body::decode(&self.schemas.nodes, self.root, format, body)? {
+            return Tape::from_value(&value).map(|tape| read(&tape));
         }
+        let text = text_of(body);
+        Tape::read(&text).map(|tape| read(&tape))
     }
 }
 

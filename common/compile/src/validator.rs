@@ -1,10 +1,9 @@
-//! What a method's validator asks of a request.
+//! Compiles a method's request validator: the required parameters, and the model for each content type.
 //!
-//! AWS, "Request validation for REST APIs": required parameters are there and not blank; the body has the model of its content
-//! type, else that of `$default`, and is not looked at where there is neither. Promise: a method whose validator asks for
-//! nothing has no check at all, and its bodies are never held.
+//! As on AWS ("Request validation for REST APIs"), a body whose content type has no model is not validated. A method whose
+//! validator checks nothing has no [`RequestCheck`], so its bodies are never buffered.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use ahash::AHashMap;
 use sluice_model::{Diagnostic, Diagnostics};
@@ -13,24 +12,23 @@ use sluice_proto::model::{Method, RequestValidator};
 use crate::{
     api::place_of,
     http_proxy::source_problem,
+    media_range::{self, MediaRange},
     method::CompiledMethod,
     part::CompiledPart,
-    schema::{CompiledModel, ModelTable, Schemas},
+    schema::{BodyFormat, CompiledModel, ModelTable, Schemas},
     value::ValueSource,
 };
 
-/// The model of content types that have none of their own.
-const DEFAULT: &str = "$default";
-/// The content type of bodies that name none.
-const JSON: &str = "application/json";
+const URL_ENCODED: &str = "application/x-www-form-urlencoded";
+const MULTIPART: &str = "multipart/form-data";
 
 /// What a request must be before its integration is called.
 #[derive(Debug, Clone, Default)]
 pub struct RequestCheck {
     /// What it must have.
     pub parameters: Box<[RequiredParameter]>,
-    /// What its body must be, by content type in lower case; where there is none, the body is not looked at.
-    models: Box<[(Box<str>, CompiledModel)]>,
+    /// The models of its body, by content type.
+    models: Box<[(MediaRange, CompiledModel)]>,
 }
 
 /// A parameter that must be there, and not blank.
@@ -52,12 +50,38 @@ pub(crate) struct RequestShape {
 }
 
 impl RequestCheck {
-    /// The model for a body of this content type, its parameters aside.
+    /// Returns the model for a body with this `Content-Type`.
     pub fn model(&self, content_type: Option<&str>) -> Option<&CompiledModel> {
-        let media_type = content_type.and_then(|text| text.split(';').next()).map_or("", str::trim);
-        let media_type = if media_type.is_empty() { JSON } else { media_type };
-        let of = |wanted: &str| self.models.iter().find(|(known, _)| known.eq_ignore_ascii_case(wanted));
-        of(media_type).or_else(|| of(DEFAULT)).map(|(_, model)| model)
+        self.select(content_type).map(|(model, _)| model)
+    }
+
+    /// Returns the model for a body with this `Content-Type`, and the format in which the body is to be read.
+    pub fn select(&self, content_type: Option<&str>) -> Option<(&CompiledModel, BodyFormat)> {
+        let header = content_type.unwrap_or_default();
+        // A backend may pick any type of a list, so a type without a model must not hide a later one.
+        let later = header.match_indices(',').map(|(at, _)| &header[at + 1..]);
+        [header].into_iter().chain(later).find_map(|content_type| {
+            let matching = self.models.iter().filter_map(|entry| Some((entry.0.specificity(content_type)?, entry)));
+            let (_, (range, model)) = matching.min_by_key(|(specificity, _)| Reverse(*specificity))?;
+            // `$default` is the way to reject everything but valid JSON.
+            Some((model, if range.is_default() { BodyFormat::Json } else { body_format(content_type, model) }))
+        })
+    }
+}
+
+fn body_format(content_type: &str, model: &CompiledModel) -> BodyFormat {
+    let essence = media_range::essence(content_type);
+    if media_range::is_json(essence) {
+        BodyFormat::Json
+    } else if model.describes_text() {
+        BodyFormat::Raw
+    } else if essence.eq_ignore_ascii_case(URL_ENCODED) {
+        BodyFormat::UrlEncoded
+    } else if essence.eq_ignore_ascii_case(MULTIPART) {
+        let boundary = media_range::parameter(content_type, "boundary").filter(|boundary| !boundary.is_empty());
+        boundary.map_or(BodyFormat::Json, |boundary| BodyFormat::Multipart(boundary.into()))
+    } else {
+        BodyFormat::Json
     }
 }
 
@@ -132,15 +156,47 @@ fn models_of(
     shape: &RequestShape,
     schemas: &Arc<Schemas>,
     problems: &mut Diagnostics,
-) -> Box<[(Box<str>, CompiledModel)]> {
-    let models = shape.models.iter().filter_map(|(media_type, name)| {
-        let model = schemas.model(name);
-        if model.is_none() {
-            let at = format!("{}.requestModels[{media_type:?}]", place_of(method));
+) -> Box<[(MediaRange, CompiledModel)]> {
+    let mut models: Vec<(MediaRange, CompiledModel)> = Vec::new();
+    for (key, name) in &shape.models {
+        let at = format!("{}.requestModels[{key:?}]", place_of(method));
+        let Some(model) = schemas.model(name) else {
             let message = format!("the API has no model {name}");
             problems.push(Diagnostic::error("model-missing", at, message).hint("create it, or name another one"));
+            continue;
+        };
+        let range = MediaRange::new(key);
+        if let Some((message, hint)) = media_type_problem(key, &range, &model, &models) {
+            problems.push(Diagnostic::warning("model-media-type", at, message).hint(hint));
         }
-        Some((media_type.clone(), model?))
-    });
-    models.collect()
+        models.push((range, model));
+    }
+    models.into()
+}
+
+/// The message and the hint for a model that cannot validate the bodies that its key suggests.
+fn media_type_problem(
+    key: &str,
+    range: &MediaRange,
+    model: &CompiledModel,
+    earlier: &[(MediaRange, CompiledModel)],
+) -> Option<(String, &'static str)> {
+    if !range.is_valid() {
+        let message = format!("{key:?} is not a media type, so its model is not enforced");
+        return Some((message, "write one media type such as application/json, a range such as image/*, or $default"));
+    }
+    if earlier.iter().any(|(other, _)| other == range) {
+        return Some((
+            format!("{key:?} repeats another media type, so its model is not enforced"),
+            "remove one of them",
+        ));
+    }
+    let essence = range.essence();
+    let is_readable = range.is_default()
+        || matches!(essence, "*/*" | "application/*" | "multipart/*" | URL_ENCODED | MULTIPART)
+        || media_range::is_json(essence)
+        || model.describes_text();
+    let message =
+        || format!("{key} bodies cannot be checked against this model, so they are rejected unless they are JSON");
+    (!is_readable).then(|| (message(), "to accept them, remove this media type or give it the schema {type: string}"))
 }

@@ -1,12 +1,16 @@
 //! Models as validators: what AWS says of bodies, as data; schemas that are wrong; schemas and bodies that are hostile.
 
+mod bodies;
+mod keywords;
+mod patterns;
+
 use std::collections::BTreeMap;
 
 use crate::fixture::{ApiFixture, dry};
 use proptest::prelude::*;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_compile::{CompiledModel, Unfit, models_needed};
+use sluice_compile::{CompiledApi, CompiledModel, RequestCheck, Unfit, models_needed};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,9 +34,11 @@ fn api(schema: &str) -> ApiFixture {
 }
 
 fn model(api: &ApiFixture) -> CompiledModel {
-    let compiled = dry(&api.entries(), None, None).unwrap();
-    let mut methods = compiled.methods().iter().filter_map(|method| method.check.as_ref());
-    methods.next().unwrap().model(None).unwrap().clone()
+    first_check(&dry(&api.entries(), None, None).unwrap()).model(None).unwrap().clone()
+}
+
+fn first_check(api: &CompiledApi) -> &RequestCheck {
+    api.methods().iter().find_map(|method| method.check.as_deref()).unwrap()
 }
 
 #[test]
@@ -51,16 +57,16 @@ fn bodies_are_judged_in_the_words_of_aws() {
 fn a_wrong_schema_is_told_with_its_place() {
     let place = |schema: Value| {
         let found = dry(&api(&schema.to_string()).entries(), None, None).unwrap_err();
-        found.iter().map(|one| (one.at.clone(), one.code.to_string())).collect::<Vec<_>>()
+        found.iter().filter(|one| one.is_error()).map(|one| (one.at.clone(), one.code.to_string())).collect::<Vec<_>>()
     };
     let model = "https://apigateway.amazonaws.com/restapis/x/models";
     for (schema, at, code) in [
         (json!({"properties": {"a": {"type": "text"}}}), ".properties[\"a\"].type", "schema-invalid"),
         (json!({"items": [{}, {"maximum": "5"}]}), ".items[1].maximum", "schema-invalid"),
-        (json!({"minimum": 5, "exclusiveMinimum": 5}), ".minimum", "schema-invalid"),
+        (json!({"minimum": 5, "exclusiveMinimum": "5"}), ".minimum", "schema-invalid"),
         (json!({"properties": {"a": {"required": true}}}), ".properties[\"a\"].required", "schema-invalid"),
         (json!({"anyOf": []}), ".anyOf", "schema-invalid"),
-        (json!({"not": true}), ".not", "schema-invalid"),
+        (json!({"not": 1}), ".not", "schema-invalid"),
         (json!({"multipleOf": 0}), ".multipleOf", "schema-invalid"),
         (json!([]), "", "schema-invalid"),
         (json!({"pattern": "(a)\\1"}), ".pattern", "invalid-pattern"),
@@ -154,6 +160,10 @@ fn schemas() -> impl Strategy<Value = Value> {
         prop_oneof![
             (prop::sample::select(vec!["allOf", "anyOf", "oneOf"]), list()).prop_map(|(of, all)| json!({of: all})),
             inner.clone().prop_map(|not| json!({"not": not})),
+            (inner.clone(), inner.clone())
+                .prop_map(|(a, b)| json!({"if": a, "then": b, "contains": b, "propertyNames": a})),
+            (inner.clone(), inner.clone())
+                .prop_map(|(a, b)| json!({"anyOf": [a], "unevaluatedItems": b, "unevaluatedProperties": b})),
             (inner.clone(), inner.clone()).prop_map(|(a, b)| json!({"properties": {"a": a, "b": b}})),
             (inner.clone(), inner.clone()).prop_map(|(a, b)| json!({"items": [a], "additionalItems": b})),
             inner.clone().prop_map(|all| json!({"items": all, "additionalProperties": all})),

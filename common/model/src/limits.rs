@@ -182,8 +182,10 @@ pub const URI_CHARS_MAX: usize = 8_192;
 pub const TEMPLATE_BYTES_MAX: usize = 300 * 1024;
 /// Bytes of a model's schema. AWS: 400 KB.
 pub const SCHEMA_BYTES_MAX: usize = 400 * 1024;
-/// Bytes of a compiled pattern of a schema: more than repetitions of some thousand letters need.
-pub const PATTERN_BYTES_MAX: usize = 1024 * 1024;
+/// Bytes of a compiled schema pattern: enough for a class that is repeated 10,000 times.
+pub const PATTERN_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Fields of a form body that is validated.
+pub const FORM_FIELDS_MAX: usize = 10_000;
 /// Schemas that the models of one API hold together, those within others counted.
 pub const SCHEMAS_MAX: usize = 1_000_000;
 /// Bytes of a request's body that is held to be validated. AWS: 10 MB.

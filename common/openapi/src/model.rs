@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use serde_json::Value;
 use sluice_model::{check, limits::DESCRIPTION_CHARS_MAX};
 use sluice_proto::model::Model;
 
@@ -102,20 +103,33 @@ impl<'d> Models<'d> {
 
     /// The model of one schema of an operation; `role` says what it is there for: `Request`, `Response200`.
     pub(crate) fn of_schema(&mut self, schema: &Node<'d>, role: &str) -> Option<String> {
-        let object = schema.value.as_object()?;
-        if let Some(target) = object.get("$ref").and_then(|target| target.as_str()) {
-            if let Some((name, "")) = schema::model_at(target) {
-                return Some(name.to_owned());
+        let is_request = role == "Request";
+        match schema.value {
+            Value::Object(fields) if fields.is_empty() => return None,
+            Value::Object(fields) => {
+                // A request model keeps constraints next to its reference, so that they are enforced or reported at deployment.
+                let is_constraint = |keyword: &str| keyword != "type" || schema::applies_beside_reference(schema);
+                let is_constrained = is_request && schema::constraints_beside_reference(fields).any(is_constraint);
+                if let Some(target) = fields.get("$ref").and_then(Value::as_str).filter(|_| !is_constrained) {
+                    if let Some((name, "")) = schema::model_at(target) {
+                        return Some(name.to_owned());
+                    }
+                    if let Some((component, "")) = schema::component(target) {
+                        if let Some(name) = self.components.get(component) {
+                            return Some(name.clone());
+                        }
+                        // Reports a missing component. One with an escaped name is wrapped in a model below.
+                        schema.resolved()?;
+                    }
+                }
             }
-            let component = schema::component(target);
-            if let Some(name) =
-                component.and_then(|(component, rest)| rest.is_empty().then(|| self.components.get(component)))
-            {
-                return name.cloned().or_else(|| schema.resolved().and(None));
+            Value::Bool(false) if is_request => {}
+            Value::Number(_) | Value::String(_) | Value::Array(_) if is_request => {
+                let message = "this is not a schema, so request bodies are not validated against it";
+                schema.warn("model-left-out", message, "write an object, such as {$ref: '#/components/schemas/NAME'}");
+                return None;
             }
-        }
-        if object.is_empty() {
-            return None;
+            _ => return None,
         }
         let text = self.text(schema);
         if let Some(name) = self.in_place.get(&text) {
@@ -128,6 +142,10 @@ impl<'d> Models<'d> {
     }
 
     fn text(&self, schema: &Node<'d>) -> String {
+        if *schema.value == Value::Bool(false) {
+            // The same as an object, which every version of OpenAPI can express on export.
+            return r#"{"not":{}}"#.to_owned();
+        }
         schema::text(schema, &self.api_id, &|component| self.components.get(component).cloned())
     }
 

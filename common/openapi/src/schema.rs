@@ -1,9 +1,10 @@
 //! A schema as JSON text, its references to components rewritten to AWS's form for models.
 //!
-//! Promise: all else is written as it stands in the file, in its order. Values that are data (`example`, `default`,
-//! `enum`, `const`) are not searched, and a property may be named `$ref`, `default` or whatever it likes.
+//! Everything else keeps its text and order, except that OpenAPI 3.1's constraints next to a `$ref` are combined with it by
+//! `allOf`. Values that are data (`example`, `default`, `enum`, `const`) are not searched, and a property may have any name.
 
-use serde_json::Value;
+use serde_json::{Map, Value, json};
+use sluice_model::check::model::is_annotation;
 
 use crate::node::Node;
 
@@ -57,6 +58,17 @@ pub(crate) fn each_reference(schema: &mut Value, change: &mut dyn FnMut(&mut Str
     }
 }
 
+/// The keywords next to a `$ref` that constrain a value.
+pub(crate) fn constraints_beside_reference(fields: &Map<String, Value>) -> impl Iterator<Item = &str> {
+    fields.keys().map(String::as_str).filter(|keyword| *keyword != "$ref" && !is_annotation(keyword))
+}
+
+/// Whether the keywords next to a `$ref` apply. They do in OpenAPI 3.1, but not in earlier versions or in models.
+pub(crate) fn applies_beside_reference(schema: &Node<'_>) -> bool {
+    let version = schema.document.root().value.get("openapi");
+    version.is_some_and(|version| version.to_string().trim_start_matches('"').starts_with("3.1"))
+}
+
 /// The text of `schema`, a schema of the API `api_id`; `model_of` gives the name of a component's model.
 pub(crate) fn text<'d>(schema: &Node<'d>, api_id: &str, model_of: &dyn Fn(&str) -> Option<String>) -> String {
     let mut writer = Writer { out: String::new(), schema, api_id, model_of };
@@ -73,6 +85,9 @@ struct Writer<'w, 'd> {
 
 impl Writer<'_, '_> {
     fn schema(&mut self, value: &Value) {
+        if let Some(combined) = self.reference_in_all_of(value) {
+            return self.schema(&combined);
+        }
         match value {
             Value::Object(fields) => self.list('{', '}', fields, |this, (key, value)| {
                 this.key(key);
@@ -91,6 +106,19 @@ impl Writer<'_, '_> {
             Value::Array(items) => self.list('[', ']', items, Self::schema),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => self.data(value),
         }
+    }
+
+    /// Moves a `$ref` into `allOf` if it has constraints next to it that apply.
+    fn reference_in_all_of(&self, schema: &Value) -> Option<Value> {
+        let target = schema.get("$ref")?.as_str()?;
+        let fields = schema.as_object()?;
+        if constraints_beside_reference(fields).next().is_none() || !applies_beside_reference(self.schema) {
+            return None;
+        }
+        let mut fields = fields.clone();
+        fields.shift_remove("$ref");
+        fields.entry("allOf").or_insert_with(|| json!([])).as_array_mut()?.push(json!({"$ref": target}));
+        Some(Value::Object(fields))
     }
 
     fn names(&mut self, value: &Value) {

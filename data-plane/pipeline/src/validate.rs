@@ -7,8 +7,8 @@
 
 use std::rc::Rc;
 
-use http::header::CONTENT_TYPE;
-use sluice_compile::{CompiledModel, RedactedNames, RequestCheck, Unfit, ValueSource, in_java_order};
+use http::{HeaderMap, header::CONTENT_TYPE};
+use sluice_compile::{BodyFormat, CompiledModel, RedactedNames, RequestCheck, Unfit, ValueSource, in_java_order};
 use sluice_integrate::{Values as _, media_type};
 use sluice_model::limits;
 
@@ -85,16 +85,15 @@ impl Validate {
         exchange: &Exchange,
     ) -> Result<(), Fault> {
         let received = &mut authorized.guarded.routed.received;
-        let content_type = received.parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let Some(model) = check.model(content_type) else { return Ok(()) };
+        let Some((model, format)) = select_model(check, &received.parts.headers) else { return Ok(()) };
         let body = self.core.upstreams.hold(&mut received.body, limits::VALIDATED_BODY_BYTES_MAX).await;
         let body = body.map_err(fault)?;
         exchange.note_body(Self::NAME, &body);
         let judged = if body.len() <= JUDGED_HERE_BYTES_MAX {
-            judge(model, &body, || exchange.redacted())
+            judge(model, &format, &body, || exchange.redacted())
         } else {
             let (model, redacted) = (model.clone(), exchange.redacted());
-            let judged = tokio::task::spawn_blocking(move || judge(&model, &body, || redacted)).await;
+            let judged = tokio::task::spawn_blocking(move || judge(&model, &format, &body, || redacted)).await;
             // A defect of this program costs its request, as one on this thread does.
             judged.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
         };
@@ -119,12 +118,26 @@ impl Validate {
     }
 }
 
-/// Judges a body. Beside why it does not pass is the same for logs.
-fn judge(model: &CompiledModel, body: &[u8], redacted: impl FnOnce() -> RedactedNames) -> Result<(), (Unfit, String)> {
-    model.judge(body).map_err(|unfit| {
+/// Selects the model by `Content-Type`. Neither a repeated header nor a non-ASCII parameter avoids validation.
+fn select_model<'c>(check: &'c RequestCheck, headers: &HeaderMap) -> Option<(&'c CompiledModel, BodyFormat)> {
+    let mut values = headers.get_all(CONTENT_TYPE).iter().peekable();
+    if values.peek().is_none() {
+        return check.select(None);
+    }
+    values.find_map(|value| check.select(Some(&String::from_utf8_lossy(value.as_bytes()))))
+}
+
+/// Validates a body. An error comes with its redacted text for logs.
+fn judge(
+    model: &CompiledModel,
+    format: &BodyFormat,
+    body: &[u8],
+    redacted: impl FnOnce() -> RedactedNames,
+) -> Result<(), (Unfit, String)> {
+    model.validate(format, body).map_err(|unfit| {
         let redacted = redacted();
         let errors = match unfit {
-            Unfit::Invalid(_) => model.errors_without(body, &|name| is_hidden(name, &redacted)),
+            Unfit::Invalid(_) => model.redacted_errors(format, body, &|name| is_hidden(name, &redacted)),
             Unfit::TooCostly => String::new(),
         };
         // Errors quote whole objects and texts, which have names of their own in them.

@@ -2,7 +2,7 @@
 //!
 //! An input is a schema, a line of dashes, and a body.
 
-use sluice_compile::{Captures, Verb};
+use sluice_compile::{BodyFormat, Captures, Verb};
 use sluice_proto::model::{Integration, Method, Model, RequestValidator, Resource, RestApi, document::Kind};
 
 use crate::{Target, documents::Compiled};
@@ -37,6 +37,13 @@ pub const TARGET: Target = Target {
         "\"maxLength\": 3",
         "\"format\": \"date-time\"",
         "\"dependencies\": {\"a\": [\"b\"]}",
+        "\"if\": {\"const\": 1}, \"then\": {",
+        "\"contains\": {",
+        "\"unevaluatedProperties\": false",
+        "\"pattern\": \"^(?!\\\\1)[\\\\w-\\\\p{L}\\\\uD800]{1,9}$\"",
+        "a=1&a=%5B",
+        "--b\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n",
+        "--b--",
         "}",
         "]",
         ",",
@@ -66,6 +73,10 @@ pub fn is_judged(input: &[u8]) -> bool {
     let method = api.route(Verb::Post, "/", &mut Captures::new()).expect("the API has this method");
     let model = method.check.as_ref().and_then(|check| check.model(None)).expect("the method has this model");
     assert_eq!(model.judge(body.as_bytes()), model.judge(body.as_bytes()), "a body is judged by itself");
+    for format in [BodyFormat::UrlEncoded, BodyFormat::Multipart("b".into()), BodyFormat::Raw] {
+        let validate = || model.validate(&format, body.as_bytes());
+        assert_eq!(validate(), validate(), "validation is deterministic");
+    }
     true
 }
 

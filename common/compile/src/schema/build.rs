@@ -9,18 +9,20 @@ use std::{collections::BTreeMap, sync::Arc};
 use ahash::AHashMap;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
-use sluice_model::{Diagnostic, Diagnostics, limits};
+use sluice_model::{Diagnostic, Diagnostics, Severity, limits};
 
 use super::{
     documents::{Document, model_of},
+    later_keywords::LATER_KEYWORDS,
     node::{Node, NodeId},
     pattern::Pattern,
+    unenforced::{self, Warnings},
 };
 
 /// References that lead to references.
 const REFERENCES_MAX: usize = 100;
-/// Stands for what could not be found; a problem has said so.
-const MISSING: NodeId = 0;
+/// The schema that allows everything. It also replaces a broken reference, which has a diagnostic.
+pub(super) const ANY: NodeId = 0;
 
 /// Models on their way to nodes.
 pub(super) struct Builder<'d> {
@@ -29,8 +31,9 @@ pub(super) struct Builder<'d> {
     schemas: Vec<Met<'d>>,
     /// The numbers by the address of their schema, which stays what it is while the documents are borrowed.
     numbers: AHashMap<*const Value, NodeId>,
-    patterns: AHashMap<&'d str, Option<Arc<Pattern>>>,
-    pub(super) problems: Diagnostics,
+    patterns: AHashMap<&'d str, Result<Arc<Pattern>, String>>,
+    errors: Diagnostics,
+    warnings: Warnings,
 }
 
 /// A schema that was met, and how.
@@ -39,6 +42,8 @@ pub(super) struct Met<'d> {
     pub(super) value: &'d Value,
     document: Option<&'d Document>,
     place: Place<'d>,
+    /// It was reached through one of [`LATER_KEYWORDS`], so its errors are warnings.
+    is_lenient: bool,
 }
 
 /// Where a schema stands.
@@ -58,45 +63,62 @@ pub(super) enum Place<'d> {
 
 impl<'d> Builder<'d> {
     pub(super) fn new(documents: &'d BTreeMap<Box<str>, Document>) -> Self {
-        let missing = Met { value: &Value::Null, document: None, place: Place::Model };
+        let missing = Met { value: &Value::Null, document: None, place: Place::Model, is_lenient: false };
         Self {
             documents,
             schemas: vec![missing],
             numbers: AHashMap::new(),
             patterns: AHashMap::new(),
-            problems: Diagnostics::new(),
+            errors: Diagnostics::new(),
+            warnings: Warnings::default(),
         }
     }
 
     /// The number of a model; `None` when the API has no such model.
     pub(super) fn model(&mut self, name: &str) -> Option<NodeId> {
         let document = self.documents.get(name)?;
-        Some(self.number(Met { value: &document.schema, document: Some(document), place: Place::Model }))
+        Some(self.number(Met {
+            value: &document.schema,
+            document: Some(document),
+            place: Place::Model,
+            is_lenient: false,
+        }))
     }
 
-    /// Reads all schemas that were met.
-    pub(super) fn finish(mut self) -> (Box<[Node]>, Diagnostics) {
+    /// Reads all schemas that were met. Returns them with the errors and the warnings.
+    pub(super) fn finish(mut self) -> (Box<[Node]>, Diagnostics, Diagnostics) {
         let mut nodes = vec![Node::any()];
         while nodes.len() < self.schemas.len() {
             if nodes.len() > limits::SCHEMAS_MAX {
                 let message = format!("expected at most {} schemas in use, found more", limits::SCHEMAS_MAX);
-                self.problems.error("too-many-schemas", "models", message);
+                self.errors.error("too-many-schemas", "models", message);
                 break;
             }
             let id = NodeId::try_from(nodes.len()).expect("the bound of schemas is below that");
             let node = self.read(id, self.schemas[nodes.len()].value);
             nodes.push(node);
         }
-        if let Some(looping) = looping(&nodes, self.schemas.len()) {
-            let message = "the schema applies to a value again and again through itself";
-            self.problem(looping, Diagnostic::error("schema-loop", "", message).hint("refer to it from a property"));
+        let message = "the schema applies itself to the same value without end";
+        let problem = Diagnostic::error("schema-loop", "", message).hint("refer to it from a property");
+        if let Some(cycle) = cycle(&nodes, self.schemas.len()) {
+            let has_later_keyword =
+                |id: &usize| LATER_KEYWORDS.iter().any(|keyword| self.schemas[*id].value.get(keyword).is_some());
+            let severity = if cycle.iter().any(has_later_keyword) { Severity::Warning } else { Severity::Error };
+            self.report(self.schemas[cycle[0]], Diagnostic { severity, ..problem });
         }
-        (nodes.into(), self.problems)
+        (nodes.into(), self.errors, self.warnings.into_diagnostics())
     }
 
     /// The number of the schema `value`, which stands in the schema `owner`.
     pub(super) fn within(&mut self, owner: NodeId, value: &'d Value, place: Place<'d>) -> NodeId {
-        self.number(Met { value, document: self.schemas[owner as usize].document, place })
+        let owner = self.schemas[owner as usize];
+        let is_later = match place {
+            Place::Keyword(_, keyword) | Place::Name(_, keyword, _) | Place::Item(_, keyword, _) => {
+                LATER_KEYWORDS.contains(&keyword)
+            }
+            Place::Model | Place::Reference(_) => false,
+        };
+        self.number(Met { value, document: owner.document, place, is_lenient: owner.is_lenient || is_later })
     }
 
     fn number(&mut self, mut met: Met<'d>) -> NodeId {
@@ -105,11 +127,15 @@ impl<'d> Builder<'d> {
             steps += 1;
             let target = if steps > REFERENCES_MAX { Err(looping_reference()) } else { self.target(met, reference) };
             match target {
-                Ok(target) => met = target,
+                Ok(target) => {
+                    for warning in unenforced::beside_reference(met.value, target.value) {
+                        self.report(met, warning);
+                    }
+                    met = target;
+                }
                 Err(problem) => {
-                    let at = self.place_of(met);
-                    self.problems.push(Diagnostic { at: format!("{at}[\"$ref\"]"), ..problem });
-                    return MISSING;
+                    self.report(met, Diagnostic { at: "[\"$ref\"]".to_owned(), ..problem });
+                    return ANY;
                 }
             }
         }
@@ -140,31 +166,41 @@ impl<'d> Builder<'d> {
         let value = document.schema.pointer(&pointer);
         let value = value.ok_or_else(|| missing(format!("{reference} does not exist")))?;
         let place = if inside.is_empty() { Place::Model } else { Place::Reference(inside) };
-        Ok(Met { value, document: Some(document), place })
+        Ok(Met { value, document: Some(document), place, is_lenient: from.is_lenient })
     }
 
-    /// A pattern, compiled once for all that have it; `None` when it cannot be, which is told where it was first met.
+    /// Compiles a pattern, once for all schemas that have it; `None` if it is unusable, which is reported.
     pub(super) fn pattern(&mut self, id: NodeId, at: &str, text: &'d str) -> Option<Arc<Pattern>> {
-        if let Some(known) = self.patterns.get(text) {
-            return known.clone();
+        let pattern = self.patterns.entry(text).or_insert_with(|| Pattern::read(text).map(Arc::new)).clone();
+        match pattern.as_ref().map(|pattern| pattern.nonstandard()) {
+            Ok(None) => {}
+            Ok(Some(reason)) => {
+                let message = format!("the pattern {text:?} is not standard: {reason}");
+                let hint = "it is enforced with the syntax of Rust's regex crate; rewrite it as a JavaScript pattern";
+                self.problem(id, Diagnostic::warning("pattern-nonstandard", at, message).hint(hint));
+            }
+            Err(reason) => {
+                let message = format!("the pattern {text:?} cannot be used: {reason}");
+                let hint = "use JavaScript syntax without back-references; look-ahead may only follow a leading ^";
+                self.problem(id, Diagnostic::error("invalid-pattern", at, message).hint(hint));
+            }
         }
-        let pattern = Pattern::read(text).map(Arc::new);
-        if let Err(reason) = &pattern {
-            let message = format!("the pattern {text:?} cannot be used: {reason}");
-            let hint =
-                "patterns run in linear time: without back-references, look-around only ahead of all, as in ^(?=...)";
-            self.problem(id, Diagnostic::error("invalid-pattern", at, message).hint(hint));
-        }
-        self.patterns.insert(text, pattern.ok());
-        self.patterns[text].clone()
+        pattern.ok()
     }
 
-    /// Tells a problem of a schema; its path begins there.
+    /// Reports a problem whose path is relative to the schema `id`.
     pub(super) fn problem(&mut self, id: NodeId, problem: Diagnostic) {
-        let at = self.place_of(self.schemas[id as usize]);
-        let mut found = Diagnostics::new();
-        found.push(problem);
-        self.problems.absorb(&at, found);
+        self.report(self.schemas[id as usize], problem);
+    }
+
+    fn report(&mut self, met: Met<'d>, mut problem: Diagnostic) {
+        let joint = if problem.at.is_empty() || problem.at.starts_with('[') { "" } else { "." };
+        problem.at = format!("{}{joint}{}", self.place_of(met), problem.at);
+        match problem.severity {
+            Severity::Warning => self.warnings.push(problem),
+            Severity::Error if met.is_lenient => self.warnings.push(unenforced::from_error(problem)),
+            Severity::Error => self.errors.push(problem),
+        }
     }
 
     fn place_of(&self, met: Met<'d>) -> String {
@@ -201,8 +237,8 @@ fn foreign_reference(reference: &str) -> Diagnostic {
     Diagnostic::error("schema-reference-foreign", "", message).hint(hint)
 }
 
-/// A schema that is applied to a value again by being applied to it, without end.
-fn looping(nodes: &[Node], count: usize) -> Option<NodeId> {
+/// Finds schemas that apply each other to the same value without end.
+fn cycle(nodes: &[Node], count: usize) -> Option<Vec<usize>> {
     #[derive(Clone, Copy, PartialEq, Eq)]
     enum Seen {
         No,
@@ -220,7 +256,9 @@ fn looping(nodes: &[Node], count: usize) -> Option<NodeId> {
         let mut above = vec![(start, in_place(start))];
         while let Some((id, inner)) = above.last_mut() {
             match inner.next() {
-                Some(next) if seen[next as usize] == Seen::Above => return Some(next),
+                Some(next) if seen[next as usize] == Seen::Above => {
+                    return Some(above.iter().map(|(id, _)| *id).skip_while(|id| *id != next as usize).collect());
+                }
                 Some(next) if seen[next as usize] == Seen::No => {
                     seen[next as usize] = Seen::Above;
                     above.push((next as usize, in_place(next as usize)));

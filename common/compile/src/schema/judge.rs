@@ -17,12 +17,22 @@ pub(super) struct Judge<'a> {
     pub(super) nodes: &'a [Node],
     pub(super) tape: &'a Tape<'a>,
     steps_left: Cell<u64>,
+    /// A rule was applied that a repeated property name can evade; see [`Self::is_ambiguous`].
+    needs_unique_names: Cell<bool>,
 }
 
 impl<'a> Judge<'a> {
     pub(super) fn new(nodes: &'a [Node], tape: &'a Tape<'a>, body_bytes: usize) -> Self {
         let steps = limits::VALIDATION_STEPS_MAX + limits::VALIDATION_STEPS_PER_BYTE * body_bytes as u64;
-        Self { nodes, tape, steps_left: Cell::new(steps) }
+        Self { nodes, tape, steps_left: Cell::new(steps), needs_unique_names: Cell::new(false) }
+    }
+
+    /// Whether the result so far may not hold for the value that a backend sees.
+    ///
+    /// Every occurrence of a repeated name is validated, while a backend keeps only one. That is stricter, except under `not`
+    /// and `if`, where failing a schema lets the body pass, and for `minProperties`.
+    pub(super) fn is_ambiguous(&self) -> bool {
+        self.needs_unique_names.get() && self.tape.has_repeated_name()
     }
 
     /// Whether a bound was reached: what was said since then means nothing.
@@ -30,7 +40,7 @@ impl<'a> Judge<'a> {
         self.steps_left.get() == 0
     }
 
-    fn spend(&self, steps: usize) -> bool {
+    pub(super) fn spend(&self, steps: usize) -> bool {
         self.steps_left.set(self.steps_left.get().saturating_sub(steps as u64));
         !self.is_spent()
     }
@@ -80,6 +90,9 @@ impl<'a> Judge<'a> {
 
     /// Whether a value obeys a keyword; a value of a type that the keyword does not speak of does.
     pub(super) fn obeys(&self, rule: &Rule, at: usize, depth: u32) -> bool {
+        if matches!(rule, Rule::Not(_) | Rule::Conditional { .. } | Rule::MinProperties(_)) {
+            self.needs_unique_names.set(true);
+        }
         match rule {
             Rule::AllOf(schemas) => schemas.iter().all(|schema| self.holds(*schema, at, depth + 1)),
             Rule::AnyOf(schemas) => schemas.iter().any(|schema| self.holds(*schema, at, depth + 1)),
@@ -88,6 +101,13 @@ impl<'a> Judge<'a> {
             Rule::Enum(values) => {
                 let mut values_at = values.items(0);
                 values_at.any(|value| self.spend(1) && self.tape.equals(at, values, value))
+            }
+            Rule::Conditional { condition, then, otherwise } => {
+                let branch = if self.holds(*condition, at, depth + 1) { then } else { otherwise };
+                branch.is_none_or(|branch| self.holds(branch, at, depth + 1))
+            }
+            Rule::Unevaluated { container, owner, schema } => {
+                self.unevaluated_hold(*container, *owner, *schema, at, depth)
             }
             Rule::UnknownFormat(_) => true,
             _ => match self.tape.entry(at) {
@@ -103,12 +123,20 @@ impl<'a> Judge<'a> {
                     Rule::MaxItems(most) => count <= most,
                     Rule::MinItems(least) => count >= least,
                     Rule::UniqueItems => self.are_unique(at),
+                    Rule::Contains { schema, min, max } => {
+                        let matching = self.tape.items(at).filter(|item| self.holds(*schema, *item, depth + 1)).count();
+                        matching >= *min as usize && max.is_none_or(|max| matching <= max as usize)
+                    }
                     _ => true,
                 },
                 Entry::Object { count, .. } => match rule {
                     Rule::MaxProperties(most) => count <= most,
                     Rule::MinProperties(least) => count >= least,
                     Rule::Required(names) => self.has_all(names, at),
+                    // On the tape, a name is the entry before its value.
+                    Rule::PropertyNames(schema) => {
+                        self.tape.members(at).all(|(_, value)| self.holds(*schema, value - 1, depth + 1))
+                    }
                     Rule::Dependencies(dependencies) => dependencies.iter().all(|(name, dependency)| {
                         !self.has_all(std::slice::from_ref(name), at)
                             || match dependency {

@@ -1,21 +1,27 @@
-//! The keywords of JSON Schema draft 4, read from a schema.
-//!
-//! AWS: models are draft 4. What it does not know (`nullable`, `example`, `$schema`, `title`) is passed over, as AWS's
-//! validator does; beside `$ref` nothing counts.
+//! Reads a schema: the keywords of JSON Schema draft 4, which AWS uses, and OpenAPI's `nullable` and `readOnly`.
 
 use serde_json::{Map, Value};
 use sluice_model::Diagnostic;
 
 use super::{
-    build::{Builder, Place},
+    build::{ANY, Builder, Place},
     format::Named,
+    later_keywords::LATER_KEYWORDS,
     node::{Dependency, Edge, Items, Members, Node, NodeId, Others, Rule, Side},
     number::Number,
-    tape::{INTEGER, NUMBER, TYPES, Tape},
+    tape::{INTEGER, NULL, NUMBER, TYPES, Tape},
+    unenforced,
 };
 
+/// Describes the values of keywords such as `maxLength`.
+pub(super) const SIZE: &str = "a non-negative integer";
+/// OpenAPI 3.0's keyword, and the usual extension of Swagger 2.0.
+pub(super) const NULLABLE: [&str; 2] = ["nullable", "x-nullable"];
+/// The keywords of draft 4 that are not rules.
+pub(super) const STRUCTURE: [&str; 6] =
+    ["additionalItems", "additionalProperties", "items", "patternProperties", "properties", "type"];
 /// Keywords that make a rule, in their order.
-const RULES: [&str; 19] = [
+pub(super) const RULES: [&str; 19] = [
     "allOf",
     "anyOf",
     "dependencies",
@@ -40,6 +46,9 @@ const RULES: [&str; 19] = [
 impl<'d> Builder<'d> {
     /// Reads the schema `id`; what is wrong with it is told, and left out.
     pub(super) fn read(&mut self, id: NodeId, schema: &'d Value) -> Node {
+        if let Value::Bool(allows) = schema {
+            return Node { types: if *allows { u8::MAX } else { 0 }, ..Node::any() };
+        }
         let Some(fields) = schema.as_object() else {
             let message = format!("expected a schema, which is an object, found {}", kind(schema));
             self.problem(id, Diagnostic::error("schema-invalid", "", message));
@@ -54,8 +63,18 @@ impl<'d> Builder<'d> {
                 }
             }
         }
+        for keyword in LATER_KEYWORDS {
+            if let Some(value) = fields.get(keyword) {
+                match self.later_rule(id, fields, keyword, value) {
+                    Ok(rule) => rules.extend(rule),
+                    Err(expected) => self.problem(id, unenforced::from_error(invalid(keyword, expected, value))),
+                }
+            }
+        }
+        unenforced::in_schema(fields).for_each(|warning| self.problem(id, warning));
+        let is_nullable = NULLABLE.iter().any(|keyword| fields.get(*keyword) == Some(&Value::Bool(true)));
         Node {
-            types: self.types(id, fields),
+            types: self.types(id, fields) | if is_nullable { NULL } else { 0 },
             rules: rules.into(),
             members: self.members(id, fields),
             items: self.items(id, fields),
@@ -63,9 +82,7 @@ impl<'d> Builder<'d> {
     }
 
     fn wrong(&mut self, id: NodeId, keyword: &str, expected: &str, found: &Value) {
-        let message = format!("expected {expected}, found {}", kind(found));
-        let hint = "models are JSON Schema draft 4";
-        self.problem(id, Diagnostic::error("schema-invalid", keyword, message).hint(hint));
+        self.problem(id, invalid(keyword, expected, found));
     }
 
     fn types(&mut self, id: NodeId, fields: &'d Map<String, Value>) -> u8 {
@@ -100,7 +117,7 @@ impl<'d> Builder<'d> {
         keyword: &'d str,
         value: &'d Value,
     ) -> Result<Option<Rule>, &'static str> {
-        let size = || value.as_u64().map(|size| u32::try_from(size).unwrap_or(u32::MAX)).ok_or("a whole number from 0");
+        let size = || size(value).ok_or(SIZE);
         Ok(Some(match keyword {
             "allOf" => Rule::AllOf(self.schemas(id, keyword, value)?),
             "anyOf" => Rule::AnyOf(self.schemas(id, keyword, value)?),
@@ -134,7 +151,10 @@ impl<'d> Builder<'d> {
                 None => return Ok(None),
             },
             "required" => {
-                Rule::Required(names(value).ok_or("a list of names; draft 4 has no `required` in a property")?)
+                let names = names(value).ok_or("a list of names; draft 4 has no `required` in a property")?;
+                // OpenAPI 3.0, "Schema Object": a read-only property is required in responses only.
+                let read_only = |name: &str| fields.get("properties")?.get(name)?.get("readOnly")?.as_bool();
+                Rule::Required(names.into_iter().filter(|name| read_only(name) != Some(true)).collect())
             }
             "uniqueItems" if value.as_bool().ok_or("true or false")? => Rule::UniqueItems,
             _ => return Ok(None),
@@ -147,7 +167,12 @@ impl<'d> Builder<'d> {
         Ok(schemas.map(|(index, schema)| self.within(id, schema, Place::Item(id, keyword, index))).collect())
     }
 
-    fn dependencies(&mut self, id: NodeId, keyword: &'d str, value: &'d Value) -> Result<Rule, &'static str> {
+    pub(super) fn dependencies(
+        &mut self,
+        id: NodeId,
+        keyword: &'d str,
+        value: &'d Value,
+    ) -> Result<Rule, &'static str> {
         let fields = value.as_object().ok_or("an object")?;
         let dependencies = fields.iter().map(|(name, value)| -> Result<(Box<str>, Dependency), &'static str> {
             let dependency = match value {
@@ -166,7 +191,9 @@ impl<'d> Builder<'d> {
     /// The schema of what no other keyword speaks of: `additionalProperties` or `additionalItems`.
     fn others(&mut self, id: NodeId, fields: &'d Map<String, Value>, keyword: &'static str) -> Others {
         match fields.get(keyword) {
-            None | Some(Value::Bool(true)) => Others::Allowed,
+            None => Others::Allowed,
+            // Unlike an absent keyword, `true` counts as an evaluation for `unevaluatedProperties`.
+            Some(Value::Bool(true)) => Others::Schema(ANY),
             Some(Value::Bool(false)) => Others::Refused,
             Some(schema) => Others::Schema(self.within(id, schema, Place::Keyword(id, keyword))),
         }
@@ -202,14 +229,15 @@ impl<'d> Builder<'d> {
     }
 
     fn items(&mut self, id: NodeId, fields: &'d Map<String, Value>) -> Option<Box<Items>> {
-        let (first, others) = match fields.get("items")? {
-            Value::Array(items) => {
-                let items = items.iter().enumerate();
-                let first = items.map(|(index, item)| self.within(id, item, Place::Item(id, "items", index))).collect();
-                (first, self.others(id, fields, "additionalItems"))
-            }
-            schema => (Box::default(), Others::Schema(self.within(id, schema, Place::Keyword(id, "items")))),
+        let (keyword, first, others) = match (fields.get("items"), fields.get("prefixItems")) {
+            (Some(Value::Array(first)), _) => ("items", first.as_slice(), "additionalItems"),
+            (_, Some(Value::Array(first))) => ("prefixItems", first.as_slice(), "items"),
+            (Some(_), _) => ("items", &[][..], "items"),
+            (None, _) => return None,
         };
+        let first = first.iter().enumerate();
+        let first = first.map(|(index, item)| self.within(id, item, Place::Item(id, keyword, index))).collect();
+        let others = self.others(id, fields, others);
         Some(Box::new(Items { first, others }))
     }
 }
@@ -217,14 +245,25 @@ impl<'d> Builder<'d> {
 fn edge(fields: &Map<String, Value>, exclusive: &str, value: &Value) -> Result<Box<Edge>, &'static str> {
     let number = number(value).ok_or("a number")?;
     let side = match fields.get(exclusive) {
-        None | Some(Value::Bool(false)) => Side::Inclusive,
+        // A number is a bound of its own.
+        None | Some(Value::Bool(false) | Value::Number(_)) => Side::Inclusive,
         Some(Value::Bool(true)) => Side::Exclusive,
-        Some(_) => return Err("true or false as its exclusiveMinimum or exclusiveMaximum"),
+        Some(_) => return Err("a number or a boolean as its exclusiveMinimum or exclusiveMaximum"),
     };
     Ok(Box::new(Edge { number, side }))
 }
 
-fn number(value: &Value) -> Option<Number> {
+fn invalid(keyword: &str, expected: &str, found: &Value) -> Diagnostic {
+    Diagnostic::error("schema-invalid", keyword, format!("expected {expected}, found {}", kind(found)))
+        .hint(format!("see `{keyword}` in the JSON Schema specification"))
+}
+
+pub(super) fn size(value: &Value) -> Option<u32> {
+    let float = || value.as_f64().filter(|size| *size >= 0.0 && size.fract() == 0.0).map(|size| size as u64);
+    value.as_u64().or_else(float).map(|size| u32::try_from(size).unwrap_or(u32::MAX))
+}
+
+pub(super) fn number(value: &Value) -> Option<Number> {
     let whole = value.as_i64().map(Number::Int).or_else(|| value.as_u64().map(Number::Large));
     whole.or_else(|| value.as_f64().map(Number::Decimal))
 }

@@ -5,7 +5,12 @@
 
 use std::sync::Arc;
 
-use super::{format::Format, number::Number, pattern::Pattern, tape::Tape};
+use super::{
+    format::Format,
+    number::Number,
+    pattern::Pattern,
+    tape::{NULL, STRING, Tape},
+};
 
 /// The number of a schema in its [`super::Schemas`].
 pub(super) type NodeId = u32;
@@ -26,6 +31,17 @@ pub(super) struct Node {
 pub(super) enum Rule {
     AllOf(Box<[NodeId]>),
     AnyOf(Box<[NodeId]>),
+    /// `if`, `then` and `else`.
+    Conditional {
+        condition: NodeId,
+        then: Option<NodeId>,
+        otherwise: Option<NodeId>,
+    },
+    Contains {
+        schema: NodeId,
+        min: u32,
+        max: Option<u32>,
+    },
     Dependencies(Box<[(Box<str>, Dependency)]>),
     Enum(Box<Tape<'static>>),
     Format(Format),
@@ -41,10 +57,24 @@ pub(super) enum Rule {
     Not(NodeId),
     OneOf(Box<[NodeId]>),
     Pattern(Arc<Pattern>),
+    PropertyNames(NodeId),
     Required(Box<[Box<str>]>),
+    /// `unevaluatedItems` or `unevaluatedProperties` of the schema `owner`.
+    Unevaluated {
+        container: Container,
+        owner: NodeId,
+        schema: NodeId,
+    },
     UniqueItems,
     /// A format that AWS's validator does not know: no rule, but told beside errors.
     UnknownFormat(Box<str>),
+}
+
+/// A type of value that has children.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Container {
+    Array,
+    Object,
 }
 
 /// What a member asks for by being there.
@@ -104,18 +134,28 @@ impl Node {
     /// The schemas that it applies to the very value that it is applied to.
     pub(super) fn in_place(&self) -> impl Iterator<Item = NodeId> {
         self.rules.iter().flat_map(|rule| {
-            let (many, one): (&[NodeId], _) = match rule {
-                Rule::AllOf(schemas) | Rule::AnyOf(schemas) | Rule::OneOf(schemas) => (schemas, None),
-                Rule::Not(schema) => (&[], Some(*schema)),
-                _ => (&[], None),
+            let (many, few): (&[NodeId], _) = match rule {
+                Rule::AllOf(schemas) | Rule::AnyOf(schemas) | Rule::OneOf(schemas) => (schemas, [None; 3]),
+                Rule::Not(schema) => (&[], [Some(*schema), None, None]),
+                Rule::Conditional { condition, then, otherwise } => (&[], [Some(*condition), *then, *otherwise]),
+                _ => (&[], [None; 3]),
             };
             let dependencies: &[(Box<str>, Dependency)] = if let Rule::Dependencies(all) = rule { all } else { &[] };
             let dependent = dependencies.iter().filter_map(|(_, dependency)| match dependency {
                 Dependency::Schema(schema) => Some(*schema),
                 Dependency::Members(_) => None,
             });
-            many.iter().copied().chain(one).chain(dependent)
+            many.iter().copied().chain(few.into_iter().flatten()).chain(dependent)
         })
+    }
+
+    /// Whether it describes a string, or anything at all, and not a structure.
+    pub(super) fn describes_text(&self) -> bool {
+        let is_text_rule = |rule: &Rule| {
+            matches!(rule, Rule::MaxLength(_) | Rule::MinLength(_) | Rule::Pattern(_) | Rule::UnknownFormat(_))
+        };
+        let is_untyped = self.types == u8::MAX && self.members.is_none() && self.items.is_none();
+        self.types & !NULL == STRING || (is_untyped && self.rules.iter().all(is_text_rule))
     }
 }
 

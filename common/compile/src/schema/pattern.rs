@@ -1,181 +1,171 @@
-//! Patterns of ECMA 262 on an engine whose time is linear in the text.
+//! Schema patterns: the subset of ECMA-262 regular expressions that can be matched in linear time.
 //!
-//! Promise: what a pattern means in JavaScript it means here: `\d` and `\w` are ASCII, a brace that counts nothing is a
-//! brace. Conditions ahead of an anchored pattern, `^(?=.*\d)(?!admin).{8,}$`, are patterns of their own. Absent:
-//! back-references and other look-around, which no linear engine has.
+//! A pattern becomes one or more conditions for the `regex` crate. Look-aheads at the start of an anchored pattern, as in
+//! `^(?=.*\d)(?!admin).{8,}$`, are conditions of their own. Back-references and other look-around are rejected.
 
-use std::{iter::Peekable, str::Chars};
+mod alphabet;
+mod charset;
+mod legacy;
+mod parse;
+
+use std::{borrow::Cow, fmt::Write as _, ops::RangeInclusive};
 
 use regex::{Regex, RegexBuilder};
 use sluice_model::limits;
 
+use self::{
+    alphabet::Alphabet,
+    parse::{Sequence, Term},
+};
+
+const TOO_LARGE: &str = "it is too large to compile; use minLength and maxLength for long bounds";
+
 /// A compiled pattern.
 #[derive(Debug)]
 pub(super) struct Pattern {
-    /// As its author wrote it.
+    /// The source text.
     pub(super) text: Box<str>,
-    parts: Box<[Part]>,
+    conditions: Box<[Condition]>,
+    syntax: Syntax,
 }
 
 #[derive(Debug)]
-struct Part {
+enum Syntax {
+    /// The conditions match text that is translated to this alphabet.
+    Ecma(Alphabet),
+    /// Only [`legacy`] accepts the pattern; the text says why the ECMA-262 parser does not.
+    Legacy(String),
+}
+
+/// One test that a matching text must pass.
+#[derive(Debug)]
+struct Condition {
     regex: Regex,
-    wanted: Wanted,
+    /// A bound on the number of characters that is checked instead of being unrolled in `regex`.
+    length: Option<RangeInclusive<usize>>,
+    expect: Expect,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wanted {
+enum Expect {
     Match,
     NoMatch,
 }
 
 impl Pattern {
-    /// Reads a pattern.
+    /// Compiles a pattern.
     ///
     /// # Errors
-    /// What is wrong with it, or not known here, on one line.
+    /// The reason, on one line, why the pattern is invalid or unsupported.
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        let (conditions, rest) = conditions_of(text);
-        let mut parts = vec![Part { regex: compiled(&rest)?, wanted: Wanted::Match }];
-        for (condition, wanted) in conditions {
-            parts.push(Part { regex: compiled(&format!("^(?:{condition})"))?, wanted });
-        }
-        Ok(Self { text: text.into(), parts: parts.into() })
+        let (conditions, syntax) = match compile(text) {
+            Ok((conditions, alphabet)) => (conditions, Syntax::Ecma(alphabet)),
+            Err(reason) => match legacy::compile(text) {
+                Some(conditions) => (conditions, Syntax::Legacy(reason)),
+                None => return Err(reason),
+            },
+        };
+        Ok(Self { text: text.into(), conditions: conditions.into(), syntax })
     }
 
-    /// Whether some part of `text` matches.
+    /// The reason why the pattern is not valid ECMA-262, if it was accepted all the same.
+    pub(super) fn nonstandard(&self) -> Option<&str> {
+        match &self.syntax {
+            Syntax::Ecma(_) => None,
+            Syntax::Legacy(reason) => Some(reason),
+        }
+    }
+
+    /// Whether the pattern matches anywhere in `text`.
     pub(super) fn matches(&self, text: &str) -> bool {
-        self.parts.iter().all(|part| part.regex.is_match(text) == (part.wanted == Wanted::Match))
+        let text = match &self.syntax {
+            Syntax::Ecma(alphabet) => alphabet.translate(text),
+            Syntax::Legacy(_) => Cow::Borrowed(text),
+        };
+        self.conditions.iter().all(|condition| condition.holds(&text))
     }
 }
 
-fn compiled(text: &str) -> Result<Regex, String> {
-    let built = RegexBuilder::new(&translated(text)).size_limit(limits::PATTERN_BYTES_MAX).build();
-    built.map_err(|error| match error {
-        regex::Error::CompiledTooBig(_) => "it repeats too much to be compiled".to_owned(),
-        // The last line says what; those before point at a place in the translation.
-        other => {
-            let text = other.to_string();
-            text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
+impl Condition {
+    fn new(source: &str, expect: Expect) -> Result<Self, String> {
+        let regex = RegexBuilder::new(source).size_limit(limits::PATTERN_BYTES_MAX).build();
+        Ok(Self { regex: regex.map_err(|_| TOO_LARGE)?, length: None, expect })
+    }
+
+    fn from_terms(terms: &[Term], expect: Expect, classes: &[String]) -> Result<Self, String> {
+        if let [Term::Start, Term::Repeat { term, min, max }, Term::End] = terms
+            && let Term::Set(set) = **term
+        {
+            let length = *min as usize..=max.map_or(usize::MAX, |max| max as usize);
+            return Ok(Self { length: Some(length), ..Self::new(&format!("^{}*$", classes[set]), expect)? });
         }
-    })
-}
-
-/// The conditions that stand ahead of an anchored pattern, and the pattern without them.
-fn conditions_of(text: &str) -> (Vec<(&str, Wanted)>, String) {
-    let mut conditions = Vec::new();
-    let Some(mut rest) = text.strip_prefix('^') else { return (conditions, text.to_owned()) };
-    while let Some(inner) = rest.strip_prefix("(?=").or_else(|| rest.strip_prefix("(?!")) {
-        let Some(end) = depth_zero(inner, ')') else { break };
-        let wanted = if rest.starts_with("(?=") { Wanted::Match } else { Wanted::NoMatch };
-        conditions.push((&inner[..end], wanted));
-        rest = &inner[end + 1..];
+        let mut source = String::new();
+        terms.iter().try_for_each(|term| write(term, classes, &mut source))?;
+        Self::new(&source, expect)
     }
-    // Conditions of one alternative do not hold for the others.
-    if conditions.is_empty() || depth_zero(rest, '|').is_some() {
-        return (Vec::new(), text.to_owned());
+
+    fn holds(&self, text: &str) -> bool {
+        let fits = self.length.as_ref().is_none_or(|length| length.contains(&text.chars().count()));
+        (fits && self.regex.is_match(text)) == (self.expect == Expect::Match)
     }
-    (conditions, format!("^{rest}"))
 }
 
-/// Where `wanted` first stands outside groups and classes.
-fn depth_zero(text: &str, wanted: char) -> Option<usize> {
-    let (mut depth, mut in_class, mut escaped) = (0_usize, false, false);
-    for (at, letter) in text.char_indices() {
-        if escaped {
-            escaped = false;
-            continue;
-        }
-        match letter {
-            '\\' => escaped = true,
-            ']' => in_class = false,
-            _ if in_class => {}
-            '[' => in_class = true,
-            _ if letter == wanted && depth == 0 => return Some(at),
-            '(' => depth += 1,
-            ')' => depth = depth.checked_sub(1)?,
-            _ => {}
-        }
+fn compile(text: &str) -> Result<(Vec<Condition>, Alphabet), String> {
+    let parsed = parse::parse(text)?;
+    let (alphabet, classes) = Alphabet::new(&parsed.sets, parsed.unit).ok_or(TOO_LARGE)?;
+    let conditions = split_lookaheads(sequence(parsed.alternatives)).into_iter();
+    let conditions = conditions.map(|(terms, expect)| Condition::from_terms(&terms, expect, &classes));
+    Ok((conditions.collect::<Result<_, _>>()?, alphabet))
+}
+
+/// Alternatives as one sequence of terms.
+fn sequence(mut alternatives: Vec<Sequence>) -> Sequence {
+    if alternatives.len() == 1 { alternatives.remove(0) } else { vec![Term::Group(alternatives)] }
+}
+
+/// Splits off the look-aheads that apply at the start of the text.
+fn split_lookaheads(mut terms: Sequence) -> Vec<(Sequence, Expect)> {
+    let leading = terms.iter().take_while(|term| matches!(term, Term::Start | Term::Lookahead(..))).count();
+    if !terms[..leading].iter().any(|term| matches!(term, Term::Start)) {
+        return vec![(terms, Expect::Match)];
     }
-    None
-}
-
-/// The pattern in the words of the engine.
-fn translated(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 16);
-    let mut letters = text.chars().peekable();
-    let mut in_class = false;
-    while let Some(letter) = letters.next() {
-        match letter {
-            '\\' => escape(&mut letters, in_class, &mut out),
-            ']' if in_class => {
-                in_class = false;
-                out.push(']');
-            }
-            // The engine has classes in classes, and operators between them.
-            '[' | '&' | '~' if in_class => out.extend(['\\', letter]),
-            '-' if in_class && letters.peek() == Some(&'-') => out.push_str("\\-"),
-            _ if in_class => out.push(letter),
-            '[' => in_class = class(&mut letters, &mut out),
-            '.' => out.push_str(r"[^\n\r\u{2028}\u{2029}]"),
-            '{' => {
-                let ahead: String = letters.clone().take_while(|letter| *letter != '}').collect();
-                if counts(&ahead) {
-                    letters.by_ref().take(ahead.len() + 1).for_each(drop);
-                    out.extend(["{", &ahead, "}"]);
-                } else {
-                    out.push_str("\\{");
-                }
-            }
-            '}' => out.push_str("\\}"),
-            _ => out.push(letter),
-        }
-    }
-    out
-}
-
-/// Whether `3`, `3,` or `3,5` stands between braces.
-fn counts(text: &str) -> bool {
-    let (least, most) = text.split_once(',').unwrap_or((text, ""));
-    !least.is_empty() && least.bytes().chain(most.bytes()).all(|letter| letter.is_ascii_digit())
-}
-
-/// Begins a class; `false` for those that end at once: `[]` is nothing, `[^]` anything.
-fn class(letters: &mut Peekable<Chars<'_>>, out: &mut String) -> bool {
-    let is_negated = letters.next_if_eq(&'^').is_some();
-    if letters.next_if_eq(&']').is_some() {
-        out.push_str(if is_negated { r"[\s\S]" } else { r"[^\s\S]" });
-        return false;
-    }
-    out.push_str(if is_negated { "[^" } else { "[" });
-    true
-}
-
-fn escape(letters: &mut Peekable<Chars<'_>>, in_class: bool, out: &mut String) {
-    let Some(letter) = letters.next() else { return out.push('\\') };
-    let known = match (letter, in_class) {
-        ('d', false) => "[0-9]",
-        ('d', true) => "0-9",
-        ('D', _) => "[^0-9]",
-        ('w', false) => "[0-9A-Za-z_]",
-        ('w', true) => "0-9A-Za-z_",
-        ('W', _) => "[^0-9A-Za-z_]",
-        ('b', false) => r"(?-u:\b)",
-        ('b', true) => r"\x08",
-        ('0', _) => r"\x00",
-        ('<', _) => "<",
-        ('>', _) => ">",
-        _ => "",
+    let anchored = |terms: Sequence| -> Sequence {
+        [Term::Start].into_iter().chain(terms.into_iter().skip_while(|term| matches!(term, Term::Start))).collect()
     };
-    if !known.is_empty() {
-        return out.push_str(known);
+    let rest = terms.split_off(leading);
+    let lookaheads = terms.into_iter().filter_map(|term| match term {
+        Term::Lookahead(alternatives, expect) => Some((anchored(sequence(alternatives)), expect)),
+        _ => None,
+    });
+    lookaheads.chain([(anchored(rest), Expect::Match)]).collect()
+}
+
+/// Writes a term in the syntax of the `regex` crate.
+fn write(term: &Term, classes: &[String], out: &mut String) -> Result<(), String> {
+    if out.len() > limits::PATTERN_BYTES_MAX {
+        return Err(TOO_LARGE.to_owned());
     }
-    // Digits refer back, which the engine refuses in its own words; letters without a meaning are themselves.
-    let has_meaning = letter.is_ascii() && (!letter.is_ascii_alphabetic() || "sSBtnrfvxupPk".contains(letter));
-    if has_meaning {
-        out.push('\\');
+    match term {
+        Term::Start => out.push('^'),
+        Term::End => out.push('$'),
+        Term::WordBoundary => out.push_str(r"(?-u:\b)"),
+        Term::NotWordBoundary => out.push_str(r"(?-u:\B)"),
+        Term::Set(set) => out.push_str(&classes[*set]),
+        Term::Group(alternatives) => {
+            for (index, terms) in alternatives.iter().enumerate() {
+                out.push_str(if index == 0 { "(?:" } else { "|" });
+                terms.iter().try_for_each(|term| write(term, classes, out))?;
+            }
+            out.push(')');
+        }
+        Term::Repeat { term, min, max } => {
+            write(term, classes, out)?;
+            // Writing to a String cannot fail.
+            let _ = write!(out, "{{{min},{}}}", max.map(|max| max.to_string()).unwrap_or_default());
+        }
+        Term::Lookahead(..) => return Err("look-ahead is supported only directly after a leading ^".to_owned()),
     }
-    out.push(letter);
+    Ok(())
 }
 
 #[cfg(test)]
@@ -189,32 +179,52 @@ mod tests {
     }
 
     #[test]
-    fn patterns_mean_what_they_mean_in_javascript() {
-        check("b+", &["abc"], &["ac"]);
-        check(r"^\d+$", &["12"], &["\u{663}", "1\n"]);
-        check(r"^[\w.-]+@[\w-]+\.\w{2,}$", &["a.b-c@d.ef"], &["a@b", "ä@b.de"]);
-        check(r"^\/a\-b\_c$", &["/a-b_c"], &[]);
-        check("^{a}$", &["{a}"], &["a"]);
-        check("^a{2}$", &["aa"], &["a{2}"]);
-        check(r"^[[&&~]+$", &["[&~"], &["a"]);
-        check(r"^[^]$", &["\n"], &["ab"]);
-        check("^[]$", &[], &["", "a"]);
-        check("^.$", &["a"], &["\r", "\u{2028}"]);
-        check(r"^\u00e9$", &["é"], &["e"]);
-        check(r"\bcat\b", &["a cat!"], &["cats"]);
+    fn length_bounds_compile_and_count_characters() {
+        for (pattern, most) in [
+            ("^.{1,1000}$", 1_000),
+            (r"^[\s\S]{1,1000000}$", 1_000_000),
+            (r"^[\p{L} ]{1,5000}$", 5_000),
+            (r"^\p{L}[\p{L}\p{N} ]{0,4095}$", 4_096),
+            (r"^(.|\n){1,10000}$", 10_000),
+            (r"^(?=.{1,65535}$)\S.*$", 65_535),
+        ] {
+            check(pattern, &["a", &"é".repeat(most)], &["", &"é".repeat(most + 1)]);
+        }
     }
 
     #[test]
-    fn conditions_ahead_are_met_all_at_once() {
-        let password = r"^(?=.*[a-z])(?=.*\d)(?!admin|root)[^)]{4,}$";
-        check(password, &["ab1c", "1234a"], &["abcd", "1234", "a1", "admin1", "root22"]);
+    fn extensions_of_release_0_1_0_keep_their_meaning() {
+        for (pattern, matching, other) in [
+            ("(?i)^abc$", "aBc", "abd"),
+            ("^(?P<n>a)+$", "aa", "b"),
+            ("^a++$", "aa", "b"),
+            ("^a{2}{2}$", "aaaa", "aa"),
+            (r"^(?=.*\d)(?i:a).$", "A1", "Ab"),
+        ] {
+            check(pattern, &[matching], &[other]);
+            assert!(Pattern::read(pattern).unwrap().nonstandard().is_some(), "{pattern}");
+        }
+        check(r"^\pL\x{41}[\p{Greek}]$", &["éAβ"], &["1Aβ"]);
     }
 
     #[test]
-    fn what_no_linear_engine_has_is_refused_with_its_reason() {
-        for pattern in [r"(a)\1", "a(?=b)", "(?<!a)b", "^(?=a)ab|cd$", "(", "[a", "a{1000}{1000}{1000}"] {
-            let reason = Pattern::read(pattern).unwrap_err();
-            assert!(!reason.is_empty() && !reason.contains('\n'), "{pattern}: {reason}");
+    fn unsupported_patterns_are_rejected_with_a_reason() {
+        let nested = "(".repeat(10_000);
+        for (pattern, reason) in [
+            (r"(a)\1", "back-reference"),
+            (r"(?<n>a)\k<n>", "back-reference"),
+            ("a(?=b)", "look-ahead"),
+            ("^(?=a)ab|cd$", "look-ahead"),
+            ("(?<!a)b", "look-behind"),
+            ("(", "not closed"),
+            ("[a", "not closed"),
+            ("[b-a]", "out of order"),
+            (r"\p{Nonsense}", "Nonsense"),
+            ("(?:(?:a{1000}){1000}){1000}", "too large"),
+            (nested.as_str(), "nested"),
+        ] {
+            let found = Pattern::read(pattern).unwrap_err();
+            assert!(found.contains(reason) && !found.contains('\n'), "{pattern}: {found}");
         }
     }
 }

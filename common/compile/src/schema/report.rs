@@ -11,7 +11,7 @@ use sluice_model::limits;
 
 use super::{
     judge::Judge,
-    node::{Dependency, Edge, Node, NodeId, Others, Rule},
+    node::{Container, Dependency, Edge, Node, NodeId, Others, Rule},
     tape::{Entry, TYPES, quoted},
 };
 use crate::java_order::in_java_order;
@@ -67,6 +67,10 @@ impl Report<'_> {
             match rule {
                 Rule::UnknownFormat(name) => self.note(format!("format attribute \"{name}\" not supported")),
                 Rule::Dependencies(dependencies) => self.dependencies(dependencies, at, depth),
+                Rule::Conditional { condition, then, otherwise } => {
+                    let branch = if self.judge.holds(*condition, at, depth + 1) { then } else { otherwise };
+                    branch.iter().for_each(|branch| self.value(*branch, at, depth + 1));
+                }
                 _ if self.judge.obeys(rule, at, depth) => {}
                 _ => self.error(self.words(rule, at, depth)),
             }
@@ -211,6 +215,19 @@ impl Report<'_> {
             }
             Rule::MinItems(least) => {
                 format!("array is too short: must have at least {least} elements but instance has {count} elements")
+            }
+            Rule::Contains { min, max: None, .. } => {
+                format!("array must contain at least {min} elements that match the schema of contains")
+            }
+            Rule::Contains { min, max: Some(max), .. } => {
+                format!("array must contain {min} to {max} elements that match the schema of contains")
+            }
+            Rule::PropertyNames(_) => "object has property names which are not allowed by propertyNames".to_owned(),
+            Rule::Unevaluated { container: Container::Array, .. } => {
+                "array has elements which are not allowed by unevaluatedItems".to_owned()
+            }
+            Rule::Unevaluated { container: Container::Object, .. } => {
+                "object has properties which are not allowed by unevaluatedProperties".to_owned()
             }
             Rule::UniqueItems => "array must not contain duplicate elements".to_owned(),
             Rule::MaxProperties(most) => {

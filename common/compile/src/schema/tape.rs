@@ -23,10 +23,10 @@ pub(super) const TYPES: [(&str, u8); 7] = [
 pub(super) const ARRAY: u8 = 1;
 const BOOLEAN: u8 = 1 << 1;
 pub(super) const INTEGER: u8 = 1 << 2;
-const NULL: u8 = 1 << 3;
+pub(super) const NULL: u8 = 1 << 3;
 pub(super) const NUMBER: u8 = 1 << 4;
 pub(super) const OBJECT: u8 = 1 << 5;
-const STRING: u8 = 1 << 6;
+pub(super) const STRING: u8 = 1 << 6;
 
 /// Whole numbers beyond 64 bits are doubles here and cannot be told from other ones: they are both.
 const LARGE: f64 = 18_446_744_073_709_551_616.0;
@@ -80,6 +80,13 @@ impl<'a> Tape<'a> {
             Err(_) if tape.is_full => Err(Unread::TooMany),
             Err(_) => Err(Unread::Malformed),
         }
+    }
+
+    /// Flattens a value that is already parsed.
+    pub(super) fn from_value(value: &'a serde_json::Value) -> Result<Self, Unread> {
+        let mut tape = Self::default();
+        Writer(&mut tape).deserialize(value).map_err(|_| Unread::TooMany)?;
+        Ok(tape)
     }
 
     /// The same, independent of its text.
@@ -170,6 +177,13 @@ impl<'a> Tape<'a> {
         let mut members: Vec<_> = self.members(at).collect();
         members.sort_by(|left, right| left.0.cmp(right.0));
         members
+    }
+
+    /// Whether any object has the same name twice.
+    pub(super) fn has_repeated_name(&self) -> bool {
+        let mut objects =
+            (0..self.entries.len()).filter(|at| matches!(self.entries[*at], Entry::Object { count: 2.., .. }));
+        objects.any(|at| self.sorted_members(at).windows(2).any(|pair| pair[0].0 == pair[1].0))
     }
 
     /// A number that equal values have in common.

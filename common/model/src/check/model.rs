@@ -11,6 +11,33 @@ pub const BUILT_IN: [(&str, &str); 2] = [
     ("Error", r#"{"title":"Error Schema","type":"object","properties":{"message":{"type":"string"}}}"#),
 ];
 
+/// Whether a keyword of a schema only documents or organizes it, and so does not affect which values are valid.
+pub fn is_annotation(keyword: &str) -> bool {
+    const ANNOTATIONS: [&str; 20] = [
+        "$anchor",
+        "$comment",
+        "$defs",
+        "$dynamicAnchor",
+        "$id",
+        "$recursiveAnchor",
+        "$schema",
+        "$vocabulary",
+        "contentMediaType",
+        "default",
+        "definitions",
+        "deprecated",
+        "description",
+        "example",
+        "examples",
+        "externalDocs",
+        "id",
+        "title",
+        "writeOnly",
+        "xml",
+    ];
+    ANNOTATIONS.contains(&keyword) || (keyword.starts_with("x-") && keyword != "x-nullable")
+}
+
 /// Checks a model. AWS: CreateModel; a name is letters and digits.
 pub fn check(model: &Model) -> Diagnostics {
     let mut checker = Checker::of_level(model.level);

@@ -1,0 +1,133 @@
+//! Converts a request body that is not JSON to the JSON value that its schema describes, as OpenAPI defines it.
+//!
+//! A form is an object. Its fields are text, so each takes the first reading that its schema accepts: a string, a JSON value, or
+//! a list of either. Any other body is one string.
+
+use std::collections::BTreeMap;
+
+use ahash::AHashSet;
+use serde_json::{Map, Value};
+
+use super::{
+    form::{self, Field},
+    judge::Judge,
+    node::{Members, Node, NodeId, Others},
+    tape::{Tape, Unread},
+};
+
+/// The longest field that is read as a comma-separated list.
+const SEPARATED_BYTES_MAX: usize = 64 * 1024;
+
+/// The longest field, with its repetitions, that is read as JSON. Parsed JSON takes many times the memory of its text.
+const JSON_BYTES_MAX: usize = 1024 * 1024;
+
+/// How a request body is encoded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BodyFormat {
+    /// A JSON document.
+    Json,
+    /// `application/x-www-form-urlencoded`.
+    UrlEncoded,
+    /// `multipart/form-data`, with its boundary.
+    Multipart(Box<str>),
+    /// Text or binary data.
+    Raw,
+}
+
+/// Returns the value of a body, or `None` if the body is to be parsed as JSON.
+pub(super) fn decode(nodes: &[Node], root: NodeId, format: &BodyFormat, body: &[u8]) -> Result<Option<Value>, Unread> {
+    let fields = match format {
+        BodyFormat::Json => return Ok(None),
+        // `curl -d` sends JSON under this type. A form encoder would have escaped the bracket.
+        BodyFormat::UrlEncoded if matches!(body.trim_ascii_start().first(), Some(b'{' | b'[')) => return Ok(None),
+        BodyFormat::UrlEncoded => form::url_encoded(body)?,
+        BodyFormat::Multipart(boundary) => form::multipart(body, boundary)?,
+        BodyFormat::Raw => return Ok(Some(Value::String(form::string_of(body)))),
+    };
+    let mut by_name: BTreeMap<String, Vec<Field>> = BTreeMap::new();
+    for mut field in fields {
+        by_name.entry(std::mem::take(&mut field.name)).or_default().push(field);
+    }
+    let members = members_in_place(nodes, root);
+    let mut object = Map::new();
+    for (name, fields) in by_name {
+        let value = best_reading(nodes, &field_schemas(&members, &name), &fields)?;
+        object.insert(name, value);
+    }
+    Ok(Some(Value::Object(object)))
+}
+
+/// The properties of a schema and of all subschemas that apply to the same value.
+fn members_in_place(nodes: &[Node], root: NodeId) -> Vec<&Members> {
+    let (mut seen, mut pending, mut found) = (AHashSet::new(), vec![root], Vec::new());
+    while let Some(id) = pending.pop() {
+        if seen.insert(id) {
+            let node = &nodes[id as usize];
+            found.extend(node.members.as_deref());
+            pending.extend(node.in_place());
+        }
+    }
+    found
+}
+
+fn field_schemas(members: &[&Members], name: &str) -> Vec<NodeId> {
+    let schema = |members: &&Members| {
+        let matching = || members.matching.iter().find(|(pattern, _)| pattern.matches(name)).map(|(_, schema)| *schema);
+        let other = || if let Others::Schema(schema) = members.others { Some(schema) } else { None };
+        members.named(name).or_else(matching).or_else(other)
+    };
+    members.iter().filter_map(schema).collect()
+}
+
+/// Picks the first reading that the most schemas accept. If none is accepted, one of the right type gives the clearest error.
+fn best_reading(nodes: &[Node], schemas: &[NodeId], fields: &[Field]) -> Result<Value, Unread> {
+    let bytes = fields.iter().map(|field| field.value.len()).sum();
+    let mut best: Option<((usize, usize), Value)> = None;
+    for reading in readings(fields, bytes) {
+        let tape = Tape::from_value(&reading)?;
+        let judge = Judge::new(nodes, &tape, bytes);
+        let accepting = judge.count(schemas, 0, 0);
+        if judge.is_spent() {
+            return Err(Unread::TooMany);
+        }
+        if accepting == schemas.len() {
+            return Ok(reading);
+        }
+        let of_type = schemas.iter().filter(|schema| nodes[**schema as usize].types & tape.types(0) != 0).count();
+        if best.as_ref().is_none_or(|(score, _)| (accepting, of_type) > *score) {
+            best = Some(((accepting, of_type), reading));
+        }
+    }
+    Ok(best.map_or(Value::Null, |(_, reading)| reading))
+}
+
+/// The values that the fields of one name can stand for. A repeated field is always a list.
+fn readings(fields: &[Field], bytes: usize) -> impl Iterator<Item = Value> {
+    let single = if let [field] = fields { Some(field) } else { None };
+    let text = single.filter(|field| !field.is_file).map(|field| field.value.as_str());
+    let strings = move || Some(fields.iter().map(|field| field.value.as_str()).collect::<Value>());
+    let values = move || fields.iter().map(|field| typed(&field.value)).collect::<Option<Value>>();
+    // OpenAPI's `explode: false`.
+    let separated = move || text.filter(|text| text.len() <= SEPARATED_BYTES_MAX).map(|text| text.split(','));
+    (0..6).filter_map(move |reading| match reading {
+        0 => single.map(|field| Value::from(field.value.as_str())),
+        1 | 3 if bytes > JSON_BYTES_MAX => None,
+        1 => typed(&single?.value).filter(|value| text.is_some() || value.is_object() || value.is_array()),
+        2 => strings(),
+        3 => values(),
+        4 => Some(separated()?.collect()),
+        _ => separated()?.map(typed).collect(),
+    })
+}
+
+/// The value of a text that is JSON, or a number, a boolean or an empty field as form encoders write them.
+fn typed(text: &str) -> Option<Value> {
+    let is_any = |words: [&str; 2]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
+    if text.is_empty() {
+        Some(Value::Null)
+    } else if is_any(["true", "on"]) || is_any(["false", "off"]) {
+        Some(Value::Bool(is_any(["true", "on"])))
+    } else {
+        text.parse::<i64>().ok().map(Value::from).or_else(|| serde_json::from_str(text).ok())
+    }
+}

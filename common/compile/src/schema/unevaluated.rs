@@ -1,0 +1,107 @@
+//! `unevaluatedProperties` and `unevaluatedItems`: they apply to the children of a value that no other keyword has evaluated,
+//! in the same schema or in a subschema that the value matches.
+
+use super::{
+    judge::Judge,
+    node::{Container, Dependency, NodeId, Others, Rule},
+    tape::Entry,
+};
+
+/// A property value or an item that no keyword has evaluated yet.
+struct Child<'a> {
+    index: usize,
+    /// `None` for an item.
+    name: Option<&'a str>,
+    at: usize,
+}
+
+/// The state of the search for one value.
+struct Search<'a> {
+    container: Container,
+    /// The schema that has the keyword.
+    owner: NodeId,
+    at: usize,
+    children: Vec<Child<'a>>,
+}
+
+impl Judge<'_> {
+    /// Whether every child of the value at `at` that `owner` does not evaluate matches `schema`.
+    pub(super) fn unevaluated_hold(
+        &self,
+        container: Container,
+        owner: NodeId,
+        schema: NodeId,
+        at: usize,
+        depth: u32,
+    ) -> bool {
+        let children = match (container, self.tape.entry(at)) {
+            (Container::Object, Entry::Object { .. }) => self
+                .tape
+                .members(at)
+                .enumerate()
+                .map(|(index, (name, at))| Child { index, name: Some(name), at })
+                .collect(),
+            (Container::Array, Entry::List { .. }) => {
+                self.tape.items(at).enumerate().map(|(index, at)| Child { index, name: None, at }).collect()
+            }
+            _ => return true,
+        };
+        let mut search = Search { container, owner, at, children };
+        self.remove_evaluated(owner, &mut search, depth);
+        search.children.iter().all(|child| self.holds(schema, child.at, depth + 1))
+    }
+
+    fn remove_evaluated(&self, id: NodeId, search: &mut Search<'_>, depth: u32) {
+        if !self.spend(search.children.len()) {
+            return;
+        }
+        let node = &self.nodes[id as usize];
+        search.children.retain(|child| match child.name {
+            Some(name) => node.members.as_ref().is_none_or(|members| {
+                members.others == Others::Allowed
+                    && members.named(name).is_none()
+                    && !members.matching.iter().any(|(pattern, _)| self.spend(name.len()) && pattern.matches(name))
+            }),
+            None => node.items.as_ref().is_none_or(|items| items.at(child.index) == Others::Allowed),
+        });
+        let at = search.at;
+        let visit = |schema: NodeId, search: &mut Search<'_>| {
+            let holds = self.holds(schema, at, depth + 1);
+            if holds {
+                self.remove_evaluated(schema, search, depth + 1);
+            }
+            holds
+        };
+        for rule in &node.rules {
+            match rule {
+                Rule::AllOf(schemas) | Rule::AnyOf(schemas) | Rule::OneOf(schemas) => {
+                    for schema in schemas {
+                        visit(*schema, search);
+                    }
+                }
+                Rule::Conditional { condition, then, otherwise } => {
+                    let branch = if visit(*condition, search) { then } else { otherwise };
+                    if let Some(branch) = branch {
+                        visit(*branch, search);
+                    }
+                }
+                Rule::Dependencies(dependencies) => {
+                    for (name, dependency) in dependencies {
+                        if let Dependency::Schema(schema) = dependency
+                            && self.has_all(std::slice::from_ref(name), at)
+                        {
+                            visit(*schema, search);
+                        }
+                    }
+                }
+                Rule::Contains { schema, .. } if search.container == Container::Array => {
+                    search.children.retain(|child| !self.holds(*schema, child.at, depth + 1));
+                }
+                Rule::Unevaluated { container, .. } if *container == search.container && id != search.owner => {
+                    search.children.clear();
+                }
+                _ => {}
+            }
+        }
+    }
+}
