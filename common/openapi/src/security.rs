@@ -124,9 +124,10 @@ impl Schemes {
             let overrides_default = operation.field(AUTH).is_some() && operation.field("security").is_none();
             match auth.keyword("type").as_deref() {
                 Some("AWS_IAM") => {
-                    if let Some(name) = asked.authorizer_id.take() {
-                        let message = format!("type AWS_IAM replaces the authorizer `{name}`, which is not called");
-                        auth.warn("auth-conflict", message, "remove one of them");
+                    if let Some(name) = asked.authorizer_id.take().filter(|_| !overrides_default) {
+                        let message =
+                            format!("AWS_IAM and `{name}` are both required, but a method can enforce only one");
+                        auth.error("security-conflict", message, "remove one of them");
                     }
                     asked = Authorization { kind: "AWS_IAM", scopes: Vec::new(), ..asked };
                 }
@@ -162,7 +163,10 @@ impl Schemes {
     fn require(&self, name: &str, scopes: &Node<'_>, requirement: &Node<'_>, asked: &mut Authorization) {
         match self.schemes.get(name) {
             Some(Scheme::ApiKey) => asked.is_key_required = true,
-            Some(Scheme::Iam) => asked.kind = "AWS_IAM",
+            Some(Scheme::Iam) => {
+                (asked.kind, asked.authorizer_id) = ("AWS_IAM", None);
+                asked.scopes.clear();
+            }
             Some(Scheme::Authorizer(kind)) => {
                 asked.kind = kind;
                 asked.authorizer_id = Some(name.to_owned());

@@ -62,15 +62,24 @@ fn none_opens_a_method_only_where_nothing_else_protects_it() {
         ("security: [{login: [], key: []}]", "x-amazon-apigateway-auth: {type: NONE}", ("NONE", true, "")),
         ("x-amazon-apigateway-auth: {type: NONE}", "security: [{iam: []}]", ("AWS_IAM", false, "auth-conflict")),
         ("", "security: [{login: []}], x-amazon-apigateway-auth: {type: none}", ("CUSTOM", false, "auth-conflict")),
-        ("", "security: [{login: []}], x-amazon-apigateway-auth: {type: AWS_IAM}", ("AWS_IAM", false, "auth-conflict")),
+        ("security: [{login: []}]", "x-amazon-apigateway-auth: {type: AWS_IAM}", ("AWS_IAM", false, "")),
+        ("", "security: [{login: []}, {iam: []}]", ("AWS_IAM", false, "security-alternatives")),
     ] {
         let api = import(&format!("{root}\npaths: {{/a: {{get: {{{operation}}}}}}}{SCHEMES}")).unwrap();
         let method = &api.methods[0];
         let found = (method.authorization_type(), method.api_key_required(), &*codes(&api.warnings));
         assert_eq!(found, expected, "{root} / {operation}");
     }
-    let both = import(&format!("paths: {{/a: {{get: {{security: [{{login: [], iam: []}}]}}}}}}{SCHEMES}"));
-    assert_eq!(codes(&both.unwrap_err()), "security-conflict authorizer-unused");
+}
+
+#[test]
+fn requiring_an_authorizer_and_iam_is_an_error() {
+    for operation in
+        ["security: [{login: [], iam: []}]", "security: [{login: []}], x-amazon-apigateway-auth: {type: AWS_IAM}"]
+    {
+        let errors = import(&format!("paths: {{/a: {{get: {{{operation}}}}}}}{SCHEMES}")).unwrap_err();
+        assert_eq!(codes(&errors), "security-conflict", "{operation}");
+    }
 }
 
 #[test]
