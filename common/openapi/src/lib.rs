@@ -27,6 +27,7 @@ mod schema;
 mod security;
 pub mod source;
 mod text;
+mod unchecked_parameters;
 mod write;
 
 use serde_json::Value;

@@ -16,6 +16,7 @@ use crate::{
     request_validator::Validators,
     response,
     security::{Authorization, Schemes},
+    unchecked_parameters,
 };
 
 /// What every operation of a file has in common.
@@ -42,6 +43,9 @@ impl Operations<'_> {
         let parameters = Parameters::read(path, item, operation);
         let request_validator_id = self.validators.of_operation(operation);
         let is_validated = self.validators.validates_body(request_validator_id.as_deref());
+        if self.validators.validates_parameters(request_validator_id.as_deref()) {
+            unchecked_parameters::warn(item, operation);
+        }
         let is_openapi3 = operation.document.dialect == Dialect::OpenApi3;
         let body = is_openapi3.then(|| operation.resolved_field("requestBody")).flatten();
         body.iter().for_each(|body| fields::REQUEST_BODY.check(body));

@@ -48,6 +48,11 @@ impl Validators {
         self.documents.iter().any(|one| Some(one.id.as_str()) == id && one.validate_request_body == Some(true))
     }
 
+    /// Whether the validator with this ID checks request parameters.
+    pub(crate) fn validates_parameters(&self, id: Option<&str>) -> bool {
+        self.documents.iter().any(|one| Some(one.id.as_str()) == id && one.validate_request_parameters == Some(true))
+    }
+
     fn named_by(&self, node: &Node<'_>) -> Option<String> {
         let field = node.field(USE)?;
         let name = field.as_text()?;
