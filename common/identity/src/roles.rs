@@ -101,6 +101,7 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Config/Get", VIEWER, Runs::Local, SMALL),
     row("/sluice.admin.v1.Config/List", VIEWER, Runs::Local, SMALL),
     row("/sluice.admin.v1.Config/Apply", DEPLOYER, Runs::Leader, CONTENT),
+    row("/sluice.admin.v1.Config/DryRun", VIEWER, Runs::Leader, CONTENT),
     row("/sluice.admin.v1.Config/Export", VIEWER, Runs::Local, SMALL),
     row("/sluice.admin.v1.Apis/Import", DEPLOYER, Runs::Local, AS_IT_COMES),
     row("/sluice.admin.v1.Apis/Export", VIEWER, Runs::Local, SMALL),

@@ -42,7 +42,10 @@ pub(crate) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
     }
     let servers = servers(root);
     servers.iter().for_each(|server| fields::SERVER.check(server));
-    let endpoint = root.field(ENDPOINT).or_else(|| servers.iter().find_map(|server| server.field(ENDPOINT)));
+    // The extension can appear several times; the most restrictive settings apply.
+    let endpoints: Vec<Node<'_>> =
+        std::iter::once(root).chain(&servers).filter_map(|node| node.field(ENDPOINT)).collect();
+    let configurations = endpoints.iter().filter_map(endpoint_configuration);
     let api = RestApi {
         level: LEVEL,
         name: title.unwrap_or_default(),
@@ -51,8 +54,8 @@ pub(crate) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
         api_key_source: root.keyword("x-amazon-apigateway-api-key-source"),
         binary_media_types: root.texts("x-amazon-apigateway-binary-media-types"),
         minimum_compression_size: root.whole("x-amazon-apigateway-minimum-compression-size"),
-        endpoint_configuration: endpoint.as_ref().and_then(endpoint_configuration),
-        disable_execute_api_endpoint: endpoint.as_ref().and_then(|node| node.flag("disableExecuteApiEndpoint")),
+        endpoint_configuration: configurations.min_by_key(|one| !one.types.iter().any(|kind| kind == "PRIVATE")),
+        disable_execute_api_endpoint: endpoints.iter().filter_map(|node| node.flag("disableExecuteApiEndpoint")).max(),
         policy: json_text(root, POLICY),
         documentation: documentation(root),
         root_resource_id: "/".to_owned(),

@@ -170,6 +170,11 @@ impl Schemes {
             Some(Scheme::Authorizer(kind)) => {
                 asked.kind = kind;
                 asked.authorizer_id = Some(name.to_owned());
+                if *kind != COGNITO && scopes.value.as_array().is_some_and(|scopes| !scopes.is_empty()) {
+                    let message =
+                        format!("`{name}` is a Lambda authorizer, so the gateway does not check these scopes");
+                    scopes.warn("scopes-not-enforced", message, "check them in the function");
+                }
                 // Only these authorizers read scopes; OpenAPI wants the list empty elsewhere.
                 let listed = scopes.value.as_array().filter(|_| *kind == COGNITO).into_iter().flatten();
                 asked.scopes = listed.filter_map(|scope| scope.as_str().map(str::to_owned)).collect();

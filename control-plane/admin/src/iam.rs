@@ -14,8 +14,7 @@ use sluice_rpc::admin::iam_server;
 use tonic::{Request, Response, Status};
 
 use crate::{
-    admin::Admin, audit::record_done, call::Call, config::fresh_view, plan::aws_account, read, refused::Refused,
-    replica::Replica,
+    admin::Admin, audit::record_done, call::Call, config::fresh_view, read, refused::Refused, replica::Replica,
 };
 
 /// What ids of temporary access keys begin with. AWS: "IAM identifiers".
@@ -57,7 +56,7 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
         };
         Ok(Response::new(AssumeRoleReply {
             session_token: self.tools.secrets.credentials(&view)?.seal_session(&session),
-            assumed_role_arn: aws_account(&view).session_arn(&session.role_name, &session.role_session_name),
+            assumed_role_arn: read::aws_account(&view).session_arn(&session.role_name, &session.role_session_name),
             access_key_id: session.access_key_id,
             secret_access_key: session.secret_access_key,
             expiration: session.expiration,

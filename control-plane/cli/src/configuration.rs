@@ -167,7 +167,15 @@ async fn apply(
         Commit::Yes => {
             client.call(timeout, ApplyRequest { request_id: session.requests.next(), ..message }, send).await
         }
-        Commit::No => client.read(timeout, ApplyRequest { dry_run: true, ..message }, send).await,
+        Commit::No => {
+            let message = ApplyRequest { dry_run: true, ..message };
+            let dry_run = async |channel, request| config(channel).dry_run(request).await;
+            match client.read(timeout, message.clone(), dry_run).await {
+                // Release 0.1.0 has only the dry run of `Apply`.
+                Err(failure) if failure.code == "unimplemented" => client.read(timeout, message, send).await,
+                reply => reply,
+            }
+        }
     };
     reply.map_err(explain_if_unsupported)
 }

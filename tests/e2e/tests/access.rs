@@ -31,6 +31,9 @@ async fn each_role_may_do_what_it_is_for_at_every_node() {
     let key = deployer.json(&["key", "create", "alice"]);
     let api = fixture::import(&deployer, &file, &[]);
     drop(deployer.json(&["api", "deploy", &api, "--stage", "prod", "--wait=false"]));
+    let guess = cluster.folder().join("guess.yaml");
+    fs::write(&guess, "{kind: ApiKey, name: alice, spec: {value: a-wrong-guess-0123456789}}").unwrap();
+    let guess = guess.to_str().unwrap();
     for index in 0..3 {
         let [viewer, deployer, admin] =
             ["viewer", "deployer", "admin"].map(|role| cluster.cli_at(index, &format!("{role}.token")));
@@ -39,6 +42,8 @@ async fn each_role_may_do_what_it_is_for_at_every_node() {
                 drop(cli.json(reads));
             }
         }
+        assert_eq!(viewer.json(&["diff", "-f", guess])["items"][0]["effect"], "unchanged");
+        denied(&viewer, "deployer", &["apply", "-f", guess]);
         denied(&viewer, "deployer", &["key", "create", "bob"]);
         denied(&viewer, "deployer", &["api", "delete", &api, "--yes"]);
         for cli in [&viewer, &deployer] {

@@ -31,6 +31,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
         &[
             "admin.v1.Config/Get",
             "admin.v1.Config/List",
+            "admin.v1.Config/DryRun",
             "admin.v1.Config/Export",
             "admin.v1.Apis/Export",
             "admin.v1.Apis/ListRoutes",
@@ -152,6 +153,7 @@ const LARGE: &[(&str, usize)] = &[
     ("/sluice.admin.v1.Apis/TestMethod", 1024 * 1024),
     ("/sluice.admin.v1.Config/Apply", 64 * 1024 * 1024 + 64 * 1024),
     ("/sluice.admin.v1.Config/Change", 64 * 1024 * 1024 + 64 * 1024),
+    ("/sluice.admin.v1.Config/DryRun", 64 * 1024 * 1024 + 64 * 1024),
     ("/sluice.admin.v1.Fleet/Wait", 1024 * 1024),
     ("/sluice.admin.v1.Functions/Invoke", 1024 * 1024),
     ("/sluice.limit.v1.Coordinator/Settle", 1024 * 1024),

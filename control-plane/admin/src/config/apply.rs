@@ -13,7 +13,7 @@ use crate::{
     audit::Attempted,
     call::Call,
     commit::{Done, How, Intent, OnRace, Place, Weight, barrier, commit},
-    files::{Files, Owner, plan_files},
+    files::{Files, Owner, SecretMode, plan_files},
     functions::variables::mask_differences,
     ids::Ids,
     propose::now_ms,
@@ -28,10 +28,11 @@ pub(super) async fn apply<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
     message: ApplyRequest,
+    secrets: SecretMode,
 ) -> Result<ApplyReply, Refused> {
     let request = admin.request_id(call, &message.request_id, &message)?;
     let ids = Ids::of_request(&call.actor, &request.id);
-    let files = Files { objects: message.objects.into(), owner: Owner::of(message.owner, message.prune)? };
+    let files = Files { objects: message.objects.into(), owner: Owner::of(message.owner, message.prune)?, secrets };
     let objects = files.objects.clone();
     let plan = {
         let (tools, files) = (admin.tools.clone(), files);

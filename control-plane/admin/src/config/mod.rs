@@ -11,6 +11,7 @@ mod replay;
 #[cfg(test)]
 mod tests;
 
+use sluice_identity::{OperatorRole, Role};
 use sluice_proto::admin::{
     ApplyReply, ApplyRequest, ChangeReply, ChangeRequest, ExportReply, ExportRequest, GetReply, GetRequest, ListReply,
     ListRequest,
@@ -21,7 +22,7 @@ use tonic::{Request, Response, Status};
 pub(crate) use change::change;
 pub(crate) use page::{PageToken, fresh_view};
 
-use crate::{admin::Admin, call::Call, replica::Replica};
+use crate::{admin::Admin, call::Call, files::SecretMode, replica::Replica};
 
 #[tonic::async_trait]
 impl<R: Replica> config_server::Config for Admin<R> {
@@ -42,7 +43,15 @@ impl<R: Replica> config_server::Config for Admin<R> {
 
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
         let call = Call::of(&request);
-        Ok(Response::new(apply::apply(self, &call, request.into_inner()).await?))
+        Ok(Response::new(apply::apply(self, &call, request.into_inner(), SecretMode::Compare).await?))
+    }
+
+    async fn dry_run(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
+        let call = Call::of(&request);
+        let is_deployer = matches!(call.role, Role::Operator(role) if role >= OperatorRole::Deployer);
+        let secrets = if is_deployer { SecretMode::Compare } else { SecretMode::Ignore };
+        let message = ApplyRequest { dry_run: true, ..request.into_inner() };
+        Ok(Response::new(apply::apply(self, &call, message, secrets).await?))
     }
 
     async fn export(&self, request: Request<ExportRequest>) -> Result<Response<ExportReply>, Status> {

@@ -1,5 +1,6 @@
 //! Requests: replays, races and lists.
 
+mod diff;
 mod files;
 
 use serde_json::json;

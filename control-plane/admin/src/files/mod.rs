@@ -15,6 +15,7 @@ mod iam;
 mod names;
 mod owner;
 mod rest_api;
+mod secrets;
 mod spec;
 mod stage;
 #[cfg(test)]
@@ -39,6 +40,7 @@ use sluice_state::{Tables, View};
 pub(crate) use diff::Differences;
 pub(crate) use export::{EXPORTED_KINDS, api_spec, exported};
 pub(crate) use owner::Owner;
+pub(crate) use secrets::SecretMode;
 pub(crate) use turn::{Turns, is_turn};
 
 use crate::{
@@ -74,6 +76,7 @@ const ORDER: [&str; 12] = [
 pub(crate) struct Files {
     pub(crate) objects: Arc<[Object]>,
     pub(crate) owner: Option<Owner>,
+    pub(crate) secrets: SecretMode,
 }
 
 /// What applying some files means.
@@ -142,7 +145,7 @@ pub(crate) fn plan_files<T: Tables>(
     stamp: &Stamp,
     files: &Files,
 ) -> Result<FilesPlan, Refused> {
-    let Files { objects, owner } = files;
+    let Files { objects, owner, secrets } = files;
     let order = ordered(objects)?;
     let mut rehearsal = Rehearsal::new(base, stamp);
     let mut names = Names::default();
@@ -153,7 +156,7 @@ pub(crate) fn plan_files<T: Tables>(
         let object = &objects[index];
         ids.turn_to(index);
         let mut planner = Planner { view: View(&rehearsal.draft), tools, ids: &mut *ids, now_ms: stamp.time_ms };
-        let planned = plan_object(&mut planner, object, &names)
+        let planned = plan_object(&mut planner, object, &names, *secrets)
             .and_then(|planned| owned(&planner.view, owner.as_ref(), object, planned))
             .and_then(|planned| play(&mut rehearsal, planned, stamp));
         match planned {
@@ -200,7 +203,28 @@ fn owned<T: Tables>(
     Ok(planned)
 }
 
-fn plan_object<T: Tables>(planner: &mut Planner<'_, T>, object: &Object, names: &Names) -> Result<ObjectPlan, Refused> {
+fn plan_object<T: Tables>(
+    planner: &mut Planner<'_, T>,
+    object: &Object,
+    names: &Names,
+    secrets: SecretMode,
+) -> Result<ObjectPlan, Refused> {
+    if secrets == SecretMode::Compare {
+        return plan_by_kind(planner, object, names, secrets);
+    }
+    let mut object = object.clone();
+    let warnings = secrets::replace_in_object(planner, &mut object);
+    let mut planned = plan_by_kind(planner, &object, names, secrets)?;
+    planned.warnings.extend(warnings);
+    Ok(planned)
+}
+
+fn plan_by_kind<T: Tables>(
+    planner: &mut Planner<'_, T>,
+    object: &Object,
+    names: &Names,
+    secrets: SecretMode,
+) -> Result<ObjectPlan, Refused> {
     if let Some(kind) = iam::kind_of(&object.kind) {
         return iam::plan(planner, kind, object);
     }
@@ -209,7 +233,7 @@ fn plan_object<T: Tables>(planner: &mut Planner<'_, T>, object: &Object, names: 
         "VpcLink" => vpc_link::plan(planner, object),
         "Function" => function::plan(planner, object),
         "Credential" => credential::plan(planner, object),
-        "RestApi" => rest_api::plan(planner, object),
+        "RestApi" => rest_api::plan(planner, object, secrets),
         "ApiKey" => api_key::plan(planner, object),
         "Alarm" => alarm::plan(planner, object, names),
         _ => usage_plan::plan(planner, object, names),

@@ -30,6 +30,7 @@ use crate::{
         Effect, ObjectPlan, diff,
         export::{api_spec, stage_spec},
         names,
+        secrets::{SecretMode, replace_in_methods},
         spec::Spec,
         stage::{self, WantedStage},
     },
@@ -49,7 +50,11 @@ struct Wanted {
 }
 
 /// Plans one API.
-pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> Result<ObjectPlan, Refused> {
+pub(super) fn plan<T: Tables>(
+    planner: &mut Planner<'_, T>,
+    object: &Object,
+    secrets: SecretMode,
+) -> Result<ObjectPlan, Refused> {
     let present_id = names::present(&planner.view, Table::RestApi, "RestApi", &object.name, "name")?;
     let view = &planner.view;
     let api_id = present_id.clone().unwrap_or_else(|| planner.ids.api(|id| read::api_exists(view, id)));
@@ -61,6 +66,9 @@ pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> 
     }
     let owner = Owner { api_id: api_id.clone(), now: seconds(planner.now_ms) };
     let mut contents = settled(contents, present.as_ref(), &owner, planner.ids);
+    if secrets == SecretMode::Ignore {
+        warnings.extend(replace_in_methods(&mut contents, present.as_ref()));
+    }
     let found = contents.check_and_seal(&planner.view, &planner.tools.secrets);
     warnings.extend(found.map_err(|refused| refused.under("spec"))?);
     let parts = Parts::of(contents.entries())?;

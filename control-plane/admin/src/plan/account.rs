@@ -1,17 +1,11 @@
 //! The account: what holds for the whole cluster.
 
-use sluice_model::{AwsAccount, ids::ACCOUNT_ID};
+use sluice_model::ids::ACCOUNT_ID;
 use sluice_proto::model::{Account, ThrottleSettings};
-use sluice_state::{Tables, View};
+use sluice_state::Tables;
 
 use super::{Planned, Planner, checked, newly_closed, planned};
-use crate::{read, refused::Refused};
-
-/// Returns the cluster's account ID and region.
-pub(crate) fn aws_account<T: Tables>(view: &View<T>) -> AwsAccount {
-    let found = read::find::<Account, _>(view, &[ACCOUNT_ID.to_owned()]);
-    found.map(|found| AwsAccount::from_document(&found.document)).unwrap_or_default()
-}
+use crate::refused::Refused;
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces the account, of which there is one.

@@ -10,7 +10,7 @@ use sluice_proto::{
 use sluice_state::{Tables, View};
 
 use super::{
-    Answer, PENDING, Planned, Planner, aws_account, checked, missing, planned, put_row,
+    Answer, PENDING, Planned, Planner, checked, missing, planned, put_row,
     row::encoded,
     seconds,
     stage::{canary_as_stage, no_canary, stage_row, stage_stamped},
@@ -115,7 +115,7 @@ impl<T: Tables> Planner<'_, T> {
 
     /// Checks the access settings of a new deployment, and returns the warnings.
     pub(crate) fn access_warnings(&self, entries: &[Entry]) -> Result<Vec<Diagnostic>, Refused> {
-        let found = check_access(entries, &aws_account(&self.view));
+        let found = check_access(entries, &read::aws_account(&self.view));
         if found.has_errors() { Err(Refused::faults(found.into_messages())) } else { Ok(found.into_messages()) }
     }
 

@@ -7,7 +7,7 @@ use sluice_proto::{
 };
 use sluice_state::Tables;
 
-use super::{Planned, Planner, aws_account, checked, planned, seconds};
+use super::{Planned, Planner, checked, planned, seconds};
 use crate::{
     noun::{Noun, row},
     read,
@@ -31,7 +31,7 @@ impl<T: Tables> Planner<'_, T> {
         let mut found = Diagnostics::new();
         found.absorb(
             "policyDocument",
-            sluice_compile::check_identity_policy(&policy.policy_document, &aws_account(&self.view)),
+            sluice_compile::check_identity_policy(&policy.policy_document, &read::aws_account(&self.view)),
         );
         if found.has_errors() {
             return Err(Refused::faults(found.into_messages()));

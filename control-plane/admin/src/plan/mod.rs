@@ -50,7 +50,6 @@ use crate::{
     secrets::Secrets,
 };
 
-pub(crate) use account::aws_account;
 pub(crate) use api_key::{hex, key_row, without_secrets};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;

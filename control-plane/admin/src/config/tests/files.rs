@@ -54,7 +54,8 @@ async fn two_applies_of_the_same_new_files_at_once_make_them_once() {
 /// What another leader commits of an apply of `objects` that it plans on the state as it is now.
 fn applied_elsewhere(admin: &Admin, objects: Vec<Object>) -> Command {
     let stamp = sluice_proto::raft::Stamp { actor: "other".into(), ..Default::default() };
-    let files = crate::files::Files { objects: objects.into(), owner: None };
+    let files =
+        crate::files::Files { objects: objects.into(), owner: None, secrets: crate::files::SecretMode::Compare };
     let mut ids = crate::ids::Ids::of_request("other", &new_request_id());
     let tables = admin.replica.tables();
     let planned = crate::files::plan_files(&tables, &admin.tools, &mut ids, &stamp, &files).unwrap();
