@@ -1,94 +1,103 @@
-//! Documents to the compiled snapshot that a data node runs.
+//! Compiles configuration documents into the snapshot that a data node serves.
 //!
-//! Promise: what is compiled is complete and typed; what is wrong, or what this release cannot run, is a diagnostic with
-//! the path of its field, and costs only the API it stands in. Nothing here is done per request but lookups, which
-//! allocate nothing. A change costs what changed: methods are taken over from the previous form by the digest of their
-//! document, whole parts by theirs, keys by shard. A panic while a stage is compiled is a diagnostic of that stage.
-//! Absent: files, sockets, clocks; evaluating what was compiled (`sluice-pipeline`, `sluice-integrate`).
+//! The result is complete and typed. An invalid or unsupported setting becomes a diagnostic with a field path, and
+//! affects only its own API. So does a panic while a stage compiles. Requests only perform lookups in the result, and
+//! lookups do not allocate. Compilation is incremental: methods and parts are reused by digest, and API keys by shard.
+//!
+//! The crate does no I/O and reads no clock. `sluice-pipeline` and `sluice-integrate` execute what it compiles.
+//!
+//! Each layer imports only from the layers listed before it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | `hash`, `input` | the 128-bit hash; the encoded rows and entries to compile |
+//! | `routing` | HTTP methods, resource paths and the route index |
+//! | `throttle` | rate limits and the IDs of their token buckets |
+//! | `expression` | mapping expressions, `$context`, stage variables and URI templates |
+//! | `schema` | JSON Schema validation of request bodies |
+//! | `integration` | HTTP, Lambda, AWS service and mock integrations, and their mappings |
+//! | `auth` | authorizers, user pools, IAM identities and resource policies |
+//! | `rest` | one deployment of a REST API: resources, methods, validators and gateway responses |
+//! | `stage` | a deployment combined with a stage's variables, limits, cache and log settings |
+//! | `usage` | API keys and usage plans |
+//! | `snapshot` | all stages, keys and plans at one revision |
 
-mod access_check;
-mod access_log;
-mod api;
-mod authorizer;
-mod backend_path;
-mod caching;
-mod callees;
-mod caught;
-mod compile;
-mod context;
-mod credential;
-mod dot_segment;
-mod execution_log;
-mod function;
-mod gateway_response;
-mod http_proxy;
-mod iam;
-mod java_order;
-mod key;
-mod mapping;
-mod media_range;
-mod method;
-mod mock;
-mod part;
-mod payload;
-mod plan;
-mod redacted_names;
-mod resource_policy;
-mod route;
-mod rows;
+mod auth;
+mod expression;
+mod hash;
+mod input;
+mod integration;
+mod rest;
+mod routing;
 mod schema;
-mod service;
-mod settings;
 mod snapshot;
 mod stage;
-mod template;
-mod uri;
-mod user_pool;
-mod validator;
-mod value;
-mod verb;
-mod vpc_link;
+mod throttle;
+mod usage;
 
-pub use access_check::{check_access, check_identity_policy};
-pub use access_log::{AccessLogFormat, LogPiece, Place};
-pub use api::{CompiledApi, Endpoint, Entry, Exposure, KeySource, compile_entries};
-pub use authorizer::{CompiledAuthorizer, Judge, Shown, TokenIssuers};
-pub use backend_path::backend_path;
-pub use caching::{CacheKey, CacheKeyParameter, Caching, Renewal, Unauthorized};
-pub use callees::{Callees, callees_needed};
-pub use caught::caught;
-pub use compile::{Broken, compile};
-pub use context::{Check, ContextVariable, LogVariable};
-pub use credential::{AccessKey, AccessKeySource, AssumedRole, CompiledCredential, Credentials, Signing};
-pub use dot_segment::has_dot_segment;
-pub use execution_log::{ExecutionLog, ExecutionLogs, LogLevel};
-pub use function::{Deadline, Functions, Invocation, LocalFunction, StagedFunction};
-pub use gateway_response::{CompiledGatewayResponse, GatewayBody};
-pub use http_proxy::{HeaderMapping, HttpProxy, QueryMapping, StagedHttpProxy, TlsPolicy};
-pub use iam::{Identities, Identity, NoSignatory, Signatory, read_policy};
-pub use java_order::in_java_order;
-pub use key::{KeyEntry, KeyId, PlanList};
-pub use mapping::{
-    Mapping, MappingTemplate, Passthrough, ResponseHeader, ResponseMapping, ResponseSource, ResponseTemplate,
+pub use auth::{
+    authorizer::{CompiledAuthorizer, Judge, KeySource, Shown, TokenIssuers},
+    deployment_check::{check_access, check_identity_policy},
+    iam::{Identities, Identity, NoSignatory, Signatory, read_policy},
+    user_pool::{Issuer, UserPools},
 };
-pub use method::{CompiledMethod, Judged, KeyNeed, MethodIntegration, SignatureNeed};
-pub use mock::{Mock, MockAnswer, MockChoice, status_code};
-pub use part::CompiledResource;
-pub use payload::{ContentHandling, Payloads};
-pub use plan::{CompiledPlan, KeyUsage, Throttle, ThrottleId, throttles_of};
-pub use redacted_names::RedactedNames;
-pub use route::{CAPTURES_MAX, Captures, MethodIndex, RouteIndex};
-pub use rows::{Changed, MapRows, RowChange, Rows};
-pub use schema::{BodyFormat, CompiledModel, Unfit, models_needed};
-pub use service::StagedService;
-pub use snapshot::{ApiUnit, Snapshot, StageUnit};
-pub use stage::{CompiledCanary, CompiledIntegration, CompiledStage, CompiledVariant, Route, Staging, Variables};
-pub use uri::{CompiledUri, Origin, Piece, Scheme};
-pub use user_pool::{Issuer, UserPools};
-pub use validator::{RequestCheck, RequiredParameter};
-pub use value::{BodyPath, ValueSource};
-pub use verb::{MethodVerb, Verb};
-pub use vpc_link::{CompiledVpcLink, VpcLinks, link_called};
+pub use expression::{
+    context::{Check, ContextVariable, LogVariable},
+    stage_variables::Variables,
+    uri::{CompiledUri, Origin, Piece, Scheme},
+    value_source::{BodyPath, ValueSource},
+};
+pub use input::{
+    entry::Entry,
+    rows::{Changed, RowChange, Rows},
+};
+pub use integration::{
+    backend_path::backend_path,
+    credential::{AccessKey, AccessKeySource, AssumedRole, CompiledCredential, Credentials, Signing},
+    function::{Deadline, Functions, Invocation, LocalFunction, StagedFunction},
+    http_proxy::{HeaderMapping, HttpProxy, QueryMapping, StagedHttpProxy, TlsPolicy},
+    mapping::{
+        Mapping, MappingTemplate, Passthrough, ResponseHeader, ResponseMapping, ResponseSource, ResponseTemplate,
+    },
+    mock::{Mock, MockAnswer, MockChoice, status_code},
+    payload::{ContentHandling, Payloads},
+    service::StagedService,
+    vpc_link::{CompiledVpcLink, VpcLinks, link_called},
+};
+pub use rest::{
+    api::{CompiledApi, Endpoint, Exposure},
+    cache_key::{CacheKey, CacheKeyParameter},
+    gateway_response::{CompiledGatewayResponse, GatewayBody},
+    method::{CompiledMethod, Judged, KeyNeed, MethodIntegration, SignatureNeed},
+    part::CompiledResource,
+    validator::{RequestCheck, RequiredParameter},
+};
+pub use routing::{
+    dot_segment::has_dot_segment,
+    index::{CAPTURES_MAX, Captures, MethodIndex, RouteIndex},
+    verb::{MethodVerb, Verb},
+};
+pub use schema::{BodyFormat, CompiledModel, Unfit, java_order::in_java_order, models_needed};
+pub use snapshot::{
+    ApiUnit, Snapshot, StageUnit,
+    build::{Broken, compile},
+    catch_panic::caught,
+    map_rows::MapRows,
+    standalone::compile_entries,
+};
+pub use stage::{
+    CompiledCanary, CompiledIntegration, CompiledStage, CompiledVariant, Route, Staging,
+    access_log::{AccessLogFormat, LogPiece, Place},
+    caching::{Caching, Renewal, Unauthorized},
+    callees::{Callees, callees_needed},
+    execution_log::{ExecutionLog, ExecutionLogs, LogLevel},
+    redacted_names::RedactedNames,
+};
+pub use throttle::{Throttle, ThrottleId};
+pub use usage::{
+    api_key::{KeyEntry, KeyId, PlanList},
+    plan::{CompiledPlan, KeyUsage, throttles_of},
+};
 
 /// Code of diagnostics about a defect of this program: compiling panicked.
 pub const COMPILE_PANICKED: &str = "compile-panicked";

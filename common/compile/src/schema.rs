@@ -6,11 +6,13 @@
 mod body;
 mod build;
 mod documents;
+mod evaluator;
 mod form;
 mod format;
-mod judge;
+pub(crate) mod java_order;
 mod keywords;
 mod later_keywords;
+pub(crate) mod media_range;
 mod node;
 mod number;
 mod pattern;
@@ -25,7 +27,7 @@ use sluice_model::{Diagnostics, Digest};
 
 use self::{
     build::Builder,
-    judge::Judge,
+    evaluator::Evaluator,
     node::{Node, NodeId},
     report::{UNREADABLE, report},
     tape::{Tape, Unread},
@@ -116,18 +118,18 @@ impl CompiledModel {
     /// The reason why the body is rejected.
     pub fn validate(&self, format: &BodyFormat, body: &[u8]) -> Result<(), Unfit> {
         let result = self.with_tape(format, body, |tape| {
-            let judge = Judge::new(&self.schemas.nodes, tape, body.len());
-            let holds = judge.holds(self.root, 0, 0);
-            if judge.is_spent() {
+            let evaluator = Evaluator::new(&self.schemas.nodes, tape, body.len());
+            let holds = evaluator.holds(self.root, 0, 0);
+            if evaluator.is_spent() {
                 return Err(Unfit::TooCostly);
             }
-            if holds && judge.is_ambiguous() {
+            if holds && evaluator.is_ambiguous() {
                 return Err(Unfit::Invalid("[object has duplicate property names]".to_owned()));
             }
             if holds {
                 return Ok(());
             }
-            Err(Unfit::Invalid(report(&Judge::new(&self.schemas.nodes, tape, body.len()), self.root, &|_| false)))
+            Err(Unfit::Invalid(report(&Evaluator::new(&self.schemas.nodes, tape, body.len()), self.root, &|_| false)))
         });
         result.map_err(|unread| match unread {
             Unread::Malformed => Unfit::Invalid(UNREADABLE.to_owned()),
@@ -142,7 +144,8 @@ impl CompiledModel {
 
     /// The errors of an invalid body, with `***` for the values in and below properties whose name `is_hidden`.
     pub fn redacted_errors(&self, format: &BodyFormat, body: &[u8], is_hidden: &dyn Fn(&str) -> bool) -> String {
-        let errors = |tape: &Tape<'_>| report(&Judge::new(&self.schemas.nodes, tape, body.len()), self.root, is_hidden);
+        let errors =
+            |tape: &Tape<'_>| report(&Evaluator::new(&self.schemas.nodes, tape, body.len()), self.root, is_hidden);
         self.with_tape(format, body, errors).unwrap_or_else(|_| UNREADABLE.to_owned())
     }
 

@@ -1,4 +1,9 @@
-//! A snapshot: all that a data node serves, at one revision.
+//! A snapshot: everything that a data node serves at one revision.
+
+pub(crate) mod build;
+pub(crate) mod catch_panic;
+pub(crate) mod map_rows;
+pub(crate) mod standalone;
 
 use std::sync::Arc;
 
@@ -6,13 +11,14 @@ use ahash::AHashMap;
 use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
 
 use crate::{
-    callees::Callees,
-    function::LocalFunction,
-    iam::Identities,
-    key::{KeyEntry, KeyId, KeyTable},
-    plan::{CompiledPlan, Throttle, ThrottleId},
-    redacted_names::RedactedNames,
-    stage::CompiledStage,
+    auth::iam::Identities,
+    integration::function::LocalFunction,
+    stage::{CompiledStage, callees::Callees, redacted_names::RedactedNames},
+    throttle::{Throttle, ThrottleId},
+    usage::{
+        api_key::{KeyEntry, KeyId, KeyTable},
+        plan::CompiledPlan,
+    },
 };
 
 /// What a data node serves. Immutable; a request pins one for its life.

@@ -1,4 +1,11 @@
-//! A compiled stage: a deployment under a name, with variables and limits.
+//! A compiled stage: a deployment combined with the stage's variables, limits, cache and log settings.
+
+pub(crate) mod access_log;
+pub(crate) mod caching;
+pub(crate) mod callees;
+pub(crate) mod execution_log;
+pub(crate) mod redacted_names;
+pub(crate) mod settings;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,22 +14,27 @@ use sluice_model::{AwsAccount, Diagnostic, Diagnostics};
 use sluice_proto::model::Stage;
 
 use crate::{
-    access_log::AccessLogFormat,
-    api::{CompiledApi, place_of},
-    authorizer::{CompiledAuthorizer, Judge},
-    caching::{Caching, StageCaching},
-    callees::Callees,
-    execution_log::ExecutionLogs,
-    function::Invocation,
-    http_proxy::HttpProxy,
-    mapping::Mapping,
-    method::{CompiledMethod, MethodIntegration},
-    mock::Mock,
-    plan::{Throttle, ThrottleId, hash128, stage_hash},
-    redacted_names::RedactedNames,
-    route::Captures,
-    settings::{MethodSettings, check_stage},
-    verb::{MethodVerb, Verb},
+    auth::authorizer::{CompiledAuthorizer, Judge},
+    expression::stage_variables::Variables,
+    hash::hash128,
+    integration::{function::Invocation, http_proxy::HttpProxy, mapping::Mapping, mock::Mock},
+    rest::{
+        api::CompiledApi,
+        method::{CompiledMethod, MethodIntegration, method_path},
+    },
+    routing::{
+        index::Captures,
+        verb::{MethodVerb, Verb},
+    },
+    stage::{
+        access_log::AccessLogFormat,
+        caching::{Caching, StageCaching},
+        callees::Callees,
+        execution_log::ExecutionLogs,
+        redacted_names::RedactedNames,
+        settings::{MethodSettings, check_stage},
+    },
+    throttle::{Throttle, ThrottleId, stage_hash},
 };
 
 /// A stage that can be served.
@@ -81,10 +93,6 @@ pub struct CompiledVariant {
     /// By their place in the API; the text is why one cannot be asked.
     authorizers: Box<[Result<Arc<CompiledAuthorizer>, Arc<str>>]>,
 }
-
-/// Variables of a stage, sorted by name.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Variables(Box<[(Box<str>, Box<str>)]>);
 
 /// What a stage adds to a method.
 #[derive(Debug)]
@@ -267,7 +275,7 @@ impl CompiledVariant {
         });
         let methods = methods.collect();
         let authorizers = api.authorizers.iter().map(|authorizer| {
-            let resolved = authorizer.resolve(stage_hash, &variables, callees);
+            let resolved = authorizer.resolve(stage_hash, &variables, callees.for_authorizers());
             resolved.map(Arc::new).map_err(|problem| problem.message.into())
         });
         let authorizers = authorizers.collect();
@@ -307,12 +315,13 @@ impl CompiledVariant {
                 served => served.err(),
             };
             if let Some(mut problem) = problem {
-                problem.at = format!("{}.methodIntegration.{}", place_of(method), problem.at);
+                problem.at = format!("{}.methodIntegration.{}", method_path(method), problem.at);
                 problems.push(problem);
             }
         }
         let hash = stage_hash(&stage.api_id, &stage.stage_name);
-        let authorizers = api.authorizers.iter().map(|authorizer| authorizer.resolve(hash, &variables, callees));
+        let authorizers =
+            api.authorizers.iter().map(|authorizer| authorizer.resolve(hash, &variables, callees.for_authorizers()));
         let problem = |resolved: Result<CompiledAuthorizer, Diagnostic>| match resolved {
             Ok(CompiledAuthorizer { judge: Judge::Function(_, call), name, .. }) => {
                 call.qualifier_warning(|| format!("authorizers[{name:?}].authorizerUri"))
@@ -335,38 +344,19 @@ fn serve(method: &CompiledMethod, variables: &Variables, callees: &Callees) -> R
         MethodIntegration::StagedHttp(mapping, staged) => {
             CompiledIntegration::Http(mapping.clone(), Arc::new(staged.resolve(variables, links)?))
         }
-        MethodIntegration::Function(staged) => {
-            CompiledIntegration::Function(Arc::new(staged.resolve(variables, callees)?))
-        }
-        MethodIntegration::MappedFunction(mapping, staged) => {
-            CompiledIntegration::MappedFunction(mapping.clone(), Arc::new(staged.resolve(variables, callees)?))
-        }
+        MethodIntegration::Function(staged) => CompiledIntegration::Function(Arc::new(staged.resolve(
+            variables,
+            &callees.functions,
+            &callees.credentials,
+        )?)),
+        MethodIntegration::MappedFunction(mapping, staged) => CompiledIntegration::MappedFunction(
+            mapping.clone(),
+            Arc::new(staged.resolve(variables, &callees.functions, &callees.credentials)?),
+        ),
         MethodIntegration::Service(mapping, staged) => {
             CompiledIntegration::Http(mapping.clone(), Arc::new(staged.resolve(variables, &callees.credentials)?))
         }
         MethodIntegration::Mock(mock) => CompiledIntegration::Mock(mock.clone()),
         MethodIntegration::MappedMock(mapping) => CompiledIntegration::MappedMock(mapping.clone()),
     })
-}
-
-impl Variables {
-    /// Returns the value of a variable.
-    pub fn get(&self, name: &str) -> Option<&str> {
-        let at = self.0.binary_search_by(|(known, _)| (**known).cmp(name)).ok()?;
-        Some(&self.0[at].1)
-    }
-
-    /// Returns all, sorted by name.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (&**name, &**value))
-    }
-}
-
-impl<'a> FromIterator<(&'a String, &'a String)> for Variables {
-    fn from_iter<I: IntoIterator<Item = (&'a String, &'a String)>>(variables: I) -> Self {
-        let mut list: Vec<(Box<str>, Box<str>)> =
-            variables.into_iter().map(|(name, value)| (name.as_str().into(), value.as_str().into())).collect();
-        list.sort();
-        Self(list.into())
-    }
 }

@@ -9,7 +9,7 @@ use sluice_integrate::RequestBody;
 
 const KEY: &str = "enabled-key-000000000";
 /// Every variable that AWS documents.
-const VARIABLES: &str = include_str!("../../../common/compile/src/access_log/variables.txt");
+const VARIABLES: &str = include_str!("../../../common/compile/src/stage/access_log/variables.txt");
 
 fn rig(format: &str) -> Rig {
     let api = Api::new("pets").keyed_method("GET", "/pets/{id}", mock("200", "pet")).method(

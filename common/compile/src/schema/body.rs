@@ -9,8 +9,8 @@ use ahash::AHashSet;
 use serde_json::{Map, Value};
 
 use super::{
+    evaluator::Evaluator,
     form::{self, Field},
-    judge::Judge,
     node::{Members, Node, NodeId, Others},
     tape::{Tape, Unread},
 };
@@ -85,9 +85,9 @@ fn best_reading(nodes: &[Node], schemas: &[NodeId], fields: &[Field]) -> Result<
     let mut best: Option<((usize, usize), Value)> = None;
     for reading in readings(fields, bytes) {
         let tape = Tape::from_value(&reading)?;
-        let judge = Judge::new(nodes, &tape, bytes);
-        let accepting = judge.count(schemas, 0, 0);
-        if judge.is_spent() {
+        let evaluator = Evaluator::new(nodes, &tape, bytes);
+        let accepting = evaluator.count(schemas, 0, 0);
+        if evaluator.is_spent() {
             return Err(Unread::TooMany);
         }
         if accepting == schemas.len() {

@@ -14,7 +14,10 @@ use sluice_proto::{
     raft::Table,
 };
 
-use crate::{api::Entry, method::check_level, part::Contents};
+use crate::input::{
+    entry::{Contents, Entry},
+    level::check_level,
+};
 
 /// Where the models of an API are.
 pub(crate) struct ModelTable<'a, 'c> {

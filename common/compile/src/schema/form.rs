@@ -5,7 +5,7 @@ use percent_encoding::percent_decode;
 use sluice_model::limits;
 
 use super::tape::Unread;
-use crate::media_range::parameter;
+use crate::schema::media_range::parameter;
 
 /// One field of a form. A name can occur several times.
 pub(super) struct Field {

@@ -10,11 +10,11 @@ use std::fmt::Write as _;
 use sluice_model::limits;
 
 use super::{
-    judge::Judge,
+    evaluator::Evaluator,
     node::{Container, Dependency, Edge, Node, NodeId, Others, Rule},
     tape::{Entry, TYPES, quoted},
 };
-use crate::java_order::in_java_order;
+use crate::schema::java_order::in_java_order;
 
 /// What AWS says of a body that is no JSON, or none at all.
 pub(super) const UNREADABLE: &str = "[Unknown error parsing request body]";
@@ -22,15 +22,16 @@ pub(super) const UNREADABLE: &str = "[Unknown error parsing request body]";
 /// What stands for a value that is not to be told.
 const HIDDEN: &str = "***";
 
-/// What is wrong with the body of `judge`, which does not have the schema `root`; values of members whose names `is_hidden` are not told.
-pub(super) fn report(judge: &Judge<'_>, root: NodeId, is_hidden: &dyn Fn(&str) -> bool) -> String {
-    let mut report = Report { judge, is_hidden, within_hidden: false, messages: Vec::new(), bytes: 0, failed: false };
+/// What is wrong with the body of `evaluator`, which does not have the schema `root`; values of members whose names `is_hidden` are not told.
+pub(super) fn report(evaluator: &Evaluator<'_>, root: NodeId, is_hidden: &dyn Fn(&str) -> bool) -> String {
+    let mut report =
+        Report { evaluator, is_hidden, within_hidden: false, messages: Vec::new(), bytes: 0, failed: false };
     report.value(root, 0, 0);
     format!("[{}]", in_java_order(report.messages).join(", "))
 }
 
 struct Report<'j> {
-    judge: &'j Judge<'j>,
+    evaluator: &'j Evaluator<'j>,
     is_hidden: &'j dyn Fn(&str) -> bool,
     /// Whether the value that is looked at is one that is not told.
     within_hidden: bool,
@@ -58,24 +59,24 @@ impl Report<'_> {
     }
 
     fn value(&mut self, id: NodeId, at: usize, depth: u32) {
-        if depth == limits::VALIDATION_DEPTH_MAX || self.judge.is_spent() {
+        if depth == limits::VALIDATION_DEPTH_MAX || self.evaluator.is_spent() {
             return;
         }
-        let node = &self.judge.nodes[id as usize];
+        let node = &self.evaluator.nodes[id as usize];
         self.refused_contents(node, at);
         for rule in &node.rules {
             match rule {
                 Rule::UnknownFormat(name) => self.note(format!("format attribute \"{name}\" not supported")),
                 Rule::Dependencies(dependencies) => self.dependencies(dependencies, at, depth),
                 Rule::Conditional { condition, then, otherwise } => {
-                    let branch = if self.judge.holds(*condition, at, depth + 1) { then } else { otherwise };
+                    let branch = if self.evaluator.holds(*condition, at, depth + 1) { then } else { otherwise };
                     branch.iter().for_each(|branch| self.value(*branch, at, depth + 1));
                 }
-                _ if self.judge.obeys(rule, at, depth) => {}
+                _ if self.evaluator.obeys(rule, at, depth) => {}
                 _ => self.error(self.words(rule, at, depth)),
             }
         }
-        let found = self.judge.tape.types(at);
+        let found = self.evaluator.tape.types(at);
         if node.types & found == 0 {
             let name = |types: u8| TYPES.iter().find(|(_, bit)| types & bit != 0).map_or("", |(name, _)| name);
             let allowed = TYPES.iter().filter(|(_, bit)| node.types & bit != 0).map(|(name, _)| *name);
@@ -92,7 +93,7 @@ impl Report<'_> {
 
     /// What a value holds, each with its schemas.
     fn contents(&mut self, node: &Node, at: usize, depth: u32) {
-        let tape = self.judge.tape;
+        let tape = self.evaluator.tape;
         match (tape.entry(at), &node.members, &node.items) {
             (Entry::Object { .. }, Some(members), _) => {
                 for (name, value) in tape.sorted_members(at) {
@@ -121,7 +122,7 @@ impl Report<'_> {
 
     /// `additionalItems` and `additionalProperties` that are off.
     fn refused_contents(&mut self, node: &Node, at: usize) {
-        let tape = self.judge.tape;
+        let tape = self.evaluator.tape;
         match (tape.entry(at), &node.members, &node.items) {
             (Entry::Object { .. }, Some(members), _) if members.others == Others::Refused => {
                 let is_known = |name: &str| {
@@ -151,11 +152,11 @@ impl Report<'_> {
 
     fn dependencies(&mut self, dependencies: &[(Box<str>, Dependency)], at: usize, depth: u32) {
         for (name, dependency) in dependencies {
-            if !self.judge.has_all(std::slice::from_ref(name), at) {
+            if !self.evaluator.has_all(std::slice::from_ref(name), at) {
                 continue;
             }
             match dependency {
-                Dependency::Members(names) if !self.judge.has_all(names, at) => {
+                Dependency::Members(names) if !self.evaluator.has_all(names, at) => {
                     let (required, missing) = (list(names.iter().map(|name| &**name)), self.missing(names, at));
                     self.error(format!(
                         "property \"{name}\" of object has missing property dependencies (schema requires {required}; \
@@ -171,7 +172,7 @@ impl Report<'_> {
     fn missing(&self, names: &[Box<str>], at: usize) -> String {
         let mut missing: Vec<&str> = names
             .iter()
-            .filter(|name| !self.judge.has_all(std::slice::from_ref(*name), at))
+            .filter(|name| !self.evaluator.has_all(std::slice::from_ref(*name), at))
             .map(|name| &**name)
             .collect();
         missing.sort_unstable();
@@ -181,7 +182,7 @@ impl Report<'_> {
 
     /// Why a value does not obey a keyword.
     fn words(&self, rule: &Rule, at: usize, depth: u32) -> String {
-        let tape = self.judge.tape;
+        let tape = self.evaluator.tape;
         let (mut value, mut text) = (String::new(), tape.text(at).unwrap_or_default());
         let length = text.chars().count();
         if self.within_hidden {
@@ -191,7 +192,7 @@ impl Report<'_> {
         }
         let count =
             if let Entry::List { count, .. } | Entry::Object { count, .. } = tape.entry(at) { *count } else { 0 };
-        let matched = |schemas: &[NodeId]| self.judge.count(schemas, at, depth);
+        let matched = |schemas: &[NodeId]| self.evaluator.count(schemas, at, depth);
         match rule {
             Rule::AllOf(schemas) => {
                 let (matched, all) = (matched(schemas), schemas.len());

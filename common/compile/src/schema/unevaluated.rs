@@ -2,7 +2,7 @@
 //! in the same schema or in a subschema that the value matches.
 
 use super::{
-    judge::Judge,
+    evaluator::Evaluator,
     node::{Container, Dependency, NodeId, Others, Rule},
     tape::Entry,
 };
@@ -24,7 +24,7 @@ struct Search<'a> {
     children: Vec<Child<'a>>,
 }
 
-impl Judge<'_> {
+impl Evaluator<'_> {
     /// Whether every child of the value at `at` that `owner` does not evaluate matches `schema`.
     pub(super) fn unevaluated_hold(
         &self,

@@ -1,0 +1,331 @@
+//! Lambda and Cognito authorizers.
+//!
+//! AWS: "Use API Gateway Lambda authorizers", "Control access to REST APIs using Amazon Cognito user pools as an
+//! authorizer". An authorizer names its function in the same way as an integration. Invocation and token verification
+//! happen on the data plane.
+
+use std::{sync::Arc, time::Duration};
+
+use prost::Message as _;
+use regex::Regex;
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics, Severity};
+use sluice_proto::model::{Authorizer, Integration};
+
+use crate::{
+    auth::user_pool::{Issuer, UserPools},
+    expression::{stage_variables::Variables, value_source::ValueSource},
+    hash::hash128,
+    input::level::check_level,
+    integration::{
+        credential::Credentials,
+        function::{self, Functions, Invocation, StagedFunction},
+    },
+};
+
+/// Seconds for which a decision is kept where its authorizer does not say. AWS: 300.
+const TTL_S_DEFAULT: i32 = 300;
+/// The type of an authorizer that takes tokens of user pools.
+pub(crate) const COGNITO: &str = "COGNITO_USER_POOLS";
+/// Where a token is that its authorizer does not place.
+const AUTHORIZATION: &str = "method.request.header.Authorization";
+/// Where an API stands whose authorizers do not say it.
+pub(crate) const DEFAULT_ARN_SCOPE: [&str; 3] = ["aws", "us-east-1", "000000000000"];
+
+/// An authorizer as a stage has it.
+#[derive(Debug)]
+pub struct CompiledAuthorizer {
+    /// Names the authorizer, all that it says, and its stage: what it decided is kept under that.
+    pub hash: u128,
+    /// What its author calls it.
+    pub name: Box<str>,
+    /// Who judges.
+    pub judge: Judge,
+    /// Where a caller's identity is: all values of each.
+    pub sources: Box<[ValueSource]>,
+    /// How long a decision is kept; zero: not at all.
+    pub ttl: Duration,
+    /// Whether callers have the API key that the authorizer names.
+    pub key_source: KeySource,
+}
+
+/// Who judges callers.
+#[derive(Debug)]
+pub enum Judge {
+    /// A function, which is shown something of the request.
+    Function(Shown, Box<Invocation>),
+    /// Issuers of tokens.
+    Issuers(TokenIssuers),
+}
+
+/// Issuers of tokens, one of whom has to have signed the caller's.
+#[derive(Debug)]
+pub struct TokenIssuers {
+    /// At least one.
+    pub issuers: Box<[Arc<Issuer>]>,
+    /// For whom a token has to be; `None`: any client of the issuer.
+    pub audience: Option<Regex>,
+}
+
+/// What the function of an authorizer is shown of a request.
+#[derive(Debug, Clone)]
+pub enum Shown {
+    /// One header, in which this is found.
+    Token(Option<Regex>),
+    /// All but the body. These are the headers of its identity sources as their author spells them, which the function does too.
+    Request(Box<[Box<str>]>),
+}
+
+/// An authorizer before a stage says which function it is.
+#[derive(Debug)]
+pub(crate) struct StagedAuthorizer {
+    id: Box<str>,
+    name: Box<str>,
+    judge: StagedKind,
+    sources: Box<[ValueSource]>,
+    ttl: Duration,
+    key_source: KeySource,
+    hash: u128,
+    /// Whether only methods without an authorization type use it. Its errors then fail their requests, not the deployment.
+    is_implied: bool,
+}
+
+/// The cluster-wide resources that an authorizer can refer to.
+#[derive(Clone, Copy)]
+pub(crate) struct ClusterResources<'a> {
+    pub(crate) functions: &'a Functions,
+    pub(crate) credentials: &'a Credentials,
+    pub(crate) pools: &'a UserPools,
+    pub(crate) account: &'a AwsAccount,
+}
+
+#[derive(Debug)]
+enum StagedKind {
+    Function(Shown, Box<StagedFunction>),
+    /// User pools by their ARNs.
+    Pools(Box<[Box<str>]>, Option<Regex>),
+}
+
+/// Partition, region and account of a function's URI.
+pub(crate) fn arn_scope(uri: &str) -> Option<[&str; 3]> {
+    let (arn, function) = uri.split_once(":lambda:")?;
+    let mut parts = arn.split(':').skip(1);
+    let is_account =
+        |part: &&str| part.len() == DEFAULT_ARN_SCOPE[2].len() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let account = function.split([':', '/']).find(is_account)?;
+    Some([parts.next()?, parts.nth(1)?, account])
+}
+
+pub(crate) fn authorizer_path(name: &str) -> String {
+    format!("authorizers[{name:?}]")
+}
+
+impl StagedAuthorizer {
+    /// Marks the authorizer as used only by methods without an authorization type.
+    pub(crate) fn into_implied(self) -> Self {
+        Self { is_implied: true, ..self }
+    }
+
+    pub(crate) fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Where a caller's identity is.
+    pub(crate) fn sources(&self) -> &[ValueSource] {
+        &self.sources
+    }
+
+    /// Compiles a document; paths of diagnostics begin there.
+    pub(crate) fn compile(document: &Authorizer, key_source: KeySource, problems: &mut Diagnostics) -> Option<Self> {
+        check_level(document.level, problems);
+        let source = document.identity_source.as_deref().filter(|text| !text.is_empty());
+        let is_of_pools = document.r#type == COGNITO;
+        let is_of_request = document.r#type == "REQUEST";
+        let sources = sources(source.unwrap_or(if is_of_request { "" } else { AUTHORIZATION }), problems);
+        let seconds = document.authorizer_result_ttl_in_seconds.unwrap_or(TTL_S_DEFAULT);
+        // Without an identity one caller's decision would be another's.
+        let seconds = if sources.is_empty() { 0 } else { seconds };
+        let judge = if is_of_pools { of_pools(document, problems) } else { of_function(document, problems) };
+        let mut says = document.encode_to_vec();
+        says.push(u8::from(key_source == KeySource::Authorizer));
+        Some(Self {
+            id: document.id.as_str().into(),
+            name: document.name.as_str().into(),
+            judge: judge?,
+            sources,
+            ttl: Duration::from_secs(seconds.unsigned_abs().into()),
+            key_source,
+            hash: hash128(&says),
+            is_implied: false,
+        })
+    }
+
+    /// The authorizer as a stage with these variables has it.
+    ///
+    /// # Errors
+    /// What is wrong with the function that it names there.
+    pub(crate) fn resolve(
+        &self,
+        stage_hash: u128,
+        variables: &Variables,
+        cluster: ClusterResources<'_>,
+    ) -> Result<CompiledAuthorizer, Diagnostic> {
+        let judge = self.judge.resolve(variables, cluster).map_err(|problem| {
+            let problem = of_uri(problem);
+            let severity = if self.is_implied { Severity::Warning } else { problem.severity };
+            Diagnostic { severity, at: format!("{}.{}", authorizer_path(&self.name), problem.at), ..problem }
+        })?;
+        let mut names = [self.hash.to_le_bytes(), stage_hash.to_le_bytes()].concat();
+        // A cached policy names ARNs of the account, and stage variables can select another function, also for a canary.
+        let account =
+            [cluster.account.configured_id(), cluster.account.configured_region()].map(Option::unwrap_or_default);
+        for text in account.into_iter().chain(variables.iter().flat_map(|(name, value)| [name, value])) {
+            names.extend(text.len().to_le_bytes());
+            names.extend(text.as_bytes());
+        }
+        if let Judge::Issuers(known) = &judge {
+            // A pool that was given to another issuer has other users.
+            known.issuers.iter().for_each(|issuer| names.extend(issuer.url.as_bytes()));
+        }
+        Ok(CompiledAuthorizer {
+            hash: hash128(&names),
+            name: self.name.clone(),
+            judge,
+            sources: self.sources.clone(),
+            ttl: self.ttl,
+            key_source: self.key_source,
+        })
+    }
+}
+
+impl StagedKind {
+    fn resolve(&self, variables: &Variables, cluster: ClusterResources<'_>) -> Result<Judge, Diagnostic> {
+        Ok(match self {
+            Self::Function(shown, function) => Judge::Function(
+                shown.clone(),
+                Box::new(function.resolve(variables, cluster.functions, cluster.credentials)?),
+            ),
+            Self::Pools(arns, audience) => {
+                let issuers = arns.iter().map(|arn| {
+                    let wrong = |message| Diagnostic::error("invalid-user-pool", "providerARNs", message);
+                    cluster.pools.issuer(arn).map_err(wrong)
+                });
+                let issuers = issuers.collect::<Result<_, _>>()?;
+                Judge::Issuers(TokenIssuers { issuers, audience: audience.clone() })
+            }
+        })
+    }
+}
+
+fn of_function(document: &Authorizer, problems: &mut Diagnostics) -> Option<StagedKind> {
+    let shown = match document.r#type.as_str() {
+        "TOKEN" => Shown::Token(expression(document, |text| text.to_owned(), problems)),
+        "REQUEST" => Shown::Request(headers(document.identity_source.as_deref().unwrap_or_default())),
+        other => {
+            problems.error("invalid-type", "type", format!("expected TOKEN, REQUEST or {COGNITO}, found {other:?}"));
+            return None;
+        }
+    };
+    if document.authorizer_credentials.is_some() {
+        let message = "calls of a function are signed with its own credential, if it has one: these are not used";
+        problems.push(Diagnostic::warning("credentials-unused", "authorizerCredentials", message));
+    }
+    let mut found = Diagnostics::new();
+    let function = StagedFunction::compile(&invocation(document), &Arc::default(), &mut found);
+    found.into_vec().into_iter().for_each(|problem| problems.push(of_uri(problem)));
+    Some(StagedKind::Function(shown, Box::new(function?)))
+}
+
+fn of_pools(document: &Authorizer, problems: &mut Diagnostics) -> Option<StagedKind> {
+    let arns: Box<[Box<str>]> = document.provider_arns.iter().map(|arn| arn.as_str().into()).collect();
+    if arns.is_empty() {
+        problems.error("required", "providerARNs", "expected at least one user pool, found none");
+        return None;
+    }
+    // Found in a part of the audience it would let other clients in.
+    Some(StagedKind::Pools(arns, expression(document, |text| format!("^(?:{text})$"), problems)))
+}
+
+/// The expression that an identity has to match.
+fn expression(document: &Authorizer, whole: impl Fn(&str) -> String, problems: &mut Diagnostics) -> Option<Regex> {
+    let text = document.identity_validation_expression.as_deref().filter(|text| !text.is_empty())?;
+    let message = "expected a regular expression without look-around and references back";
+    let wrong = |_| problems.error("invalid-pattern", "identityValidationExpression", message);
+    Regex::new(&whole(text)).map_err(wrong).ok()
+}
+
+/// The name of the function that an authorizer calls on a stage with these variables.
+pub(crate) fn called_with(variables: &Variables, authorizer: &Authorizer) -> Option<String> {
+    function::called_with(variables, &invocation(authorizer))
+}
+
+/// The call of an authorizer's function as an integration says it.
+fn invocation(authorizer: &Authorizer) -> Integration {
+    Integration {
+        r#type: "AWS_PROXY".into(),
+        http_method: Some("POST".into()),
+        uri: authorizer.authorizer_uri.clone(),
+        ..Integration::default()
+    }
+}
+
+fn of_uri(problem: Diagnostic) -> Diagnostic {
+    if problem.at == "uri" { Diagnostic { at: "authorizerUri".into(), ..problem } } else { problem }
+}
+
+fn headers(sources: &str) -> Box<[Box<str>]> {
+    let named = |source: &str| source.trim().strip_prefix("method.request.header.").map(Into::into);
+    sources.split(',').filter_map(named).collect()
+}
+
+/// The sources of an identity, which are separated by commas.
+fn sources(text: &str, problems: &mut Diagnostics) -> Box<[ValueSource]> {
+    let texts = text.split(',').map(str::trim).filter(|text| !text.is_empty());
+    let sources = texts.filter_map(|text| match ValueSource::parse(text, &[]) {
+        // The function sees all values: who adds one is another caller.
+        Ok(ValueSource::Header(name)) => Some(ValueSource::MultiHeader(name)),
+        Ok(ValueSource::Query(name)) => Some(ValueSource::MultiQuery(name)),
+        Ok(source @ (ValueSource::Context(_) | ValueSource::StageVariable(_))) => Some(source),
+        _ => {
+            let message = format!("expected method.request.{{header|querystring}}.NAME, found {text:?}");
+            problems.error("invalid-expression", "identitySource", message);
+            None
+        }
+    });
+    sources.collect()
+}
+
+/// Where the API keys of callers come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeySource {
+    /// The header `x-api-key`.
+    Header,
+    /// What an authorizer says of them.
+    Authorizer,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_api_stands_where_the_function_of_its_authorizer_does() {
+        let uri = |function: &str| {
+            format!("arn:aws-cn:apigateway:cn-north-1:lambda:path/2015-03-31/functions/{function}/invocations")
+        };
+        let whole = uri("arn:aws-cn:lambda:cn-north-1:123456789012:function:judge");
+        assert_eq!(arn_scope(&whole), Some(["aws-cn", "cn-north-1", "123456789012"]));
+        assert_eq!(arn_scope(&uri("123456789012:function:judge")), Some(["aws-cn", "cn-north-1", "123456789012"]));
+        assert_eq!(arn_scope(&uri("judge")), None);
+    }
+
+    #[test]
+    fn an_identity_has_all_values_of_its_sources() {
+        let mut problems = Diagnostics::new();
+        let text = "method.request.header.Auth, method.request.querystring.q,context.identity.sourceIp";
+        let found = sources(text, &mut problems);
+        assert_eq!(found[0], ValueSource::MultiHeader(Box::new("auth".parse().unwrap())));
+        assert_eq!((&found[1], found.len()), (&ValueSource::MultiQuery("q".into()), 3));
+        assert!(problems.is_empty() && sources("", &mut problems).is_empty());
+        assert!(sources("method.request.path.id", &mut problems).is_empty() && problems.has_errors());
+    }
+}

@@ -1,0 +1,60 @@
+//! Checks the access settings of a new deployment: each one must be enforced as written.
+//!
+//! Only the leader runs these checks, and only before it creates a deployment. Stored deployments compile without them.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics, check};
+use sluice_policy::Attached;
+use sluice_proto::{
+    model::{Authorizer, Method, Resource, RestApi},
+    raft::Table,
+};
+
+use crate::{auth::authorizer::COGNITO, input::entry::Entry};
+
+/// Returns the errors and warnings about the resource policy, authorizers and method authorization of an API.
+pub fn check_access(entries: &[Entry], account: &AwsAccount) -> Diagnostics {
+    let mut problems = Diagnostics::new();
+    for policy in documents::<RestApi>(entries, Table::RestApi).filter_map(|api| api.policy) {
+        problems.absorb("policy", sluice_policy::lint(&policy, Attached::ToResource, account.configured_id()));
+    }
+    let authorizers: BTreeMap<String, Authorizer> =
+        documents::<Authorizer>(entries, Table::Authorizer).map(|one| (one.id.clone(), one)).collect();
+    for authorizer in authorizers.values().filter(|one| one.r#type == "REQUEST") {
+        if authorizer.identity_validation_expression.as_ref().is_some_and(|text| !text.is_empty()) {
+            let at = format!("authorizers[{:?}].identityValidationExpression", authorizer.name);
+            let message = "a REQUEST authorizer does not use this expression, as on AWS";
+            problems.push(Diagnostic::warning("expression-unused", at, message).hint("validate in the function"));
+        }
+    }
+    let paths: BTreeMap<String, String> =
+        documents::<Resource>(entries, Table::Resource).map(|resource| (resource.id, resource.path)).collect();
+    for method in documents::<Method>(entries, Table::Method) {
+        let mut found = check::method::check_authorization(&method);
+        let authorizer = method.authorizer_id.as_ref().and_then(|id| authorizers.get(id));
+        if let Some(authorizer) = authorizer.filter(|one| one.r#type != COGNITO)
+            && !method.authorization_scopes.is_empty()
+        {
+            let message =
+                format!("scopes need a {COGNITO} authorizer, but {:?} is a Lambda authorizer", authorizer.name);
+            let hint = "remove the scopes and check them in the function";
+            found.push(Diagnostic::error("invalid-combination", "authorizationScopes", message).hint(hint));
+        }
+        if !found.is_empty() {
+            let path = paths.get(&method.resource_id).map_or("", String::as_str);
+            problems.absorb(&format!("resources[{path:?}].methods[{:?}]", method.http_method), found);
+        }
+    }
+    problems
+}
+
+/// Returns the errors and warnings about a new identity policy, beyond those of [`read_policy`](crate::read_policy).
+pub fn check_identity_policy(text: &str, account: &AwsAccount) -> Diagnostics {
+    sluice_policy::lint(text, Attached::ToCaller, account.configured_id())
+}
+
+fn documents<M: Message + Default>(entries: &[Entry], table: Table) -> impl Iterator<Item = M> {
+    entries.iter().filter(move |entry| entry.table == table).filter_map(|entry| M::decode(&*entry.bytes).ok())
+}

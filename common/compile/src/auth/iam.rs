@@ -1,0 +1,331 @@
+//! IAM identities: users and roles with their access keys and policies.
+//!
+//! AWS: "Control access for invoking an API". An identity with an unreadable policy is denied everything. The
+//! partition, region and account of API ARNs in policies are ignored. Signatures are verified on the data plane.
+
+use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
+
+use ahash::AHashMap;
+use prost::Message;
+use serde_json::Value;
+use sluice_model::{AwsAccount, CredentialKey, Diagnostics, LEVEL, ids::ACCOUNT_ID, level::Leveled};
+use sluice_policy::{Asked, Attached, Policy, Ruling, Verdict};
+use sluice_proto::{
+    model::{IamAccessKey, IamPolicy, IamRole, IamUser},
+    raft::Table,
+};
+
+use crate::{auth::authorizer::DEFAULT_ARN_SCOPE, input::rows::Rows};
+
+/// All identities of a cluster. Clones share them.
+#[derive(Clone, Default)]
+pub struct Identities(Arc<IdentityTables>);
+
+#[derive(Default)]
+struct IdentityTables {
+    /// The active ones, by their ids.
+    access_keys: AHashMap<Box<str>, (Box<str>, Arc<Identity>)>,
+    /// By their names.
+    roles: AHashMap<Box<str>, Arc<Identity>>,
+    /// What opens session tokens.
+    key: Option<CredentialKey>,
+}
+
+/// A user or a role.
+#[derive(Debug)]
+pub struct Identity {
+    /// Its ARN.
+    pub arn: Box<str>,
+    /// The id by which it differs from one that had its name before.
+    pub id: Box<str>,
+    account: AwsAccount,
+    tags: BTreeMap<String, String>,
+    /// `None`: one of them cannot be read.
+    policies: Option<Box<[NamedPolicy]>>,
+}
+
+/// A policy and its name. Many identities share it.
+type NamedPolicy = (Arc<str>, Arc<Policy>);
+
+/// Whose access key it is that signs a request.
+#[derive(Debug, Clone)]
+pub struct Signatory {
+    /// The user or the role.
+    pub identity: Arc<Identity>,
+    /// Who acts as the role.
+    pub session: Option<Box<str>>,
+    /// When the session was issued, in seconds since the epoch.
+    pub issue_time: Option<i64>,
+}
+
+/// An access key that nobody has any more, or ever had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoSignatory {
+    /// It is not known, or inactive.
+    Unknown,
+    /// It was a temporary one.
+    Expired,
+}
+
+impl fmt::Debug for Identities {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Identities").field("access_keys", &self.0.access_keys.len()).finish_non_exhaustive()
+    }
+}
+
+impl Identities {
+    /// The tables that identities are built from.
+    pub(crate) const TABLES: [Table; 5] =
+        [Table::Account, Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
+
+    /// Reads the documents of `rows`, whose secrets `key` opens.
+    pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
+        let policies = documents::<IamPolicy>(rows, Table::IamPolicy).filter_map(|document| {
+            let policy = read_policy(&document.policy_document).ok()?;
+            Some((document.policy_name.clone(), (document.policy_name.into(), Arc::new(policy))))
+        });
+        let policies: AHashMap<String, NamedPolicy> = policies.collect();
+        let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
+        let identity = |arn: String, id: Option<String>, tags, attached: &[String]| {
+            let policies = attached.iter().map(|name| policies.get(name).cloned()).collect();
+            Arc::new(Identity {
+                arn: arn.into(),
+                id: id.unwrap_or_default().into(),
+                account: account.clone(),
+                tags,
+                policies,
+            })
+        };
+        let users = documents::<IamUser>(rows, Table::IamUser).map(|user| {
+            let identity =
+                identity(account.user_arn(&user.user_name), user.user_id, user.tags, &user.attached_policies);
+            (user.user_name, identity)
+        });
+        let users: AHashMap<String, Arc<Identity>> = users.collect();
+        let is_active = |access_key: &IamAccessKey| access_key.status.as_deref() != Some("Inactive");
+        let access_keys = documents::<IamAccessKey>(rows, Table::IamAccessKey).filter(is_active);
+        let access_keys = access_keys.filter_map(|access_key| {
+            let (secret, user) = (key.secret_of(&access_key)?, users.get(&access_key.user_name)?);
+            Some((access_key.access_key_id.into(), (secret.into(), Arc::clone(user))))
+        });
+        let roles = documents::<IamRole>(rows, Table::IamRole).map(|role| {
+            let identity =
+                identity(account.role_arn(&role.role_name), role.role_id, role.tags, &role.attached_policies);
+            (role.role_name.into(), identity)
+        });
+        Self(Arc::new(IdentityTables {
+            access_keys: access_keys.collect(),
+            roles: roles.collect(),
+            key: Some(key.clone()),
+        }))
+    }
+
+    /// Returns whose access key it is, and its secret. A temporary one comes with its `token`, and is good until a time that is
+    /// compared with `now`, in seconds since the epoch.
+    ///
+    /// # Errors
+    /// When nobody has it.
+    pub fn find(
+        &self,
+        access_key_id: &str,
+        token: Option<&str>,
+        now: i64,
+    ) -> Result<(Cow<'_, str>, Signatory), NoSignatory> {
+        let known = &*self.0;
+        let Some(token) = token else {
+            let (secret, identity) = known.access_keys.get(access_key_id).ok_or(NoSignatory::Unknown)?;
+            return Ok((
+                (&**secret).into(),
+                Signatory { identity: Arc::clone(identity), session: None, issue_time: None },
+            ));
+        };
+        let session = known.key.as_ref().and_then(|key| key.open_session(token));
+        let session = session.filter(|session| session.access_key_id == access_key_id).ok_or(NoSignatory::Unknown)?;
+        let role = known.roles.get(&*session.role_name).filter(|role| *role.id == *session.role_id);
+        let identity = Arc::clone(role.ok_or(NoSignatory::Unknown)?);
+        if session.expiration <= now {
+            return Err(NoSignatory::Expired);
+        }
+        let session_name = Some(session.role_session_name.into());
+        Ok((
+            session.secret_access_key.into(),
+            Signatory { identity, session: session_name, issue_time: session.issue_time },
+        ))
+    }
+}
+
+impl Identity {
+    /// Returns the ID of the cluster's account.
+    pub fn account_id(&self) -> &str {
+        self.account.id()
+    }
+
+    /// Returns the value of a tag. As in IAM, the key's letter case is ignored.
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        self.tags.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
+    }
+
+    /// Says what all its policies say together.
+    pub fn judge(&self, asked: &Asked<'_>) -> Verdict {
+        self.rule(asked).0
+    }
+
+    /// The same with the name of the policy that decides, and by which statement: one that denies, else the first that allows.
+    pub fn rule(&self, asked: &Asked<'_>) -> (Verdict, Option<(&str, Ruling<'_>)>) {
+        let Some(policies) = &self.policies else { return (Verdict::Denied, None) };
+        let resource = of_the_cluster(asked.resource);
+        let asked = Asked { resource: &resource, ..*asked };
+        let mut decisive = None;
+        for (name, policy) in policies {
+            let ruling = policy.rule(&asked);
+            match ruling.verdict {
+                Verdict::Denied => return (Verdict::Denied, Some((name, ruling))),
+                Verdict::Allowed => decisive = decisive.or(Some((&**name, ruling))),
+                Verdict::Silent => {}
+            }
+        }
+        (decisive.map_or(Verdict::Silent, |_| Verdict::Allowed), decisive)
+    }
+}
+
+impl Signatory {
+    /// The ARN of who signs: of a role, with who acts as it.
+    pub fn arn(&self) -> Cow<'_, str> {
+        let role = self.identity.arn.rsplit('/').next().unwrap_or_default();
+        self.session.as_ref().map_or_else(
+            || (&*self.identity.arn).into(),
+            |session| self.identity.account.session_arn(role, session).into(),
+        )
+    }
+
+    /// What AWS calls the principal's id.
+    pub fn id(&self) -> Cow<'_, str> {
+        let id = &*self.identity.id;
+        self.session.as_ref().map_or_else(|| id.into(), |session| format!("{id}:{session}").into())
+    }
+}
+
+/// Reads the document of a policy that is attached to identities.
+///
+/// # Errors
+/// What is wrong with it, with the paths of its elements.
+pub fn read_policy(text: &str) -> Result<Policy, Diagnostics> {
+    let document = serde_json::from_str::<Value>(text).unwrap_or_default();
+    let policy = Policy::read(&document, Attached::ToCaller)?;
+    let [partition, region, account] = DEFAULT_ARN_SCOPE;
+    Ok(policy.bound_to_account(&format!("arn:{partition}:execute-api:{region}:{account}")))
+}
+
+/// Returns a request's ARN with the partition, region and account that identity policies are bound to.
+fn of_the_cluster(arn: &str) -> Cow<'_, str> {
+    let [partition, region, account] = DEFAULT_ARN_SCOPE;
+    let mut parts = arn.splitn(6, ':');
+    match [(); 6].map(|()| parts.next()) {
+        [Some("arn"), Some(found), Some(service), Some(at), Some(of), Some(rest)]
+            if [found, at, of] != [partition, region, account] =>
+        {
+            format!("arn:{partition}:{service}:{region}:{account}:{rest}").into()
+        }
+        _ => arn.into(),
+    }
+}
+
+/// The documents of a table that this release understands.
+fn documents<D: Message + Default + Leveled>(rows: &dyn Rows, table: Table) -> impl Iterator<Item = D> {
+    rows.rows(table).filter_map(|(_, bytes)| D::decode(bytes).ok()).filter(|document| document.level() <= LEVEL)
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::IamSession;
+
+    use super::*;
+    use crate::snapshot::map_rows::MapRows;
+
+    const ARN: &str = "arn:aws:execute-api:eu-west-1:123456789012:abc/prod/GET/pets";
+
+    fn asked(resource: &str) -> Asked<'_> {
+        Asked { action: "execute-api:Invoke", resource, facts: &() }
+    }
+
+    fn rows(key: &CredentialKey) -> MapRows {
+        let mut rows = MapRows::default();
+        let mut policy = |name: &str, effect: &str, resource: &str| {
+            let policy_document = format!(
+                r#"{{"Statement": {{"Effect": "{effect}", "Action": "execute-api:Invoke", "Resource": "{resource}"}}}}"#
+            );
+            let document = IamPolicy { policy_name: name.into(), policy_document, ..IamPolicy::default() };
+            rows.put(Table::IamPolicy, name.as_bytes(), document.encode_to_vec());
+        };
+        policy("pets", "Allow", "arn:aws:execute-api:us-west-2:210987654321:abc/*");
+        policy("no-pets", "Deny", "*/pets");
+        policy("no-region", "Deny", "arn:aws:execute-api:eu-west-1:*");
+        policy("broken", "Perhaps", "*");
+        let mut user = |name: &str, policies: &[&str]| {
+            let attached_policies = policies.iter().map(|name| (*name).to_owned()).collect();
+            let user = IamUser { user_name: name.into(), attached_policies, ..IamUser::default() };
+            rows.put(Table::IamUser, name.as_bytes(), user.encode_to_vec());
+            let (access_key_id, secret_access_key) = (format!("AKIA{name}"), Some(format!("secret of {name}")));
+            let user_name = name.to_owned();
+            let mut access_key =
+                IamAccessKey { access_key_id, user_name, secret_access_key, ..IamAccessKey::default() };
+            assert!(key.seal_access_key(&mut access_key).is_empty());
+            rows.put(Table::IamAccessKey, access_key.access_key_id.as_bytes(), access_key.encode_to_vec());
+        };
+        user("ann", &["pets"]);
+        user("bob", &["pets", "no-pets"]);
+        user("eve", &["pets", "broken"]);
+        user("joe", &[]);
+        user("kim", &["pets", "no-region"]);
+        let role_id = Some("AROA1".to_owned());
+        let attached_policies = vec!["pets".to_owned()];
+        let role = IamRole { role_name: "shop".into(), role_id, attached_policies, ..IamRole::default() };
+        rows.put(Table::IamRole, b"shop", role.encode_to_vec());
+        rows
+    }
+
+    #[test]
+    fn an_identity_may_what_its_policies_allow_and_none_denies() {
+        let key = CredentialKey::of(&[1; 32], None);
+        let identities = Identities::of(&rows(&key), &key);
+        let verdict = |name: &str, resource: &str| {
+            let (secret, signatory) = identities.find(&format!("AKIA{name}"), None, 0).unwrap();
+            assert_eq!(secret, format!("secret of {name}"));
+            signatory.identity.judge(&asked(resource))
+        };
+        assert_eq!(verdict("ann", ARN), Verdict::Allowed);
+        assert_eq!(verdict("ann", &ARN.replace("abc", "other")), Verdict::Silent);
+        // Nor by a path that looks like an ARN.
+        assert_eq!(verdict("ann", &ARN.replace("abc/prod/GET/pets", "other/prod/GET/a:abc/b")), Verdict::Silent);
+        assert_eq!(verdict("bob", ARN), Verdict::Denied);
+        assert_eq!(verdict("eve", ARN), Verdict::Denied);
+        assert_eq!(verdict("kim", ARN), Verdict::Denied);
+        assert_eq!(verdict("joe", ARN), Verdict::Silent);
+        assert_eq!(identities.find("AKIAnobody", None, 0).unwrap_err(), NoSignatory::Unknown);
+    }
+
+    #[test]
+    fn a_session_is_known_by_its_token_until_it_expires_or_its_role_is_another() {
+        let key = CredentialKey::of(&[1; 32], None);
+        let identities = Identities::of(&rows(&key), &key);
+        let session = IamSession {
+            access_key_id: "ASIA1".into(),
+            secret_access_key: "secret".into(),
+            role_name: "shop".into(),
+            role_id: "AROA1".into(),
+            role_session_name: "ann".into(),
+            expiration: 100,
+            issue_time: Some(40),
+        };
+        let find = |session: &IamSession, id, now| {
+            let found = identities.find(id, Some(&key.seal_session(session)), now);
+            found.map(|(_, signatory)| (signatory.arn().into_owned(), signatory.id().into_owned()))
+        };
+        let expect = ("arn:aws:sts::000000000000:assumed-role/shop/ann".to_owned(), "AROA1:ann".to_owned());
+        assert_eq!(find(&session, "ASIA1", 99), Ok(expect));
+        assert_eq!(find(&session, "ASIA1", 100), Err(NoSignatory::Expired));
+        assert_eq!(find(&session, "ASIA2", 99), Err(NoSignatory::Unknown));
+        let before = IamSession { role_id: "AROA0".into(), ..session };
+        assert_eq!(find(&before, "ASIA1", 99), Err(NoSignatory::Unknown));
+    }
+}

@@ -1,0 +1,8 @@
+//! Access control: authorizers, user pools, IAM identities and resource policies. This layer does not depend on the
+//! type of the API.
+
+pub(crate) mod authorizer;
+pub(crate) mod deployment_check;
+pub(crate) mod iam;
+pub(crate) mod resource_policy;
+pub(crate) mod user_pool;

@@ -1,0 +1,121 @@
+//! Cognito user pools: the OpenID Connect issuers whose tokens an authorizer accepts.
+//!
+//! AWS: "Control access to REST APIs using Amazon Cognito user pools as an authorizer". The issuer is AWS's, unless the
+//! cluster's account settings map the pool ID to another one. An imported API can thus use a different identity
+//! provider without changes.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use http::{HeaderName, Method};
+use prost::Message as _;
+use sluice_proto::model::Account;
+
+use crate::{
+    expression::{
+        context::ContextVariable,
+        uri::{CompiledUri, UriError},
+        value_source::ValueSource,
+    },
+    integration::http_proxy::{HeaderMapping, HttpProxy, TlsPolicy},
+};
+
+/// How long an issuer may take to say what its keys are. AWS: 1,500 ms.
+const ISSUER_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Where an issuer says who it is (OpenID Connect Discovery 1.0, section 4).
+const DISCOVERY: &str = "/.well-known/openid-configuration";
+
+/// A value that no request has.
+const ABSENT: ValueSource = ValueSource::Context(ContextVariable::Absent);
+
+/// The issuers that stand for user pools, by the pools' ids. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct UserPools(Arc<BTreeMap<String, String>>);
+
+/// Who issues tokens.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Issuer {
+    /// Its URL without a slash at the end.
+    pub url: Box<str>,
+    /// AWS's own URL of the pool, which is the same where nobody stands for it.
+    pool: Box<str>,
+    /// Where it says who it is.
+    pub discovery: HttpProxy,
+}
+
+impl Issuer {
+    /// Whether this is its name, as in the claim `iss`, but for a slash at the end. One that stands for a pool may have the pool's: what
+    /// emulates Cognito issues its tokens in the name of AWS, and so does a mirror of its keys.
+    pub fn is_named(&self, name: &str) -> bool {
+        let name = name.trim_end_matches('/');
+        // Cognito also issues tokens under `https://issuer-cognito-idp.REGION.amazonaws.com/POOL`.
+        let is_updated_form =
+            name.strip_prefix("https://issuer-").is_some_and(|rest| self.pool.strip_prefix("https://") == Some(rest));
+        name == &*self.url || name == &*self.pool || is_updated_form
+    }
+}
+
+impl UserPools {
+    /// Reads the account's document; one that cannot be read names no pool.
+    pub fn of(account: Option<&[u8]>) -> Self {
+        let account =
+            account.and_then(|bytes| Account::decode(bytes).ok()).filter(|one| one.level <= sluice_model::LEVEL);
+        Self(Arc::new(account.unwrap_or_default().user_pools))
+    }
+
+    /// The issuer that stands for the pool with this ARN; the error says what is wrong with it.
+    pub(crate) fn issuer(&self, arn: &str) -> Result<Arc<Issuer>, String> {
+        let unknown = || format!("expected arn:aws:cognito-idp:REGION:ACCOUNT:userpool/ID, found {arn:?}");
+        let parts: Vec<&str> = arn.split(':').collect();
+        let ["arn", partition, "cognito-idp", region, _, pool] = parts[..] else { return Err(unknown()) };
+        let id = pool.strip_prefix("userpool/").filter(|id| !id.is_empty()).ok_or_else(unknown)?;
+        let domain = if partition == "aws-cn" { "amazonaws.com.cn" } else { "amazonaws.com" };
+        let pool = format!("https://cognito-idp.{region}.{domain}/{id}");
+        let url = self.0.get(id).unwrap_or(&pool).trim_end_matches('/');
+        let discovery = HttpProxy::get(&format!("{url}{DISCOVERY}"), ISSUER_TIMEOUT)?;
+        Ok(Arc::new(Issuer { url: url.into(), pool: pool.into(), discovery }))
+    }
+}
+
+impl HttpProxy {
+    /// A GET of a URL without variables.
+    ///
+    /// # Errors
+    /// What is wrong with the URL.
+    pub fn get(url: &str, timeout: Duration) -> Result<Self, String> {
+        let none = |name: &str| {
+            Err(UriError { message: format!("expected a URL without variables, found {{{name}}}"), hint: "" })
+        };
+        let uri = CompiledUri::parse(url, none).map_err(|error| error.message)?;
+        // Nobody is forwarded: an issuer behind a proxy of its own would take itself for another.
+        let absent = |name| HeaderMapping { name: HeaderName::from_static(name), value: ABSENT };
+        let headers = ["x-forwarded-for", "x-forwarded-port", "x-forwarded-proto"].map(absent).into();
+        let query = Box::default();
+        let (verb, tls) = (Some(Method::GET), TlsPolicy::Verify);
+        Ok(Self { verb, uri, headers, query, timeout, tls, link: None, signing: None })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pool_is_that_of_aws_unless_the_account_says_another() {
+        let user_pools = [("eu-west-1_Own".to_owned(), "http://login:8080/realms/shop/".to_owned())].into();
+        let account = Account { level: 1, user_pools, ..Account::default() };
+        let pools = UserPools::of(Some(&account.encode_to_vec()));
+        let issuer = |arn: &str| pools.issuer(arn).map(|issuer| issuer.url.to_string());
+        let aws = "https://cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Aws";
+        assert_eq!(issuer("arn:aws:cognito-idp:eu-west-1:123456789012:userpool/eu-west-1_Aws").as_deref(), Ok(aws));
+        let own = "arn:aws:cognito-idp:eu-west-1:123456789012:userpool/eu-west-1_Own";
+        assert_eq!(issuer(own).as_deref(), Ok("http://login:8080/realms/shop"));
+        let named = |name: &str| pools.issuer(own).unwrap().is_named(name);
+        assert!(named("http://login:8080/realms/shop/"));
+        assert!(named("https://cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Own"), "as an emulator of Cognito is");
+        assert!(!named(aws) && !named(""));
+        assert!(named("https://issuer-cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Own"));
+        assert!(!named("https://issuer-cognito-idp.eu-west-1.amazonaws.com/eu-west-1_Aws"));
+        assert!(issuer("arn:aws:cognito-idp:eu-west-1:123456789012:userpool/").is_err());
+        assert!(issuer("eu-west-1_Own").is_err());
+    }
+}

@@ -1,0 +1,195 @@
+//! The names of the `$context` variables.
+//!
+//! AWS: "Variables for data transformations for API Gateway" and "Variables for access logging for API Gateway". The
+//! members of `$context.authorizer` are not listed, because each authorizer defines its own.
+
+/// Groups of variables of access logs that are always absent here: how an answer is streamed, what custom domains, web ACLs and
+/// templates did.
+const ABSENT: [&str; 6] = [
+    "customDomain.",
+    "integration.responseTransferMode",
+    "integration.timeTo",
+    "requestOverride.",
+    "responseOverride.",
+    "waf.",
+];
+
+/// The variables of `$context` that this release knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ContextVariable {
+    /// `accountId`
+    AccountId,
+    /// `apiId`
+    ApiId,
+    /// `deploymentId`
+    DeploymentId,
+    /// `domainName`
+    DomainName,
+    /// `domainPrefix`
+    DomainPrefix,
+    /// `extendedRequestId`
+    ExtendedRequestId,
+    /// `httpMethod`
+    HttpMethod,
+    /// `path`: with the stage.
+    Path,
+    /// `protocol`
+    Protocol,
+    /// `requestId`
+    RequestId,
+    /// `requestTime`: in the form of Apache's log.
+    RequestTime,
+    /// `requestTimeEpoch`: milliseconds.
+    RequestTimeEpoch,
+    /// `resourceId`
+    ResourceId,
+    /// `resourcePath`
+    ResourcePath,
+    /// `stage`
+    Stage,
+    /// `isCanaryRequest`: `true` or `false`; absent where the stage has no canary.
+    IsCanaryRequest,
+    /// `identity.sourceIp`
+    SourceIp,
+    /// `identity.userAgent`
+    UserAgent,
+    /// `identity.apiKey`: the value as the client sent it.
+    ApiKey,
+    /// `identity.apiKeyId`
+    ApiKeyId,
+    /// `error.message`: bare text; only in gateway responses.
+    ErrorMessage,
+    /// `error.messageString`: quoted, as JSON; only in gateway responses.
+    ErrorMessageString,
+    /// `error.responseType`; only in gateway responses.
+    ErrorResponseType,
+    /// `error.validationErrorString`; only in gateway responses.
+    ErrorValidationString,
+    /// `identity.accessKey`: of who has signed the request.
+    AccessKey,
+    /// `identity.accountId`: of who has signed the request.
+    CallerAccountId,
+    /// `identity.caller` and `identity.user`: the id of who has signed the request.
+    Caller,
+    /// `identity.userArn`: of who has signed the request.
+    UserArn,
+    /// One that only access logs have.
+    Logged(LogVariable),
+    /// One that AWS has and that is always absent here.
+    Absent,
+}
+
+/// What only access logs say of a request: how it ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum LogVariable {
+    /// `status`
+    Status,
+    /// `responseLength`: bytes of the body that the client was sent.
+    ResponseLength,
+    /// `responseLatency`: milliseconds to the end of the answer.
+    ResponseLatency,
+    /// `integrationLatency`: milliseconds to the head of the integration's answer.
+    IntegrationLatency,
+    /// `integrationStatus`: of a function, the one of its invocation.
+    IntegrationStatus,
+    /// `integration.status`: of a function, the one that its code returned.
+    IntegrationCodeStatus,
+    /// `integrationErrorMessage`
+    IntegrationError,
+    /// `xrayTraceId`: the id of the trace that the request is part of, on a stage with tracing.
+    TraceId,
+    /// `authenticate.status`, `authorize.status` and `authorizer.status`.
+    CheckStatus(Check),
+    /// `authenticate.error`, `authorize.error` and `authorizer.error`.
+    CheckError(Check),
+}
+
+/// What looks at a caller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Check {
+    /// `authenticate`: the signature.
+    Signature,
+    /// `authorize`: the policies.
+    Policies,
+    /// `authorizer`: an authorizer.
+    Authorizer,
+}
+
+impl ContextVariable {
+    /// Reads the name after `context.`; `None` for one that AWS does not have either.
+    pub fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "accountId" => Self::AccountId,
+            "apiId" => Self::ApiId,
+            "deploymentId" => Self::DeploymentId,
+            "domainName" => Self::DomainName,
+            "domainPrefix" => Self::DomainPrefix,
+            "extendedRequestId" => Self::ExtendedRequestId,
+            "httpMethod" => Self::HttpMethod,
+            "path" => Self::Path,
+            "protocol" => Self::Protocol,
+            "requestId" => Self::RequestId,
+            "requestTime" => Self::RequestTime,
+            "requestTimeEpoch" => Self::RequestTimeEpoch,
+            "resourceId" => Self::ResourceId,
+            "resourcePath" => Self::ResourcePath,
+            "stage" => Self::Stage,
+            "isCanaryRequest" => Self::IsCanaryRequest,
+            "identity.sourceIp" => Self::SourceIp,
+            "identity.userAgent" => Self::UserAgent,
+            "identity.apiKey" => Self::ApiKey,
+            "identity.apiKeyId" => Self::ApiKeyId,
+            "identity.accessKey" => Self::AccessKey,
+            "identity.accountId" => Self::CallerAccountId,
+            "identity.caller" | "identity.user" => Self::Caller,
+            "identity.userArn" => Self::UserArn,
+            "error.message" => Self::ErrorMessage,
+            "error.messageString" => Self::ErrorMessageString,
+            "error.responseType" => Self::ErrorResponseType,
+            "error.validationErrorString" => Self::ErrorValidationString,
+            "awsEndpointRequestId" | "wafResponseCode" | "webaclArn" => Self::Absent,
+            _ if name.starts_with("identity.") => Self::Absent,
+            _ => return None,
+        })
+    }
+
+    /// Reads a name in a mapping template, a parameter mapping or a gateway response.
+    ///
+    /// These accept the variables of access logs too, except those that have no value until the response has been sent.
+    pub fn parse_mapped(name: &str) -> Option<Self> {
+        use LogVariable::{ResponseLatency, ResponseLength, Status};
+        let is_override = name.starts_with("requestOverride.") || name.starts_with("responseOverride.");
+        let is_late = |variable: &Self| matches!(variable, Self::Logged(Status | ResponseLength | ResponseLatency));
+        Self::parse(name).or_else(|| Self::parse_logged(name).filter(|variable| !is_override && !is_late(variable)))
+    }
+
+    /// The same for the format of an access log, which has more of them; those of authorizers are not among these.
+    pub(crate) fn parse_logged(name: &str) -> Option<Self> {
+        let logged = match name {
+            "status" => LogVariable::Status,
+            "responseLength" => LogVariable::ResponseLength,
+            "responseLatency" => LogVariable::ResponseLatency,
+            "integrationLatency" | "integration.latency" => LogVariable::IntegrationLatency,
+            "integrationStatus" | "integration.integrationStatus" => LogVariable::IntegrationStatus,
+            "integration.status" => LogVariable::IntegrationCodeStatus,
+            "xrayTraceId" => LogVariable::TraceId,
+            "integrationErrorMessage" | "integration.error" => LogVariable::IntegrationError,
+            "authenticate.status" => LogVariable::CheckStatus(Check::Signature),
+            "authorize.status" => LogVariable::CheckStatus(Check::Policies),
+            "authorizer.status" | "authorizer.integrationStatus" => LogVariable::CheckStatus(Check::Authorizer),
+            "authenticate.error" => LogVariable::CheckError(Check::Signature),
+            "authorize.error" => LogVariable::CheckError(Check::Policies),
+            "authorizer.error" => LogVariable::CheckError(Check::Authorizer),
+            "authenticate.latency"
+            | "authorize.latency"
+            | "authorizer.requestId"
+            | "cipherSuite"
+            | "endpointType"
+            | "integration.requestId"
+            | "tlsVersion" => return Some(Self::Absent),
+            _ if ABSENT.iter().any(|group| name.starts_with(group)) => return Some(Self::Absent),
+            _ => return Self::parse(name),
+        };
+        Some(Self::Logged(logged))
+    }
+}

@@ -1,0 +1,8 @@
+//! Parses the expressions in configuration values: mapping expressions, `$context` variables, stage variables and URI
+//! templates.
+
+pub(crate) mod context;
+pub(crate) mod stage_variables;
+pub(crate) mod static_template;
+pub(crate) mod uri;
+pub(crate) mod value_source;

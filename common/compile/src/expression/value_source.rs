@@ -1,0 +1,231 @@
+//! Mapping expressions: `method.request.header.X`, `'static'`, `context.x`, `stageVariables.x`.
+//!
+//! AWS: "API Gateway API request and response data mapping reference".
+
+use std::fmt;
+
+use http::HeaderName;
+use sluice_model::Diagnostic;
+use sluice_template::json_path::JsonPath;
+
+use crate::{NOT_SUPPORTED_YET, expression::context::ContextVariable};
+
+/// The origin of one value, read when a request is served.
+#[derive(Clone, PartialEq, Eq)]
+pub enum ValueSource {
+    /// This text.
+    Static(Box<str>),
+    /// The path variable with this index in `CompiledMethod::variables` and in the captures, as the client sent it
+    /// (percent-encoded).
+    Path(u16),
+    /// The last value of this query parameter, decoded.
+    Query(Box<str>),
+    /// All values of this query parameter, in order.
+    MultiQuery(Box<str>),
+    /// The last value of this header.
+    Header(Box<HeaderName>),
+    /// All values of this header, in order.
+    MultiHeader(Box<HeaderName>),
+    /// A fact about the request.
+    Context(ContextVariable),
+    /// What the authorizer says of the caller: `context.authorizer.NAME`.
+    Authorizer(Box<str>),
+    /// A variable of the stage; absent variables are absent values.
+    StageVariable(Box<str>),
+    /// The body, as a text.
+    Body,
+    /// What a path leads to in the body, which is JSON.
+    BodyPath(Box<BodyPath>),
+    /// The path variable of this name, as the client sent it; only in gateway responses, which may stand for any path.
+    PathName(Box<str>),
+    /// The parameter of this name, of the path, else of the query, else of the headers; only in gateway responses.
+    Parameter(Box<str>),
+}
+
+/// A path into a body, such as `pets[0].name`.
+#[derive(Debug, Clone)]
+pub struct BodyPath {
+    text: Box<str>,
+    /// The path.
+    pub path: JsonPath,
+}
+
+impl PartialEq for BodyPath {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for BodyPath {}
+
+/// Constants are not shown: credentials of backends are among them, opened.
+impl fmt::Debug for ValueSource {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (name, value): (_, &dyn fmt::Debug) = match self {
+            Self::Static(_) => return out.write_str("Static(***)"),
+            Self::Path(index) => ("Path", index),
+            Self::Query(name) => ("Query", name),
+            Self::MultiQuery(name) => ("MultiQuery", name),
+            Self::Header(name) => ("Header", name),
+            Self::MultiHeader(name) => ("MultiHeader", name),
+            Self::Context(variable) => ("Context", variable),
+            Self::Authorizer(name) => ("Authorizer", name),
+            Self::StageVariable(name) => ("StageVariable", name),
+            Self::Body => return out.write_str("Body"),
+            Self::BodyPath(path) => ("BodyPath", &path.text),
+            Self::PathName(name) => ("PathName", name),
+            Self::Parameter(name) => ("Parameter", name),
+        };
+        out.debug_tuple(name).field(value).finish()
+    }
+}
+
+/// Why an expression is not a value's source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SourceError {
+    /// Not an expression at all, or a name that cannot be.
+    Invalid(&'static str),
+    /// Something that this release cannot do.
+    NotSupported(&'static str),
+    /// A path variable that the resource does not have.
+    NoSuchVariable(String),
+}
+
+impl ValueSource {
+    /// Whether it needs the body, which a gateway response never has.
+    pub(crate) fn is_of_body(&self) -> bool {
+        matches!(self, Self::Body | Self::BodyPath(_))
+    }
+
+    /// Reads a mapping expression. `variables` are the names of the resource's path variables, in their order.
+    pub(crate) fn parse(text: &str, variables: &[Box<str>]) -> Result<Self, SourceError> {
+        if let Some(inner) = text.strip_prefix('\'') {
+            let inner = inner.strip_suffix('\'').ok_or(SourceError::Invalid("a static value ends with a quote"))?;
+            return Ok(Self::Static(inner.into()));
+        }
+        if let Some(request) = text.strip_prefix("method.request.") {
+            return Self::of_request(request, variables);
+        }
+        if let Some(name) = text.strip_prefix("stageVariables.") {
+            return Ok(Self::StageVariable(not_empty(name)?.into()));
+        }
+        if let Some(name) = text.strip_prefix("context.") {
+            return Self::of_context(name).ok_or(SourceError::Invalid("unknown context variable"));
+        }
+        if text.starts_with("integration.response.") {
+            return Err(SourceError::NotSupported("values of the backend's response are"));
+        }
+        Err(SourceError::Invalid("expected method.request.*, context.*, stageVariables.* or a quoted text"))
+    }
+
+    /// Reads the name after `context.`.
+    pub(crate) fn of_context(name: &str) -> Option<Self> {
+        match name.strip_prefix("authorizer.") {
+            Some(name) => not_empty(name).ok().map(|name| Self::Authorizer(name.into())),
+            None => ContextVariable::parse_mapped(name).map(Self::Context),
+        }
+    }
+
+    fn of_request(text: &str, variables: &[Box<str>]) -> Result<Self, SourceError> {
+        match text.strip_prefix("body") {
+            Some("") => return Ok(Self::Body),
+            Some(path) if path.starts_with(['.', '[']) => {
+                let invalid = |_| SourceError::Invalid("the path into the body is not a JSONPath without its `$`");
+                let read = JsonPath::parse(&format!("${path}")).map_err(invalid)?;
+                return Ok(Self::BodyPath(Box::new(BodyPath { text: path.into(), path: read })));
+            }
+            _ => {}
+        }
+        let (place, name) = text.split_once('.').ok_or(SourceError::Invalid("a name follows the place"))?;
+        let name = not_empty(name)?;
+        Ok(match place {
+            "path" => Self::Path(path_index(name, variables)?),
+            "querystring" => Self::Query(name.into()),
+            "multivaluequerystring" => Self::MultiQuery(name.into()),
+            "header" => Self::Header(Box::new(header_name(name)?)),
+            "multivalueheader" => Self::MultiHeader(Box::new(header_name(name)?)),
+            _ => return Err(SourceError::Invalid("the place is path, querystring, header or their multivalue forms")),
+        })
+    }
+}
+
+pub(crate) fn path_index(name: &str, variables: &[Box<str>]) -> Result<u16, SourceError> {
+    let index = variables.iter().position(|variable| &**variable == name);
+    let index = index.ok_or_else(|| SourceError::NoSuchVariable(name.to_owned()))?;
+    Ok(u16::try_from(index).expect("a path has at most CAPTURES_MAX variables"))
+}
+
+pub(crate) fn header_name(name: &str) -> Result<HeaderName, SourceError> {
+    HeaderName::from_bytes(name.as_bytes()).map_err(|_| SourceError::Invalid("not a header's name"))
+}
+
+fn not_empty(name: &str) -> Result<&str, SourceError> {
+    if name.is_empty() { Err(SourceError::Invalid("a name is missing")) } else { Ok(name) }
+}
+
+/// The diagnostic of an expression that is no source.
+pub(crate) fn source_diagnostic(at: &str, source: &str, error: SourceError) -> Diagnostic {
+    match error {
+        SourceError::Invalid(message) => {
+            Diagnostic::error("invalid-mapping", at, format!("{message}, found {source:?}"))
+        }
+        SourceError::NotSupported(what) => {
+            Diagnostic::error(NOT_SUPPORTED_YET, at, format!("{what} not mapped yet, found {source:?}"))
+        }
+        SourceError::NoSuchVariable(name) => {
+            let message = format!("the resource's path has no variable {name}");
+            Diagnostic::error("invalid-mapping", at, message).hint("name a variable of the path")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(text: &str, expect: Result<ValueSource, SourceError>) {
+        assert_eq!(ValueSource::parse(text, &["id".into(), "proxy".into()]), expect, "{text}");
+    }
+
+    #[test]
+    fn each_form_of_expression_is_read() {
+        check("'a b'", Ok(ValueSource::Static("a b".into())));
+        check("method.request.path.proxy", Ok(ValueSource::Path(1)));
+        check("method.request.querystring.page", Ok(ValueSource::Query("page".into())));
+        check("method.request.header.X-Id", Ok(ValueSource::Header(Box::new(HeaderName::from_static("x-id")))));
+        check("method.request.multivaluequerystring.a", Ok(ValueSource::MultiQuery("a".into())));
+        check("stageVariables.backend", Ok(ValueSource::StageVariable("backend".into())));
+        check("context.identity.sourceIp", Ok(ValueSource::Context(ContextVariable::SourceIp)));
+        check("context.authorizer.claims.sub", Ok(ValueSource::Authorizer("claims.sub".into())));
+        check("method.request.body", Ok(ValueSource::Body));
+        let path = JsonPath::parse("$.pets[0]").unwrap();
+        let path = BodyPath { text: ".pets[0]".into(), path };
+        check("method.request.body.pets[0]", Ok(ValueSource::BodyPath(Box::new(path))));
+    }
+
+    #[test]
+    fn a_constant_is_not_shown_where_other_sources_are() {
+        let shown = |text| format!("{:?}", ValueSource::parse(text, &[]).unwrap());
+        assert_eq!(shown("'Bearer s3cret'"), "Static(***)");
+        assert_eq!(shown("method.request.querystring.page"), "Query(\"page\")");
+    }
+
+    #[test]
+    fn what_cannot_be_is_told_from_what_cannot_be_yet() {
+        check("method.request.path.other", Err(SourceError::NoSuchVariable("other".into())));
+        assert!(matches!(ValueSource::parse("integration.response.body", &[]), Err(SourceError::NotSupported(_))));
+        for wrong in [
+            "",
+            "'open",
+            "context.nothing",
+            "context.status",
+            "context.requestOverride.header.x",
+            "method.request.header.a b",
+            "method.request.header.",
+            "method.request.body[",
+            "plain",
+        ] {
+            assert!(matches!(ValueSource::parse(wrong, &[]), Err(SourceError::Invalid(_))), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Rejects documents that need a newer release.
+
+use sluice_model::{Diagnostic, Diagnostics};
+
+/// Fails closed on a document of a later release.
+pub(crate) fn check_level(level: u32, problems: &mut Diagnostics) {
+    if level > sluice_model::LEVEL {
+        let known = sluice_model::LEVEL;
+        let message = format!("expected feature level {known} or lower, found {level}");
+        problems.push(Diagnostic::error("level-too-new", "level", message).hint("run a newer release"));
+    }
+}

@@ -1,0 +1,208 @@
+//! Credentials that sign requests to AWS services.
+//!
+//! On AWS, an integration names a role that API Gateway assumes. Here, the last part of the role's ARN names a
+//! credential of the cluster, which specifies the source of the access key. `sluice-sign` fetches keys and signs
+//! requests.
+
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+use http::HeaderName;
+use prost::Message as _;
+use sluice_model::{CredentialKey, Diagnostic};
+use sluice_proto::model::Credential;
+
+use crate::{
+    NOT_SUPPORTED_YET,
+    expression::stage_variables::{Variables, substitute},
+};
+
+/// How the calls of an integration are signed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Signing {
+    /// With what.
+    pub credential: Arc<CompiledCredential>,
+    /// The service, as signatures name it.
+    pub service: Box<str>,
+    /// Its region.
+    pub region: Box<str>,
+}
+
+/// A credential that can be signed with.
+#[derive(Debug, PartialEq, Eq)]
+pub struct CompiledCredential {
+    /// Its name.
+    pub name: Box<str>,
+    /// Where its access key is.
+    pub source: AccessKeySource,
+    /// The role that is assumed with that.
+    pub role: Option<AssumedRole>,
+    /// Who stands for services: URLs by `SERVICE` or `SERVICE.REGION`.
+    endpoints: BTreeMap<String, String>,
+}
+
+/// Where an access key is.
+#[derive(Debug, PartialEq, Eq)]
+pub enum AccessKeySource {
+    /// Here.
+    Here(AccessKey),
+    /// In a profile of the data node's credentials file.
+    Profile(String),
+    /// In the data node's environment.
+    Environment,
+    /// AWS gives it for a token that the data node has, as in Kubernetes.
+    WebIdentity,
+    /// The data node's container is told it.
+    Container,
+    /// The data node's instance is told it.
+    Instance,
+}
+
+/// An access key of AWS.
+#[derive(PartialEq, Eq)]
+pub struct AccessKey {
+    /// What signatures show.
+    pub id: String,
+    /// What they are made with.
+    pub secret: String,
+    /// Of a temporary one.
+    pub session_token: Option<String>,
+}
+
+/// A role that is assumed.
+#[derive(Debug, PartialEq, Eq)]
+pub struct AssumedRole {
+    /// Its ARN.
+    pub arn: String,
+    /// What its account has asked for.
+    pub external_id: Option<String>,
+}
+
+/// All credentials of a cluster, by name. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Credentials(Arc<BTreeMap<Box<str>, Arc<CompiledCredential>>>);
+
+impl fmt::Debug for AccessKey {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("***")
+    }
+}
+
+impl Signing {
+    /// Whether signatures set this header: nothing else may.
+    pub fn makes(name: &HeaderName) -> bool {
+        const MADE: [&str; 4] = ["authorization", "x-amz-content-sha256", "x-amz-date", "x-amz-security-token"];
+        MADE.contains(&name.as_str())
+    }
+
+    /// Whether a body may go out before its end has come. AWS: only S3 takes payloads that are not signed.
+    pub fn streams(&self) -> bool {
+        &*self.service == "s3"
+    }
+}
+
+impl CompiledCredential {
+    /// Who stands for a service in a region, without a slash at the end; `None`: AWS itself.
+    pub fn endpoint(&self, service: &str, region: &str) -> Option<&str> {
+        let of_region = self.endpoints.get(&format!("{service}.{region}"));
+        of_region.or_else(|| self.endpoints.get(service)).map(|url| url.trim_end_matches('/'))
+    }
+
+    fn of(document: Credential) -> Option<Self> {
+        let Credential { access_key_id, secret_access_key, session_token, profile, credential_source, .. } = document;
+        let source = match (access_key_id, profile, credential_source.as_deref()) {
+            (Some(id), None, None) => {
+                AccessKeySource::Here(AccessKey { id, secret: secret_access_key?, session_token })
+            }
+            (None, Some(profile), None) => AccessKeySource::Profile(profile),
+            (None, None, Some("Environment")) => AccessKeySource::Environment,
+            (None, None, Some("WebIdentity")) => AccessKeySource::WebIdentity,
+            (None, None, Some("EcsContainer")) => AccessKeySource::Container,
+            (None, None, Some("Ec2InstanceMetadata")) => AccessKeySource::Instance,
+            _ => return None,
+        };
+        let external_id = document.external_id;
+        let role = document.role_arn.map(|arn| AssumedRole { arn, external_id });
+        Some(Self { name: document.name.into(), source, role, endpoints: document.endpoints })
+    }
+}
+
+impl Credentials {
+    /// Reads encoded documents, whose secrets `key` opens. One that cannot be read, or is of a later release, is left out: the
+    /// methods that name it then answer with an error.
+    pub fn of<'a>(documents: impl Iterator<Item = &'a [u8]>, key: &CredentialKey) -> Self {
+        let credentials = documents.filter_map(|bytes| {
+            let document = Credential::decode(bytes).ok().filter(|one| one.level <= sluice_model::LEVEL)?;
+            let credential = CompiledCredential::of(key.with_open_secrets(document)?)?;
+            Some((credential.name.clone(), Arc::new(credential)))
+        });
+        Self(Arc::new(credentials.collect()))
+    }
+
+    /// Returns the credential of this name.
+    pub fn get(&self, name: &str) -> Option<Arc<CompiledCredential>> {
+        self.0.get(name).cloned()
+    }
+
+    /// The credential that the field `at` names.
+    pub(crate) fn find(&self, name: &str, at: &'static str) -> Result<Arc<CompiledCredential>, Diagnostic> {
+        self.get(name).ok_or_else(|| {
+            let hint = format!(
+                "create it: `sluice credential create {name} --access-key-id ID --secret-access-key-file FILE`, or with \
+                 --source or --profile where data nodes find a key themselves"
+            );
+            Diagnostic::error("credential-missing", at, format!("there is no credential {name:?}")).hint(hint)
+        })
+    }
+}
+
+/// The name of the credential that an integration's calls are signed with on a stage with these variables.
+///
+/// # Errors
+/// What is wrong with `credentials`.
+pub(crate) fn named_with(variables: &Variables, credentials: Option<&str>) -> Result<String, Diagnostic> {
+    let expected = "expected the ARN of a role, whose last part names a credential";
+    let hint =
+        "write arn:aws:iam::ACCOUNT:role/NAME, and create the credential NAME: `sluice credential create --help`";
+    let Some(arn) = credentials.filter(|arn| !arn.is_empty()) else {
+        return Err(Diagnostic::error("required", "credentials", format!("{expected}, found none")).hint(hint));
+    };
+    let arn = substitute(arn, "credentials", variables)?;
+    if arn.contains('*') {
+        let message = "services are not called with the credentials of callers yet";
+        return Err(Diagnostic::error(NOT_SUPPORTED_YET, "credentials", message).hint(hint));
+    }
+    let name = arn.rsplit('/').next().unwrap_or_default();
+    if (arn.starts_with("arn:") && !arn.contains(":role/")) || !sluice_model::check::credential::is_name(name) {
+        return Err(Diagnostic::error("invalid-arn", "credentials", format!("{expected}, found {arn:?}")).hint(hint));
+    }
+    Ok(name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_credential_is_known_by_the_last_part_of_a_roles_arn() {
+        let named = |arn: Option<&str>| named_with(&Variables::default(), arn).map_err(|problem| problem.code);
+        assert_eq!(named(Some("arn:aws:iam::123456789012:role/orders")).unwrap(), "orders");
+        assert_eq!(named(Some("arn:aws-cn:iam::123456789012:role/service-role/orders")).unwrap(), "orders");
+        assert_eq!(named(Some("orders")).unwrap(), "orders");
+        assert_eq!(named(Some("arn:aws:iam::*:user/*")).unwrap_err(), NOT_SUPPORTED_YET);
+        assert_eq!(named(Some("arn:aws:iam::123456789012:user/ann")).unwrap_err(), "invalid-arn");
+        assert_eq!(named(None).unwrap_err(), "required");
+    }
+
+    #[test]
+    fn an_endpoint_of_a_region_goes_before_that_of_the_service_and_no_secret_is_printed() {
+        let (id, secret) = (Some("AKIDEXAMPLE".to_owned()), Some("wJalr/+KEY".to_owned()));
+        let endpoints = [("sqs", "http://a/"), ("sqs.eu-west-1", "http://b")];
+        let endpoints = endpoints.map(|(service, url)| (service.to_owned(), url.to_owned())).into();
+        let document = Credential { access_key_id: id, secret_access_key: secret, endpoints, ..Credential::default() };
+        let credential = CompiledCredential::of(document).unwrap();
+        assert_eq!(credential.endpoint("sqs", "eu-west-1"), Some("http://b"));
+        assert_eq!(credential.endpoint("sqs", "us-east-1"), Some("http://a"));
+        assert_eq!(credential.endpoint("sns", "us-east-1"), None);
+        assert!(!format!("{credential:?}").contains("wJalr"));
+    }
+}

@@ -1,0 +1,361 @@
+//! Lambda integrations: `AWS_PROXY` and `AWS` integrations whose URI names a function.
+//!
+//! AWS, "Set up Lambda integrations": the URI is
+//! `arn:aws:apigateway:REGION:lambda:path/2015-03-31/functions/ARN/invocations`. The account and region of the ARN are
+//! ignored: a cluster has one function of each name. The qualifier (a version or an alias) is forwarded to the
+//! function's endpoint. Other AWS services are in `service`.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use prost::Message as _;
+use sluice_model::{AwsAccount, CredentialKey, Diagnostic, Diagnostics, Digest, limits};
+use sluice_proto::model::{Function, Integration};
+
+use crate::{
+    expression::stage_variables::{Variables, substitute},
+    integration::{
+        credential::{Credentials, Signing},
+        http_proxy::{HttpProxy, ProxyForm},
+    },
+};
+
+/// What an integration's URI says behind `arn:aws:apigateway:REGION:lambda:`, around the function.
+const INVOCATION: (&str, &str) = ("path/2015-03-31/functions/", "/invocations");
+
+/// Whom the gateway seems to call where it runs the function itself.
+const DATA_NODE: &str = "http://data-node";
+
+/// The function name that AWS's runtime interface emulator uses for every function. The emulator has no versions.
+const EMULATED: &str = "function";
+/// The qualifier that selects a function's current code, as no qualifier does.
+const LATEST: &str = "$LATEST";
+/// Characters of a qualifier that are escaped in a query.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+/// A function that can be called.
+#[derive(Debug)]
+struct CompiledFunction {
+    /// Where it is invoked.
+    uri: Box<str>,
+    timeout: Duration,
+    /// Itself, where data nodes run it.
+    local: Option<Arc<LocalFunction>>,
+    /// The credential that its calls are signed with.
+    credential: Option<String>,
+}
+
+/// A function that data nodes run.
+#[derive(Debug, PartialEq)]
+pub struct LocalFunction {
+    /// Of all that its processes depend on.
+    pub digest: Digest,
+    /// Its configuration without description and tags. Variables are in plain text.
+    pub document: Function,
+    /// The account ID and region that its processes see.
+    pub account: AwsAccount,
+}
+
+/// All functions of a cluster, by name. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Functions(Arc<BTreeMap<Box<str>, CompiledFunction>>);
+
+/// The call of a function by an integration.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Invocation {
+    /// Where and how. Its time is the shorter one of the two that there are.
+    pub backend: HttpProxy,
+    /// Whose time that is.
+    pub ends_with: Deadline,
+    /// The function, where data nodes run it: `backend` has the integration's time then, and its URI is only a name.
+    pub local: Option<Arc<LocalFunction>>,
+    /// The version or alias in the integration's URI, if it has no effect on the call.
+    pub ignored_qualifier: Option<Box<str>>,
+}
+
+/// Whose time a call has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Deadline {
+    /// The function's: it then has failed.
+    Function,
+    /// The integration's.
+    Integration,
+}
+
+/// An integration that calls a function, before a stage says which.
+#[derive(Debug, Clone)]
+pub struct StagedFunction {
+    uri: Box<str>,
+    form: ProxyForm,
+}
+
+impl Functions {
+    /// Reads encoded documents without a key. Functions with sealed variables are left out; see [`Functions::open`].
+    pub fn of<'a>(documents: impl Iterator<Item = &'a [u8]>) -> Self {
+        let unsealed = |function: Function| function.sealed_variables.is_empty().then_some(function);
+        Self::read(documents, unsealed, &AwsAccount::default())
+    }
+
+    /// Reads encoded documents and opens their variables with `key`. A document that cannot be read, or is from a later release,
+    /// is left out: the methods that call it respond with an error.
+    pub fn open<'a>(documents: impl Iterator<Item = &'a [u8]>, key: &CredentialKey, account: &AwsAccount) -> Self {
+        Self::read(documents, |function| key.open_variables(function), account)
+    }
+
+    fn read<'a>(
+        documents: impl Iterator<Item = &'a [u8]>,
+        open: impl Fn(Function) -> Option<Function>,
+        account: &AwsAccount,
+    ) -> Self {
+        let functions = documents.filter_map(|bytes| {
+            let function =
+                open(Function::decode(bytes).ok().filter(|function| function.level <= sluice_model::LEVEL)?)?;
+            let seconds = function.timeout.unwrap_or(limits::FUNCTION_TIMEOUT_S_DEFAULT);
+            let timeout = Duration::from_secs(seconds.unsigned_abs().into());
+            let (name, uri) = (function.function_name.as_str().into(), invocation_uri(&function).into());
+            let credential = function.credential.clone();
+            let local = function.code.is_some().then(|| Arc::new(LocalFunction::new(function, account)));
+            Some((name, CompiledFunction { uri, timeout, local, credential }))
+        });
+        Self(Arc::new(functions.collect()))
+    }
+
+    /// Those that data nodes run.
+    pub fn local(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
+        self.0.values().filter_map(|function| function.local.as_ref())
+    }
+
+    fn find(&self, name: &str) -> Result<&CompiledFunction, Diagnostic> {
+        self.0.get(name).ok_or_else(|| {
+            let hint =
+                format!("create it: `sluice function create {name} --endpoint URL`, or with its code by --directory");
+            Diagnostic::error("function-missing", "uri", format!("there is no function {name:?}")).hint(hint)
+        })
+    }
+}
+
+impl LocalFunction {
+    fn new(document: Function, account: &AwsAccount) -> Self {
+        // A new description or tag does not restart processes.
+        let document = Function { description: None, tags: BTreeMap::new(), ..document };
+        let settings = [&document.encode_to_vec()[..], account.id().as_bytes(), account.region().as_bytes()].concat();
+        Self { digest: Digest::of(&settings), document, account: account.clone() }
+    }
+}
+
+impl CompiledFunction {
+    /// Returns the URI that invokes this version or alias, or `None` if the function cannot select one.
+    fn qualified_uri(&self, qualifier: &str) -> Option<String> {
+        let name = self.uri.strip_suffix(INVOCATION.1)?.rsplit('/').next()?;
+        let name = name.replace("%3A", ":").replace("%3a", ":");
+        // An endpoint that is written out may select a version itself.
+        let is_fixed = self.local.is_some() || name == EMULATED || split_qualifier(&name).1.is_some();
+        (!is_fixed).then(|| format!("{}?Qualifier={}", self.uri, utf8_percent_encode(qualifier, ESCAPED)))
+    }
+}
+
+impl Invocation {
+    /// Returns a warning at the field `at` if the call ignores the version or alias in its URI.
+    pub(crate) fn qualifier_warning(&self, at: impl FnOnce() -> String) -> Option<Diagnostic> {
+        let qualifier = self.ignored_qualifier.as_deref()?;
+        let reason = match self.local {
+            Some(_) => "a function that runs on data nodes has only its current code",
+            None => "the function's endpoint always invokes the same version",
+        };
+        let message = format!("version or alias {qualifier:?} is ignored: {reason}");
+        let hint = "create one function for each version, and select it with a stage variable";
+        Some(Diagnostic::warning("qualifier-ignored", at(), message).hint(hint))
+    }
+}
+
+/// The runtime interface emulator knows its function by one name, whatever it is called: such an endpoint is written out.
+fn invocation_uri(Function { endpoint, function_name, .. }: &Function) -> String {
+    let (before, after) = INVOCATION;
+    if endpoint.ends_with(after) {
+        return endpoint.clone();
+    }
+    let path = before.trim_start_matches("path");
+    let endpoint = if endpoint.is_empty() { DATA_NODE } else { endpoint.trim_end_matches('/') };
+    format!("{endpoint}{path}{function_name}{after}")
+}
+
+impl StagedFunction {
+    /// Compiles an integration whose URI names a function; paths of diagnostics begin at the integration.
+    pub(crate) fn compile(
+        integration: &Integration,
+        variables: &Arc<[Box<str>]>,
+        problems: &mut Diagnostics,
+    ) -> Option<Self> {
+        if integration.http_method.as_deref() != Some("POST") {
+            let found = integration.http_method.as_deref().unwrap_or("none");
+            let message = format!("expected POST, by which functions are invoked, found {found}");
+            problems.push(Diagnostic::error("invalid-verb", "httpMethod", message).hint("AWS answers 500 otherwise"));
+        }
+        if integration.credentials.is_some() {
+            let message = "calls of a function are signed with its own credential, if it has one: these are not used";
+            problems.push(Diagnostic::warning("credentials-unused", "credentials", message));
+        }
+        let mut plain = Integration { credentials: None, ..integration.clone() };
+        if integration.r#type == "AWS_PROXY" {
+            // A proxy passes the request as it came.
+            for place in std::mem::take(&mut plain.request_parameters).into_keys() {
+                // Those of paths stand in many APIs for the keys of a cache, which they name.
+                if !place.starts_with("integration.request.path.") {
+                    let at = format!("requestParameters[{place:?}]");
+                    let message = "the function of an AWS_PROXY is sent the request as it came: this is not applied";
+                    problems.push(Diagnostic::warning("mapping-unused", at, message));
+                }
+            }
+        }
+        let form = ProxyForm::compile(&plain, variables, problems);
+        let uri = integration.uri.as_deref().unwrap_or_default();
+        // What a variable stands for is known with a stage.
+        if !uri.contains("${") && named(uri).is_none() {
+            problems.push(unnamed(uri));
+            return None;
+        }
+        Some(Self { uri: uri.into(), form })
+    }
+
+    /// The call as a stage with these variables makes it, where the cluster has these functions and credentials.
+    ///
+    /// # Errors
+    /// What is wrong with the URI that they make, or with the function that it names.
+    pub(crate) fn resolve(
+        &self,
+        variables: &Variables,
+        functions: &Functions,
+        credentials: &Credentials,
+    ) -> Result<Invocation, Diagnostic> {
+        let uri = substitute(&self.uri, "uri", variables)?;
+        let (name, qualifier) = parse_uri(&uri).ok_or_else(|| unnamed(&uri))?;
+        let function = functions.find(name)?;
+        let qualified_uri = qualifier.and_then(|qualifier| function.qualified_uri(qualifier));
+        let ignored_qualifier = qualifier.filter(|name| qualified_uri.is_none() && *name != LATEST).map(Box::from);
+        let backend =
+            self.form.clone().with_uri(qualified_uri.as_deref().unwrap_or(&function.uri)).map_err(|error| {
+                let message = format!("the function's endpoint cannot be called: {}", error.message);
+                Diagnostic::error("invalid-uri", "uri", message).hint("correct it by `sluice function set`")
+            })?;
+        if function.local.is_some() {
+            // Its own time begins when a process takes the event.
+            let local = function.local.clone();
+            return Ok(Invocation { backend, ends_with: Deadline::Integration, local, ignored_qualifier });
+        }
+        let ends_with = if function.timeout < backend.timeout { Deadline::Function } else { Deadline::Integration };
+        let timeout = backend.timeout.min(function.timeout);
+        let sign = |name: &String| -> Result<_, Diagnostic> {
+            let credential = credentials.find(name, "uri")?;
+            let region = uri.split(':').nth(3).unwrap_or_default().into();
+            Ok(Arc::new(Signing { credential, service: "lambda".into(), region }))
+        };
+        let signing = function.credential.as_ref().map(sign).transpose()?;
+        Ok(Invocation { backend: HttpProxy { timeout, signing, ..backend }, ends_with, local: None, ignored_qualifier })
+    }
+}
+
+/// Whether an integration calls a function, and no other service of AWS.
+pub(crate) fn is_called(integration: &Integration) -> bool {
+    let invocation = || of_lambda(integration.uri.as_deref()?);
+    matches!(integration.r#type.as_str(), "AWS" | "AWS_PROXY") && invocation().is_some()
+}
+
+/// The name of the function that an integration calls on a stage with these variables.
+pub(crate) fn called_with(variables: &Variables, integration: &Integration) -> Option<String> {
+    let uri = substitute(integration.uri.as_deref()?, "uri", variables).ok()?;
+    named(&uri).map(str::to_owned)
+}
+
+/// What stands behind `arn:aws:apigateway:REGION:lambda:`; the partition may be another.
+fn of_lambda(uri: &str) -> Option<&str> {
+    let mut parts = uri.splitn(6, ':');
+    let service = [parts.next()?, parts.nth(1)?, parts.nth(1)?];
+    (service == ["arn", "apigateway", "lambda"]).then(|| parts.next())?
+}
+
+/// The name of the function that a URI calls.
+fn named(uri: &str) -> Option<&str> {
+    parse_uri(uri).map(|(name, _)| name)
+}
+
+/// Returns the name and the qualifier of the function that a URI calls.
+fn parse_uri(uri: &str) -> Option<(&str, Option<&str>)> {
+    let (before, after) = INVOCATION;
+    // AWS accepts `path//2015-03-31/...`, which results from appending an absolute path to `path/`.
+    let path = of_lambda(uri)?.strip_prefix("path/")?.trim_start_matches('/');
+    let function = path.strip_prefix(before.trim_start_matches("path/"))?.strip_suffix(after)?;
+    Some(split_qualifier(function)).filter(|(name, _)| sluice_model::check::function::is_name(name))
+}
+
+/// Splits a function's name, partial ARN or full ARN into the name and the qualifier.
+fn split_qualifier(function: &str) -> (&str, Option<&str>) {
+    let name = function.split_once(":function:").map_or(function, |(_, name)| name);
+    match name.split_once(':') {
+        Some((name, qualifier)) => (name, Some(qualifier).filter(|qualifier| !qualifier.is_empty())),
+        None => (name, None),
+    }
+}
+
+fn unnamed(uri: &str) -> Diagnostic {
+    let (before, after) = INVOCATION;
+    let message = format!("expected arn:aws:apigateway:REGION:lambda:{before}ARN{after}, found {uri:?}");
+    Diagnostic::error("invalid-uri", "uri", message).hint("put the function's ARN, or its name, in the place of ARN")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_function_is_known_by_the_last_part_of_its_arn() {
+        let of = |function: &str| {
+            format!("arn:aws:apigateway:eu-west-1:lambda:path/2015-03-31/functions/{function}/invocations")
+        };
+        let named_by = [
+            "arn:aws:lambda:eu-west-1:123456789012:function:orders",
+            "arn:aws:lambda:eu-west-1:123456789012:function:orders:live",
+            "arn:aws-cn:lambda:cn-north-1:123456789012:function:orders:$LATEST",
+            "123456789012:function:orders",
+            "orders:live",
+            "orders",
+        ];
+        for function in named_by {
+            assert_eq!(named(&of(function)), Some("orders"), "{function}");
+        }
+        assert_eq!(named(&of("function:live")), Some("function"));
+        assert_eq!(named("arn:aws-cn:apigateway:cn-north-1:lambda:path/2015-03-31/functions/f/invocations"), Some("f"));
+        for wrong in [&of(""), &of("a/b"), "arn:aws:apigateway:eu-west-1:sqs:path/1/queue", "http://b/", "orders"] {
+            assert_eq!(named(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_qualifier_is_forwarded_unless_the_endpoint_fixes_the_version() {
+        for (name, qualifier, query) in [
+            ("orders", "blue-1", Some("Qualifier=blue-1")),
+            ("orders", "$LATEST", Some("Qualifier=%24LATEST")),
+            ("orders", "a&b={c}", Some("Qualifier=a%26b%3D%7Bc%7D")),
+            ("arn:aws:lambda:eu-west-1:1:function:orders", "7", Some("Qualifier=7")),
+            ("function", "live", None),
+            ("orders:beta", "live", None),
+            ("orders%3Abeta", "live", None),
+        ] {
+            let uri = format!("http://b/2015-03-31/functions/{name}/invocations");
+            let function =
+                CompiledFunction { uri: uri.as_str().into(), timeout: Duration::ZERO, local: None, credential: None };
+            assert_eq!(function.qualified_uri(qualifier), query.map(|query| format!("{uri}?{query}")), "{name}");
+        }
+    }
+
+    #[test]
+    fn an_endpoint_is_a_base_unless_it_is_an_invocation() {
+        let uri = |endpoint: &str| {
+            let (function_name, endpoint) = ("orders".to_owned(), endpoint.to_owned());
+            invocation_uri(&Function { function_name, endpoint, ..Function::default() })
+        };
+        assert_eq!(uri("http://b:9001"), "http://b:9001/2015-03-31/functions/orders/invocations");
+        assert_eq!(uri("http://b/lambda/"), "http://b/lambda/2015-03-31/functions/orders/invocations");
+        let written_out = "http://b/2015-03-31/functions/function/invocations";
+        assert_eq!(uri(written_out), written_out);
+    }
+}

@@ -1,0 +1,125 @@
+//! Request and response mappings of non-proxy integrations.
+//!
+//! AWS: "Integration request for REST APIs", "Method request behavior for payloads without mapping templates",
+//! "Integration response for REST APIs". This module compiles the templates and the selection of integration responses;
+//! `sluice-pipeline` renders them. Method responses are not used.
+
+mod content;
+mod response;
+mod selection;
+
+use std::collections::BTreeMap;
+
+use sluice_model::{
+    Diagnostics,
+    selection_pattern::{MESSAGE_STEPS_MAX, STATUS_STEPS_MAX},
+};
+use sluice_proto::model::Integration;
+
+pub use content::MappingTemplate;
+pub(crate) use response::final_status;
+pub use response::{ResponseHeader, ResponseMapping, ResponseSource, ResponseTemplate};
+use selection::{Pattern, Selection};
+
+use crate::{expression::uri, integration::function};
+
+/// The mappings of an integration that is no proxy.
+#[derive(Debug)]
+pub struct Mapping {
+    /// Request templates by media type (lower case, without parameters). `None` is an empty template, which passes the body through.
+    pub(crate) templates: BTreeMap<Box<str>, Option<MappingTemplate>>,
+    pub(crate) passthrough: Passthrough,
+    pub(crate) responses: Box<[ResponseMapping]>,
+    pub(crate) selection: Selection,
+    /// Of a function: by the message of its error its response is selected.
+    errors: Box<[Pattern]>,
+    /// The names of the variables in the integration's URI, in their order.
+    pub path_names: Box<[Box<str>]>,
+}
+
+/// What happens when no template fits the request's media type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Passthrough {
+    /// The body goes on as it is. A MOCK then has no status: an internal server error.
+    Body,
+    /// UNSUPPORTED_MEDIA_TYPE.
+    Refuse,
+}
+
+impl Mapping {
+    /// Returns the template for a request of `media_type` (lower case, without parameters), or what happens without one.
+    ///
+    /// # Errors
+    /// The effect of `passthroughBehavior` if no template matches; [`Passthrough::Body`] if the matching template is empty.
+    pub fn template(&self, media_type: &str) -> Result<&MappingTemplate, Passthrough> {
+        self.templates.get(media_type).ok_or(self.passthrough)?.as_ref().ok_or(Passthrough::Body)
+    }
+
+    /// Returns what an answer with `status` is mapped by; `None`: API_CONFIGURATION_ERROR.
+    pub fn response(&self, status: u16) -> Option<&ResponseMapping> {
+        self.selection.of_status(status).map(|index| &self.responses[index])
+    }
+
+    /// Returns what the answer of a function is mapped by, whose error had this message, if it had one; `None`:
+    /// API_CONFIGURATION_ERROR.
+    pub fn response_to_function(&self, error: Option<&str>) -> Option<&ResponseMapping> {
+        selection::of_error(&self.errors, error).map(|index| &self.responses[index])
+    }
+
+    /// Returns the response without a selection pattern of a function integration.
+    pub fn default_function_response(&self) -> Option<&ResponseMapping> {
+        selection::default(&self.errors).map(|index| &self.responses[index])
+    }
+}
+
+/// Compiles the mappings; paths of diagnostics begin at the integration.
+pub(crate) fn compile(integration: &Integration, problems: &mut Diagnostics) -> Mapping {
+    let is_function = function::is_called(integration);
+    let steps_max = if is_function { MESSAGE_STEPS_MAX } else { STATUS_STEPS_MAX };
+    let (mut responses, mut patterns) = (Vec::new(), Vec::new());
+    for (status, document) in &integration.integration_responses {
+        let mut found = Diagnostics::new();
+        if let Some(response) = response::compile(status, document, &mut found) {
+            patterns.push(selection::pattern(document, steps_max, &mut found));
+            responses.push(response);
+        }
+        problems.absorb(&format!("integrationResponses[{status:?}]"), found);
+    }
+    let mut templates = BTreeMap::new();
+    for (media_type, text) in &integration.request_templates {
+        let at = format!("requestTemplates[{media_type:?}]");
+        if let Some(template) = MappingTemplate::compile(&at, text, problems) {
+            templates.insert(plain_media_type(media_type), (!content::is_passthrough(text)).then_some(template));
+        }
+    }
+    Mapping {
+        templates,
+        passthrough: passthrough(integration, problems),
+        responses: responses.into(),
+        selection: Selection::of(if is_function { &[] } else { &patterns }),
+        errors: if is_function { patterns.into() } else { Box::default() },
+        path_names: uri::names(integration.uri.as_deref().unwrap_or_default()),
+    }
+}
+
+/// AWS's table: a media type that no template has passes where `WHEN_NO_MATCH` is said, or `WHEN_NO_TEMPLATES` and there are none.
+fn passthrough(integration: &Integration, problems: &mut Diagnostics) -> Passthrough {
+    match integration.passthrough_behavior.as_deref() {
+        Some("NEVER") => Passthrough::Refuse,
+        Some("WHEN_NO_TEMPLATES") if !integration.request_templates.is_empty() => Passthrough::Refuse,
+        None | Some("WHEN_NO_MATCH" | "WHEN_NO_TEMPLATES") => Passthrough::Body,
+        Some(other) => {
+            let message = format!("expected WHEN_NO_MATCH, WHEN_NO_TEMPLATES or NEVER, found {other:?}");
+            problems.error("invalid-value", "passthroughBehavior", message);
+            Passthrough::Refuse
+        }
+    }
+}
+
+/// A media type as it is looked up: lower case, without parameters.
+pub(crate) fn plain_media_type(text: &str) -> Box<str> {
+    text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase().into()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,42 @@
+//! The text of a mapping template, compiled.
+
+use bytes::Bytes;
+use sluice_model::{Diagnostic, Diagnostics};
+use sluice_template::Template;
+
+use crate::expression::static_template::static_text;
+
+/// A mapping template.
+#[derive(Debug)]
+pub enum MappingTemplate {
+    /// The same text for every request: it has neither references nor directives.
+    Static(Bytes),
+    /// One that is rendered.
+    Rendered(Box<Template>),
+}
+
+/// Returns whether a template leaves the body unchanged. API Gateway's exports write an empty template as `__passthrough__`.
+///
+/// A template that only renders nothing, such as a comment, produces an empty body instead.
+pub(super) fn is_passthrough(text: &str) -> bool {
+    text.is_empty() || text == "__passthrough__"
+}
+
+impl MappingTemplate {
+    /// Compiles the template that stands at `at`; every mistake is a problem with its line and column.
+    pub(crate) fn compile(at: &str, text: &str, problems: &mut Diagnostics) -> Option<Self> {
+        if let Ok(text) = static_text(text) {
+            return Some(Self::Static(text.into()));
+        }
+        match Template::parse(text) {
+            Ok(template) => Some(Self::Rendered(Box::new(template))),
+            Err(mistakes) => {
+                for mistake in mistakes {
+                    let message = format!("line {}, column {}: {}", mistake.line, mistake.column, mistake.message);
+                    problems.push(Diagnostic::error("invalid-template", at, message));
+                }
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! One integration response: what the client sees of an answer that selected it.
+//!
+//! AWS: "Mapping template transformations", "Parameter mapping source reference": headers are constants, or come from the
+//! backend's headers and body, the context and the stage's variables.
+
+use http::{HeaderName, HeaderValue, StatusCode};
+use sluice_model::{Diagnostic, Diagnostics};
+use sluice_proto::model::IntegrationResponse;
+use sluice_template::json_path::JsonPath;
+
+use super::{MappingTemplate, content, plain_media_type};
+use crate::{
+    expression::value_source::{self, ValueSource, source_diagnostic},
+    integration::{http_proxy::header_mapping, payload::ContentHandling},
+};
+
+/// One integration response.
+#[derive(Debug)]
+pub struct ResponseMapping {
+    /// The status that the client sees.
+    pub status: StatusCode,
+    /// Headers that the client sees.
+    pub headers: Box<[ResponseHeader]>,
+    /// Whether the body becomes text or binary.
+    pub content_handling: Option<ContentHandling>,
+    /// Templates of the body, sorted by media type; empty: the body goes on as it is.
+    pub(crate) templates: Box<[ResponseTemplate]>,
+}
+
+/// A template of a body.
+#[derive(Debug)]
+pub struct ResponseTemplate {
+    media_type: Box<str>,
+    /// The content type that its text has, unless a header says otherwise.
+    pub content_type: HeaderValue,
+    /// The template.
+    pub template: MappingTemplate,
+    is_passthrough: bool,
+}
+
+/// A header of the response.
+#[derive(Debug)]
+pub struct ResponseHeader {
+    /// Its name.
+    pub name: HeaderName,
+    /// Where its value comes from.
+    pub value: ResponseSource,
+}
+
+/// Where a value of a response comes from.
+#[derive(Debug)]
+pub enum ResponseSource {
+    /// A constant, the context or the stage's variables.
+    Value(ValueSource),
+    /// The last value of this header of the backend's.
+    Header(HeaderName),
+    /// All values of this header of the backend's.
+    MultiHeader(HeaderName),
+    /// The backend's body.
+    Body,
+    /// What this path leads to in the backend's body.
+    BodyPath(JsonPath),
+}
+
+impl ResponseTemplate {
+    /// The media type that it is for, in lower case and without parameters.
+    pub fn media_type(&self) -> &str {
+        &self.media_type
+    }
+
+    /// Returns whether the template is empty, so that the body passes through.
+    pub fn is_passthrough(&self) -> bool {
+        self.is_passthrough
+    }
+}
+
+impl ResponseMapping {
+    /// Returns the template for a client that accepts `media_type` (lower case, without parameters), else the JSON one, else the first.
+    pub fn template(&self, media_type: &str) -> Option<&ResponseTemplate> {
+        let find = |wanted: &str| self.templates.iter().find(|one| *one.media_type == *wanted);
+        find(media_type).or_else(|| find("application/json")).or(self.templates.first())
+    }
+
+    /// Says whether the body must be there as a whole before the head can be written.
+    pub fn reads_body(&self) -> bool {
+        self.headers.iter().any(|header| matches!(header.value, ResponseSource::Body | ResponseSource::BodyPath(_)))
+    }
+}
+
+/// Compiles one; paths of diagnostics begin at the response.
+pub(super) fn compile(
+    key: &str,
+    response: &IntegrationResponse,
+    problems: &mut Diagnostics,
+) -> Option<ResponseMapping> {
+    let text = if response.status_code.is_empty() { key } else { &response.status_code };
+    let Some(status) = final_status(text) else {
+        problems.error("invalid-status", "statusCode", format!("expected a status of 200 to 599, found {text:?}"));
+        return None;
+    };
+    let headers = response
+        .response_parameters
+        .iter()
+        .filter_map(|(place, source)| header(place, source).map_err(|problem| problems.push(problem)).ok());
+    let headers = headers.collect();
+    let templates =
+        response.response_templates.iter().filter_map(|(content_type, text)| template(content_type, text, problems));
+    let templates = templates.collect();
+    let content_handling = ContentHandling::read(response.content_handling.as_deref(), problems);
+    Some(ResponseMapping { status, headers, content_handling, templates })
+}
+
+fn template(content_type: &str, text: &str, problems: &mut Diagnostics) -> Option<ResponseTemplate> {
+    let at = format!("responseTemplates[{content_type:?}]");
+    let Ok(header) = HeaderValue::from_str(content_type) else {
+        problems.error("invalid-content-type", at, "expected a content type");
+        return None;
+    };
+    let is_passthrough = content::is_passthrough(text);
+    let template = MappingTemplate::compile(&at, if is_passthrough { "" } else { text }, problems)?;
+    Some(ResponseTemplate {
+        media_type: plain_media_type(content_type),
+        content_type: header,
+        template,
+        is_passthrough,
+    })
+}
+
+/// One entry of `responseParameters`.
+fn header(place: &str, source: &str) -> Result<ResponseHeader, Diagnostic> {
+    let at = format!("responseParameters[{place:?}]");
+    let name = place.strip_prefix("method.response.header.").ok_or_else(|| {
+        Diagnostic::error("invalid-mapping", at.as_str(), "expected method.response.header.NAME as the target")
+    })?;
+    if let Some(answer) = source.strip_prefix("integration.response.") {
+        let value = answer_source(&at, answer)?;
+        let name = value_source::header_name(name).map_err(|error| source_diagnostic(&at, name, error))?;
+        return Ok(ResponseHeader { name, value });
+    }
+    let value = ValueSource::parse(source, &[]).map_err(|error| source_diagnostic(&at, source, error))?;
+    if !matches!(
+        value,
+        ValueSource::Static(_) | ValueSource::Context(_) | ValueSource::Authorizer(_) | ValueSource::StageVariable(_)
+    ) {
+        let message = "a response takes quoted texts, integration.response.*, context.* and stageVariables.*";
+        return Err(Diagnostic::error("invalid-mapping", at, message));
+    }
+    let mapping = header_mapping(&at, name, value)?;
+    Ok(ResponseHeader { name: mapping.name, value: ResponseSource::Value(mapping.value) })
+}
+
+/// What follows `integration.response.`: `header.X`, `multivalueheader.X`, `body`, `body.a.b[0]`.
+fn answer_source(at: &str, text: &str) -> Result<ResponseSource, Diagnostic> {
+    let header = |name: &str| value_source::header_name(name).map_err(|error| source_diagnostic(at, name, error));
+    if let Some(name) = text.strip_prefix("header.") {
+        return Ok(ResponseSource::Header(header(name)?));
+    }
+    if let Some(name) = text.strip_prefix("multivalueheader.") {
+        return Ok(ResponseSource::MultiHeader(header(name)?));
+    }
+    match text.strip_prefix("body") {
+        Some("") => Ok(ResponseSource::Body),
+        Some(path) if path.starts_with(['.', '[']) => {
+            let path = JsonPath::parse(&format!("${path}"));
+            path.map(ResponseSource::BodyPath).map_err(|problem| {
+                Diagnostic::error("invalid-mapping", at, format!("in the path of the body: {}", problem.message))
+            })
+        }
+        _ => {
+            let message = "expected integration.response.{header|multivalueheader}.NAME, or body with a path";
+            Err(Diagnostic::error("invalid-mapping", at, format!("{message}, found {text:?}")))
+        }
+    }
+}
+
+/// Reads a status that can end an exchange: what stands for less is never the last response (RFC 9110, section 15.2), and
+/// what is above 599 has no class.
+pub(crate) fn final_status(text: &str) -> Option<StatusCode> {
+    let code = text.parse().ok().filter(|code| (200..600).contains(code))?;
+    StatusCode::from_u16(code).ok()
+}

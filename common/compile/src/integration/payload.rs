@@ -1,0 +1,98 @@
+//! The payload settings of an API: binary media types and the minimum size for response compression.
+//!
+//! AWS: "Content type conversions in API Gateway", "Enable payload compression for an API". `sluice-pipeline` converts
+//! and compresses.
+
+use sluice_model::Diagnostics;
+use sluice_proto::model::RestApi;
+
+/// What an API says of bodies.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Payloads {
+    binary: Box<[MediaRange]>,
+    /// `minimumCompressionSize`, in bytes: smaller bodies keep the coding that they have. `None`: no answer is compressed.
+    pub compressed_from: Option<u64>,
+}
+
+/// One of `binaryMediaTypes`; `*` stands for any word.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct MediaRange {
+    kind: Box<str>,
+    subtype: Box<str>,
+}
+
+/// `contentHandling`: what becomes of a body that is not what its receiver takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ContentHandling {
+    /// CONVERT_TO_TEXT: binary bodies become their Base64 form.
+    ToText,
+    /// CONVERT_TO_BINARY: texts are the Base64 form of the bytes that they become.
+    ToBinary,
+}
+
+impl Payloads {
+    /// What `settings` say; `None` when that is nothing, and bodies pass as they are.
+    pub(crate) fn of(settings: &RestApi) -> Option<Box<Self>> {
+        let compressed_from = settings.minimum_compression_size.map(|bytes| u64::try_from(bytes).unwrap_or(0));
+        let binary: Box<[_]> = settings.binary_media_types.iter().filter_map(|text| MediaRange::read(text)).collect();
+        (compressed_from.is_some() || !binary.is_empty()).then(|| Box::new(Self { binary, compressed_from }))
+    }
+
+    /// Says whether the API has any binary media types.
+    pub fn knows_binary(&self) -> bool {
+        !self.binary.is_empty()
+    }
+
+    /// Says whether `media_type` (lower case, without parameters) is one of the binary media types.
+    pub fn is_binary(&self, media_type: &str) -> bool {
+        let (kind, subtype) = media_type.split_once('/').unwrap_or((media_type, ""));
+        let fits = |pattern: &str, word: &str| pattern == "*" || pattern == word;
+        self.binary.iter().any(|range| fits(&range.kind, kind) && fits(&range.subtype, subtype))
+    }
+}
+
+impl MediaRange {
+    fn read(text: &str) -> Option<Self> {
+        let media_type = crate::integration::mapping::plain_media_type(text);
+        let (kind, subtype) = media_type.split_once('/')?;
+        Some(Self { kind: kind.into(), subtype: subtype.into() })
+    }
+}
+
+impl ContentHandling {
+    /// Reads the field `contentHandling`.
+    pub(crate) fn read(text: Option<&str>, problems: &mut Diagnostics) -> Option<Self> {
+        match text? {
+            "CONVERT_TO_TEXT" => Some(Self::ToText),
+            "CONVERT_TO_BINARY" => Some(Self::ToBinary),
+            other => {
+                let message = format!("expected CONVERT_TO_TEXT or CONVERT_TO_BINARY, found {other:?}");
+                problems.error("invalid-value", "contentHandling", message);
+                None
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_media_type_is_binary_when_the_api_names_it_or_a_range_around_it() {
+        let binary = |types: &[&str], media_type: &str| {
+            let types = types.iter().map(|text| (*text).to_owned()).collect();
+            let payloads = Payloads::of(&RestApi { binary_media_types: types, ..RestApi::default() });
+            payloads.is_some_and(|payloads| payloads.is_binary(media_type))
+        };
+        assert!(binary(&["image/png"], "image/png"));
+        assert!(binary(&["text/html", "Image/PNG; q=1"], "image/png"));
+        assert!(binary(&["image/*"], "image/png"));
+        assert!(binary(&["*/*"], "application/json"));
+        assert!(binary(&["*/*"], "*/*"));
+        assert!(!binary(&["image/png"], "image/*"), "only what is listed is a range");
+        assert!(!binary(&["image/png"], "*/*"));
+        assert!(!binary(&["image/*"], "text/png"));
+        assert!(!binary(&[], "image/png"));
+    }
+}

@@ -1,0 +1,157 @@
+//! Integrations of the type `AWS` that call a service other than Lambda.
+//!
+//! The URI is `arn:aws:apigateway:REGION:[SUBDOMAIN.]SERVICE:action/NAME&PARAMETER=VALUE` or `...:path/PATH` (AWS API
+//! reference, "Integration"). Every call is signed, and goes to AWS unless its credential names another endpoint.
+
+mod action;
+mod catalog;
+
+use std::sync::Arc;
+
+use http::HeaderName;
+use sluice_model::{
+    Diagnostic, Diagnostics,
+    check::expression::{Place, target},
+};
+use sluice_proto::model::Integration;
+
+use crate::{
+    expression::stage_variables::{Variables, substitute},
+    integration::{
+        credential::{Credentials, Signing, named_with},
+        function,
+        http_proxy::{HttpProxy, ProxyForm},
+    },
+};
+use action::Action;
+use catalog::Service;
+
+/// An integration that calls a service, before a stage says which, and with what credential.
+#[derive(Debug, Clone)]
+pub struct StagedService {
+    uri: Box<str>,
+    credentials: Option<String>,
+    form: ProxyForm,
+}
+
+/// What a URI names.
+#[derive(Debug, PartialEq, Eq)]
+struct Target<'a> {
+    region: &'a str,
+    service: Service<'a>,
+    operation: Operation<'a>,
+}
+
+/// The last part of a URI.
+#[derive(Debug, PartialEq, Eq)]
+enum Operation<'a> {
+    Action(Action<'a>),
+    /// A path without its leading slash.
+    Path(&'a str),
+}
+
+impl StagedService {
+    /// Compiles an integration whose URI names a service; paths of diagnostics begin at the integration.
+    pub(crate) fn compile(
+        integration: &Integration,
+        variables: &Arc<[Box<str>]>,
+        problems: &mut Diagnostics,
+    ) -> Option<Self> {
+        for place in integration.request_parameters.keys() {
+            if let Some((Place::Header, name)) = target(place, "integration.request")
+                && HeaderName::try_from(name).is_ok_and(|name| Signing::makes(&name))
+            {
+                let at = format!("requestParameters[{place:?}]");
+                let message = "calls of services are signed, and the signature sets this header: it is not applied";
+                problems.push(Diagnostic::warning("mapping-unused", at, message));
+            }
+        }
+        let plain = Integration { credentials: None, ..integration.clone() };
+        let form = ProxyForm::compile(&plain, variables, problems);
+        let (uri, credentials) = (integration.uri.as_deref().unwrap_or_default(), integration.credentials.clone());
+        let staged = Self { uri: uri.into(), credentials, form };
+        // What a variable stands for is known with a stage.
+        let is_staged = |text: &str| text.contains("${");
+        let mut found = Vec::new();
+        if !is_staged(uri) {
+            found.extend(Target::parse(uri).and_then(|target| staged.call(&target, None)).err());
+        }
+        if !staged.credentials.as_deref().is_some_and(is_staged) {
+            found.extend(named_with(&Variables::default(), staged.credentials.as_deref()).err());
+        }
+        let is_sound = found.is_empty();
+        found.into_iter().for_each(|problem| problems.push(problem));
+        is_sound.then_some(staged)
+    }
+
+    /// The call as a stage with these variables makes it, where the cluster has these `credentials`.
+    ///
+    /// # Errors
+    /// What is wrong with the URI that they make, or with the credential that is named.
+    pub(crate) fn resolve(&self, variables: &Variables, credentials: &Credentials) -> Result<HttpProxy, Diagnostic> {
+        let uri = substitute(&self.uri, "uri", variables)?;
+        let target = Target::parse(&uri)?;
+        let credential = credentials.find(&named_with(variables, self.credentials.as_deref())?, "credentials")?;
+        // Endpoints are keyed by the last label: `runtime.sagemaker` uses the endpoint of `sagemaker`.
+        let endpoint_key = target.service.name.rsplit('.').next().unwrap_or_default();
+        let proxy = self.call(&target, credential.endpoint(endpoint_key, target.region))?;
+        let (service, region) = (target.service.signing_name().into(), target.service.signing_region().into());
+        Ok(HttpProxy { signing: Some(Arc::new(Signing { credential, service, region })), ..proxy })
+    }
+
+    /// The unsigned call, to `endpoint` if there is one and otherwise to AWS.
+    fn call(&self, target: &Target<'_>, endpoint: Option<&str>) -> Result<HttpProxy, Diagnostic> {
+        let base = endpoint.map_or_else(|| format!("https://{}", target.service.host()), str::to_owned);
+        match &target.operation {
+            Operation::Path(path) => self.proxy(&format!("{base}/{path}")),
+            Operation::Action(action) => action.request(&target.service, &|path| self.proxy(&format!("{base}{path}"))),
+        }
+    }
+
+    fn proxy(&self, url: &str) -> Result<HttpProxy, Diagnostic> {
+        let problem = |error: crate::expression::uri::UriError| {
+            Diagnostic::error("invalid-uri", "uri", format!("it leads to {url:?}: {}", error.message)).hint(error.hint)
+        };
+        self.form.clone().with_uri(url).map_err(problem)
+    }
+}
+
+/// Whether an integration calls a service of AWS that is no function.
+pub(crate) fn is_called(integration: &Integration) -> bool {
+    integration.r#type == "AWS" && !function::is_called(integration)
+}
+
+impl<'a> Target<'a> {
+    fn parse(uri: &'a str) -> Result<Self, Diagnostic> {
+        Self::read(uri).ok_or_else(|| {
+            let message =
+                format!("expected arn:aws:apigateway:REGION:SERVICE:action/NAME or :path/PATH, found {uri:?}");
+            Diagnostic::error("invalid-uri", "uri", message).hint("write the service as AWS does: dynamodb, s3, sqs")
+        })
+    }
+
+    fn read(uri: &'a str) -> Option<Self> {
+        let mut parts = uri.splitn(6, ':');
+        let (arn, _, apigateway) = (parts.next()?, parts.next()?, parts.next()?);
+        let (region, service, operation) = (parts.next()?, parts.next()?, parts.next()?);
+        let is_name = |text: &str| {
+            !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'.')
+        };
+        let service = Service::new(service, region);
+        let is_sound = (arn, apigateway) == ("arn", "apigateway") && is_name(region) && is_name(service.name);
+        if !is_sound || !service.subdomain.is_none_or(is_name) {
+            return None;
+        }
+        let operation = if let Some(path) = operation.strip_prefix("path/") {
+            Operation::Path(path.trim_start_matches('/'))
+        } else {
+            let action = operation.strip_prefix("action/")?;
+            let (name, parameters) = action.split_at(action.find('&').unwrap_or(action.len()));
+            Operation::Action(Action { name: Some(name).filter(|name| is_name(name))?, parameters })
+        };
+        Some(Self { region, service, operation })
+    }
+}
+
+#[cfg(test)]
+mod tests;

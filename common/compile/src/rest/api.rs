@@ -1,0 +1,250 @@
+//! A compiled REST API: the contents of one deployment.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use ahash::AHashMap;
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics};
+use sluice_policy::Policy;
+use sluice_proto::model::RestApi;
+
+use crate::{
+    auth::{
+        authorizer::{KeySource, StagedAuthorizer},
+        resource_policy,
+    },
+    input::level::check_level,
+    integration::payload::{ContentHandling, Payloads},
+    rest::{
+        authorizers::{arn, authorizers},
+        gateway_response::CompiledGatewayResponse,
+        method::{CompiledMethod, MethodIntegration, method_path},
+        part::CompiledPart,
+        validator::validated,
+    },
+    routing::{
+        index::{Captures, Conflict, MethodIndex, RouteBuilder, RouteIndex, segments},
+        verb::Verb,
+    },
+    schema::{ModelTable, Schemas},
+};
+
+/// One deployment of an API; shared by the stages that serve it.
+#[derive(Debug)]
+pub struct CompiledApi {
+    /// The API's id.
+    pub id: Arc<str>,
+    /// Its name.
+    pub name: Box<str>,
+    /// Whether the default addresses (forms 2 to 4) lead to it.
+    pub endpoint: Endpoint,
+    /// To whom it is open at any address.
+    pub exposure: Exposure,
+    /// What its author should know; no error is among them.
+    pub warnings: Diagnostics,
+    /// What it says of bodies; `None`: nothing, and they pass as they are.
+    pub payloads: Option<Box<Payloads>>,
+    /// Its ARN, without a stage.
+    pub arn: Box<str>,
+    /// The settings that `arn` and `policy` were compiled with.
+    pub(crate) account: AwsAccount,
+    /// Who may call it; `None`: whoever its authorizers let.
+    pub policy: Option<Box<Policy>>,
+    /// Where keys of callers come from.
+    pub key_source: KeySource,
+    /// Those that methods name, sorted by id.
+    pub(crate) authorizers: Box<[StagedAuthorizer]>,
+    gateway_responses: BTreeMap<Box<str>, Arc<CompiledGatewayResponse>>,
+    routes: RouteIndex,
+    methods: Box<[Arc<CompiledMethod>]>,
+    /// The models that validators use.
+    schemas: Option<Arc<Schemas>>,
+    pub(crate) parts: Box<[Arc<CompiledPart>]>,
+}
+
+/// Whether an API answers at its default addresses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Endpoint {
+    /// It does.
+    Enabled,
+    /// `disableExecuteApiEndpoint`: only custom domains lead to it.
+    Disabled,
+}
+
+/// To whom an API or a listener is open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exposure {
+    /// Everyone who reaches a data node.
+    Public,
+    /// `PRIVATE`: callers in the operator's own networks, who come by listeners of their own.
+    Private,
+}
+
+impl CompiledApi {
+    /// Returns the method for a verb and a path (as sent, without the query), and where the path's variables lie.
+    ///
+    /// Cost: no allocation, whatever the number of routes.
+    pub fn route(&self, verb: Verb, path: &str, captures: &mut Captures) -> Option<&Arc<CompiledMethod>> {
+        self.routes.find(verb, path, captures).map(|index| &self.methods[index.get()])
+    }
+
+    /// Returns the verbs for which a path has a method.
+    pub fn verbs(&self, path: &str) -> Vec<Verb> {
+        let mut captures = Captures::new();
+        Verb::ALL.into_iter().filter(|verb| self.route(*verb, path, &mut captures).is_some()).collect()
+    }
+
+    /// Returns all methods; `MethodIndex` is their place.
+    pub fn methods(&self) -> &[Arc<CompiledMethod>] {
+        &self.methods
+    }
+
+    /// Returns the index of its routes.
+    pub fn routes(&self) -> &RouteIndex {
+        &self.routes
+    }
+
+    /// Returns what its author says for a type of gateway response, else for the class (`DEFAULT_4XX`).
+    pub fn gateway_response(&self, response_type: &str, class: &str) -> Option<&CompiledGatewayResponse> {
+        let found = self.gateway_responses.get(response_type).or_else(|| self.gateway_responses.get(class));
+        found.map(|response| &**response)
+    }
+
+    /// Says whether its author says anything for any type.
+    pub fn has_gateway_responses(&self) -> bool {
+        !self.gateway_responses.is_empty()
+    }
+
+    /// Puts an API together from its parts and models.
+    pub(crate) fn assemble(
+        parts: Vec<Arc<CompiledPart>>,
+        models: &ModelTable<'_, '_>,
+        account: &AwsAccount,
+        previous: Option<&Self>,
+        mut problems: Diagnostics,
+    ) -> Result<Arc<Self>, Diagnostics> {
+        let settings = parts.iter().find_map(|part| part.rest_api.as_ref());
+        let Some(settings) = settings else {
+            problems.error("content-missing", "", "the document of the API itself is not here");
+            return Err(problems);
+        };
+        check_settings(settings, &mut problems);
+        let payloads = Payloads::of(settings);
+        warn_of_binary_mocks(payloads.as_deref(), &parts, &mut problems);
+        let previous = previous.and_then(|previous| previous.schemas.as_ref());
+        let (methods, schemas) = validated(&parts, models, previous, &mut problems);
+        let key_source = match settings.api_key_source.as_deref() {
+            Some("AUTHORIZER") => KeySource::Authorizer,
+            _ => KeySource::Header,
+        };
+        let authorizers = authorizers(&parts, &methods, key_source, &mut problems);
+        let arn = arn(&settings.id, &parts, account);
+        let policy = settings.policy.as_deref().filter(|text| !text.is_empty());
+        let policy = policy.and_then(|text| resource_policy::compile(text, &arn, &mut problems));
+        let routes = build_routes(&parts, &methods, &mut problems);
+        if problems.has_errors() {
+            return Err(problems);
+        }
+        let responses = parts.iter().flat_map(|part| part.gateway_responses.iter().cloned());
+        let disabled = settings.disable_execute_api_endpoint == Some(true);
+        Ok(Arc::new(Self {
+            id: settings.id.as_str().into(),
+            name: settings.name.as_str().into(),
+            endpoint: if disabled { Endpoint::Disabled } else { Endpoint::Enabled },
+            exposure: Exposure::of(settings),
+            warnings: problems,
+            payloads,
+            arn,
+            account: account.clone(),
+            policy,
+            key_source,
+            authorizers,
+            gateway_responses: responses.collect(),
+            routes,
+            methods,
+            schemas,
+            parts: parts.into(),
+        }))
+    }
+
+    /// All its parts as one, to take methods from when entries do not come in parts.
+    pub(crate) fn joined(&self) -> CompiledPart {
+        let mut joined = CompiledPart::default();
+        for part in &self.parts {
+            joined.resources.extend(part.resources.iter().cloned());
+            joined.methods.extend(part.methods.iter().cloned());
+        }
+        joined
+    }
+
+    pub(crate) fn with_warnings(self: Arc<Self>, warnings: Diagnostics) -> Arc<Self> {
+        match Arc::try_unwrap(self) {
+            Ok(api) => Arc::new(Self { warnings, ..api }),
+            // Someone else holds it already: the warnings of the stage are not the API's.
+            Err(shared) => shared,
+        }
+    }
+}
+
+impl Exposure {
+    fn of(settings: &RestApi) -> Self {
+        let types = settings.endpoint_configuration.iter().flat_map(|endpoint| &endpoint.types);
+        if types.into_iter().any(|kind| kind == "PRIVATE") { Self::Private } else { Self::Public }
+    }
+}
+
+/// AWS, "Private REST APIs in API Gateway": one without a resource policy cannot be deployed.
+fn check_settings(settings: &RestApi, problems: &mut Diagnostics) {
+    check_level(settings.level, problems);
+    if Exposure::of(settings) == Exposure::Private && settings.policy.as_deref().is_none_or(str::is_empty) {
+        let message = "a private API needs a resource policy, which says who may call it";
+        let hint = "allow execute-api:Invoke to the principal \"*\", or only where aws:SourceVpce is yours";
+        problems.push(Diagnostic::error("policy-missing", "policy", message).hint(hint));
+    }
+}
+
+/// A MOCK's template reads no binary request, and a request without a content type counts as JSON: with `*/*` AWS answers every
+/// preflight with a 500.
+fn warn_of_binary_mocks(payloads: Option<&Payloads>, parts: &[Arc<CompiledPart>], problems: &mut Diagnostics) {
+    if !payloads.is_some_and(|payloads| payloads.is_binary("application/json")) {
+        return;
+    }
+    let is_mock = |method: &&Arc<CompiledMethod>| {
+        matches!(method.integration, MethodIntegration::Mock(_) | MethodIntegration::MappedMock(_))
+    };
+    let mocks = parts.iter().flat_map(|part| &part.methods).filter(is_mock);
+    for method in mocks.filter(|method| method.content_handling != Some(ContentHandling::ToText)) {
+        let at = format!("{}.methodIntegration.contentHandling", method_path(method));
+        let message = "the API's binaryMediaTypes make its requests binary, which its template cannot read";
+        problems.push(Diagnostic::warning("binary-mock", at, message).hint("set it to CONVERT_TO_TEXT"));
+    }
+}
+
+fn build_routes(
+    parts: &[Arc<CompiledPart>],
+    methods: &[Arc<CompiledMethod>],
+    problems: &mut Diagnostics,
+) -> RouteIndex {
+    let mut builder = RouteBuilder::new();
+    let resources = parts.iter().flat_map(|part| &part.resources);
+    let mut nodes: AHashMap<&str, u32> = AHashMap::new();
+    for resource in resources {
+        let path = segments(&resource.path).expect("a resource whose path cannot be read is not compiled");
+        let (node, other_name) = builder.path(&path);
+        nodes.insert(&resource.id, node);
+        if let Some(other) = other_name {
+            let message = format!("a sibling names the variable at the same place {other}");
+            let hint = "AWS refuses this; here each path keeps its own names";
+            let at = format!("resources[{:?}].pathPart", resource.path);
+            problems.push(Diagnostic::warning("sibling-variables", at, message).hint(hint));
+        }
+    }
+    for (place, method) in methods.iter().enumerate() {
+        let node = nodes.get(&*method.resource.id).copied().expect("a method's resource stands in its part");
+        if let Err(Conflict::With(other)) = builder.method(node, method.verb, MethodIndex::new(place)) {
+            let message = format!("the same requests match {}", method_path(&methods[other.get()]));
+            problems
+                .push(Diagnostic::error("duplicate-route", method_path(method), message).hint("remove one of the two"));
+        }
+    }
+    builder.build()
+}

@@ -1,0 +1,57 @@
+//! Compiles the authorizers that the methods of an API refer to, and derives the API's ARN.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use sluice_model::{AwsAccount, Diagnostics};
+use sluice_proto::model::Authorizer;
+
+use crate::{
+    auth::authorizer::{DEFAULT_ARN_SCOPE, KeySource, StagedAuthorizer, arn_scope, authorizer_path},
+    rest::{
+        method::{CompiledMethod, method_path},
+        part::CompiledPart,
+    },
+};
+
+/// The authorizers that an API's methods name, sorted by id.
+pub(crate) fn authorizers(
+    parts: &[Arc<CompiledPart>],
+    methods: &[Arc<CompiledMethod>],
+    key_source: KeySource,
+    problems: &mut Diagnostics,
+) -> Box<[StagedAuthorizer]> {
+    let mut named = BTreeMap::new();
+    for method in methods {
+        let Some(id) = method.judged.as_ref().map(|judged| &judged.authorizer) else { continue };
+        let exists = parts.iter().flat_map(|part| &part.authorizers).any(|authorizer| authorizer.id == **id);
+        if !exists && !method.is_authorizer_implied {
+            let at = format!("{}.authorizerId", method_path(method));
+            problems.error("authorizer-missing", at, format!("there is no authorizer {id:?}"));
+        }
+        *named.entry(&**id).or_insert(true) &= method.is_authorizer_implied;
+    }
+    let mut documents: Vec<&Authorizer> =
+        parts.iter().flat_map(|part| &part.authorizers).filter(|one| named.contains_key(&*one.id)).collect();
+    documents.sort_by(|left, right| left.id.cmp(&right.id));
+    let compiled = documents.into_iter().filter_map(|document| {
+        let mut found = Diagnostics::new();
+        let compiled = StagedAuthorizer::compile(document, key_source, &mut found);
+        if named[&*document.id] {
+            return compiled.filter(|_| !found.has_errors()).map(StagedAuthorizer::into_implied);
+        }
+        problems.absorb(&authorizer_path(&document.name), found);
+        compiled
+    });
+    compiled.collect()
+}
+
+/// Returns the ARN of an API, without a stage. A region or account ID that the cluster has not set comes from an authorizer's function
+/// URI, because authorizers written for AWS expect those.
+pub(crate) fn arn(api_id: &str, parts: &[Arc<CompiledPart>], settings: &AwsAccount) -> Box<str> {
+    let mut uris = parts.iter().flat_map(|part| &part.authorizers).filter_map(|one| one.authorizer_uri.as_deref());
+    let [partition, region, account] = uris.find_map(arn_scope).unwrap_or(DEFAULT_ARN_SCOPE);
+    let (partition, region) =
+        settings.configured_region().map_or((partition, region), |set| (settings.partition(), set));
+    let account = settings.configured_id().unwrap_or(account);
+    format!("arn:{partition}:execute-api:{region}:{account}:{api_id}").into()
+}

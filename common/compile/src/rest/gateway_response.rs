@@ -1,0 +1,185 @@
+//! Gateway responses: an API's replacements for the gateway's default error responses.
+//!
+//! AWS: "Gateway responses for REST APIs". Their templates use variable [`substitution`], not Velocity. The defaults
+//! are in `sluice-pipeline`.
+
+pub(crate) mod substitution;
+
+use http::{HeaderName, HeaderValue, StatusCode};
+use sluice_model::{Diagnostic, Diagnostics};
+use sluice_proto::model::GatewayResponse;
+
+use crate::{
+    expression::{
+        static_template::Directive,
+        uri::Piece,
+        value_source::{ValueSource, source_diagnostic},
+    },
+    integration::{http_proxy::header_mapping, mapping::final_status},
+    rest::gateway_response::substitution::substitution,
+};
+
+/// The author's form of one gateway response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CompiledGatewayResponse {
+    /// The status; `None`: the type's own.
+    pub status: Option<StatusCode>,
+    /// Headers to add. Static values are valid header values; `ValueSource::Path` does not occur.
+    pub headers: Box<[(HeaderName, ValueSource)]>,
+    /// The bodies, by media type; empty: the gateway's own.
+    pub bodies: Box<[GatewayBody]>,
+}
+
+/// One template of a gateway response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GatewayBody {
+    /// Its content type.
+    pub content_type: HeaderValue,
+    /// Its text, with values between.
+    pub pieces: Box<[Piece]>,
+}
+
+impl CompiledGatewayResponse {
+    /// Returns the body for a client without wishes: `application/json`, or the first.
+    pub fn body(&self) -> Option<&GatewayBody> {
+        self.bodies.iter().find(|body| body.content_type == "application/json").or(self.bodies.first())
+    }
+
+    /// Compiles a gateway response; paths of diagnostics begin at the document.
+    pub(crate) fn compile(document: &GatewayResponse, problems: &mut Diagnostics) -> Self {
+        let status = document.status_code.as_deref().filter(|text| !text.is_empty()).and_then(|text| {
+            let status = final_status(text);
+            if status.is_none() {
+                let message = format!("expected a status of 200 to 599, found {text:?}");
+                problems.error("invalid-status", "statusCode", message);
+            }
+            status
+        });
+        let mut headers = Vec::new();
+        for (place, source) in &document.response_parameters {
+            match header(place, source) {
+                Ok(header) => headers.push(header),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        let mut bodies = Vec::new();
+        for (content_type, text) in &document.response_templates {
+            match body(content_type, text, problems) {
+                Ok(body) => bodies.push(body),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        Self { status, headers: headers.into(), bodies: bodies.into() }
+    }
+}
+
+fn header(place: &str, source: &str) -> Result<(HeaderName, ValueSource), Diagnostic> {
+    let at = format!("responseParameters[{place:?}]");
+    let name = place.strip_prefix("gatewayresponse.header.").ok_or_else(|| {
+        Diagnostic::error("invalid-mapping", at.as_str(), "expected gatewayresponse.header.NAME as the target")
+    })?;
+    let value = match parameter(source) {
+        Some(value) => value,
+        None => ValueSource::parse(source, &[]).map_err(|error| source_diagnostic(&at, source, error))?,
+    };
+    if value.is_of_body() {
+        let message = "a gateway response takes method.request.{header|querystring}.NAME, and nothing of the body";
+        return Err(Diagnostic::error("invalid-mapping", at, message));
+    }
+    let mapping = header_mapping(&at, name, value)?;
+    Ok((mapping.name, mapping.value))
+}
+
+/// A parameter that is found by its name, since the path is not known: `method.request.path.NAME`, and `method.input.params.NAME`
+/// of the guide's example ("Set up gateway response customization in OpenAPI").
+fn parameter(source: &str) -> Option<ValueSource> {
+    let named = |prefix: &str| source.strip_prefix(prefix).filter(|name| !name.is_empty()).map(Box::from);
+    let in_path = named("method.request.path.").map(ValueSource::PathName);
+    in_path.or_else(|| named("method.input.params.").map(ValueSource::Parameter))
+}
+
+fn body(content_type: &str, text: &str, problems: &mut Diagnostics) -> Result<GatewayBody, Diagnostic> {
+    let at = format!("responseTemplates[{content_type:?}]");
+    let header = HeaderValue::from_str(content_type)
+        .map_err(|_| Diagnostic::error("invalid-content-type", at.as_str(), "not a content type"))?;
+    let (pieces, unevaluated) = substitution(text);
+    if let Some(Directive { line, column, text }) = unevaluated {
+        let message = format!("{text} in line {line}, column {column}, is sent as it is written");
+        let hint = "as on AWS, a gateway response has values put in and is not evaluated: $context.NAME, $stageVariables.NAME, \
+                    $method.request.{path|querystring|header}.NAME";
+        problems.push(Diagnostic::warning("not-evaluated", at, message).hint(hint));
+    }
+    Ok(GatewayBody { content_type: header, pieces })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::expression::context::ContextVariable;
+
+    #[test]
+    fn a_document_becomes_status_headers_and_bodies() {
+        let document = GatewayResponse {
+            status_code: Some("418".into()),
+            response_parameters: [("gatewayresponse.header.X-A".into(), "'a'".into())].into(),
+            response_templates: [
+                ("application/xml".into(), "<e>$context.error.message</e>".into()),
+                ("application/json".into(), "{}".into()),
+            ]
+            .into(),
+            ..GatewayResponse::default()
+        };
+        let mut problems = Diagnostics::new();
+        let compiled = CompiledGatewayResponse::compile(&document, &mut problems);
+        assert!(problems.is_empty(), "{problems:?}");
+        assert_eq!(compiled.status, Some(StatusCode::IM_A_TEAPOT));
+        assert_eq!(compiled.headers[0].1, ValueSource::Static("a".into()));
+        assert_eq!(compiled.body().unwrap().content_type, "application/json");
+        assert_eq!(compiled.bodies[1].pieces[1], Piece::Value(ValueSource::Context(ContextVariable::ErrorMessage)));
+    }
+
+    #[test]
+    fn a_status_that_ends_no_exchange_is_refused() {
+        for text in ["100", "101", "199", "600", "999", "-200", "2OO", ""] {
+            assert_eq!(final_status(text), None, "{text:?}");
+        }
+        assert_eq!(final_status("204"), Some(StatusCode::NO_CONTENT));
+    }
+
+    #[test]
+    fn every_wrong_field_is_named() {
+        let document = GatewayResponse {
+            status_code: Some("high".into()),
+            response_parameters: [("header.X-A".into(), "'a'".into())].into(),
+            response_templates: [("a\nb".into(), "{}".into())].into(),
+            ..GatewayResponse::default()
+        };
+        let mut problems = Diagnostics::new();
+        CompiledGatewayResponse::compile(&document, &mut problems);
+        let found: Vec<_> = problems.iter().map(|problem| problem.at.as_str()).collect();
+        assert_eq!(found, ["statusCode", "responseParameters[\"header.X-A\"]", "responseTemplates[\"a\\nb\"]"]);
+    }
+
+    #[test]
+    fn velocity_is_a_warning_and_stays() {
+        let document = GatewayResponse {
+            response_templates: [("application/json".into(), "{}\n#if($context.stage)x#end".into())].into(),
+            ..GatewayResponse::default()
+        };
+        let mut problems = Diagnostics::new();
+        let compiled = CompiledGatewayResponse::compile(&document, &mut problems);
+        assert!(!problems.has_errors());
+        let warning = problems.iter().next().unwrap();
+        assert_eq!(warning.message, "#if in line 2, column 1, is sent as it is written");
+        assert_eq!(compiled.bodies[0].pieces[0], Piece::Literal("{}\n#if(".into()));
+    }
+
+    #[test]
+    fn parameters_of_any_path_are_found_by_name() {
+        let path = "method.request.path.petId";
+        assert_eq!(header("gatewayresponse.header.a", path).unwrap().1, ValueSource::PathName("petId".into()));
+        let anywhere = "method.input.params.petId";
+        assert_eq!(header("gatewayresponse.header.a", anywhere).unwrap().1, ValueSource::Parameter("petId".into()));
+        assert!(header("gatewayresponse.header.a", "method.input.params.").is_err());
+    }
+}

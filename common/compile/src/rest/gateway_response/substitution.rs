@@ -1,0 +1,155 @@
+//! Templates of gateway responses: text in which names of values are replaced by them.
+//!
+//! AWS, "Gateway responses for REST APIs": a "non-VTL mapping template supporting only simple variable substitutions", of
+//! `$context`, `$stageVariables` and parameters of the method's request. Promise: what is none of these stays as it is written,
+//! directives of Velocity too, and so an API that AWS serves is served here. Absent: values.
+
+use super::parameter;
+use crate::expression::{
+    static_template::{Directive, evaluated_at},
+    uri::Piece,
+    value_source::ValueSource,
+};
+
+/// Reads a template; also returns the first thing in it that Velocity would evaluate, and that stays.
+pub(super) fn substitution(template: &str) -> (Box<[Piece]>, Option<Directive>) {
+    let mut pieces = Vec::new();
+    let mut literal = String::new();
+    let mut unevaluated = None;
+    let mut at = 0;
+    while let Some(found) = template[at..].find(['#', '$']) {
+        let here = at + found;
+        literal.push_str(&template[at..here]);
+        if let Some((source, len)) = reference(&template[here..]) {
+            push_literal(&mut pieces, &mut literal);
+            pieces.push(Piece::Value(source));
+            at = here + len;
+        } else {
+            unevaluated = unevaluated.or_else(|| evaluated_at(template, here));
+            literal.push_str(&template[here..=here]);
+            at = here + 1;
+        }
+    }
+    literal.push_str(&template[at..]);
+    push_literal(&mut pieces, &mut literal);
+    (pieces.into(), unevaluated)
+}
+
+fn push_literal(pieces: &mut Vec<Piece>, literal: &mut String) {
+    if !literal.is_empty() {
+        pieces.push(Piece::Literal(std::mem::take(literal).into()));
+    }
+}
+
+/// The reference that `text` begins with, `$name` or `${name}`, and its length.
+fn reference(text: &str) -> Option<(ValueSource, usize)> {
+    let after = text.strip_prefix('$')?;
+    let Some(braced) = after.strip_prefix('{') else {
+        return variable(after).map(|(source, len)| (source, 1 + len));
+    };
+    let inner = &braced[..braced.find('}')?];
+    let (source, len) = variable(inner)?;
+    (len == inner.len()).then_some((source, len + "${}".len()))
+}
+
+/// The variable whose name `text` begins with, and the length of the name.
+fn variable(text: &str) -> Option<(ValueSource, usize)> {
+    if let Some(rest) = text.strip_prefix("context.") {
+        let (known, len) = known_name(rest, ValueSource::of_context)?;
+        return Some((known, text.len() - rest.len() + len));
+    }
+    if let Some(rest) = text.strip_prefix("stageVariables.") {
+        let name = word(rest, &['_']);
+        let len = text.len() - rest.len() + name.len();
+        return (!name.is_empty()).then(|| (ValueSource::StageVariable(name.into()), len));
+    }
+    let name = word(text, &['.', '_', '-']);
+    if !name.starts_with("method.") {
+        return None;
+    }
+    let source = parameter(name).or_else(|| ValueSource::parse(name, &[]).ok())?;
+    (!source.is_of_body()).then_some((source, name.len()))
+}
+
+/// What the longest name stands for that `text` begins with and `read` knows, and its length: `$context.stage-$context.apiId` has two
+/// names.
+pub(crate) fn known_name<T>(text: &str, read: impl Fn(&str) -> Option<T>) -> Option<(T, usize)> {
+    let mut name = word(text, &['.', '_', '-']).trim_end_matches(['.', '_', '-']);
+    loop {
+        if let Some(known) = read(name) {
+            return Some((known, name.len()));
+        }
+        name = &name[..name.rfind(['.', '_', '-'])?];
+    }
+}
+
+/// The letters, digits and `more` that `text` begins with; a dot at their end is the end of a sentence.
+pub(crate) fn word<'a>(text: &'a str, more: &[char]) -> &'a str {
+    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && !more.contains(&letter));
+    text[..end.unwrap_or(text.len())].trim_end_matches('.')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::expression::context::ContextVariable;
+
+    fn check(template: &str, expect: &[Piece]) {
+        assert_eq!(*substitution(template).0, *expect, "{template}");
+    }
+
+    fn literal(text: &str) -> Piece {
+        Piece::Literal(text.into())
+    }
+
+    fn context(variable: ContextVariable) -> Piece {
+        Piece::Value(ValueSource::Context(variable))
+    }
+
+    #[test]
+    fn values_are_put_between_the_text() {
+        let stage_variable = |name: &str| Piece::Value(ValueSource::StageVariable(name.into()));
+        check(
+            r#"{"message":$context.error.messageString,"s":"${stageVariables.v}."}"#,
+            &[
+                literal(r#"{"message":"#),
+                context(ContextVariable::ErrorMessageString),
+                literal(r#","s":""#),
+                stage_variable("v"),
+                literal(r#"."}"#),
+            ],
+        );
+        let (stage, api) = (context(ContextVariable::Stage), context(ContextVariable::ApiId));
+        check("$context.stage-$context.apiId.", &[stage.clone(), literal("-"), api, literal(".")]);
+        check("$stageVariables.a-b", &[stage_variable("a"), literal("-b")]);
+        check("${context.stage}d", &[stage, literal("d")]);
+    }
+
+    #[test]
+    fn parameters_of_the_request_have_their_places() {
+        check("$method.request.path.id", &[Piece::Value(ValueSource::PathName("id".into()))]);
+        check("$method.request.querystring.q", &[Piece::Value(ValueSource::Query("q".into()))]);
+        let header = http::HeaderName::from_static("x-id");
+        check(
+            "\"$method.request.header.X-Id\"",
+            &[literal("\""), Piece::Value(ValueSource::Header(header.into())), literal("\"")],
+        );
+    }
+
+    #[test]
+    fn what_is_no_variable_stays_as_it_is_written() {
+        for (template, evaluated) in [
+            ("costs $5, #1", None),
+            ("$input.path('$')", Some("$input.path")),
+            ("#set($x = 1)", Some("#set")),
+            ("$context.nothing", Some("$context.nothing")),
+            ("$method.request.body", Some("$method.request.body")),
+            ("${context.stage.x}", Some("${context.stage.x}")),
+            ("## no comment", None),
+        ] {
+            let (pieces, found) = substitution(template);
+            assert_eq!(*pieces, [literal(template)]);
+            assert_eq!(found.map(|found| found.text).as_deref(), evaluated, "{template}");
+        }
+    }
+}

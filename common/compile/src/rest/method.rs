@@ -1,0 +1,254 @@
+//! A compiled method: the settings that are the same for every stage.
+
+use std::{borrow::Cow, sync::Arc};
+
+use sluice_model::{Diagnostic, Diagnostics, Digest};
+use sluice_proto::model::{Integration, Method};
+
+use crate::{
+    input::level::check_level,
+    integration::{
+        function::{self, StagedFunction},
+        http_proxy::{self, CompiledProxy, HttpProxy, StagedHttpProxy},
+        mapping::{self, Mapping},
+        mock::{self, CompiledMock, Mock},
+        payload::ContentHandling,
+        service::StagedService,
+    },
+    rest::{
+        cache_key::CacheKey,
+        part::CompiledResource,
+        validator::{RequestCheck, RequestShape},
+    },
+    routing::verb::MethodVerb,
+};
+
+/// One method of one deployment; shared by all stages and snapshots in which its document is the same.
+#[derive(Debug, Clone)]
+pub struct CompiledMethod {
+    /// Where it stands.
+    pub resource: Arc<CompiledResource>,
+    /// Its verb.
+    pub verb: MethodVerb,
+    /// The `operationId` of its definition.
+    pub operation_name: Option<Box<str>>,
+    /// Whether a caller needs an API key.
+    pub api_key: KeyNeed,
+    /// Whether a caller signs its requests.
+    pub signature: SignatureNeed,
+    /// Who judges its callers; `None`: nobody.
+    pub judged: Option<Box<Judged>>,
+    /// Whether the document names its authorizer without an authorization type.
+    pub(crate) is_authorizer_implied: bool,
+    /// What answers.
+    pub integration: MethodIntegration,
+    /// Whether the integration is sent text or binary.
+    pub content_handling: Option<ContentHandling>,
+    /// Whether a parameter of the integration, or of the key of its cached answers, comes from the body.
+    pub maps_body: bool,
+    /// What tells its cached answers apart; `None`: they are not, and are those of its resource. Else what is wrong with it, which
+    /// counts where a stage caches them.
+    pub(crate) cache_key: Result<Option<Box<CacheKey>>, Box<Diagnostic>>,
+    /// What a request must be before it is passed on; `None`: anything.
+    pub check: Option<Box<RequestCheck>>,
+    /// What the document says of requests, where it names a validator.
+    pub(crate) request_shape: Option<Box<RequestShape>>,
+    /// The digest of its document: a document with the same digest at the same path is this method.
+    pub(crate) digest: Digest,
+}
+
+/// How the callers of a method are judged.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Judged {
+    /// The id of the authorizer.
+    pub authorizer: Box<str>,
+    /// The scopes of which a token needs one.
+    pub scopes: Box<[Box<str>]>,
+}
+
+/// Whether a caller needs an API key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyNeed {
+    /// `apiKeyRequired`.
+    Required,
+    /// A key is not looked at, and no usage plan counts the request.
+    NotRequired,
+}
+
+/// Whether a caller signs its requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SignatureNeed {
+    /// `AWS_IAM`.
+    Required,
+    /// A signature is not looked at.
+    NotRequired,
+}
+
+/// What answers a method, before a stage's variables are put in.
+#[derive(Debug, Clone)]
+pub enum MethodIntegration {
+    /// A backend whose URI has no stage variables.
+    HttpProxy(Arc<HttpProxy>),
+    /// A backend whose URI has stage variables, or that stands behind a VPC link: each stage has its own.
+    StagedHttpProxy(Box<StagedHttpProxy>),
+    /// A backend that is called with what mappings make of a request; nothing of it depends on the stage.
+    Http(Arc<Mapping>, Arc<HttpProxy>),
+    /// The same where something does.
+    StagedHttp(Arc<Mapping>, Box<StagedHttpProxy>),
+    /// A function that is sent the request.
+    Function(Box<StagedFunction>),
+    /// A function that is sent what mappings make of a request.
+    MappedFunction(Arc<Mapping>, Box<StagedFunction>),
+    /// A service of AWS.
+    Service(Arc<Mapping>, Box<StagedService>),
+    /// The gateway itself.
+    Mock(Arc<Mock>),
+    /// The gateway itself, with templates that read the request.
+    MappedMock(Arc<Mapping>),
+}
+
+impl MethodIntegration {
+    /// Whether it calls a VPC link or a function, or signs with a credential: what these are is known only where a stage is compiled.
+    pub(crate) fn is_linked(&self) -> bool {
+        match self {
+            Self::StagedHttpProxy(staged) | Self::StagedHttp(_, staged) => staged.is_linked(),
+            Self::Function(_) | Self::MappedFunction(..) | Self::Service(..) => true,
+            Self::HttpProxy(_) | Self::Http(..) | Self::Mock(_) | Self::MappedMock(_) => false,
+        }
+    }
+}
+
+impl CompiledMethod {
+    /// Compiles a method's document at its resource; paths of diagnostics begin at the document.
+    pub(crate) fn compile(
+        document: &Method,
+        resource: &Arc<CompiledResource>,
+        verb: MethodVerb,
+        digest: Digest,
+        problems: &mut Diagnostics,
+    ) -> Option<Self> {
+        check_level(document.level, problems);
+        let mut content_handling = None;
+        let integration = match &document.method_integration {
+            Some(integration) => {
+                let mut found = Diagnostics::new();
+                let compiled = compile_integration(integration, resource, &mut found);
+                content_handling = ContentHandling::read(integration.content_handling.as_deref(), &mut found);
+                problems.absorb("methodIntegration", found);
+                compiled
+            }
+            None => {
+                let missing = "the method has no integration";
+                let hint = "give it one: HTTP_PROXY or HTTP with a uri, AWS_PROXY with that of a function, or MOCK";
+                problems.push(Diagnostic::error("integration-missing", "methodIntegration", missing).hint(hint));
+                None
+            }
+        };
+        let cache_key = document.method_integration.as_ref();
+        let cache_key = cache_key.map_or(Ok(None), |integration| CacheKey::read(integration, &resource.variables));
+        let request_shape = RequestShape::read(document, &resource.variables, problems);
+        Some(Self {
+            resource: Arc::clone(resource),
+            verb,
+            operation_name: document.operation_name.as_deref().filter(|name| !name.is_empty()).map(Box::from),
+            api_key: if document.api_key_required == Some(true) { KeyNeed::Required } else { KeyNeed::NotRequired },
+            signature: match document.authorization_type.as_deref() {
+                Some("AWS_IAM") => SignatureNeed::Required,
+                _ => SignatureNeed::NotRequired,
+            },
+            is_authorizer_implied: implied_authorizer(document).is_some(),
+            judged: authorizer_of(document).or_else(|| implied_authorizer(document)).map(|authorizer| {
+                let scopes = document.authorization_scopes.iter().map(|scope| scope.as_str().into()).collect();
+                Box::new(Judged { authorizer: authorizer.into(), scopes })
+            }),
+            integration: integration?,
+            content_handling,
+            maps_body: document.method_integration.as_ref().is_some_and(maps_body),
+            cache_key,
+            check: None,
+            request_shape: request_shape.map(Box::new),
+            digest,
+        })
+    }
+}
+
+impl CompiledMethod {
+    /// What tells its cached answers apart; `None`: nothing, and they are those of its resource.
+    pub fn cache_key(&self) -> Option<&CacheKey> {
+        self.cache_key.as_ref().ok()?.as_deref()
+    }
+}
+
+/// The id of the authorizer that judges the callers of a method.
+pub(crate) fn authorizer_of(method: &Method) -> Option<&str> {
+    let is_judged = matches!(method.authorization_type.as_deref(), Some("CUSTOM" | "COGNITO_USER_POOLS"));
+    // Without an id there is no authorizer of that name, which is an error of the API.
+    is_judged.then(|| method.authorizer_id.as_deref().unwrap_or_default())
+}
+
+/// The authorizer of a method that has no authorization type. Release 0.1.0 stored such methods; they fail closed.
+fn implied_authorizer(method: &Method) -> Option<&str> {
+    method.authorizer_id.as_deref().filter(|id| method.authorization_type.is_none() && !id.is_empty())
+}
+
+fn maps_body(integration: &Integration) -> bool {
+    integration.request_parameters.values().any(|source| source.starts_with("method.request.body"))
+        || CacheKey::reads_body(integration)
+}
+
+fn compile_integration(
+    integration: &Integration,
+    resource: &CompiledResource,
+    problems: &mut Diagnostics,
+) -> Option<MethodIntegration> {
+    match integration.r#type.as_str() {
+        "HTTP_PROXY" => {
+            let proxy = http_proxy::compile(integration, &resource.variables, problems)?;
+            Some(match proxy {
+                CompiledProxy::Fixed(proxy) => MethodIntegration::HttpProxy(Arc::new(proxy)),
+                CompiledProxy::Staged(staged) => MethodIntegration::StagedHttpProxy(staged),
+            })
+        }
+        "HTTP" => {
+            let mapping = Arc::new(mapping::compile(integration, problems));
+            Some(match http_proxy::compile(integration, &resource.variables, problems)? {
+                CompiledProxy::Fixed(proxy) => MethodIntegration::Http(mapping, Arc::new(proxy)),
+                CompiledProxy::Staged(staged) => MethodIntegration::StagedHttp(mapping, staged),
+            })
+        }
+        "MOCK" => Some(match mock::compile(mapping::compile(integration, problems)) {
+            CompiledMock::Static(mock) => MethodIntegration::Mock(mock),
+            CompiledMock::Mapped(mapping) => MethodIntegration::MappedMock(mapping),
+        }),
+        "AWS_PROXY" if function::is_called(integration) => {
+            let staged = StagedFunction::compile(integration, &resource.variables, problems)?;
+            Some(MethodIntegration::Function(Box::new(staged)))
+        }
+        "AWS" if function::is_called(integration) => {
+            let mapping = Arc::new(mapping::compile(integration, problems));
+            let staged = StagedFunction::compile(integration, &resource.variables, problems)?;
+            Some(MethodIntegration::MappedFunction(mapping, Box::new(staged)))
+        }
+        "AWS" => {
+            let mapping = Arc::new(mapping::compile(integration, problems));
+            let staged = StagedService::compile(integration, &resource.variables, problems)?;
+            Some(MethodIntegration::Service(mapping, Box::new(staged)))
+        }
+        "AWS_PROXY" => {
+            let message = "expected the URI of a function beside AWS_PROXY, found another";
+            let hint = "services are called by the type AWS, whose templates make what they want";
+            problems.push(Diagnostic::error("invalid-type", "type", message).hint(hint));
+            None
+        }
+        other => {
+            let message = format!("expected HTTP_PROXY, MOCK, HTTP, AWS or AWS_PROXY, found {other:?}");
+            problems.error("invalid-type", "type", message);
+            None
+        }
+    }
+}
+
+/// The path of a method in diagnostics.
+pub(crate) fn method_path(method: &CompiledMethod) -> Cow<'static, str> {
+    format!("resources[{:?}].methods[{:?}]", method.resource.path, method.verb.as_str()).into()
+}

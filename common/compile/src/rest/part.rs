@@ -1,0 +1,212 @@
+//! One of the 64 parts of an API. A compiled part is reused as long as its digest is unchanged.
+//!
+//! A resource and its methods are in the same part, so each part compiles independently.
+
+use std::sync::Arc;
+
+use ahash::{AHashMap, AHashSet};
+use prost::Message;
+use sluice_model::{CredentialKey, Diagnostic, Diagnostics, Digest};
+use sluice_proto::{
+    model::{Authorizer, GatewayResponse, Method, RequestValidator, Resource, RestApi},
+    raft::Table,
+};
+
+use crate::{
+    expression::uri::Origin,
+    hash::hash128,
+    input::{entry::Contents, level::check_level},
+    integration::http_proxy::HttpProxy,
+    rest::{
+        gateway_response::CompiledGatewayResponse,
+        method::{CompiledMethod, MethodIntegration},
+    },
+    routing::{index::segments, verb::MethodVerb},
+};
+
+/// A compiled part.
+#[derive(Debug, Default)]
+pub(crate) struct CompiledPart {
+    /// The digest of its row; `None` when it was not compiled from one.
+    pub(crate) digest: Option<Digest>,
+    pub(crate) resources: Vec<Arc<CompiledResource>>,
+    pub(crate) methods: Vec<Arc<CompiledMethod>>,
+    pub(crate) gateway_responses: Vec<(Box<str>, Arc<CompiledGatewayResponse>)>,
+    pub(crate) validators: Vec<RequestValidator>,
+    pub(crate) authorizers: Vec<Authorizer>,
+    pub(crate) rest_api: Option<RestApi>,
+}
+
+/// A resource.
+#[derive(Debug)]
+pub struct CompiledResource {
+    /// Its id.
+    pub id: Box<str>,
+    /// Its path, as configured: `/pets/{id}`.
+    pub path: Box<str>,
+    /// Names of the path's variables, in the order in which they are captured.
+    pub variables: Arc<[Box<str>]>,
+    /// A hash of the path, from which ids of throttles are made.
+    pub(crate) path_hash: u128,
+    digest: Digest,
+}
+
+/// An entry of a part and where its document is.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PartItem<'a> {
+    pub(crate) table: Table,
+    pub(crate) key: &'a [String],
+    pub(crate) digest: Digest,
+}
+
+/// Compiles the items of a part; what `previous` has with the same digest is taken over.
+pub(crate) fn compile_part(
+    items: &[PartItem<'_>],
+    contents: &Contents<'_>,
+    credentials: &CredentialKey,
+    previous: Option<&CompiledPart>,
+    problems: &mut Diagnostics,
+) -> CompiledPart {
+    let (previous, part) = (Previous::of(previous), CompiledPart::default());
+    let mut reader = PartReader { contents, credentials, previous, part, origins: AHashSet::new(), problems };
+    let is_resource = |item: &&PartItem<'_>| item.table == Table::Resource;
+    for item in items.iter().filter(is_resource) {
+        reader.resource(item);
+    }
+    let by_id: AHashMap<Box<str>, Arc<CompiledResource>> =
+        reader.part.resources.iter().map(|resource| (resource.id.clone(), resource.clone())).collect();
+    for item in items.iter().filter(|item| !is_resource(item)) {
+        match item.table {
+            Table::Method => reader.method(item, &by_id),
+            Table::GatewayResponse => reader.gateway_response(item),
+            Table::RequestValidator => {
+                let validator = reader.document::<RequestValidator>(item);
+                reader.part.validators.extend(validator);
+            }
+            Table::Authorizer => {
+                let authorizer = reader.document::<Authorizer>(item);
+                reader.part.authorizers.extend(authorizer);
+            }
+            Table::RestApi => reader.part.rest_api = reader.document(item),
+            // Models are looked at when validators need them.
+            _ => {}
+        }
+    }
+    reader.part
+}
+
+struct PartReader<'a, 'b> {
+    contents: &'b Contents<'a>,
+    credentials: &'b CredentialKey,
+    previous: Previous<'b>,
+    part: CompiledPart,
+    origins: AHashSet<Arc<Origin>>,
+    problems: &'b mut Diagnostics,
+}
+
+#[derive(Default)]
+struct Previous<'a> {
+    resources: AHashMap<&'a str, &'a Arc<CompiledResource>>,
+    methods: AHashMap<(&'a str, MethodVerb), &'a Arc<CompiledMethod>>,
+}
+
+impl<'a> Previous<'a> {
+    fn of(part: Option<&'a CompiledPart>) -> Self {
+        let Some(part) = part else { return Self::default() };
+        Self {
+            resources: part.resources.iter().map(|resource| (&*resource.id, resource)).collect(),
+            methods: part.methods.iter().map(|method| ((&*method.resource.id, method.verb), method)).collect(),
+        }
+    }
+}
+
+impl PartReader<'_, '_> {
+    /// Decodes the document of an item; the level of a later release is not read.
+    fn document<M: Message + Default>(&mut self, item: &PartItem<'_>) -> Option<M> {
+        let document = (self.contents)(&item.digest).map(M::decode);
+        if let Some(Ok(document)) = document {
+            return Some(document);
+        }
+        let what = if document.is_none() { "is not here" } else { "cannot be decoded" };
+        let message = format!("the document {:?} of {} {what}", item.digest, item.key.join("/"));
+        self.problems.push(Diagnostic::error("content-missing", "", message).hint("deploy the API again"));
+        None
+    }
+
+    fn resource(&mut self, item: &PartItem<'_>) {
+        let [_, id] = item.key else { return };
+        if let Some(known) = self.previous.resources.get(id.as_str()).filter(|known| known.digest == item.digest) {
+            self.part.resources.push(Arc::clone(known));
+            return;
+        }
+        let Some(document) = self.document::<Resource>(item) else { return };
+        let at = format!("resources[{:?}]", document.path);
+        let mut found = Diagnostics::new();
+        check_level(document.level, &mut found);
+        match segments(&document.path) {
+            Ok(path) => {
+                let variables = path.iter().filter_map(|segment| segment.variable()).map(Into::into);
+                self.part.resources.push(Arc::new(CompiledResource {
+                    id: id.as_str().into(),
+                    path: document.path.as_str().into(),
+                    variables: variables.collect(),
+                    path_hash: hash128(document.path.as_bytes()),
+                    digest: item.digest,
+                }));
+            }
+            Err(message) => found.push(Diagnostic::error("invalid-path", "path", message)),
+        }
+        self.problems.absorb(&at, found);
+    }
+
+    fn method(&mut self, item: &PartItem<'_>, resources: &AHashMap<Box<str>, Arc<CompiledResource>>) {
+        let [_, resource_id, verb] = item.key else { return };
+        let Some(resource) = resources.get(resource_id.as_str()) else {
+            let message = format!("the resource {resource_id} of the method {verb} is not here, or is wrong itself");
+            self.problems.error("resource-missing", "", message);
+            return;
+        };
+        let at = format!("resources[{:?}].methods[{verb:?}]", resource.path);
+        let Some(parsed) = MethodVerb::parse(verb) else {
+            let message = format!("expected DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT or ANY, found {verb:?}");
+            self.problems.error("invalid-verb", at + ".httpMethod", message);
+            return;
+        };
+        let known = self.previous.methods.get(&(resource_id.as_str(), parsed));
+        if let Some(known) = known.filter(|known| known.digest == item.digest && known.resource.path == resource.path) {
+            self.part.methods.push(Arc::clone(known));
+            return;
+        }
+        let Some(mut document) = self.document::<Method>(item) else { return };
+        let mut found = self.credentials.open(&mut document);
+        if !found.has_errors() {
+            let compiled = CompiledMethod::compile(&document, resource, parsed, item.digest, &mut found);
+            let compiled = compiled.map(|method| Arc::new(self.sharing_origin(method)));
+            self.part.methods.extend(compiled);
+        }
+        self.problems.absorb(&at, found);
+    }
+
+    /// Most methods of an API call one backend, and have what names it in common.
+    fn sharing_origin(&mut self, mut method: CompiledMethod) -> CompiledMethod {
+        if let MethodIntegration::HttpProxy(proxy) | MethodIntegration::Http(_, proxy) = &mut method.integration
+            && let Some(HttpProxy { uri, .. }) = Arc::get_mut(proxy)
+        {
+            match self.origins.get(&uri.origin) {
+                Some(known) => uri.origin = Arc::clone(known),
+                None => drop(self.origins.insert(Arc::clone(&uri.origin))),
+            }
+        }
+        method
+    }
+
+    fn gateway_response(&mut self, item: &PartItem<'_>) {
+        let Some(document) = self.document::<GatewayResponse>(item) else { return };
+        let [_, kind] = item.key else { return };
+        let mut found = Diagnostics::new();
+        check_level(document.level, &mut found);
+        let compiled = CompiledGatewayResponse::compile(&document, &mut found);
+        self.part.gateway_responses.push((kind.as_str().into(), Arc::new(compiled)));
+        self.problems.absorb(&format!("gatewayResponses[{kind:?}]"), found);
+    }
+}

@@ -1,0 +1,201 @@
+//! Compiles a method's request validator: the required parameters, and the model for each content type.
+//!
+//! As on AWS ("Request validation for REST APIs"), a body whose content type has no model is not validated. A method whose
+//! validator checks nothing has no [`RequestCheck`], so its bodies are never buffered.
+
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
+
+use ahash::AHashMap;
+use sluice_model::{Diagnostic, Diagnostics};
+use sluice_proto::model::{Method, RequestValidator};
+
+use crate::{
+    expression::value_source::{ValueSource, source_diagnostic},
+    rest::{
+        method::{CompiledMethod, method_path},
+        part::CompiledPart,
+    },
+    schema::{BodyFormat, CompiledModel, ModelTable, Schemas, media_range, media_range::MediaRange},
+};
+
+const URL_ENCODED: &str = "application/x-www-form-urlencoded";
+const MULTIPART: &str = "multipart/form-data";
+
+/// What a request must be before its integration is called.
+#[derive(Debug, Clone, Default)]
+pub struct RequestCheck {
+    /// What it must have.
+    pub parameters: Box<[RequiredParameter]>,
+    /// The models of its body, by content type.
+    models: Box<[(MediaRange, CompiledModel)]>,
+}
+
+/// A parameter that must be there, and not blank.
+#[derive(Debug, Clone)]
+pub struct RequiredParameter {
+    /// Its name, without its place.
+    pub name: Box<str>,
+    /// Where it is.
+    pub source: ValueSource,
+}
+
+/// What a method says of the requests it takes; looked at when its API is put together, if a validator is named.
+#[derive(Debug, Clone)]
+pub(crate) struct RequestShape {
+    pub(crate) validator_id: Box<str>,
+    parameters: Box<[RequiredParameter]>,
+    /// Content type to model name.
+    models: Box<[(Box<str>, Box<str>)]>,
+}
+
+impl RequestCheck {
+    /// Returns the model for a body with this `Content-Type`.
+    pub fn model(&self, content_type: Option<&str>) -> Option<&CompiledModel> {
+        self.select(content_type).map(|(model, _)| model)
+    }
+
+    /// Returns the model for a body with this `Content-Type`, and the format in which the body is to be read.
+    pub fn select(&self, content_type: Option<&str>) -> Option<(&CompiledModel, BodyFormat)> {
+        let header = content_type.unwrap_or_default();
+        // A backend may pick any type of a list, so a type without a model must not hide a later one.
+        let later = header.match_indices(',').map(|(at, _)| &header[at + 1..]);
+        [header].into_iter().chain(later).find_map(|content_type| {
+            let matching = self.models.iter().filter_map(|entry| Some((entry.0.specificity(content_type)?, entry)));
+            let (_, (range, model)) = matching.min_by_key(|(specificity, _)| Reverse(*specificity))?;
+            // `$default` is the way to reject everything but valid JSON.
+            Some((model, if range.is_default() { BodyFormat::Json } else { body_format(content_type, model) }))
+        })
+    }
+}
+
+fn body_format(content_type: &str, model: &CompiledModel) -> BodyFormat {
+    let essence = media_range::essence(content_type);
+    if media_range::is_json(essence) {
+        BodyFormat::Json
+    } else if model.describes_text() {
+        BodyFormat::Raw
+    } else if essence.eq_ignore_ascii_case(URL_ENCODED) {
+        BodyFormat::UrlEncoded
+    } else if essence.eq_ignore_ascii_case(MULTIPART) {
+        let boundary = media_range::parameter(content_type, "boundary").filter(|boundary| !boundary.is_empty());
+        boundary.map_or(BodyFormat::Json, |boundary| BodyFormat::Multipart(boundary.into()))
+    } else {
+        BodyFormat::Json
+    }
+}
+
+impl RequestShape {
+    /// Reads what a method says; `None` when it names no validator. Paths of diagnostics begin at the document.
+    pub(crate) fn read(method: &Method, variables: &[Box<str>], problems: &mut Diagnostics) -> Option<Self> {
+        let validator_id = method.request_validator_id.as_deref().filter(|id| !id.is_empty())?.into();
+        let mut parameters = Vec::new();
+        for (place, _) in method.request_parameters.iter().filter(|(_, is_required)| **is_required) {
+            match ValueSource::parse(place, variables) {
+                Ok(source) => {
+                    let name = place.splitn(4, '.').last().unwrap_or_default().into();
+                    // One value of several that is not blank is enough.
+                    let source = match source {
+                        ValueSource::Query(name) => ValueSource::MultiQuery(name),
+                        ValueSource::Header(name) => ValueSource::MultiHeader(name),
+                        other => other,
+                    };
+                    parameters.push(RequiredParameter { name, source });
+                }
+                Err(error) => problems.push(source_diagnostic(&format!("requestParameters[{place:?}]"), place, error)),
+            }
+        }
+        let models =
+            method.request_models.iter().map(|(media_type, model)| (media_type.as_str().into(), model.as_str().into()));
+        Some(Self { validator_id, parameters: parameters.into(), models: models.collect() })
+    }
+}
+
+/// The methods of an API, each with what its validator asks; and the models for it.
+pub(crate) fn validated(
+    parts: &[Arc<CompiledPart>],
+    models: &ModelTable<'_, '_>,
+    previous: Option<&Arc<Schemas>>,
+    problems: &mut Diagnostics,
+) -> (Box<[Arc<CompiledMethod>]>, Option<Arc<Schemas>>) {
+    let validators: AHashMap<&str, &RequestValidator> =
+        parts.iter().flat_map(|part| &part.validators).map(|validator| (validator.id.as_str(), validator)).collect();
+    let validator_of = |shape: &RequestShape| validators.get(&*shape.validator_id).copied();
+    let checks_body = |shape: &&RequestShape| {
+        validator_of(shape).is_some_and(|validator| validator.validate_request_body == Some(true))
+    };
+    let methods = || parts.iter().flat_map(|part| &part.methods);
+    let shapes = methods().filter_map(|method| method.request_shape.as_deref()).filter(checks_body);
+    let wanted: BTreeSet<&str> = shapes.flat_map(|shape| shape.models.iter()).map(|(_, model)| &**model).collect();
+    let wanted: Vec<&str> = wanted.into_iter().collect();
+    let schemas = (!wanted.is_empty()).then(|| Schemas::compile(&wanted, models, previous, problems));
+    let methods = methods().map(|method| {
+        let Some(shape) = method.request_shape.as_deref() else { return Arc::clone(method) };
+        let Some(validator) = validator_of(shape) else {
+            let message = format!("the API has no request validator {}", shape.validator_id);
+            problems.error("validator-missing", format!("{}.requestValidatorId", method_path(method)), message);
+            return Arc::clone(method);
+        };
+        let mut check = RequestCheck::default();
+        if validator.validate_request_parameters == Some(true) {
+            check.parameters.clone_from(&shape.parameters);
+        }
+        if let Some(schemas) = schemas.as_ref().filter(|_| validator.validate_request_body == Some(true)) {
+            check.models = models_of(method, shape, schemas, problems);
+        }
+        if check.parameters.is_empty() && check.models.is_empty() {
+            return Arc::clone(method);
+        }
+        Arc::new(CompiledMethod { check: Some(Box::new(check)), ..(**method).clone() })
+    });
+    (methods.collect(), schemas)
+}
+
+fn models_of(
+    method: &CompiledMethod,
+    shape: &RequestShape,
+    schemas: &Arc<Schemas>,
+    problems: &mut Diagnostics,
+) -> Box<[(MediaRange, CompiledModel)]> {
+    let mut models: Vec<(MediaRange, CompiledModel)> = Vec::new();
+    for (key, name) in &shape.models {
+        let at = format!("{}.requestModels[{key:?}]", method_path(method));
+        let Some(model) = schemas.model(name) else {
+            let message = format!("the API has no model {name}");
+            problems.push(Diagnostic::error("model-missing", at, message).hint("create it, or name another one"));
+            continue;
+        };
+        let range = MediaRange::new(key);
+        if let Some((message, hint)) = media_type_problem(key, &range, &model, &models) {
+            problems.push(Diagnostic::warning("model-media-type", at, message).hint(hint));
+        }
+        models.push((range, model));
+    }
+    models.into()
+}
+
+/// The message and the hint for a model that cannot validate the bodies that its key suggests.
+fn media_type_problem(
+    key: &str,
+    range: &MediaRange,
+    model: &CompiledModel,
+    earlier: &[(MediaRange, CompiledModel)],
+) -> Option<(String, &'static str)> {
+    if !range.is_valid() {
+        let message = format!("{key:?} is not a media type, so its model is not enforced");
+        return Some((message, "write one media type such as application/json, a range such as image/*, or $default"));
+    }
+    if earlier.iter().any(|(other, _)| other == range) {
+        return Some((
+            format!("{key:?} repeats another media type, so its model is not enforced"),
+            "remove one of them",
+        ));
+    }
+    let essence = range.essence();
+    let is_readable = range.is_default()
+        || matches!(essence, "*/*" | "application/*" | "multipart/*" | URL_ENCODED | MULTIPART)
+        || media_range::is_json(essence)
+        || model.describes_text();
+    let message =
+        || format!("{key} bodies cannot be checked against this model, so they are rejected unless they are JSON");
+    (!is_readable).then(|| (message(), "to accept them, remove this media type or give it the schema {type: string}"))
+}

@@ -1,0 +1,5 @@
+//! Matches an HTTP method and a path to a method of an API.
+
+pub(crate) mod dot_segment;
+pub(crate) mod index;
+pub(crate) mod verb;

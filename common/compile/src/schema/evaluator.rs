@@ -1,0 +1,210 @@
+//! Decides whether a value matches a schema.
+//!
+//! The number of steps is limited for any schema and body. Without the limit, two schemas that refer to each other
+//! twice would visit a value 2^n times. `report` produces the error messages in a second pass, only for invalid bodies.
+
+use std::cell::Cell;
+
+use sluice_model::limits;
+
+use super::{
+    node::{Dependency, Edge, Node, NodeId, Others, Rule, Side},
+    tape::{Entry, Tape},
+};
+
+/// A body before its schemas.
+pub(super) struct Evaluator<'a> {
+    pub(super) nodes: &'a [Node],
+    pub(super) tape: &'a Tape<'a>,
+    steps_left: Cell<u64>,
+    /// A rule was applied that a repeated property name can evade; see [`Self::is_ambiguous`].
+    needs_unique_names: Cell<bool>,
+}
+
+impl<'a> Evaluator<'a> {
+    pub(super) fn new(nodes: &'a [Node], tape: &'a Tape<'a>, body_bytes: usize) -> Self {
+        let steps = limits::VALIDATION_STEPS_MAX + limits::VALIDATION_STEPS_PER_BYTE * body_bytes as u64;
+        Self { nodes, tape, steps_left: Cell::new(steps), needs_unique_names: Cell::new(false) }
+    }
+
+    /// Whether the result so far may not hold for the value that a backend sees.
+    ///
+    /// Every occurrence of a repeated name is validated, while a backend keeps only one. That is stricter, except under `not`
+    /// and `if`, where failing a schema lets the body pass, and for `minProperties`.
+    pub(super) fn is_ambiguous(&self) -> bool {
+        self.needs_unique_names.get() && self.tape.has_repeated_name()
+    }
+
+    /// Whether a bound was reached: what was said since then means nothing.
+    pub(super) fn is_spent(&self) -> bool {
+        self.steps_left.get() == 0
+    }
+
+    pub(super) fn spend(&self, steps: usize) -> bool {
+        self.steps_left.set(self.steps_left.get().saturating_sub(steps as u64));
+        !self.is_spent()
+    }
+
+    /// Whether the value at `at` has a schema, which it meets within `depth` others.
+    pub(super) fn holds(&self, id: NodeId, at: usize, depth: u32) -> bool {
+        if depth == limits::VALIDATION_DEPTH_MAX {
+            self.steps_left.set(0);
+        }
+        let node = &self.nodes[id as usize];
+        self.spend(1)
+            && node.types & self.tape.types(at) != 0
+            && node.rules.iter().all(|rule| self.obeys(rule, at, depth))
+            && self.contents_hold(node, at, depth)
+    }
+
+    fn contents_hold(&self, node: &Node, at: usize, depth: u32) -> bool {
+        let others_hold = |others: Others, value: usize| match others {
+            Others::Allowed => true,
+            Others::Refused => false,
+            Others::Schema(schema) => self.holds(schema, value, depth + 1),
+        };
+        match (self.tape.entry(at), &node.members, &node.items) {
+            (Entry::Object { .. }, Some(members), _) => self.tape.members(at).all(|(name, value)| {
+                let named = members.named(name);
+                let mut is_known = named.is_some();
+                self.spend(1)
+                    && named.is_none_or(|schema| self.holds(schema, value, depth + 1))
+                    && members.matching.iter().all(|(pattern, schema)| {
+                        let matches = self.spend(name.len()) && pattern.matches(name);
+                        is_known |= matches;
+                        !matches || self.holds(*schema, value, depth + 1)
+                    })
+                    && (is_known || others_hold(members.others, value))
+            }),
+            (Entry::List { .. }, _, Some(items)) => {
+                self.tape.items(at).enumerate().all(|(place, item)| others_hold(items.at(place), item))
+            }
+            _ => true,
+        }
+    }
+
+    /// How many of some schemas a value has.
+    pub(super) fn count(&self, schemas: &[NodeId], at: usize, depth: u32) -> usize {
+        schemas.iter().filter(|schema| self.holds(**schema, at, depth + 1)).count()
+    }
+
+    /// Whether a value obeys a keyword; a value of a type that the keyword does not speak of does.
+    pub(super) fn obeys(&self, rule: &Rule, at: usize, depth: u32) -> bool {
+        if matches!(rule, Rule::Not(_) | Rule::Conditional { .. } | Rule::MinProperties(_)) {
+            self.needs_unique_names.set(true);
+        }
+        match rule {
+            Rule::AllOf(schemas) => schemas.iter().all(|schema| self.holds(*schema, at, depth + 1)),
+            Rule::AnyOf(schemas) => schemas.iter().any(|schema| self.holds(*schema, at, depth + 1)),
+            Rule::OneOf(schemas) => self.count(schemas, at, depth) == 1,
+            Rule::Not(schema) => !self.holds(*schema, at, depth + 1),
+            Rule::Enum(values) => {
+                let mut values_at = values.items(0);
+                values_at.any(|value| self.spend(1) && self.tape.equals(at, values, value))
+            }
+            Rule::Conditional { condition, then, otherwise } => {
+                let branch = if self.holds(*condition, at, depth + 1) { then } else { otherwise };
+                branch.is_none_or(|branch| self.holds(branch, at, depth + 1))
+            }
+            Rule::Unevaluated { container, owner, schema } => {
+                self.unevaluated_hold(*container, *owner, *schema, at, depth)
+            }
+            Rule::UnknownFormat(_) => true,
+            _ => match self.tape.entry(at) {
+                Entry::Number(number) => match rule {
+                    Rule::Maximum(edge) => is_within(number.compare(edge.number), edge),
+                    Rule::Minimum(edge) => is_within(edge.number.compare(*number), edge),
+                    Rule::MultipleOf(divisor) => number.is_multiple_of(*divisor),
+                    _ => true,
+                },
+                Entry::Text(text) => self.text_obeys(rule, text),
+                Entry::Own(text) => self.text_obeys(rule, text),
+                Entry::List { count, .. } => match rule {
+                    Rule::MaxItems(most) => count <= most,
+                    Rule::MinItems(least) => count >= least,
+                    Rule::UniqueItems => self.are_unique(at),
+                    Rule::Contains { schema, min, max } => {
+                        let matching = self.tape.items(at).filter(|item| self.holds(*schema, *item, depth + 1)).count();
+                        matching >= *min as usize && max.is_none_or(|max| matching <= max as usize)
+                    }
+                    _ => true,
+                },
+                Entry::Object { count, .. } => match rule {
+                    Rule::MaxProperties(most) => count <= most,
+                    Rule::MinProperties(least) => count >= least,
+                    Rule::Required(names) => self.has_all(names, at),
+                    // On the tape, a name is the entry before its value.
+                    Rule::PropertyNames(schema) => {
+                        self.tape.members(at).all(|(_, value)| self.holds(*schema, value - 1, depth + 1))
+                    }
+                    Rule::Dependencies(dependencies) => dependencies.iter().all(|(name, dependency)| {
+                        !self.has_all(std::slice::from_ref(name), at)
+                            || match dependency {
+                                Dependency::Members(names) => self.has_all(names, at),
+                                Dependency::Schema(schema) => self.holds(*schema, at, depth + 1),
+                            }
+                    }),
+                    _ => true,
+                },
+                Entry::Null | Entry::Bool(_) => true,
+            },
+        }
+    }
+
+    fn text_obeys(&self, rule: &Rule, text: &str) -> bool {
+        // A letter has one to four bytes: most lengths need no counting.
+        match rule {
+            Rule::MaxLength(most) => text.len() <= *most as usize || self.length(text) <= *most as usize,
+            Rule::MinLength(least) => text.len() >= *least as usize && self.length(text) >= *least as usize,
+            Rule::Pattern(pattern) => self.spend(text.len()) && pattern.matches(text),
+            Rule::Format(format) => self.spend(text.len() / 8) && format.fits(text),
+            _ => true,
+        }
+    }
+
+    fn length(&self, text: &str) -> usize {
+        self.spend(text.len() / 64);
+        text.chars().count()
+    }
+
+    /// Whether an object has all of some names. Looks for each behind the last one: bodies often have the order of their
+    /// schema.
+    pub(super) fn has_all(&self, names: &[Box<str>], at: usize) -> bool {
+        let Entry::Object { count, end } = *self.tape.entry(at) else { return false };
+        let mut here = at + 1;
+        names.iter().all(|name| {
+            for _ in 0..count {
+                if here == end as usize {
+                    here = at + 1;
+                }
+                let is_it = self.tape.text(here) == Some(&**name);
+                here = self.tape.after(here + 1);
+                if is_it {
+                    return true;
+                }
+                if !self.spend(1) {
+                    return false;
+                }
+            }
+            false
+        })
+    }
+
+    fn are_unique(&self, at: usize) -> bool {
+        let seed = ahash::RandomState::new();
+        let size = self.tape.after(at) - at;
+        if !self.spend(size * 4) {
+            return false;
+        }
+        let mut hashes: Vec<(u64, usize)> =
+            self.tape.items(at).map(|item| (self.tape.hash(item, &seed), item)).collect();
+        hashes.sort_unstable();
+        let is_twice =
+            |pair: &[(u64, usize)]| pair[0].0 == pair[1].0 && self.tape.equals(pair[0].1, self.tape, pair[1].1);
+        !hashes.windows(2).any(is_twice)
+    }
+}
+
+fn is_within(order: std::cmp::Ordering, edge: &Edge) -> bool {
+    order.is_lt() || (order.is_eq() && edge.side == Side::Inclusive)
+}

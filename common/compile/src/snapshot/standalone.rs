@@ -1,0 +1,47 @@
+//! Compiles one API outside a snapshot, to validate a change before it is stored.
+
+use std::sync::Arc;
+
+use ahash::AHashMap;
+use sluice_model::{CredentialKey, Diagnostics, Digest};
+
+use crate::{
+    input::entry::Entry,
+    rest::{
+        api::CompiledApi,
+        part::{PartItem, compile_part},
+    },
+    schema::ModelTable,
+    stage::{CompiledVariant, Staging},
+};
+
+/// Compiles an API outside a snapshot, with the stage that is to serve it: what a change would be on every data node.
+///
+/// `credentials` opens what is sealed in methods. What `previous` holds with the same digest is taken over. A stage is
+/// checked too, with its variables, and with the VPC links and functions that it calls.
+///
+/// # Errors
+/// All problems, with the paths of their fields, when one of them is an error.
+pub fn compile_entries(
+    entries: &[Entry],
+    credentials: &CredentialKey,
+    staging: Option<Staging<'_>>,
+    previous: Option<&CompiledApi>,
+) -> Result<Arc<CompiledApi>, Diagnostics> {
+    let mut problems = Diagnostics::new();
+    let by_digest: AHashMap<Digest, &[u8]> = entries.iter().map(|entry| (entry.digest, &*entry.bytes)).collect();
+    let items: Vec<PartItem<'_>> =
+        entries.iter().map(|entry| PartItem { table: entry.table, key: &entry.key, digest: entry.digest }).collect();
+    let joined = previous.map(CompiledApi::joined);
+    let contents = |digest: &Digest| by_digest.get(digest).copied();
+    let part = compile_part(&items, &contents, credentials, joined.as_ref(), &mut problems);
+    let models = ModelTable::of(items.iter().map(|item| (item.table, item.key, item.digest)), &contents);
+    let account = staging.map(|staging| staging.callees.account.clone()).unwrap_or_default();
+    let api = CompiledApi::assemble(vec![Arc::new(part)], &models, &account, previous, problems)?;
+    let Some(staging) = staging else { return Ok(api) };
+    let mut found = Diagnostics::new();
+    CompiledVariant::check(&api, staging, &mut found);
+    let mut problems = api.warnings.clone();
+    problems.absorb(&format!("stages[{:?}]", staging.stage.stage_name), found);
+    if problems.has_errors() { Err(problems) } else { Ok(api.with_warnings(problems)) }
+}

@@ -1,0 +1,307 @@
+//! Parses the access log format of a stage.
+//!
+//! AWS, "Set up CloudWatch logging for REST APIs": only `$context` variables are replaced. A format is one line. The
+//! parsed format records the syntactic position of each variable, so that the log writer can escape its value.
+
+mod columns;
+mod position;
+
+use http::{HeaderName, header};
+use sluice_model::Diagnostics;
+use sluice_proto::model::Stage;
+
+pub use self::position::Place;
+use self::{
+    columns::Column,
+    position::{Language, Quotes},
+};
+use crate::{
+    expression::{context::ContextVariable, value_source::ValueSource},
+    rest::gateway_response::substitution::{known_name, word},
+};
+
+const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
+const ERROR_MESSAGE: ValueSource = ValueSource::Context(ContextVariable::ErrorMessage);
+
+/// A line of an access log, without its values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccessLogFormat {
+    /// Its parts, in their order.
+    pub pieces: Box<[LogPiece]>,
+    /// The headers of a request that it names.
+    pub headers: Box<[HeaderName]>,
+    /// The column separator, if lines are CSV whose spreadsheet formulas must be escaped.
+    pub formula_separator: Option<u8>,
+}
+
+/// A part of a line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LogPiece {
+    /// This text.
+    Literal(Box<str>),
+    /// The value of a variable, `-` without one.
+    Value(ValueSource, Place),
+}
+
+impl AccessLogFormat {
+    /// The format of a stage that has one.
+    pub(crate) fn of(stage: &Stage) -> Option<Self> {
+        let settings = stage.access_log_settings.as_ref()?;
+        let mut format = Self::read(settings.format.as_deref().filter(|format| !format.trim().is_empty())?, |_| {});
+        if settings.escape_formulas == Some(false) {
+            format.formula_separator = None;
+        }
+        Some(format)
+    }
+
+    /// Reads a format; `unknown` is told the names that AWS does not have.
+    fn read(format: &str, unknown: impl FnMut(&str)) -> Self {
+        // Line breaks are refused where a format is set; one that is there all the same must not tear its lines.
+        let format = format.trim_end().replace(|letter: char| letter.is_control(), " ");
+        let mut reader = Reader { unknown, pieces: Vec::new(), headers: Vec::new(), literal: String::new() };
+        let language = Language::of(&format);
+        match &language {
+            Language::Csv(columns) => reader.columns(columns),
+            Language::Json => reader.text(&format, Place::in_json),
+            Language::Xml => reader.text(&format, |_, _| Place::Xml),
+            Language::Clf => reader.text(&format, Place::in_clf),
+        }
+        reader.end_literal();
+        let formula_separator = match language {
+            Language::Csv(_) => Some(b','),
+            Language::Clf => separator_of_text(&reader.pieces),
+            Language::Json | Language::Xml => None,
+        };
+        Self { pieces: reader.pieces.into(), headers: reader.headers.into(), formula_separator }
+    }
+}
+
+/// The separator of a text format that a spreadsheet opens as CSV: one with only a comma or a semicolon between two values.
+fn separator_of_text(pieces: &[LogPiece]) -> Option<u8> {
+    pieces.iter().find_map(|piece| match piece {
+        LogPiece::Literal(text) => match text.trim_matches([' ', '"', '[', ']']) {
+            "," => Some(b','),
+            ";" => Some(b';'),
+            _ => None,
+        },
+        LogPiece::Value(..) => None,
+    })
+}
+
+/// What was read of a format.
+struct Reader<U> {
+    unknown: U,
+    pieces: Vec<LogPiece>,
+    headers: Vec<HeaderName>,
+    /// Text behind the last value.
+    literal: String,
+}
+
+impl<U: FnMut(&str)> Reader<U> {
+    /// Reads text; `place` says where a value stands, within quotes or not.
+    fn text(&mut self, text: &str, place: impl Fn(&ValueSource, Quotes) -> Place) {
+        let (mut quotes, mut rest) = (Quotes::Outside, text);
+        while let Some((before, source, after)) = next_variable(rest, &mut self.unknown) {
+            self.literal.push_str(before);
+            quotes = quotes.behind(before);
+            let place = place(&source, quotes);
+            match source {
+                // Its quotes are the format's, and what stands between them is written as all else there.
+                ValueSource::Context(ContextVariable::ErrorMessageString) if place == Place::ClfWord => {
+                    self.quoted(|reader| reader.value(ERROR_MESSAGE, Place::ClfText));
+                }
+                source => self.value(source, place),
+            }
+            rest = after;
+        }
+        self.literal.push_str(rest);
+    }
+
+    /// Reads CSV.
+    fn columns(&mut self, columns: &[Column<'_>]) {
+        for (index, column) in columns.iter().enumerate() {
+            if index > 0 {
+                self.literal.push(',');
+            }
+            match column {
+                Column::Quoted(text) => self.quoted(|reader| reader.text(text, |_, _| Place::CsvText)),
+                Column::Bare(text) => match next_variable(text, &mut |_| {}) {
+                    Some(("", ValueSource::Context(ContextVariable::ErrorMessageString), "")) => {
+                        self.quoted(|reader| reader.value(ERROR_MESSAGE, Place::CsvText));
+                    }
+                    None | Some(("", _, "")) => self.text(text, |_, _| Place::CsvColumn),
+                    // Quotes stand around a column or nowhere.
+                    Some(_) => self.quoted(|reader| reader.text(text, |_, _| Place::CsvText)),
+                },
+            }
+        }
+    }
+
+    fn quoted(&mut self, inner: impl FnOnce(&mut Self)) {
+        self.literal.push('"');
+        inner(self);
+        self.literal.push('"');
+    }
+
+    fn value(&mut self, source: ValueSource, place: Place) {
+        self.end_literal();
+        self.headers.extend(header_of(&source).filter(|name| !self.headers.contains(name)));
+        self.pieces.push(LogPiece::Value(source, place));
+    }
+
+    fn end_literal(&mut self) {
+        if !self.literal.is_empty() {
+            self.pieces.push(LogPiece::Literal(std::mem::take(&mut self.literal).into()));
+        }
+    }
+}
+
+/// Says which variables of a stage's format are none.
+pub(crate) fn check_access_log(stage: &Stage, problems: &mut Diagnostics) {
+    let Some(format) = stage.access_log_settings.as_ref().and_then(|settings| settings.format.as_deref()) else {
+        return;
+    };
+    AccessLogFormat::read(format, |name| {
+        let message = format!("`$context.{name}` is no variable of access logs, and is written as `-`");
+        problems.warning("unknown-variable", "accessLogSettings.format", message);
+    });
+}
+
+/// The first variable of a text, what goes before it, and what follows.
+fn next_variable<'a>(text: &'a str, unknown: &mut impl FnMut(&str)) -> Option<(&'a str, ValueSource, &'a str)> {
+    for (at, _) in text.match_indices('$') {
+        let after = &text[at + 1..];
+        let (name, braces) = match after.strip_prefix('{') {
+            Some(inner) => (&inner[..inner.find('}').unwrap_or(0)], 2),
+            None => (after, 0),
+        };
+        let Some(name) = name.strip_prefix("context.") else { continue };
+        // Braces hold one name, and nothing of them is text of the line.
+        let known = known_name(name, logged).filter(|(_, len)| braces == 0 || *len == name.len());
+        let (source, len) = known.unwrap_or_else(|| {
+            let name = if braces == 0 { word(name, &['.']) } else { name };
+            unknown(name);
+            (ValueSource::Context(ContextVariable::Absent), name.len())
+        });
+        return Some((&text[..at], source, &after["context.".len() + len + braces..]));
+    }
+    None
+}
+
+/// What a name after `$context.` stands for.
+fn logged(name: &str) -> Option<ValueSource> {
+    if name == "authorizer.latency" {
+        return ValueSource::of_context("authorizer.integrationLatency");
+    }
+    ContextVariable::parse_logged(name).map(ValueSource::Context).or_else(|| ValueSource::of_context(name))
+}
+
+/// The header that a value is read from.
+fn header_of(source: &ValueSource) -> Option<HeaderName> {
+    match source {
+        ValueSource::Context(ContextVariable::UserAgent) => Some(header::USER_AGENT),
+        ValueSource::Context(ContextVariable::DomainName | ContextVariable::DomainPrefix) => Some(header::HOST),
+        ValueSource::Context(ContextVariable::ApiKey) => Some(API_KEY),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::AccessLogSettings;
+
+    use super::*;
+    use crate::expression::context::{Check, LogVariable};
+
+    /// Each value of a format as `variable:place`, with the text between.
+    fn read(format: &str) -> (String, Vec<String>) {
+        let mut unknown = Vec::new();
+        let read = AccessLogFormat::read(format, |name| unknown.push(name.to_owned()));
+        let show = |piece: &LogPiece| match piece {
+            LogPiece::Literal(text) => text.to_string(),
+            LogPiece::Value(ValueSource::Context(variable), place) => format!("<{variable:?}:{place:?}>"),
+            LogPiece::Value(source, place) => format!("<{source:?}:{place:?}>"),
+        };
+        (read.pieces.iter().map(show).collect(), unknown)
+    }
+
+    fn check(format: &str, expect: &str) {
+        assert_eq!(read(format), (expect.to_owned(), Vec::new()), "{format}");
+    }
+
+    #[test]
+    fn a_value_knows_where_it_stands() {
+        check(
+            r#"{"id":"$context.requestId","n":$context.status,"e":$context.error.messageString,"q\"":"${context.path}"}"#,
+            r#"{"id":"<RequestId:Text>","n":<Logged(Status):Json>,"e":<ErrorMessageString:Quoted>,"q\"":"<Path:Text>"}"#,
+        );
+        check(r#"{"e":"$context.error.messageString"}"#, r#"{"e":"<ErrorMessageString:Text>"}"#);
+        check("<a>$context.requestId</a>", "<a><RequestId:Xml></a>");
+        check(
+            "$context.identity.sourceIp-$context.stage_$context.apiId, $5 $input.body.",
+            "<SourceIp:ClfWord>-<Stage:ClfWord>_<ApiId:ClfWord>, $5 $input.body.",
+        );
+    }
+
+    #[test]
+    fn the_examples_of_aws_are_known_by_their_text() {
+        check(
+            r#"$context.identity.user [$context.requestTime]"$context.httpMethod $context.protocol" $context.status"#,
+            r#"<Caller:ClfWord> [<RequestTime:ClfText>]"<HttpMethod:ClfText> <Protocol:ClfText>" <Logged(Status):ClfWord>"#,
+        );
+        check("$context.identity.user,$context.status", "<Caller:CsvColumn>,<Logged(Status):CsvColumn>");
+        check(
+            r#""$context.identity.user", $context.stage/$context.path,$context.error.messageString,x"#,
+            r#""<Caller:CsvText>","<Stage:CsvText>/<Path:CsvText>","<ErrorMessage:CsvText>",x"#,
+        );
+        check("$context.error.messageString", r#""<ErrorMessage:ClfText>""#);
+    }
+
+    #[test]
+    fn a_format_is_one_line_whatever_it_was() {
+        check("$context.requestId\na\tb\n", "<RequestId:ClfWord> a b");
+        let settings = |format: &str| AccessLogSettings { format: Some(format.into()), ..AccessLogSettings::default() };
+        let stage = |format| Stage { access_log_settings: Some(settings(format)), ..Stage::default() };
+        assert_eq!(AccessLogFormat::of(&stage(" \n")), None);
+        assert_eq!(AccessLogFormat::of(&Stage::default()), None);
+    }
+
+    #[test]
+    fn what_aws_does_not_have_is_named_and_leaves_no_text() {
+        let (line, unknown) = read("$context.nothing.at-all ${context.stage.x}. $context.requestId");
+        assert_eq!(line, "<Absent:ClfWord>-all <Absent:ClfWord>. <RequestId:ClfWord>");
+        assert_eq!(unknown, ["nothing.at", "stage.x"]);
+    }
+
+    #[test]
+    fn every_variable_of_the_reference_is_known() {
+        for name in include_str!("access_log/variables.txt").lines().filter(|line| !line.starts_with('#')) {
+            let (line, unknown) = read(&format!("$context.{name}"));
+            assert!(unknown.is_empty() && line.contains(":Clf"), "{name}: {line}");
+        }
+    }
+
+    #[test]
+    fn variables_of_authorizers_are_its_own_but_for_those_of_the_gateway() {
+        check("$context.authorizer.claims.sub", "<Authorizer(\"claims.sub\"):ClfWord>");
+        check("$context.authorizer.latency", "<Authorizer(\"integrationLatency\"):ClfWord>");
+        let status = LogVariable::CheckStatus(Check::Authorizer);
+        check("$context.authorizer.status", &format!("<{:?}:ClfWord>", ContextVariable::Logged(status)));
+    }
+
+    #[test]
+    fn formulas_are_escaped_in_delimited_formats_unless_the_stage_opts_out() {
+        for (format, escape_formulas, expected) in [
+            ("$context.requestId,$context.path", None, Some(b',')),
+            ("$context.requestId,$context.path", Some(false), None),
+            ("$context.requestId,$context.httpMethod $context.path", None, Some(b',')),
+            (r#""$context.requestId";"$context.path""#, Some(true), Some(b';')),
+            ("id $context.requestId, path $context.path", None, None),
+            ("[$context.requestId,$context.path]", None, None),
+        ] {
+            let settings = AccessLogSettings { format: Some(format.into()), escape_formulas, destination_arn: None };
+            let stage = Stage { access_log_settings: Some(settings), ..Stage::default() };
+            assert_eq!(AccessLogFormat::of(&stage).unwrap().formula_separator, expected, "{format}");
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Decides which responses of a stage are cached, and for how long.
+//!
+//! AWS, "Cache settings for REST APIs in API Gateway". In a stage with a cache, `*/*` enables caching for GET methods;
+//! any other method needs its own setting. The setting of an ANY method covers only GET and HEAD, so other requests
+//! reach the backend unless their HTTP method is named. Nothing is cached for a method with invalid
+//! `cacheKeyParameters`, or for a mock, whose response costs no more than a cache lookup.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use sluice_model::{Diagnostic, Diagnostics, limits};
+use sluice_proto::model::{MethodSetting, Stage};
+
+use crate::{
+    auth::authorizer::StagedAuthorizer,
+    expression::value_source::ValueSource,
+    rest::{
+        cache_key::CacheKeyParameter,
+        method::{CompiledMethod, KeyNeed, MethodIntegration, SignatureNeed, method_path},
+    },
+    routing::verb::{MethodVerb, Verb},
+    stage::settings::EVERY,
+    throttle::parse_method_key,
+};
+
+/// How the answers to one verb of a method are kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Caching {
+    /// For how long.
+    pub ttl: Duration,
+    /// Who may ask for a new answer, by `Cache-Control: max-age=0`.
+    pub renewal: Renewal,
+}
+
+/// Who may ask for an answer that is fetched anew.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Renewal {
+    /// Every caller.
+    Anyone,
+    /// Callers whose policies allow it; this is what others meet.
+    Authorized(Unauthorized),
+}
+
+/// What a caller meets who asks for a new answer and may not: `unauthorizedCacheControlHeaderStrategy`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unauthorized {
+    /// `FAIL_WITH_403`.
+    Refused,
+    /// `SUCCEED_WITH_RESPONSE_HEADER`: it is as if it had not asked, and is told so.
+    Warned,
+    /// `SUCCEED_WITHOUT_RESPONSE_HEADER`.
+    Ignored,
+}
+
+/// What a stage with a cache says of its methods.
+#[derive(Debug)]
+pub(crate) struct StageCaching<'a> {
+    api_id: &'a str,
+    every: Option<&'a MethodSetting>,
+    /// By path; `None` is ANY.
+    methods: BTreeMap<String, Vec<(Option<Verb>, &'a MethodSetting)>>,
+}
+
+impl<'a> StageCaching<'a> {
+    /// `None` for a stage without a cache.
+    pub(crate) fn of(stage: &'a Stage) -> Option<Self> {
+        if stage.cache_cluster_enabled != Some(true) {
+            return None;
+        }
+        let mut methods: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (place, setting) in &stage.method_settings {
+            if let Some((path, verb)) = parse_method_key(place) {
+                methods.entry(path).or_default().push((verb, setting));
+            }
+        }
+        Some(Self { api_id: &stage.api_id, every: stage.method_settings.get(EVERY), methods })
+    }
+
+    /// How the answers of a method are kept, by verb; empty where none is.
+    pub(crate) fn method(&self, method: &CompiledMethod) -> Box<[(Verb, Caching)]> {
+        if method.cache_key.is_err() { Box::default() } else { self.wanted(method) }
+    }
+
+    /// What the settings say, whether or not the method's parameters can be read.
+    fn wanted(&self, method: &CompiledMethod) -> Box<[(Verb, Caching)]> {
+        if matches!(method.integration, MethodIntegration::Mock(_) | MethodIntegration::MappedMock(_)) {
+            return Box::default();
+        }
+        let own = self.methods.get(&*method.resource.path).map_or(&[][..], Vec::as_slice);
+        let find = |wanted: Option<Verb>| own.iter().find(|(verb, _)| *verb == wanted).map(|(_, setting)| *setting);
+        match method.verb {
+            MethodVerb::Exact(verb) => {
+                let every = self.every.filter(|_| verb == Verb::Get).and_then(|every| every.caching_enabled);
+                self.caching(find(Some(verb)), every).map(|caching| (verb, caching)).into_iter().collect()
+            }
+            MethodVerb::Any => {
+                let of_any = |verb| find(None).filter(|_| matches!(verb, Verb::Get | Verb::Head));
+                let caching = |verb| self.caching(find(Some(verb)).or_else(|| of_any(verb)), None);
+                Verb::ALL.into_iter().filter_map(|verb| Some((verb, caching(verb)?))).collect()
+            }
+        }
+    }
+
+    /// What a method's `own` setting makes of that of all; `enabled` is what it takes over where it does not say.
+    fn caching(&self, own: Option<&MethodSetting>, enabled: Option<bool>) -> Option<Caching> {
+        let settings = || own.into_iter().chain(self.every);
+        let is_enabled = own.and_then(|own| own.caching_enabled).or(enabled);
+        let seconds = settings().find_map(|setting| setting.cache_ttl_in_seconds);
+        let seconds = u64::try_from(seconds.unwrap_or(limits::CACHE_TTL_SECONDS_DEFAULT)).unwrap_or(0);
+        if is_enabled != Some(true) || seconds == 0 {
+            return None;
+        }
+        let renewal = match settings().find_map(|setting| setting.require_authorization_for_cache_control) {
+            Some(false) => Renewal::Anyone,
+            _ => {
+                let strategy =
+                    settings().find_map(|setting| setting.unauthorized_cache_control_header_strategy.as_deref());
+                Renewal::Authorized(Unauthorized::of(strategy))
+            }
+        };
+        Some(Caching { ttl: Duration::from_secs(seconds), renewal })
+    }
+
+    /// Returns a warning if the cache serves none of `methods`.
+    pub(crate) fn unused<'m>(
+        &self,
+        stage_name: &str,
+        mut methods: impl Iterator<Item = &'m CompiledMethod>,
+    ) -> Option<Diagnostic> {
+        if methods.any(|method| !self.wanted(method).is_empty()) {
+            return None;
+        }
+        let set = format!("sluice stage set {} {stage_name}", self.api_id);
+        let hint = if self.every.is_some_and(|every| every.caching_enabled == Some(true)) {
+            format!(
+                "`*/*` covers only GET methods with a TTL above 0 and an integration other than MOCK; enable another method \
+                 by name: `{set} '~1PATH/ANY/caching/enabled=true'`"
+            )
+        } else {
+            format!("enable it for all GET methods: `{set} '*/*/caching/enabled=true'`")
+        };
+        let message = "the cache is enabled, but no method uses it";
+        Some(Diagnostic::warning("cache-unused", "cacheClusterEnabled", message).hint(hint))
+    }
+
+    /// Says what is wrong, or surprises, with how a method's answers are told apart; `judge` is who judges its callers.
+    pub(crate) fn check(&self, method: &CompiledMethod, judge: Option<&StagedAuthorizer>, problems: &mut Diagnostics) {
+        if self.wanted(method).is_empty() {
+            return;
+        }
+        let found = match &method.cache_key {
+            Ok(key) => self.shared(method, judge, key.as_ref().map(|key| &*key.parameters).unwrap_or_default()),
+            Err(problem) => {
+                Some(Diagnostic { at: format!("{}.{}", method_path(method), problem.at), ..(**problem).clone() })
+            }
+        };
+        found.into_iter().for_each(|problem| problems.push(problem));
+    }
+
+    /// Says which requests to a method are answered alike that are likely to be meant otherwise, and what to do about it.
+    fn shared(
+        &self,
+        method: &CompiledMethod,
+        judge: Option<&StagedAuthorizer>,
+        key: &[CacheKeyParameter],
+    ) -> Option<Diagnostic> {
+        let mut alike = Vec::new();
+        let mut names: Vec<String> = key.iter().map(|parameter| parameter.name.to_string()).collect();
+        for (index, variable) in method.resource.variables.iter().enumerate() {
+            let is_it = |parameter: &CacheKeyParameter| matches!(parameter.source, ValueSource::Path(path) if usize::from(path) == index);
+            if !key.iter().any(is_it) {
+                alike.push(format!("whatever {{{variable}}} is"));
+                names.push(format!("method.request.path.{variable}"));
+            }
+        }
+        let mut mapped = "";
+        let is_told = |caller: &String| key.iter().any(is_of_caller) || names.contains(caller);
+        if let Some(caller) = caller(method, judge).filter(|caller| !is_told(caller)) {
+            alike.push("whoever sends them".to_owned());
+            if caller == SIGNATORY {
+                mapped =
+                    "'methodIntegration/requestParameters/integration.request.header.caller=context.identity.caller' ";
+            }
+            names.push(caller);
+        }
+        if alike.is_empty() {
+            return None;
+        }
+        let at = format!("{}.methodIntegration.cacheKeyParameters", method_path(method));
+        let message = format!("answers are cached, and one answers all requests, {}", alike.join(", "));
+        let (api, verb, path, names) = (self.api_id, method.verb.as_str(), &method.resource.path, names.join(","));
+        Some(Diagnostic::warning("cache-key", at, message).hint(format!(
+            "unless that is meant, tell them apart, and deploy: `sluice route set {api} {verb} '{path}' \
+             {mapped}'methodIntegration/cacheKeyParameters={names}'`"
+        )))
+    }
+}
+
+/// The parameter that tells those apart who sign their requests, where the integration maps it. No two signatures are the same.
+const SIGNATORY: &str = "integration.request.header.caller";
+
+/// The parameter that tells the callers of a method apart; `None` where it does not know them.
+fn caller(method: &CompiledMethod, judge: Option<&StagedAuthorizer>) -> Option<String> {
+    if method.signature == SignatureNeed::Required {
+        return Some(SIGNATORY.to_owned());
+    }
+    if method.judged.is_some() {
+        let sent = judge.into_iter().flat_map(StagedAuthorizer::sources).find_map(|source| match source {
+            ValueSource::MultiHeader(name) => Some(format!("method.request.header.{name}")),
+            ValueSource::MultiQuery(name) => Some(format!("method.request.querystring.{name}")),
+            _ => None,
+        });
+        return Some(sent.unwrap_or_else(|| "method.request.header.Authorization".to_owned()));
+    }
+    (method.api_key == KeyNeed::Required).then(|| "method.request.header.x-api-key".to_owned())
+}
+
+/// Whether a parameter may be another one for each caller.
+fn is_of_caller(parameter: &CacheKeyParameter) -> bool {
+    matches!(
+        parameter.source,
+        ValueSource::Header(_) | ValueSource::MultiHeader(_) | ValueSource::Authorizer(_) | ValueSource::Context(_)
+    )
+}
+
+impl Unauthorized {
+    /// The strategy of this name. AWS: the default is `SUCCEED_WITH_RESPONSE_HEADER`.
+    fn of(strategy: Option<&str>) -> Self {
+        match strategy {
+            Some("FAIL_WITH_403") => Self::Refused,
+            Some("SUCCEED_WITHOUT_RESPONSE_HEADER") => Self::Ignored,
+            _ => Self::Warned,
+        }
+    }
+}

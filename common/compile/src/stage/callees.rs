@@ -1,0 +1,85 @@
+//! The cluster-wide resources that integrations and authorizers refer to by name. They can change without a deployment.
+
+use std::collections::BTreeSet;
+
+use prost::Message as _;
+use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
+use sluice_proto::{
+    model::{Authorizer, Integration, Method, Stage},
+    raft::Table,
+};
+
+use crate::{
+    auth::{authorizer, authorizer::ClusterResources, user_pool::UserPools},
+    expression::stage_variables::Variables,
+    input::{entry::Entry, rows::Rows},
+    integration::{
+        credential, credential::Credentials, function, function::Functions, service, vpc_link, vpc_link::VpcLinks,
+    },
+    rest::method::authorizer_of,
+};
+
+/// All of a cluster. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Callees {
+    /// Pools of private backends.
+    pub links: VpcLinks,
+    /// Functions.
+    pub functions: Functions,
+    /// Issuers of tokens.
+    pub pools: UserPools,
+    /// What calls are signed with.
+    pub credentials: Credentials,
+    /// The cluster's account ID and region.
+    pub account: AwsAccount,
+}
+
+impl Callees {
+    /// Where those stand that stages hold on to.
+    pub const TABLES: [Table; 3] = [Table::VpcLink, Table::Function, Table::Credential];
+
+    pub(crate) fn for_authorizers(&self) -> ClusterResources<'_> {
+        let Self { functions, credentials, pools, account, .. } = self;
+        ClusterResources { functions, credentials, pools, account }
+    }
+
+    pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
+        let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
+        Self {
+            links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)),
+            functions: Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account),
+            pools: UserPools::of(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
+            credentials: Credentials::of(rows.rows(Table::Credential).map(|(_, row)| row), key),
+            account,
+        }
+    }
+}
+
+/// The rows that a deployment of `entries` calls on `stage`, by table and id. What does not compile names none.
+pub fn callees_needed(entries: &[Entry], stage: &Stage) -> BTreeSet<(Table, String)> {
+    let variables: Variables = stage.variables.iter().collect();
+    let mut needed = BTreeSet::new();
+    let mut authorizers = BTreeSet::new();
+    for entry in entries.iter().filter(|entry| entry.table == Table::Method) {
+        let Ok(method) = Method::decode(&*entry.bytes) else { continue };
+        authorizers.extend(authorizer_of(&method).map(str::to_owned));
+        needed.extend(method.method_integration.and_then(|integration| called_with(&variables, &integration)));
+    }
+    let named = entries.iter().filter(|entry| entry.table == Table::Authorizer);
+    let named = named.filter(|entry| entry.key.last().is_some_and(|id| authorizers.contains(id)));
+    let functions =
+        named.filter_map(|entry| authorizer::called_with(&variables, &Authorizer::decode(&*entry.bytes).ok()?));
+    needed.extend(functions.map(|name| (Table::Function, name)));
+    needed
+}
+
+fn called_with(variables: &Variables, integration: &Integration) -> Option<(Table, String)> {
+    if function::is_called(integration) {
+        return Some((Table::Function, function::called_with(variables, integration)?));
+    }
+    if service::is_called(integration) {
+        let name = credential::named_with(variables, integration.credentials.as_deref()).ok()?;
+        return Some((Table::Credential, name));
+    }
+    Some((Table::VpcLink, vpc_link::called_with(variables, integration)?))
+}

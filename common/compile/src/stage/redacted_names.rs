@@ -1,0 +1,41 @@
+//! The names whose values are redacted in execution logs, as configured for the cluster and for a stage.
+//!
+//! `sluice-pipeline` always redacts credentials in addition to these.
+
+use std::sync::Arc;
+
+/// Names of headers, parameters and fields, whatever their case. Clones share them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RedactedNames(Arc<[Box<str>]>);
+
+impl RedactedNames {
+    /// Takes them as documents have them.
+    pub fn of(names: &[String]) -> Self {
+        Self(names.iter().map(|name| name.as_str().into()).collect())
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether this is one of them.
+    pub fn has(&self, name: &str) -> bool {
+        let is_it =
+            |known: &str| known.eq_ignore_ascii_case(name) || (!name.is_ascii() && small(known).eq(small(name)));
+        self.0.iter().any(|known| is_it(known))
+    }
+
+    /// These and others.
+    pub fn with(&self, others: &Self) -> Self {
+        match (&*self.0, &*others.0) {
+            (_, []) => self.clone(),
+            ([], _) => others.clone(),
+            (own, others) => Self(own.iter().chain(others).cloned().collect()),
+        }
+    }
+}
+
+fn small(text: &str) -> impl Iterator<Item = char> {
+    text.chars().flat_map(char::to_lowercase)
+}

@@ -1,0 +1,110 @@
+//! Compiles the throttling and cache settings of a stage, and rejects unsupported settings.
+
+use std::collections::BTreeMap;
+
+use sluice_limit::Limit;
+use sluice_model::{Diagnostic, Diagnostics};
+use sluice_proto::model::{MethodSetting, Stage};
+
+use crate::{
+    NOT_SUPPORTED_YET,
+    input::level::check_level,
+    rest::method::CompiledMethod,
+    routing::verb::{MethodVerb, Verb},
+    stage::{access_log::check_access_log, caching::StageCaching},
+    throttle::{limit_from, parse_method_key},
+};
+
+/// The place that stands for every method without settings of its own.
+pub(crate) const EVERY: &str = "*/*";
+
+/// Limits of a stage, by method.
+#[derive(Debug, Default)]
+pub(crate) struct StageLimits {
+    every: Option<Limit>,
+    /// By path; `None` is ANY.
+    methods: BTreeMap<String, Vec<(Option<Verb>, Limit)>>,
+}
+
+/// What a stage says of its methods.
+#[derive(Debug)]
+pub(crate) struct MethodSettings<'a> {
+    pub(crate) limits: StageLimits,
+    /// `None` for a stage without a cache.
+    pub(crate) caching: Option<StageCaching<'a>>,
+}
+
+impl<'a> MethodSettings<'a> {
+    pub(crate) fn of(stage: &'a Stage) -> Self {
+        Self { limits: StageLimits::of(stage), caching: StageCaching::of(stage) }
+    }
+}
+
+/// The limits of one method.
+pub(crate) struct MethodLimits {
+    pub(crate) all: Option<Limit>,
+    pub(crate) verbs: Box<[(Verb, Limit)]>,
+}
+
+impl StageLimits {
+    pub(crate) fn of(stage: &Stage) -> Self {
+        let every = stage.method_settings.get(EVERY);
+        let mut limits = Self { every: every.and_then(limit_of), methods: BTreeMap::new() };
+        for (place, setting) in &stage.method_settings {
+            let Some(limit) = limit_within(setting, every) else { continue };
+            if let Some((path, verb)) = parse_method_key(place) {
+                limits.methods.entry(path).or_default().push((verb, limit));
+            }
+        }
+        limits
+    }
+
+    /// The limits of a method: its own, else the ones for all. An ANY method takes those of single verbs too.
+    pub(crate) fn method(&self, method: &CompiledMethod) -> MethodLimits {
+        let own = self.methods.get(&*method.resource.path).map_or(&[][..], Vec::as_slice);
+        let wanted = if let MethodVerb::Exact(verb) = method.verb { Some(verb) } else { None };
+        let all = own.iter().find(|(verb, _)| *verb == wanted).map(|(_, limit)| *limit).or(self.every);
+        let verbs = own.iter().filter_map(|(verb, limit)| verb.map(|verb| (verb, *limit)));
+        MethodLimits { all, verbs: if wanted.is_none() { verbs.collect() } else { Box::default() } }
+    }
+}
+
+fn limit_of(setting: &MethodSetting) -> Option<Limit> {
+    limit_from(setting.throttling_rate_limit, setting.throttling_burst_limit)
+}
+
+/// The limit of a method that sets a number of its own; the other, where it is missing, is the one for all methods.
+fn limit_within(setting: &MethodSetting, every: Option<&MethodSetting>) -> Option<Limit> {
+    let (rate, burst) = (setting.throttling_rate_limit, setting.throttling_burst_limit);
+    if rate.is_none() && burst.is_none() {
+        return None;
+    }
+    limit_from(rate.or_else(|| every?.throttling_rate_limit), burst.or_else(|| every?.throttling_burst_limit))
+}
+
+/// Checks a stage's own settings; paths of diagnostics begin at the stage.
+pub(crate) fn check_stage(stage: &Stage, problems: &mut Diagnostics) {
+    check_level(stage.level, problems);
+    let mut refuse = |at: &str, message: &str, hint: &'static str| {
+        problems.push(Diagnostic::error(NOT_SUPPORTED_YET, at, message).hint(hint));
+    };
+    if stage.web_acl_arn.is_some() {
+        refuse("webAclArn", "web ACLs are not evaluated yet", "remove it: serving without it would open the API");
+    }
+    if stage.client_certificate_id.is_some() {
+        refuse("clientCertificateId", "backends are not shown a certificate yet", "remove it");
+    }
+    for (place, setting) in &stage.method_settings {
+        let at = format!("methodSettings[{place:?}]");
+        if setting.caching_enabled == Some(true) && stage.cache_cluster_enabled != Some(true) {
+            let message = "nothing is cached: the stage has no cache";
+            let warning = Diagnostic::warning("cache-disabled", format!("{at}.cachingEnabled"), message);
+            problems.push(warning.hint("set cacheClusterEnabled to true, too"));
+        }
+        if place != EVERY && parse_method_key(place).is_none() {
+            let message = format!("expected */* or PATH/VERB with ~1 for / in the path, found {place:?}");
+            problems.error("invalid-place", at, message);
+        }
+    }
+    check_access_log(stage, problems);
+}

@@ -1,0 +1,155 @@
+//! Rate limits and the IDs of their token buckets.
+//!
+//! An ID depends only on the throttled target and on the limit. A bucket therefore survives new snapshots and control
+//! plane restarts, and a changed limit starts with a new bucket. The buckets themselves are in `sluice-limit`.
+
+use sluice_limit::{Limit, Manner};
+use sluice_model::part::LookupHash;
+use sluice_proto::model::{Account, ThrottleSettings};
+
+use crate::{hash::hash128, routing::verb::Verb};
+
+/// A limit and the name of its bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Throttle {
+    /// Names the bucket.
+    pub id: ThrottleId,
+    /// What it holds.
+    pub limit: Limit,
+    /// How it is kept where another machine would have to be asked.
+    pub manner: Manner,
+}
+
+/// Names a bucket; as good as unique, since its bits come from a cryptographic hash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ThrottleId(pub u128);
+
+impl Throttle {
+    /// The limit of what `id` names. With another limit it is another bucket: in the same one, what data nodes go on spending at a high
+    /// rate until they hear of a low one would be a debt that takes hours to pay back.
+    pub(crate) fn of(id: ThrottleId, limit: Limit, manner: Manner) -> Self {
+        let Manner { mode, isolation } = manner;
+        // The lowest bits tell verbs apart.
+        let held_to = u128::from(limit.rate_per_s().to_bits()) << 64
+            | u128::from(limit.burst()) << 32
+            | (mode as u128) << 17
+            | (isolation as u128) << 16;
+        Self { id: ThrottleId(id.0 ^ held_to), limit, manner }
+    }
+
+    /// The limit of all requests of a cluster together.
+    pub(crate) fn of_account(account: &Account) -> Option<Self> {
+        let limit = limit_of(account.throttle_settings.as_ref()?)?;
+        Some(Self::of(ThrottleId(hash128(b"account")), limit, Manner::default()))
+    }
+}
+
+impl ThrottleId {
+    /// The id of a method of a stage; `None` for its ANY.
+    pub(crate) fn of_method(stage_hash: u128, path_hash: u128, verb: Option<Verb>) -> Self {
+        let verb = verb.map_or(0, |verb| verb as u128 + 1);
+        // Paths and stages are hashes of different inputs; the turn keeps a path and a stage of equal hash apart.
+        Self(stage_hash ^ path_hash.rotate_left(1) ^ verb)
+    }
+
+    pub(crate) fn of_key(self, hash: &LookupHash) -> Self {
+        Self(self.0 ^ u128::from_le_bytes(hash.0))
+    }
+}
+
+/// Names a stage of an API.
+pub(crate) fn stage_hash(api_id: &str, stage: &str) -> u128 {
+    hash128(format!("stage/{api_id}/{stage}").as_bytes())
+}
+
+/// Reads `{path}/{VERB}`, in which `~1` may stand for `/`; the verb is `None` for ANY.
+pub(crate) fn parse_method_key(place: &str) -> Option<(String, Option<Verb>)> {
+    let (path, verb) = place.rsplit_once('/')?;
+    let verb = if verb == "ANY" { None } else { Some(Verb::parse(verb)?) };
+    let path = path.replace("~1", "/").replace("~0", "~");
+    let path = path.trim_start_matches('/').trim_end_matches('/');
+    Some((format!("/{path}"), verb))
+}
+
+/// The limit of a plan's throttle.
+pub(crate) fn limit_of(settings: &ThrottleSettings) -> Option<Limit> {
+    limit_from(settings.rate_limit, settings.burst_limit)
+}
+
+/// A limit from a rate and a burst; where only one is there, the other is one second's worth of it.
+///
+/// A bucket needs both, and AWS's console asks for both. Without a burst AWS leaves that side to its account's limit,
+/// which Sluice need not have: a side without a bound would make a limit that never throttles, whoever set it. One second's
+/// worth keeps what was meant: a rate alone holds over every second, and of a burst alone as many come again each second.
+pub(crate) fn limit_from(rate: Option<f64>, burst: Option<i32>) -> Option<Limit> {
+    // A negative number is how AWS shows "no limit" in method settings.
+    let rate = rate.filter(|rate| *rate >= 0.0);
+    let burst = burst.and_then(|burst| u32::try_from(burst).ok());
+    match (rate, burst) {
+        (None, None) => None,
+        // AWS: what has one of the two at zero is closed.
+        (Some(0.0), _) | (_, Some(0)) => Some(Limit::new(0.0, 0)),
+        (Some(rate), Some(burst)) => Some(Limit::new(rate, burst)),
+        // A cast from float to integer saturates.
+        (Some(rate), None) => Some(Limit::new(rate, (rate.ceil() as u32).max(1))),
+        (None, Some(burst)) => Some(Limit::new(f64::from(burst), burst)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_limit::{BURST_MAX, RATE_MAX_PER_S};
+
+    use super::*;
+
+    #[test]
+    fn the_place_of_a_method_is_read_in_both_spellings() {
+        for (text, path, verb) in [
+            ("/pets/GET", "/pets", Some(Verb::Get)),
+            ("~1pets~1{id}/PUT", "/pets/{id}", Some(Verb::Put)),
+            ("~1/GET", "/", Some(Verb::Get)),
+            ("//GET", "/", Some(Verb::Get)),
+            ("pets/ANY", "/pets", None),
+        ] {
+            assert_eq!(parse_method_key(text), Some((path.to_owned(), verb)), "{text}");
+        }
+        assert_eq!(parse_method_key("*/*"), None);
+        assert_eq!(parse_method_key("/pets"), None);
+    }
+
+    #[test]
+    fn a_limit_needs_a_number() {
+        assert_eq!(limit_from(None, None), None);
+        assert_eq!(limit_from(Some(5.0), Some(7)), Some(Limit::new(5.0, 7)));
+        assert_eq!(limit_from(Some(-1.0), Some(-1)), None);
+        for closed in [(Some(0.0), None), (Some(0.0), Some(7)), (Some(5.0), Some(0)), (None, Some(0))] {
+            assert_eq!(limit_from(closed.0, closed.1), Some(Limit::new(0.0, 0)), "{closed:?}");
+        }
+    }
+
+    #[test]
+    fn one_number_limits_too_by_one_second_of_it() {
+        assert_eq!(limit_from(Some(5.0), None), Some(Limit::new(5.0, 5)));
+        assert_eq!(limit_from(Some(5.0), Some(-1)), Some(Limit::new(5.0, 5)));
+        assert_eq!(limit_from(Some(2.5), None), Some(Limit::new(2.5, 3)));
+        assert_eq!(limit_from(Some(1.0 / 3600.0), None), Some(Limit::new(1.0 / 3600.0, 1)));
+        assert_eq!(limit_from(Some(1e6), None), Some(Limit::new(1e6, 1_000_000)));
+        assert_eq!(limit_from(None, Some(7)), Some(Limit::new(7.0, 7)));
+        assert_eq!(limit_from(None, Some(i32::MAX)), Some(Limit::new(RATE_MAX_PER_S, BURST_MAX)));
+    }
+
+    #[test]
+    fn ids_differ_by_stage_path_verb_and_key() {
+        let (one, other) = (stage_hash("a", "b"), stage_hash("a", "c"));
+        let path = hash128(b"/pets");
+        let ids = [
+            ThrottleId::of_method(one, path, None),
+            ThrottleId::of_method(one, path, Some(Verb::Get)),
+            ThrottleId::of_method(other, path, None),
+            ThrottleId::of_method(one, hash128(b"/"), None),
+            ThrottleId::of_method(one, path, None).of_key(&LookupHash([7; 16])),
+        ];
+        let distinct: std::collections::BTreeSet<_> = ids.iter().collect();
+        assert_eq!(distinct.len(), ids.len());
+    }
+}

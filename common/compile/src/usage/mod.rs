@@ -1,0 +1,4 @@
+//! API keys, and the usage plans that throttle and meter them.
+
+pub(crate) mod api_key;
+pub(crate) mod plan;

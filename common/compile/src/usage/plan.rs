@@ -1,0 +1,154 @@
+//! Usage plans: the throttles and the quota that apply to each API key.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use sluice_limit::{Isolation, Limit, Manner, Mode};
+use sluice_model::{
+    day::{day_of_ms, quota_on},
+    part::LookupHash,
+};
+use sluice_proto::{
+    model::{ApiStage, QuotaSettings, UsagePlan},
+    raft::Quota,
+};
+
+use crate::{
+    hash::hash128,
+    stage::{CompiledStage, Route},
+    throttle::{Throttle, ThrottleId, limit_of, parse_method_key, stage_hash},
+    usage::api_key::{KeyEntry, KeyId},
+};
+
+/// A usage plan.
+#[derive(Debug)]
+pub struct CompiledPlan {
+    /// Its id.
+    pub id: Arc<str>,
+    /// Its name.
+    pub name: Box<str>,
+    id_hash: u128,
+    /// Names what its keys use: another one where the quota has changed, so that credits of the one before are spent no more.
+    pub(crate) usage_hash: u128,
+    quota: Option<QuotaSettings>,
+    admits_alone: bool,
+    throttle: Option<Limit>,
+    manner: Manner,
+    stages: BTreeMap<u128, PlanStage>,
+}
+
+/// What a plan says about one stage: limits of single methods, by the method's id.
+type PlanStage = BTreeMap<ThrottleId, Limit>;
+
+/// What one key uses of a plan.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyUsage<'s> {
+    /// Names it.
+    pub id: ThrottleId,
+    /// Id of the plan.
+    pub plan_id: &'s Arc<str>,
+    /// Id of the key.
+    pub key_id: KeyId,
+    /// Requests in a period; `None` where they are counted only.
+    pub quota: Option<u64>,
+    /// Whether requests are admitted beyond the credits that there are, where nobody can give more.
+    pub admits_alone: bool,
+}
+
+impl CompiledPlan {
+    pub(crate) fn compile(id: &str, plan: &UsagePlan) -> Self {
+        let mut stages: BTreeMap<u128, PlanStage> = BTreeMap::new();
+        for stage in &plan.api_stages {
+            let stage_hash = stage_hash(&stage.api_id, &stage.stage);
+            let methods = stages.entry(stage_hash).or_default();
+            for (place, settings) in &stage.throttle {
+                if let (Some((path, verb)), Some(limit)) = (parse_method_key(place), limit_of(settings)) {
+                    methods.insert(ThrottleId::of_method(stage_hash, hash128(path.as_bytes()), verb), limit);
+                }
+            }
+        }
+        let quota = plan.quota.as_ref();
+        let manner = manner_of(plan);
+        let admits_alone = plan.quota_on_unavailable.as_deref() == Some("allow");
+        Self {
+            id: id.into(),
+            name: plan.name.as_str().into(),
+            id_hash: hash128(format!("plan/{id}").as_bytes()),
+            usage_hash: hash128(format!("usage/{id}/{:?}/{admits_alone}", quota).as_bytes()),
+            quota: quota.cloned(),
+            admits_alone,
+            throttle: plan.throttle.as_ref().and_then(limit_of),
+            manner,
+            stages,
+        }
+    }
+
+    /// Says whether the plan admits to `stage`.
+    pub fn covers(&self, stage: &CompiledStage) -> bool {
+        self.stages.contains_key(&stage.hash)
+    }
+
+    /// Returns the limit of each key of the plan, over all its stages.
+    pub fn throttle(&self, key: &KeyEntry) -> Option<Throttle> {
+        self.throttle_by(&key.hash)
+    }
+
+    fn throttle_by(&self, hash: &LookupHash) -> Option<Throttle> {
+        let limit = self.throttle?;
+        Some(Throttle::of(ThrottleId(self.id_hash).of_key(hash), limit, self.manner))
+    }
+
+    /// Returns what `key` uses of the plan, over all its stages. A key that is made anew with the value of one that was deleted has used
+    /// nothing: its id is another one.
+    pub fn usage(&self, key: &KeyEntry) -> KeyUsage<'_> {
+        let id = ThrottleId(self.usage_hash ^ key.id.bits()).of_key(&key.hash);
+        // A negative one is refused before.
+        let quota = self.quota.as_ref().map(|quota| u64::try_from(quota.limit.unwrap_or(0)).unwrap_or(0));
+        KeyUsage { id, plan_id: &self.id, key_id: key.id, quota, admits_alone: self.admits_alone }
+    }
+
+    /// The value's hash of the key of this id whose usage has this name, if it is one of this plan's.
+    pub(crate) fn key_of(&self, key_id: KeyId, usage: ThrottleId) -> LookupHash {
+        LookupHash((usage.0 ^ self.usage_hash ^ key_id.bits()).to_le_bytes())
+    }
+
+    /// Returns the quota of each key in the period that runs at `now_ms`, milliseconds since the epoch.
+    pub fn quota_at(&self, now_ms: u64) -> Option<Quota> {
+        quota_on(self.quota.as_ref()?, day_of_ms(now_ms), 0)
+    }
+
+    /// Returns the limit of each key of the plan on one method, where the plan has one.
+    pub fn method_throttle(&self, stage: &CompiledStage, route: &Route<'_>, key: &KeyEntry) -> Option<Throttle> {
+        let methods = self.stages.get(&stage.hash).filter(|methods| !methods.is_empty())?;
+        let any = ThrottleId::of_method(stage.hash, route.method.resource.path_hash, None);
+        let (id, limit) = methods.get_key_value(&route.id).or_else(|| methods.get_key_value(&any))?;
+        Some(self.throttle_on(*id, *limit, &key.hash))
+    }
+
+    fn throttle_on(&self, method: ThrottleId, limit: Limit, hash: &LookupHash) -> Throttle {
+        Throttle::of(ThrottleId(method.0 ^ self.id_hash).of_key(hash), limit, self.manner)
+    }
+}
+
+/// The limits that `plan` gives a key, by the hash of its value: the one over all stages has no name, those of methods have theirs,
+/// `API:STAGE/path/VERB`.
+pub fn throttles_of(plan: &UsagePlan, key: &LookupHash) -> Vec<(String, Throttle)> {
+    let compiled = CompiledPlan::compile(&plan.id, plan);
+    let mut throttles: Vec<_> =
+        compiled.throttle_by(key).map(|throttle| (String::new(), throttle)).into_iter().collect();
+    for ApiStage { api_id, stage, throttle } in &plan.api_stages {
+        let stage_hash = stage_hash(api_id, stage);
+        throttles.extend(throttle.iter().filter_map(|(place, settings)| {
+            let ((path, verb), limit) = (parse_method_key(place)?, limit_of(settings)?);
+            let method = ThrottleId::of_method(stage_hash, hash128(path.as_bytes()), verb);
+            Some((format!("{api_id}:{stage}{place}"), compiled.throttle_on(method, limit, key)))
+        }));
+    }
+    throttles
+}
+
+/// How the limits of a plan are kept; what it says was checked.
+fn manner_of(plan: &UsagePlan) -> Manner {
+    let mode = if plan.mode.as_deref() == Some("no-wait") { Mode::NoWait } else { Mode::Exact };
+    let is_closed = plan.on_isolation.as_deref() == Some("closed");
+    Manner { mode, isolation: if is_closed { Isolation::Closed } else { Isolation::Share } }
+}
