@@ -1,57 +1,42 @@
-//! The admin gRPC services: check, dry compile, propose; one file per noun.
+//! The admin services of a control node. They validate a change, compile it and propose it to Raft.
 //!
-//! Promise: what is proposed was checked, compiled where it is to be served, and holds the versions that it relies on;
-//! every refusal names the field, the reason and the fix; a request id makes any call safe to repeat. Absent: storage
-//! and consensus (`sluice-raft`), what changes of rows mean (`sluice-state`), who may call (`sluice-identity`).
+//! Every proposal has been validated and carries the row versions that it relies on. Every error names the field, the reason
+//! and the fix. A request ID makes any call safe to retry. Storage and consensus are in `sluice-raft`, the effects of
+//! commands in `sluice-state`, and the role table in `sluice-identity`.
+//!
+//! Each layer imports only from those below it in this table.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `entry` | authenticates, authorizes, audits and forwards every call |
+//! | `services` | implements the gRPC methods |
+//! | `planning` | turns operations and files into row changes |
+//! | `proposal` | commits commands, with retries and idempotency |
+//! | `document` | reads, patches and identifies stored documents |
+//! | `access` | identifies the caller and checks its permissions |
+//! | `node` | interfaces to Raft and to data node sessions |
+//! | `error` | the error type |
 
-mod admin;
-mod alarms;
-mod apis;
-mod aside;
-mod audit;
-mod backups;
-mod call;
-mod cluster;
-mod commit;
-mod compiler;
-mod config;
-mod contents;
-mod files;
-mod fleet;
-mod forward;
-mod functions;
-mod iam;
-mod ids;
-mod imports;
-mod keys;
-mod member;
-mod noun;
-mod operators;
-mod patch;
-mod patience;
-mod plan;
-mod propose;
-mod read;
-mod refused;
-mod replica;
-mod rotation;
-mod schema;
-mod secrets;
+mod access;
+mod document;
+mod entry;
+mod error;
+mod node;
+mod planning;
+mod proposal;
 mod services;
 #[cfg(test)]
-mod stale_tests;
-mod succession;
-#[cfg(test)]
 mod testing;
-mod usage;
-mod vpc_links;
 
 use sluice_model::nearest;
 
-pub use alarms::AlarmProgress;
-pub use audit::{AuditLayer, Audited};
-pub use fleet::{HeldTokens, Sessions, Wanted};
-pub use forward::{Forward, ForwardLayer, PeerCalls};
-pub use operators::{KnownOperators, NewcomerLayer, Newcomers};
-pub use refused::{Reason, Refused};
-pub use services::{AdminSettings, Services, SoftState};
+pub use access::operators::KnownOperators;
+pub use entry::{
+    assembly::{AdminSettings, Services, SoftState},
+    audit::{AuditLayer, Audited},
+    catch_up::{NewcomerLayer, Newcomers},
+    forward::{Forward, ForwardLayer, PeerCalls},
+};
+pub use error::{Reason, Refused};
+pub use node::sessions::{HeldTokens, Sessions, Wanted};
+pub use services::alarms::AlarmProgress;

@@ -30,15 +30,18 @@ use sluice_rpc::admin::config_server::Config as _;
 use sluice_state::{Draft, MemoryTables, View};
 use tonic::{Request, Status};
 
-pub(crate) use self::founded::{certified, founded, founded_at};
-pub(crate) use self::operations::*;
+pub(crate) use self::{
+    founded::{certified, founded, founded_at},
+    operations::*,
+};
 use crate::{
-    admin::Admin,
-    alarms::AlarmProgress,
-    fleet::{HeldTokens, Sessions, Wanted},
-    refused::{Reason, Refused},
-    replica::{Applied, Leader, Replica, Standing, Vote},
-    services::SoftState,
+    entry::assembly::SoftState,
+    error::{Reason, Refused},
+    node::{
+        replica::{Applied, Leader, Replica, Standing, Vote},
+        sessions::{HeldTokens, Sessions, Wanted},
+    },
+    services::{admin::Admin, alarms::AlarmProgress},
 };
 
 /// A replica that is always the leader.

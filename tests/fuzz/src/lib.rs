@@ -31,16 +31,15 @@ pub mod stream;
 pub mod templates;
 pub mod tokens;
 
-mod noun;
-mod refused;
+mod document;
+mod error;
 mod script;
 mod taken;
 
 // They name each other as parts of the crate they are from.
 use sluice_model::nearest;
 use taken::{
-    chunked, fault, fields, holding, key_csv, patch, quantity, record, response as response_head, row_store, schema,
-    table, token_text,
+    chunked, fault, fields, holding, key_csv, quantity, record, response as response_head, row_store, table, token_text,
 };
 
 /// One target.

@@ -12,9 +12,7 @@ use sluice_proto::{
 
 use crate::{
     Target,
-    noun::Noun,
-    patch::patched,
-    schema::Schema,
+    document::{patch::patched, resource_kind::Noun, schema::Schema},
     script::{lines, word},
 };
 

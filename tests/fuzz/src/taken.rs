@@ -28,11 +28,11 @@ pub(crate) mod quantity;
 pub(crate) mod table;
 
 // Keys by CSV, and patches of documents (`sluice-admin`).
-#[path = "../../../control-plane/admin/src/keys/csv/mod.rs"]
+#[path = "../../../control-plane/admin/src/services/keys/csv/mod.rs"]
 pub(crate) mod key_csv;
-#[path = "../../../control-plane/admin/src/patch/mod.rs"]
+#[path = "../../../control-plane/admin/src/document/patch/mod.rs"]
 pub(crate) mod patch;
-#[path = "../../../control-plane/admin/src/schema.rs"]
+#[path = "../../../control-plane/admin/src/document/schema.rs"]
 pub(crate) mod schema;
 
 // What a data node holds of the configuration, and the records of its last-good files (`sluice-follow`).

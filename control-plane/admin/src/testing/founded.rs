@@ -10,8 +10,8 @@ use sluice_proto::raft::{Command, FoundCluster, RaiseLevel, Stamp, command};
 
 use super::{Inner, MemoryReplica, soft_state};
 use crate::{
-    admin::Admin,
-    services::{AdminSettings, admin},
+    entry::assembly::{AdminSettings, admin},
+    services::admin::Admin,
 };
 
 /// The services of a cluster that was just founded, without certificates.

@@ -6,7 +6,7 @@ use sluice_proto::{
 };
 
 use super::MemoryReplica;
-use crate::{admin::Admin, noun::Noun, replica::Replica as _};
+use crate::{document::resource_kind::Noun, node::replica::Replica as _, services::admin::Admin};
 
 pub(crate) fn put<N: Noun>(document: N) -> Operation {
     let put = Put { document: Some(document.into_document()), expected_version: None };

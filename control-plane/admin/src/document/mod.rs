@@ -1,0 +1,8 @@
+//! Typed access to stored documents: resource kinds, reads, schemas, patches, IDs and secrets.
+
+pub(crate) mod ids;
+pub(crate) mod patch;
+pub(crate) mod read;
+pub(crate) mod resource_kind;
+pub(crate) mod schema;
+pub(crate) mod secrets;

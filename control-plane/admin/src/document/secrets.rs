@@ -1,0 +1,168 @@
+//! Values of API keys: made, sealed and hashed here, on the leader, and nowhere shown. And the key of backends' credentials.
+//!
+//! Promise: a value leaves this module sealed, hashed, or in the answer to the caller who may see it. Absent: other
+//! secrets of the cluster (`sluice-identity`); which constants are credentials, and sealing them (`sluice_model::credential`).
+
+use std::sync::{Arc, OnceLock};
+
+use rand::RngExt as _;
+use sluice_identity::{Authority, IdentityFailure, Keyring, Sealer};
+use sluice_model::{
+    CredentialKey, credential,
+    part::{LookupHash, lookup_hash},
+};
+use sluice_proto::raft::{ClusterRow, Table};
+use sluice_state::{Tables, View};
+
+use crate::error::{Reason, Refused};
+
+/// Characters of a value that was not given: 238 random bits. AWS makes 40.
+const VALUE_CHARS: usize = 40;
+const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+
+/// Seals, opens and hashes values of API keys. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Secrets {
+    keys: Keyring,
+    /// Opened once: it never changes in the life of a cluster.
+    lookup_key: Arc<OnceLock<LookupKey>>,
+}
+
+#[derive(Clone, Copy)]
+struct LookupKey([u8; 32]);
+
+impl std::fmt::Debug for LookupKey {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("***")
+    }
+}
+
+impl Secrets {
+    pub(crate) fn new(keys: Keyring) -> Self {
+        Self { keys, lookup_key: Arc::default() }
+    }
+
+    /// The cluster keys that this node holds.
+    pub(crate) fn keys(&self) -> &Keyring {
+        &self.keys
+    }
+
+    /// The cluster's CA.
+    ///
+    /// # Errors
+    /// `Unavailable` when this node's cluster key is another.
+    pub(crate) fn authority(&self, cluster: &ClusterRow) -> Result<Authority, Refused> {
+        Authority::unseal(&self.keys, &cluster.ca_certificate_pem, &cluster.sealed_ca_key).map_err(unavailable)
+    }
+
+    /// A new value.
+    pub(crate) fn make_value(&self) -> String {
+        // The thread's generator is a CSPRNG seeded by the system.
+        let mut random = rand::rng();
+        (0..VALUE_CHARS).map(|_| char::from(ALPHABET[random.random_range(0..ALPHABET.len())])).collect()
+    }
+
+    /// The value sealed for the row of the API key `id` with the cluster key `sealing`.
+    ///
+    /// # Errors
+    /// `Unavailable` when this node has yet to get that key, or the system has no randomness.
+    pub(crate) fn seal(&self, sealing: &str, id: &str, value: &str) -> Result<String, Refused> {
+        let sealer = Sealer::under(&self.keys, sealing).map_err(unavailable)?;
+        sealer.seal(&place(id), value.as_bytes()).map_err(unavailable)
+    }
+
+    /// Opens the value of the key `id`.
+    ///
+    /// # Errors
+    /// `Unavailable` when this node's cluster key is another, or the row was changed from outside.
+    pub(crate) fn open(&self, id: &str, sealed: &str) -> Result<String, Refused> {
+        let opened = self.keys.open(&place(id), sealed).map_err(unavailable)?;
+        String::from_utf8(opened.expose().clone())
+            .map_err(|_| Refused::new(Reason::Unavailable, "a sealed value is not text; restore it from a backup"))
+    }
+
+    /// What data nodes find the key by. `sealed_lookup_key` is the cluster's.
+    ///
+    /// # Errors
+    /// `Unavailable` when this node's cluster key is another.
+    pub(crate) fn hash(&self, sealed_lookup_key: &str, value: &str) -> Result<LookupHash, Refused> {
+        Ok(lookup_hash(self.lookup_key(sealed_lookup_key)?, value))
+    }
+
+    /// What seals and opens the credentials of backends in the configuration of `view`.
+    ///
+    /// # Errors
+    /// `Unavailable` when this node holds no cluster yet, or its cluster key is another.
+    pub(crate) fn credentials<T: Tables>(&self, view: &View<T>) -> Result<CredentialKey, Refused> {
+        let row = view.get(Table::Setting, &[credential::KEY_ROW]);
+        Ok(CredentialKey::of(self.lookup_key_in(view)?, row.as_ref().map(|row| &*row.bytes)))
+    }
+
+    /// What tells a request from another with the same id. It stands in the log and the state, and the request may hold a
+    /// password: without the cluster's lookup key no one can try which.
+    ///
+    /// INVARIANT: it is the same on every node and in every release, for a request may be repeated at another.
+    ///
+    /// # Errors
+    /// As of [`Secrets::credentials`].
+    pub(crate) fn request_hash<T: Tables>(&self, view: &View<T>, request: &[u8]) -> Result<[u8; 32], Refused> {
+        let key = blake3::derive_key("sluice requests of callers v1", self.lookup_key_in(view)?);
+        Ok(*blake3::keyed_hash(&key, request).as_bytes())
+    }
+
+    fn lookup_key_in<T: Tables>(&self, view: &View<T>) -> Result<&[u8; 32], Refused> {
+        if let Some(key) = self.lookup_key.get() {
+            return Ok(&key.0);
+        }
+        let unfounded = "this node holds no cluster yet; try again when it has caught up";
+        let cluster = view.cluster().ok_or_else(|| Refused::new(Reason::Unavailable, unfounded))?;
+        self.lookup_key(&cluster.sealed_lookup_key)
+    }
+
+    fn lookup_key(&self, sealed: &str) -> Result<&[u8; 32], Refused> {
+        if let Some(key) = self.lookup_key.get() {
+            return Ok(&key.0);
+        }
+        let opened = LookupKey(self.keys.open_lookup_key(sealed).map_err(unavailable)?);
+        Ok(&self.lookup_key.get_or_init(|| opened).0)
+    }
+}
+
+fn place(id: &str) -> String {
+    format!("api-key/{id}")
+}
+
+fn unavailable(failure: IdentityFailure) -> Refused {
+    Refused::new(Reason::Unavailable, failure.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_identity::ClusterKey;
+    use sluice_state::MemoryTables;
+
+    use super::*;
+    use crate::planning::plan::hex;
+
+    #[test]
+    fn a_value_has_forty_letters_and_digits_and_opens_only_in_its_own_row() {
+        let secrets = Secrets::new(Keyring::of(vec![ClusterKey::generate().unwrap()]));
+        let value = secrets.make_value();
+        assert_eq!(value.len(), VALUE_CHARS);
+        assert!(value.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+        assert_ne!(value, secrets.make_value());
+        let sealed = secrets.seal("k1", "a1", &value).unwrap();
+        assert_eq!(secrets.open("a1", &sealed).unwrap(), value);
+        assert!(secrets.open("a2", &sealed).is_err());
+    }
+
+    #[test]
+    fn a_request_has_the_same_hash_in_every_release_and_none_without_the_lookup_key() {
+        let secrets = Secrets::new(Keyring::of(vec![ClusterKey::generate().unwrap()]));
+        let view = View(MemoryTables::default());
+        assert_eq!(secrets.request_hash(&view, b"a request").unwrap_err().reason, Reason::Unavailable);
+        secrets.lookup_key.set(LookupKey([7; 32])).unwrap();
+        let hash = secrets.request_hash(&view, b"a request").unwrap();
+        assert_eq!(hex(&hash), "5b6f83a4c0b92324ea63125e222ca99581b2c9cd5b2ee4b944a2892fa1a84e2a");
+    }
+}

@@ -1,0 +1,180 @@
+//! Assembles the services of one node.
+
+use std::{sync::Arc, time::Duration};
+
+use sluice_identity::Keyring;
+use sluice_raft::Raft;
+use sluice_rpc::{
+    admin::{
+        alarms_server::AlarmsServer, apis_server::ApisServer, audit_server::AuditServer, backups_server::BackupsServer,
+        cluster_client::ClusterClient, cluster_server::ClusterServer, config_server::ConfigServer,
+        fleet_server::FleetServer, functions_server::FunctionsServer, iam_server::IamServer, keys_server::KeysServer,
+        operators_server::OperatorsServer, usage_server::UsageServer, vpc_links_server::VpcLinksServer,
+    },
+    raft::peer_server::PeerServer,
+};
+use sluice_telemetry::Metrics;
+use tokio_util::task::TaskTracker;
+use tonic::service::Routes;
+use tower::Layer as _;
+
+use crate::{
+    access::operators::KnownOperators,
+    document::{schema::Schema, secrets::Secrets},
+    entry::{
+        audit::AuditLayer,
+        catch_up::NewcomerLayer,
+        denial_recorder::Recorder,
+        forward::{Forward, ForwardLayer, PeerCalls, Room},
+    },
+    node::{
+        replica::{PEER_MESSAGE_BYTES_MAX, Replica},
+        sessions::Sessions,
+    },
+    planning::{compiler::Compiler, function_hosts::FunctionHosts, plan::Tools},
+    proposal::apply_lock::Turns,
+    services::{
+        admin::{About, Admin},
+        alarms::AlarmProgress,
+        cluster::Strangers,
+        functions::sealing,
+        import_limit::Imports,
+        key_rotation,
+    },
+};
+
+/// What the services are told when they start.
+#[derive(Debug, Clone)]
+pub struct AdminSettings {
+    /// This node, as `cluster status` names who answered.
+    pub node_id: String,
+    /// The cluster's keys: they seal values, and go to control nodes that join.
+    pub keys: Keyring,
+    /// How long a certificate is good that this node signs.
+    pub certificate_lifetime: Duration,
+}
+
+/// What other parts of the node know that is nowhere stored.
+pub struct SoftState {
+    /// Of data nodes.
+    pub sessions: Arc<dyn Sessions>,
+    /// Of alarms.
+    pub alarm_progress: Arc<dyn AlarmProgress>,
+}
+
+/// The admin services of one node, over its Raft. Clones are the same services.
+#[derive(Clone)]
+pub struct Services {
+    admin: Admin<Raft>,
+    recorder: Recorder,
+    room: Room,
+}
+
+impl Services {
+    /// The services of the node of `raft`.
+    pub fn new(raft: Raft, soft_state: SoftState, settings: AdminSettings, metrics: &Metrics) -> Self {
+        Self { admin: admin(raft, soft_state, settings), recorder: Recorder::new(metrics), room: Room::default() }
+    }
+
+    /// The services of 7100: Config, Apis, Keys, Backups, Fleet, Cluster, Operators, Audit, Usage, VpcLinks, Functions, Iam, Alarms and server reflection. They go behind
+    /// [`Services::audit_layer`], [`Services::newcomer_layer`], `PeerLayer`, `RolesLayer` and [`Services::forward_layer`].
+    pub fn routes(&self) -> Routes {
+        routes(&self.admin)
+    }
+
+    /// Carries what runs on the leader to the leader.
+    pub fn forward_layer(&self) -> ForwardLayer {
+        ForwardLayer::new(self.admin.replica.clone(), self.room.clone())
+    }
+
+    /// The cluster as this node calls it: what runs on the leader is carried there. Requests need a [`sluice_identity::Peer`]
+    /// among their extensions; no gate stands before it.
+    pub fn cluster_client(&self) -> ClusterClient<Forward<Routes, Raft>> {
+        ClusterClient::new(self.forward_layer().layer(self.routes()))
+    }
+
+    /// Notes where calls come from, and those that are refused. The outermost but for what counts calls.
+    pub fn audit_layer(&self) -> AuditLayer {
+        AuditLayer::new(self.recorder.clone(), &self.admin.about.node_id)
+    }
+
+    /// Writes what was refused into the audit trail, until it is dropped.
+    pub fn write_audit(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.recorder.clone().write(self.admin.replica.clone(), self.admin.about.node_id.clone())
+    }
+
+    /// Lets this node hear of a token that was made elsewhere before `PeerLayer` refuses it.
+    pub fn newcomer_layer(&self) -> NewcomerLayer {
+        NewcomerLayer::of(self.admin.replica.clone())
+    }
+
+    /// Who the operators are, for `PeerLayer`.
+    pub fn operators(&self) -> KnownOperators {
+        KnownOperators::of(self.admin.replica.clone())
+    }
+
+    /// The service `Peer` of 7101. Carried calls run on the runtime on which this is called.
+    pub fn peer_service(&self) -> PeerServer<PeerCalls> {
+        PeerCalls::server(self.routes(), self.admin.clone())
+    }
+
+    /// Keeps the cluster keys of this node those that the cluster has and, while this node leads, brings a rotation of them
+    /// to its end and seals function variables that are stored in plain text. Runs for as long as it is polled; may be dropped at any time.
+    pub async fn keep_keys(self) {
+        tokio::join!(key_rotation::run(self.admin.clone()), sealing::run(self.admin));
+    }
+
+    /// Waits until imports, backups and whatever else outlives its caller have ended; new ones are still taken. Call it when the
+    /// listener is closed.
+    pub async fn drain(&self) {
+        self.admin.tasks.close();
+        self.admin.tasks.wait().await;
+    }
+}
+
+/// What all services share, over any replica.
+pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: AdminSettings) -> Admin<R> {
+    let SoftState { sessions, alarm_progress } = soft_state;
+    let tools = Tools {
+        schema: Schema::new(),
+        secrets: Secrets::new(settings.keys),
+        compiler: Compiler::default(),
+        function_hosts: FunctionHosts(Arc::clone(&sessions)),
+    };
+    let about = Arc::new(About { node_id: settings.node_id, certificate_lifetime: settings.certificate_lifetime });
+    let (tools, imports, tasks) = (Arc::new(tools), Imports::default(), TaskTracker::new());
+    let (rotation, strangers, turns) = (Arc::default(), Strangers::default(), Turns::default());
+    Admin { replica, tools, sessions, alarm_progress, imports, tasks, about, rotation, strangers, turns }
+}
+
+/// The services over any replica.
+pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
+    // Applied files and lists of a page's documents are large; what they may hold is bounded where it is read.
+    let config = ConfigServer::new(admin.clone())
+        .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(PEER_MESSAGE_BYTES_MAX);
+    let mut routes = Routes::builder();
+    routes
+        .add_service(config)
+        .add_service(ApisServer::new(admin.clone()))
+        .add_service(KeysServer::new(admin.clone()))
+        .add_service(BackupsServer::new(admin.clone()))
+        .add_service(FleetServer::new(admin.clone()))
+        .add_service(ClusterServer::new(admin.clone()))
+        .add_service(OperatorsServer::new(admin.clone()))
+        .add_service(AuditServer::new(admin.clone()))
+        .add_service(UsageServer::new(admin.clone()))
+        .add_service(VpcLinksServer::new(admin.clone()))
+        .add_service(FunctionsServer::new(admin.clone()))
+        .add_service(IamServer::new(admin.clone()))
+        .add_service(AlarmsServer::new(admin.clone()))
+        .add_service(reflection().build_v1().expect("our own descriptors are complete"))
+        .add_service(reflection().build_v1alpha().expect("our own descriptors are complete"));
+    routes.routes().prepare()
+}
+
+fn reflection() -> tonic_reflection::server::Builder<'static> {
+    tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(sluice_rpc::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+}

@@ -1,0 +1,129 @@
+//! Batches the audit entries of rejected calls and proposes them.
+//!
+//! A node proposes at most one command of 32 entries every two seconds. Identical calls become one entry with a count, and
+//! the overflow is counted in the next entry. Pending entries are lost when the node stops.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use sluice_model::limits::RECORDED_CALLS_MAX;
+use sluice_proto::raft::{AuditEntry, Stamp};
+use sluice_telemetry::{Counter, Metrics, bound, metric};
+use tokio::sync::Notify;
+use tracing::debug;
+
+use crate::{
+    node::{clock::now_ms, replica::Replica},
+    proposal::propose,
+    services::audit::record,
+};
+
+/// How long entries are collected before they are proposed.
+const COLLECT: Duration = Duration::from_secs(2);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A removed node retries several times a second until it exits. One denial per node is recorded in this interval.
+const REMOVED_NODE_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// Collects entries. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Recorder {
+    waiting: Arc<Mutex<Waiting>>,
+    some: Arc<Notify>,
+    lost: Counter,
+    /// When a denial of each removed node was last recorded, by actor.
+    removed_nodes: Arc<Mutex<BTreeMap<String, Instant>>>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    /// By what equal calls have in common.
+    entries: BTreeMap<Likeness, AuditEntry>,
+    /// Calls that nothing is kept of.
+    dropped: u64,
+}
+
+/// What equal calls have in common: the caller without its port, the method, what became of it and what it was to do.
+type Likeness = (String, String, String, String, Vec<String>);
+
+fn likeness(entry: &AuditEntry) -> Likeness {
+    let call = entry.call.clone().unwrap_or_default();
+    let host = call.address.rsplit_once(':').map_or(call.address.as_str(), |(host, _)| host);
+    (entry.actor.clone(), host.to_owned(), call.method, entry.outcome.clone(), call.rows)
+}
+
+impl Recorder {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
+        let lost = metrics.counter(&metric::BOUNDS_HIT, &[bound::REFUSED_CALLS]);
+        Self { waiting: Arc::default(), some: Arc::default(), lost, removed_nodes: Arc::default() }
+    }
+
+    /// Returns whether a denied call of this removed node is the first in [`REMOVED_NODE_INTERVAL`].
+    pub(super) fn should_record_removed_node(&self, actor: &str) -> bool {
+        let mut recorded = self.removed_nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_recent = |at: &Instant| at.elapsed() < REMOVED_NODE_INTERVAL;
+        if recorded.get(actor).is_some_and(is_recent) {
+            return false;
+        }
+        recorded.retain(|_, at| is_recent(at));
+        recorded.insert(actor.to_owned(), Instant::now());
+        true
+    }
+
+    /// Takes an entry; never waits.
+    pub(crate) fn take(&self, entry: AuditEntry) {
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = waiting.entries.len() < RECORDED_CALLS_MAX;
+        match waiting.entries.get_mut(&likeness(&entry)) {
+            Some(same) => {
+                same.count = same.count.max(1) + 1;
+                same.time_ms = entry.time_ms;
+            }
+            None if has_room => {
+                waiting.entries.insert(likeness(&entry), entry);
+            }
+            None => {
+                waiting.dropped += 1;
+                self.lost.increment(1);
+            }
+        }
+        self.some.notify_one();
+    }
+
+    /// Proposes what waits, until it is dropped.
+    pub(crate) async fn write<R: Replica>(self, replica: R, node_id: String) {
+        loop {
+            self.some.notified().await;
+            tokio::time::sleep(COLLECT).await;
+            let Some(entries) = self.collected() else { continue };
+            let calls: u64 = entries.iter().map(|entry| entry.count.max(1)).sum();
+            let dropped: u64 = entries.iter().map(|entry| entry.dropped).sum();
+            let time_ms = now_ms(replica.view().stamp());
+            let stamp = Stamp { actor: format!("node:{node_id}"), time_ms, ..Stamp::default() };
+            let proposed = propose::anywhere(&replica, record(stamp, entries), Instant::now() + PROPOSE_TIMEOUT).await;
+            if let Err(refused) = proposed {
+                debug!(reason = %refused.message, "refused calls were not recorded");
+                self.lost.increment(calls);
+                self.waiting.lock().unwrap_or_else(PoisonError::into_inner).dropped += calls + dropped;
+            }
+        }
+    }
+
+    /// What waits, in the order of time. Without an entry that could say it, the number of calls that nothing is kept of
+    /// waits on.
+    pub(crate) fn collected(&self) -> Option<Vec<AuditEntry>> {
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        if waiting.entries.is_empty() {
+            return None;
+        }
+        let Waiting { entries, dropped } = std::mem::take(&mut *waiting);
+        drop(waiting);
+        let mut entries: Vec<_> = entries.into_values().collect();
+        entries.sort_by_key(|entry| entry.time_ms);
+        let first = entries.first_mut()?;
+        first.dropped = dropped;
+        Some(entries)
+    }
+}

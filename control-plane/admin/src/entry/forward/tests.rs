@@ -1,0 +1,364 @@
+//! Calls that a follower takes, carried to a leader in the same process.
+
+mod messages;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use http::Request;
+use http_body_util::BodyExt as _;
+use prost::Message as _;
+use sluice_identity::{LOCAL, Operator, OperatorRole, Peer, Shown, token_hash};
+use sluice_proto::{
+    admin::{ChangeReply, ChangeRequest, ErrorDetails},
+    model::{ApiKey, RestApi},
+    raft::{
+        Command, DrainReply, DrainRequest, ForwardReply, ForwardRequest, ProposeReply, ProposeRequest, RowChange,
+        TestReply, TestRequest,
+    },
+};
+use sluice_raft::{Astray, HistoryWindow, Leadership, ProposeFailure, ReadFailure, RewindFailure, RewindTo, Shortage};
+use sluice_rpc::raft::peer_server::{Peer as _, PeerServer};
+use sluice_state::View;
+use tonic::{Code, Status, body::Body};
+use tower::{Service as _, ServiceExt as _};
+
+use super::{Forward, PeerCalls, frame};
+use crate::{
+    entry::assembly::routes,
+    error::{Reason, Refused},
+    node::replica::{Applied, Leader, Replica, Standing, Vote},
+    planning::contents::Uploads,
+    proposal::{
+        commit::{How, Intent, OnRace, Place, Weight, commit},
+        propose,
+    },
+    services::operators,
+    testing::{MemoryReplica, NoSessions, founded, put, soft_state},
+};
+
+/// A follower whose leader is in the same process, and is not there for the first calls.
+#[derive(Clone)]
+struct Follower {
+    leader: Arc<PeerCalls<MemoryReplica>>,
+    state: MemoryReplica,
+    refusals: Arc<AtomicUsize>,
+    /// A leader that takes the first call and never answers; by then another leads.
+    hanging: Option<u64>,
+    asked: Arc<AtomicBool>,
+    /// The leader does what it is asked for, and its answers are lost.
+    is_deaf: bool,
+}
+
+impl Follower {
+    fn is_away(&self) -> bool {
+        self.refusals.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+    }
+
+    fn hears<T>(&self, answer: T) -> Result<T, Status> {
+        if self.is_deaf { Err(Status::unavailable("connection reset")) } else { Ok(answer) }
+    }
+
+    async fn hang(&self, leader: u64) {
+        if self.hanging == Some(leader) {
+            self.asked.store(true, Ordering::SeqCst);
+            std::future::pending().await
+        }
+    }
+}
+
+impl Replica for Follower {
+    type Tables = <MemoryReplica as Replica>::Tables;
+
+    fn view(&self) -> View<Self::Tables> {
+        self.state.view()
+    }
+
+    fn applied_in(_: &View<Self::Tables>) -> Option<u64> {
+        None
+    }
+
+    fn leader(&self) -> Leader {
+        if let Some(hanging) = self.hanging
+            && !self.asked.load(Ordering::SeqCst)
+        {
+            return Leader::Other(hanging);
+        }
+        if self.is_away() { Leader::Unknown } else { Leader::Other(1) }
+    }
+
+    async fn propose(&self, _: Command, _: Instant) -> Result<Applied, ProposeFailure> {
+        Err(ProposeFailure::NotLeader { leader: Some(1) })
+    }
+
+    async fn read_barrier(&self, _: Instant) -> Result<(), ReadFailure> {
+        Ok(())
+    }
+
+    async fn forward(&self, leader: u64, request: ForwardRequest, _: Instant) -> Result<ForwardReply, Status> {
+        self.hang(leader).await;
+        if self.is_away() {
+            return Err(Status::unavailable("connection refused"));
+        }
+        self.hears(self.leader.forward(tonic::Request::new(request)).await?.into_inner())
+    }
+
+    fn standing(&self) -> Standing {
+        Standing::default()
+    }
+
+    async fn add_learner(&self, _: u64, _: &str, _: Instant) -> Result<(), Refused> {
+        Ok(())
+    }
+
+    async fn history(&self) -> Result<HistoryWindow, RewindFailure> {
+        self.state.history().await
+    }
+
+    fn rewind(&self, to: RewindTo) -> Result<View<Self::Tables>, RewindFailure> {
+        self.state.rewind(to)
+    }
+
+    async fn propose_at(&self, leader: u64, request: ProposeRequest, _: Instant) -> Result<ProposeReply, Status> {
+        self.hang(leader).await;
+        if self.is_away() {
+            return Err(Status::unavailable("connection refused"));
+        }
+        self.hears(self.leader.propose(tonic::Request::new(request)).await?.into_inner())
+    }
+
+    fn may_change(&self, vote: Vote) -> Result<(), Refused> {
+        self.state.may_change(vote)
+    }
+
+    async fn change_vote(&self, vote: Vote, deadline: Instant) -> Result<(), Refused> {
+        self.state.change_vote(vote, deadline).await
+    }
+
+    fn disk_shortage(&self) -> Option<Shortage> {
+        None
+    }
+
+    fn clocks_astray(&self) -> Vec<Astray> {
+        Vec::new()
+    }
+
+    fn heir(&self) -> Option<u64> {
+        None
+    }
+
+    async fn hand_over(&self, to: u64, deadline: Instant) -> Result<Leadership, Refused> {
+        self.state.hand_over(to, deadline).await
+    }
+
+    async fn drain_at(&self, place: u64, request: DrainRequest, deadline: Instant) -> Result<DrainReply, Status> {
+        self.state.drain_at(place, request, deadline).await
+    }
+
+    async fn test_at(&self, place: u64, request: TestRequest, deadline: Instant) -> Result<TestReply, Status> {
+        self.state.test_at(place, request, deadline).await
+    }
+}
+
+fn cluster(refusals: usize) -> (crate::services::admin::Admin<MemoryReplica>, Follower) {
+    let admin = founded();
+    let calls = PeerCalls::over(
+        routes(&admin),
+        admin.replica.clone(),
+        Arc::new(NoSessions),
+        admin.tools.secrets.keys().clone(),
+    );
+    let follower = Follower {
+        leader: Arc::new(calls),
+        state: admin.replica.clone(),
+        refusals: Arc::new(AtomicUsize::new(refusals)),
+        hanging: None,
+        asked: Arc::default(),
+        is_deaf: false,
+    };
+    (admin, follower)
+}
+
+async fn change(follower: &Follower, timeout: &str, message: &ChangeRequest) -> Result<ChangeReply, Status> {
+    let admin = crate::entry::assembly::admin(
+        follower.clone(),
+        soft_state(),
+        crate::AdminSettings {
+            node_id: "n2".into(),
+            keys: sluice_identity::Keyring::of(vec![sluice_identity::ClusterKey::generate().unwrap()]),
+            certificate_lifetime: Duration::from_secs(3600),
+        },
+    );
+    let mut service = Forward::over(routes(&admin), follower.clone());
+    let mut request = Request::post("/sluice.admin.v1.Config/Change")
+        .header("content-type", "application/grpc")
+        .header("grpc-timeout", timeout)
+        .body(frame::body_of(&message.encode_to_vec()))
+        .unwrap();
+    request.extensions_mut().insert(local());
+    let response = service.ready().await.unwrap().call(request).await.unwrap();
+    let (parts, body) = response.into_parts();
+    let collected = Body::collect(body).await.unwrap();
+    let status = collected.trailers().and_then(Status::from_header_map);
+    match status.or_else(|| Status::from_header_map(&parts.headers)) {
+        Some(status) if status.code() != Code::Ok => Err(status),
+        _ => Ok(ChangeReply::decode(frame::message_of(&collected.to_bytes()).unwrap()).unwrap()),
+    }
+}
+
+/// Who calls on this machine in a cluster without certificates.
+fn local() -> Peer {
+    Peer::operator(&Operator::new(LOCAL, OperatorRole::Admin), Shown::Nothing)
+}
+
+fn new_api() -> ChangeRequest {
+    let api = RestApi { name: "pets".into(), ..RestApi::default() };
+    ChangeRequest { request_id: Vec::new(), operations: vec![put(api)] }
+}
+
+#[tokio::test]
+async fn a_change_on_a_follower_is_made_by_the_leader() {
+    let (admin, follower) = cluster(0);
+    let reply = change(&follower, "5S", &new_api()).await.unwrap();
+    assert_eq!(reply.results.len(), 1);
+    assert_eq!(admin.replica.log_index(), 3);
+}
+
+#[tokio::test]
+async fn a_leader_that_is_away_is_asked_again_until_it_is_there() {
+    let (admin, follower) = cluster(5);
+    change(&follower, "5S", &new_api()).await.unwrap();
+    assert_eq!(admin.replica.log_index(), 3);
+}
+
+#[tokio::test]
+async fn a_leader_that_hangs_is_not_waited_for_once_another_leads() {
+    let (admin, follower) = cluster(0);
+    let follower = || Follower { hanging: Some(9), asked: Arc::default(), ..follower.clone() };
+    change(&follower(), "3600S", &new_api()).await.unwrap();
+    assert_eq!(admin.replica.log_index(), 3);
+    let deadline = Instant::now() + Duration::from_secs(3_600);
+    propose::anywhere(&follower(), propose::change(stamp(), Vec::new()), deadline).await.unwrap();
+    assert_eq!(admin.replica.log_index(), 4);
+}
+
+#[tokio::test]
+async fn without_a_leader_the_call_ends_with_its_deadline() {
+    let (_, follower) = cluster(usize::MAX);
+    let status = change(&follower, "100m", &new_api()).await.unwrap_err();
+    assert_eq!(status.code(), Code::Unavailable);
+    assert_eq!(ErrorDetails::decode(status.details()).unwrap().code, "unavailable");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_may_take_an_hour_waits_half_a_minute_for_a_leader() {
+    let waited = async |follower: Follower| {
+        let (began, deadline) = (tokio::time::Instant::now(), Instant::now() + Duration::from_secs(3_600));
+        let refused = propose::anywhere(&follower, propose::change(stamp(), Vec::new()), deadline).await.unwrap_err();
+        (refused.reason, refused.message.contains("request id"), began.elapsed().as_secs())
+    };
+    let (_, nobody) = cluster(usize::MAX);
+    assert_eq!(waited(nobody).await, (Reason::Unavailable, false, 30));
+    // The leader took it, and has lost its majority.
+    let (_, follower) = cluster(0);
+    assert_eq!(waited(Follower { hanging: Some(1), ..follower }).await, (Reason::OutcomeUnknown, true, 30));
+}
+
+#[tokio::test]
+async fn a_change_whose_answer_was_lost_is_not_said_to_have_failed() {
+    let (admin, follower) = cluster(0);
+    let follower = Follower { is_deaf: true, ..follower };
+    let status = change(&follower, "200m", &new_api()).await.unwrap_err();
+    assert_eq!(ErrorDetails::decode(status.details()).unwrap().code, "outcome-unknown");
+    assert!(status.message().contains("request id"), "{status}");
+    assert_eq!(admin.replica.log_index(), 3, "it was made");
+
+    let soon = Instant::now() + Duration::from_millis(200);
+    let refused = propose::anywhere(&follower, propose::change(stamp(), Vec::new()), soon).await.unwrap_err();
+    assert_eq!(refused.reason, Reason::OutcomeUnknown, "{refused:?}");
+
+    // Its caller is deleted while it is made.
+    let ann = operators::testing::caller(&admin, "ann", OperatorRole::Deployer).await;
+    let replica = admin.replica.clone();
+    admin.replica.before_next(move || operators::testing::delete(&replica, "ann"));
+    let command = propose::change(ann.stamp(0, None), Vec::new());
+    let refused = propose::anywhere_of(&follower, command, &ann).await.unwrap_err();
+    assert_eq!(refused.reason, Reason::OutcomeUnknown, "{refused:?}");
+}
+
+#[tokio::test]
+async fn a_refusal_of_the_leader_comes_back_with_its_details() {
+    let (_, follower) = cluster(0);
+    let key = ApiKey { name: "k".into(), value: Some("short".into()), ..ApiKey::default() };
+    let message = ChangeRequest { request_id: Vec::new(), operations: vec![put(key)] };
+    let status = change(&follower, "5S", &message).await.unwrap_err();
+    let details = ErrorDetails::decode(status.details()).unwrap();
+    assert_eq!((details.code.as_str(), details.diagnostics[0].at.as_str()), ("invalid", "value"));
+}
+
+fn stamp() -> sluice_proto::raft::Stamp {
+    sluice_proto::raft::Stamp { actor: "ann".into(), ..Default::default() }
+}
+
+#[tokio::test]
+async fn a_command_of_a_follower_is_stamped_and_proposed_by_the_leader() {
+    let (admin, follower) = cluster(3);
+    let deadline = Instant::now() + Duration::from_secs(5);
+    let committed = propose::anywhere(&follower, propose::change(stamp(), Vec::new()), deadline).await.unwrap();
+    assert_eq!(committed.version, 3);
+    assert!(admin.replica.view().stamp() > 0);
+}
+
+#[tokio::test]
+async fn a_carried_call_may_do_no_more_than_the_leader_lets_its_caller() {
+    let (admin, follower) = cluster(0);
+    let token = crate::services::operators::testing::create(&admin, "vera", "viewer").await;
+    assert!(token.starts_with("slo_"));
+    let ask = async |actor: &str, role: &str, path: &str| {
+        let message = new_api().encode_to_vec().into();
+        let (path, actor, role) = (format!("/sluice.{path}"), actor.into(), role.into());
+        let request = ForwardRequest { path, message, actor, role, timeout_ms: 5_000, ..ForwardRequest::default() };
+        // Whoever it is said to be, the viewer's token is what was shown.
+        let request = crate::access::forwarded::with_shown(request, &Shown::Token(token_hash(&token)));
+        follower.leader.forward(tonic::Request::new(request)).await.err().map(|status| status.code())
+    };
+    const CHANGE: &str = "admin.v1.Config/Change";
+    assert_eq!(ask(LOCAL, "deployer", CHANGE).await, None);
+    assert_eq!(ask("vera", "admin", CHANGE).await, Some(Code::PermissionDenied), "a viewer who is said to be more");
+    assert_eq!(ask(LOCAL, "viewer", CHANGE).await, Some(Code::PermissionDenied), "as the other node found it");
+    assert_eq!(ask("nobody", "admin", CHANGE).await, Some(Code::Unauthenticated));
+    assert_eq!(ask("node:d1", "data", CHANGE).await, Some(Code::PermissionDenied));
+    assert_eq!(ask(LOCAL, "boss", CHANGE).await, Some(Code::InvalidArgument));
+    assert_eq!(ask(LOCAL, "admin", "admin.v1.Apis/Import").await, Some(Code::InvalidArgument), "it is carried nowhere");
+    assert_eq!(ask("node:n2", "control", "raft.v1.Peer/Propose").await, Some(Code::InvalidArgument));
+}
+
+/// The service is what the peer port serves.
+#[test]
+fn the_peer_service_has_its_name() {
+    let name = <PeerServer<PeerCalls> as tonic::server::NamedService>::NAME;
+    assert_eq!(name, "sluice.raft.v1.Peer");
+}
+
+#[tokio::test]
+async fn a_command_that_waits_for_a_leader_is_not_of_an_operator_who_was_deleted_meanwhile() {
+    let (admin, follower) = cluster(1);
+    let ann = operators::testing::caller(&admin, "ann", OperatorRole::Deployer).await;
+    let request = admin.request_id(&ann, &[], &()).unwrap();
+    let how = How { place: Place::Anywhere, weight: Weight::Light, on_race: OnRace::Again };
+    let plan = {
+        let replica = admin.replica.clone();
+        // After the caller was looked up, before the first try finds no leader.
+        move |_: View<_>, _: &_, _| {
+            operators::testing::delete(&replica, "ann");
+            Ok(Intent { uploads: Uploads::default(), rows: vec![RowChange::default()], told: () })
+        }
+    };
+    let refused = commit(&follower, &ann, request, how, plan, &|_, _| {}).await.unwrap_err();
+    assert_eq!((refused.reason, admin.replica.log_index()), (Reason::Denied, 4));
+}

@@ -1,0 +1,26 @@
+//! Runs slow synchronous work, such as reading many rows, on the blocking thread pool.
+
+use crate::error::{Reason, Refused};
+
+/// Does `work` where it keeps no other call waiting.
+///
+/// # Errors
+/// `Unavailable` when the work panicked, or the node stops.
+pub(crate) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Refused> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| {
+        Refused::new(Reason::Unavailable, format!("this control node did not finish the call: {error}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_that_panics_refuses_its_call_alone() {
+        assert_eq!(run_blocking(|| 7).await, Ok(7));
+        let refused = run_blocking(|| panic!("row 3")).await.expect_err("it panicked");
+        assert!(refused.message.contains("row 3"), "{refused:?}");
+    }
+}

@@ -1,0 +1,9 @@
+//! Wall-clock time for command stamps.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Milliseconds since the epoch, never before `previous`.
+pub(crate) fn now_ms(previous: u64) -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX).max(previous)
+}

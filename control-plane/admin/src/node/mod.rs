@@ -1,0 +1,6 @@
+//! Interfaces to the control node that hosts the admin services: its Raft replica, data node sessions, clock and threads.
+
+pub(crate) mod blocking;
+pub(crate) mod clock;
+pub(crate) mod replica;
+pub(crate) mod sessions;

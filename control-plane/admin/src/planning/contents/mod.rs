@@ -1,0 +1,198 @@
+//! Everything that one API holds, as documents: what an import or a file replaces as a whole.
+//!
+//! Promise: things that keep their name keep their id (resources by path, models, validators and authorizers by name),
+//! so that the same contents twice are the same bytes. Absent: stages, and making deployments.
+
+mod merge;
+mod parts;
+mod settle;
+
+use std::collections::BTreeMap;
+
+use sluice_compile::Entry;
+use sluice_model::{Diagnostics, level::Leveled};
+use sluice_openapi::ImportedApi;
+use sluice_proto::{
+    model::{Authorizer, Diagnostic, GatewayResponse, Method, Model, RequestValidator, Resource, RestApi},
+    raft::Table,
+};
+use sluice_state::{Tables, View};
+
+pub(crate) use merge::{merged, overwritten};
+pub(crate) use parts::Parts;
+pub(crate) use settle::{Owner, settled};
+
+pub(crate) use crate::proposal::uploads::{Uploads, upload_commands};
+use crate::{
+    document::{
+        read,
+        resource_kind::{Noun, bytes_of},
+        secrets::Secrets,
+    },
+    error::{Refused, join},
+    planning::plan::level_fits,
+};
+
+/// The documents of one API.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Contents {
+    pub(crate) rest_api: RestApi,
+    pub(crate) resources: Vec<Resource>,
+    pub(crate) methods: Vec<Method>,
+    pub(crate) models: Vec<Model>,
+    pub(crate) validators: Vec<RequestValidator>,
+    pub(crate) authorizers: Vec<Authorizer>,
+    pub(crate) gateway_responses: Vec<GatewayResponse>,
+}
+
+/// One document as a row of an API's part.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct ContentEntry {
+    pub(crate) table: Table,
+    pub(crate) key: Vec<String>,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Contents {
+    /// The API as it is now; none when it does not exist.
+    pub(crate) fn load<T: Tables>(view: &View<T>, api_id: &str) -> Option<Self> {
+        let rest_api = read::find::<RestApi, _>(view, &[api_id.to_owned()])?.document;
+        Some(Self {
+            rest_api,
+            resources: documents(view, api_id),
+            methods: documents(view, api_id),
+            models: documents(view, api_id),
+            validators: documents(view, api_id),
+            authorizers: documents(view, api_id),
+            gateway_responses: documents(view, api_id),
+        })
+    }
+
+    /// What these entries hold; none when the API itself is not among them.
+    pub(crate) fn of_entries(entries: &[Entry]) -> Option<Self> {
+        Some(Self {
+            rest_api: documents_among(entries).pop()?,
+            resources: documents_among(entries),
+            methods: documents_among(entries),
+            models: documents_among(entries),
+            validators: documents_among(entries),
+            authorizers: documents_among(entries),
+            gateway_responses: documents_among(entries),
+        })
+    }
+
+    /// Every document as an entry.
+    pub(crate) fn entries(&self) -> Vec<ContentEntry> {
+        let mut entries = vec![entry(&self.rest_api)];
+        entries.extend(self.resources.iter().map(entry));
+        entries.extend(self.methods.iter().map(entry));
+        entries.extend(self.models.iter().map(entry));
+        entries.extend(self.validators.iter().map(entry));
+        entries.extend(self.authorizers.iter().map(entry));
+        entries.extend(self.gateway_responses.iter().map(entry));
+        entries
+    }
+
+    /// The feature level that the documents need together.
+    fn level_needed(&self) -> u32 {
+        fn most<N: Noun>(documents: &[N]) -> u32 {
+            documents.iter().map(Leveled::level_needed).max().unwrap_or_default()
+        }
+        let of_nouns = [
+            most(&self.resources),
+            most(&self.methods),
+            most(&self.models),
+            most(&self.validators),
+            most(&self.authorizers),
+            most(&self.gateway_responses),
+        ];
+        of_nouns.into_iter().fold(self.rest_api.level_needed(), u32::max)
+    }
+
+    /// Checks every document, and that the cluster of `view` understands all of them, and seals the credentials of methods:
+    /// then they can become rows. Returns the warnings.
+    ///
+    /// # Errors
+    /// All faults of all documents, each with its path; `Level`; `Unavailable` as of [`Secrets::credentials`].
+    pub(crate) fn check_and_seal<T: Tables>(
+        &mut self,
+        view: &View<T>,
+        secrets: &Secrets,
+    ) -> Result<Vec<Diagnostic>, Refused> {
+        level_fits(self.level_needed(), view)?;
+        let mut found = Vec::new();
+        check(&self.rest_api, "", &mut found);
+        let paths: BTreeMap<&str, &str> =
+            self.resources.iter().map(|resource| (resource.id.as_str(), resource.path.as_str())).collect();
+        for resource in &self.resources {
+            check(resource, &format!("resources[\"{}\"]", resource.path), &mut found);
+        }
+        let credentials = secrets.credentials(view)?;
+        for method in &mut self.methods {
+            let path = paths.get(method.resource_id.as_str()).copied().unwrap_or_default();
+            let at = format!("resources[\"{path}\"].methods.{}", method.http_method);
+            check(method, &at, &mut found);
+            put_under(&at, credentials.seal(method), &mut found);
+        }
+        self.models.iter().for_each(|one| check(one, &format!("models.{}", one.name), &mut found));
+        self.validators.iter().for_each(|one| check(one, &format!("requestValidators[\"{}\"]", one.name), &mut found));
+        self.authorizers.iter().for_each(|one| check(one, &format!("authorizers[\"{}\"]", one.name), &mut found));
+        for response in &self.gateway_responses {
+            check(response, &format!("gatewayResponses.{}", response.response_type), &mut found);
+        }
+        if found.iter().any(|one| one.severity != "warning") { Err(Refused::faults(found)) } else { Ok(found) }
+    }
+}
+
+impl From<ImportedApi> for Contents {
+    fn from(imported: ImportedApi) -> Self {
+        Self {
+            rest_api: imported.rest_api,
+            resources: imported.resources,
+            methods: imported.methods,
+            models: imported.models,
+            validators: imported.validators,
+            authorizers: imported.authorizers,
+            gateway_responses: imported.gateway_responses,
+        }
+    }
+}
+
+impl From<Contents> for ImportedApi {
+    fn from(contents: Contents) -> Self {
+        Self {
+            rest_api: contents.rest_api,
+            resources: contents.resources,
+            methods: contents.methods,
+            models: contents.models,
+            validators: contents.validators,
+            authorizers: contents.authorizers,
+            gateway_responses: contents.gateway_responses,
+            warnings: Diagnostics::default(),
+        }
+    }
+}
+
+fn documents<N: Noun, T: Tables>(view: &View<T>, api_id: &str) -> Vec<N> {
+    read::all_of_api::<N, _>(view, api_id).into_iter().map(|found| found.document).collect()
+}
+
+fn documents_among<N: Noun>(entries: &[Entry]) -> Vec<N> {
+    let of_noun = entries.iter().filter(|entry| entry.table == N::TABLE);
+    of_noun.filter_map(|entry| read::decode(entry.table, &entry.bytes)).collect()
+}
+
+fn entry<N: Noun>(document: &N) -> ContentEntry {
+    ContentEntry { table: N::TABLE, key: document.key(), bytes: bytes_of(document) }
+}
+
+fn check<N: Noun>(document: &N, at: &str, found: &mut Vec<Diagnostic>) {
+    put_under(at, sluice_model::check::document(&document.clone().into_document()), found);
+}
+
+fn put_under(at: &str, problems: Diagnostics, found: &mut Vec<Diagnostic>) {
+    for mut one in problems.into_messages() {
+        one.at = join(at, &one.at);
+        found.push(one);
+    }
+}

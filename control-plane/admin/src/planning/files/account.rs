@@ -1,0 +1,35 @@
+//! `kind: Account`: what holds for the whole cluster. There is one, whoever's files say it.
+
+use sluice_model::ids::ACCOUNT_ID;
+use sluice_proto::{
+    admin::Object,
+    model::{Account, ThrottleSettings},
+};
+use sluice_state::Tables;
+
+use crate::{
+    document::read,
+    error::Refused,
+    planning::{
+        files::{ObjectPlan, export::account_spec, spec::Spec},
+        plan::Planner,
+    },
+};
+
+/// Plans the account, whose name is always the same.
+pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> Result<ObjectPlan, Refused> {
+    if object.name != ACCOUNT_ID {
+        let text = format!("expected `{ACCOUNT_ID}`, found `{}`", object.name);
+        return Err(Refused::invalid("name", text, "a cluster has one account"));
+    }
+    let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
+    let wanted = spec.document::<Account>(&[("id", "the name stands beside kind")]);
+    let Some(mut wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
+    // `{}` is no limit.
+    wanted.throttle_settings = wanted.throttle_settings.filter(|settings| *settings != ThrottleSettings::default());
+    let found = read::find::<Account, _>(&planner.view, &[ACCOUNT_ID.to_owned()]);
+    let before = account_spec(&found.map(|found| found.document).unwrap_or_default());
+    let after = account_spec(&wanted);
+    let planned = planner.put_account(wanted, None).map_err(|refused| refused.under("spec"))?;
+    Ok(ObjectPlan::of_row(ACCOUNT_ID.to_owned(), Some(before), &after, planned))
+}

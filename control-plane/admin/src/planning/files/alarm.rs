@@ -1,0 +1,72 @@
+//! `kind: Alarm`: what is watched of requests, and who is told.
+//!
+//! ```yaml
+//! spec:
+//!   metricName: 5XXError
+//!   dimensions: { ApiName: pets, Stage: prod }       # an API by name, here or in these files
+//!   statistic: Sum
+//!   period: 60
+//!   evaluationPeriods: 3
+//!   threshold: 10
+//!   comparisonOperator: GreaterThanThreshold
+//!   alarmActions: ["https://hooks.example/sluice"]
+//!   signingSecret: { valueFrom: { env: HOOK_SECRET } }
+//! ```
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use sluice_proto::{admin::Object, model::Alarm};
+use sluice_state::Tables;
+
+use crate::{
+    document::read,
+    error::{Refused, fault},
+    planning::{
+        files::{ObjectPlan, export::alarm_spec, names::Names, spec::Spec},
+        plan::Planner,
+    },
+};
+
+/// Plans one alarm. Its secret is compared as it is stored: under one key equal ones are sealed equally.
+pub(super) fn plan<T: Tables>(
+    planner: &mut Planner<'_, T>,
+    object: &Object,
+    names: &Names,
+) -> Result<ObjectPlan, Refused> {
+    let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
+    let dimensions = read_dimensions(planner, &mut spec, names);
+    let not_here = [
+        ("alarmName", "the name stands beside kind"),
+        ("alarmConfigurationUpdatedTimestamp", "it is made by the leader"),
+    ];
+    let wanted = spec.document::<Alarm>(&not_here);
+    let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
+    let wanted = Alarm { alarm_name: object.name.clone(), dimensions, ..wanted };
+    let wanted = planner.sealed_alarm(wanted).map_err(|refused| refused.under("spec"))?;
+    let found = read::find::<Alarm, _>(&planner.view, std::slice::from_ref(&object.name));
+    let before = found.map(|found| alarm_spec(&planner.view, &found.document));
+    let after = alarm_spec(&planner.view, &wanted);
+    let planned = planner.put_alarm(wanted, None).map_err(|refused| refused.under("spec"))?;
+    Ok(ObjectPlan::of_row(object.name.clone(), before, &after, planned))
+}
+
+/// `dimensions` with the API by its id.
+fn read_dimensions<T: Tables>(
+    planner: &Planner<'_, T>,
+    spec: &mut Spec<'_>,
+    names: &Names,
+) -> BTreeMap<String, String> {
+    let value = spec.take("dimensions").unwrap_or_else(|| Value::Object(Default::default()));
+    let Ok(mut dimensions) = serde_json::from_value::<BTreeMap<String, String>>(value) else {
+        spec.faults.push(fault("wrong-type", "spec.dimensions", "expected texts by name", ""));
+        return BTreeMap::new();
+    };
+    if let Some(name) = dimensions.remove("ApiName") {
+        match names.find(&planner.view, "RestApi", &name, "spec.dimensions.ApiName") {
+            Ok(id) => drop(dimensions.insert("ApiId".to_owned(), id)),
+            Err(refused) => spec.faults.extend(refused.diagnostics),
+        }
+    }
+    dimensions
+}

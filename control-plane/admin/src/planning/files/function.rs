@@ -1,0 +1,39 @@
+//! `kind: Function`: what integrations of the types AWS and AWS_PROXY call by its name.
+//!
+//! ```yaml
+//! spec:
+//!   endpoint: http://10.0.0.5:9001   # who serves Lambda's Invoke API for it
+//!   timeout: 10                      # seconds
+//! ```
+
+use sluice_proto::{
+    admin::Object,
+    model::{Function, document},
+};
+use sluice_state::Tables;
+
+use crate::{
+    document::read,
+    error::Refused,
+    planning::{
+        files::{ObjectPlan, export::function_spec, spec::Spec},
+        plan::Planner,
+    },
+};
+
+/// Plans one function.
+pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> Result<ObjectPlan, Refused> {
+    let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
+    let wanted = spec.document::<Function>(&[("functionName", "the name stands beside kind")]);
+    let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
+    let wanted = Function { function_name: object.name.clone(), ..wanted };
+    let found = read::find::<Function, _>(&planner.view, std::slice::from_ref(&object.name));
+    let before = found.map(|found| function_spec(&planner.opened_function(found.document)));
+    let planned = planner.put_function(wanted, None).map_err(|refused| refused.under("spec"))?;
+    // The planned function has stored values in place of masked ones.
+    let after = match planned.answer.document.as_ref().and_then(|document| document.kind.as_ref()) {
+        Some(document::Kind::Function(function)) => function_spec(function),
+        _ => unreachable!("the plan of a function returns that function"),
+    };
+    Ok(ObjectPlan::of_row(object.name.clone(), before, &after, planned))
+}

@@ -1,0 +1,137 @@
+//! `kind: IamPolicy`, `IamUser`, `IamRole` and `IamAccessKey`: who signs requests, and what they may.
+//!
+//! ```yaml
+//! kind: IamPolicy
+//! name: pets
+//! spec:
+//!   policyDocument:
+//!     Version: "2012-10-17"
+//!     Statement: [{ Effect: Allow, Action: execute-api:Invoke, Resource: "arn:aws:execute-api:*:*:*/prod/GET/*" }]
+//! ---
+//! kind: IamUser
+//! name: ann
+//! spec: { attachedPolicies: [pets] }
+//! ---
+//! kind: IamAccessKey
+//! name: AKIAIOSFODNN7EXAMPLE
+//! spec: { userName: ann, secretAccessKey: { valueFrom: { env: ANNS_SECRET } } }
+//! ```
+
+use serde_json::Value;
+use sluice_proto::{
+    admin::Object,
+    model::{IamAccessKey, IamPolicy, IamRole, IamUser, Kind, document},
+};
+use sluice_state::{Tables, View};
+
+use super::export::{json_of, set, without};
+use crate::{
+    document::read,
+    error::Refused,
+    planning::{
+        files::{ObjectPlan, spec::Spec},
+        plan::Planner,
+    },
+};
+
+const NAMED: &str = "the name stands beside kind";
+const MADE: &str = "it is made with the object";
+
+/// The kind of such an object.
+pub(super) fn kind_of(kind: &str) -> Option<Kind> {
+    Some(match kind {
+        "IamPolicy" => Kind::IamPolicy,
+        "IamUser" => Kind::IamUser,
+        "IamRole" => Kind::IamRole,
+        "IamAccessKey" => Kind::IamAccessKey,
+        _ => return None,
+    })
+}
+
+/// Plans one of them. Secrets are compared as they are stored: under one key equal ones are sealed equally.
+pub(super) fn plan<T: Tables>(
+    planner: &mut Planner<'_, T>,
+    kind: Kind,
+    object: &Object,
+) -> Result<ObjectPlan, Refused> {
+    let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
+    let name = object.name.clone();
+    let before = spec_of(&planner.view, kind, &name);
+    macro_rules! planned {
+        ($noun:ident, $put:ident, $not_here:expr, $with:expr) => {{
+            let wanted: Option<$noun> = spec.document(&$not_here);
+            let wanted = wanted.filter(|_| spec.faults.is_empty()).ok_or_else(|| Refused::faults(spec.faults))?;
+            let with: fn($noun, String) -> $noun = $with;
+            planner.$put(with(wanted, name.clone()), None)
+        }};
+    }
+    let planned = match kind {
+        Kind::IamPolicy => {
+            spec.write_out("policyDocument");
+            planned!(IamPolicy, put_iam_policy, [("policyName", NAMED), ("createDate", MADE)], |one, name| {
+                IamPolicy { policy_name: name, ..one }
+            })
+        }
+        Kind::IamUser => {
+            planned!(
+                IamUser,
+                put_iam_user,
+                [("userName", NAMED), ("userId", MADE), ("createDate", MADE)],
+                |one, name| { IamUser { user_name: name, ..one } }
+            )
+        }
+        Kind::IamRole => {
+            planned!(
+                IamRole,
+                put_iam_role,
+                [("roleName", NAMED), ("roleId", MADE), ("createDate", MADE)],
+                |one, name| { IamRole { role_name: name, ..one } }
+            )
+        }
+        _ => {
+            if before.is_none() && !spec.names().any(|field| field == "secretAccessKey") {
+                // One that is made here would be shown to whoever reads what was applied.
+                let hint = "write secretAccessKey: {valueFrom: {env: NAME}}, or use `sluice iam access-key create`";
+                return Err(Refused::invalid("spec.secretAccessKey", "expected the secret of a new access key", hint));
+            }
+            planned!(IamAccessKey, put_iam_access_key, [("accessKeyId", NAMED), ("createDate", MADE)], |one, name| {
+                IamAccessKey { access_key_id: name, ..one }
+            })
+        }
+    };
+    let planned = planned.map_err(|refused| refused.under("spec"))?;
+    let document = planned.answer.document.as_ref().and_then(|document| document.kind.as_ref());
+    let after = document.map(iam_spec).unwrap_or_default();
+    Ok(ObjectPlan::of_row(name, before, &after, planned))
+}
+
+/// What a file says of one that is there.
+pub(super) fn spec_of<T: Tables>(view: &View<T>, kind: Kind, name: &str) -> Option<Value> {
+    let (document, _) = read::document(view, kind, &[name.to_owned()])?;
+    document.kind.as_ref().map(iam_spec)
+}
+
+fn iam_spec(document: &document::Kind) -> Value {
+    let mut spec = match document {
+        document::Kind::IamPolicy(policy) => {
+            let mut spec = json_of(policy);
+            set(&mut spec, "policyDocument", serde_json::from_str(&policy.policy_document).unwrap_or_default());
+            spec
+        }
+        document::Kind::IamUser(user) => json_of(user),
+        document::Kind::IamRole(role) => json_of(role),
+        document::Kind::IamAccessKey(key) => {
+            let mut spec = json_of(key);
+            without(&mut spec, &["accessKeyId"]);
+            return without_date(spec);
+        }
+        _ => return Value::Null,
+    };
+    without(&mut spec, &["policyName", "userName", "userId", "roleName", "roleId"]);
+    without_date(spec)
+}
+
+fn without_date(mut spec: Value) -> Value {
+    without(&mut spec, &["createDate"]);
+    spec
+}

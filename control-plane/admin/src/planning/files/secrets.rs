@@ -1,0 +1,116 @@
+//! Plans files for a caller who may not learn anything about secrets.
+//!
+//! Equal secrets are sealed to equal bytes, so an ordinary dry run would confirm a guessed value. Here each secret in a file is
+//! replaced before planning: by the stored value at the same place, or by a placeholder if there is none. The result then depends
+//! only on where the file has secrets, not on their values.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use sluice_model::{check::expression::Source, credential::is_credential};
+use sluice_proto::{
+    admin::Object,
+    model::{Alarm, Credential, Diagnostic, Function, IamAccessKey, Method},
+};
+use sluice_state::Tables;
+
+use crate::{
+    document::{read, resource_kind::Noun},
+    error::fault,
+    planning::{contents::Contents, plan::Planner},
+};
+
+/// A value that is valid for every kind of secret.
+const PLACEHOLDER: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+/// Whether a plan compares the secrets in files with the stored ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SecretMode {
+    Compare,
+    /// Only for dry runs: the plan contains placeholders.
+    Ignore,
+}
+
+/// Replaces the secrets of an object, except those in an API's methods. Returns a warning for each.
+pub(super) fn replace_in_object<T: Tables>(planner: &Planner<'_, T>, object: &mut Object) -> Vec<Diagnostic> {
+    // Planning reports a spec that is not an object.
+    let Ok(Value::Object(mut spec)) = serde_json::from_str(&object.spec_json) else { return Vec::new() };
+    let mut warnings = Vec::new();
+    let mut replace = |at: String, value: Option<&mut Value>, stored: Option<String>| {
+        let Some(value) = value.filter(|value| !value.is_null()) else { return };
+        // The stored variables of a function are opened, so equality would say something about their values.
+        if object.kind == "Function" || value.as_str().is_none_or(|given| Some(given) != stored.as_deref()) {
+            warnings.push(not_compared(format!("spec.{at}")));
+        }
+        *value = stored.unwrap_or_else(|| PLACEHOLDER.to_owned()).into();
+    };
+    match object.kind.as_str() {
+        "Credential" => {
+            let stored = stored::<Credential, _>(planner, object);
+            replace("secretAccessKey".into(), spec.get_mut("secretAccessKey"), stored.secret_access_key);
+            replace("sessionToken".into(), spec.get_mut("sessionToken"), stored.session_token);
+        }
+        "IamAccessKey" => {
+            let stored = stored::<IamAccessKey, _>(planner, object).secret_access_key;
+            replace("secretAccessKey".into(), spec.get_mut("secretAccessKey"), stored);
+        }
+        "Alarm" => {
+            let stored = stored::<Alarm, _>(planner, object).signing_secret;
+            replace("signingSecret".into(), spec.get_mut("signingSecret"), stored);
+        }
+        "Function" => {
+            let function = planner.opened_function(stored::<Function, _>(planner, object));
+            let mut stored = function.environment.unwrap_or_default().variables;
+            let variables = spec.get_mut("environment").and_then(|environment| environment.get_mut("variables"));
+            for (name, value) in variables.and_then(Value::as_object_mut).into_iter().flatten() {
+                replace(format!("environment.variables[{name:?}]"), Some(value), stored.remove(name));
+            }
+        }
+        // Without a value, an existing key retains its own and a new key gets a random one.
+        "ApiKey" => warnings.extend(spec.shift_remove("value").map(|_| not_compared("spec.value".into()))),
+        _ => return warnings,
+    }
+    object.spec_json = Value::Object(spec).to_string();
+    warnings
+}
+
+/// Replaces the credentials in the integration parameters of `wanted`, whose IDs are settled. Returns a warning for each.
+pub(super) fn replace_in_methods(wanted: &mut Contents, present: Option<&Contents>) -> Vec<Diagnostic> {
+    let stored: BTreeMap<Vec<String>, &Method> =
+        present.iter().flat_map(|present| &present.methods).map(|method| (method.key(), method)).collect();
+    let mut warnings = Vec::new();
+    for method in &mut wanted.methods {
+        let stored = stored.get(&method.key()).and_then(|stored| stored.method_integration.as_ref());
+        let parameters = method.method_integration.iter_mut().flat_map(|one| &mut one.request_parameters);
+        for (name, value) in parameters.filter(|(name, value)| is_secret(name, value)) {
+            let stored = stored.and_then(|stored| stored.request_parameters.get(name));
+            if stored == Some(&*value) {
+                continue;
+            }
+            *value = stored.filter(|stored| is_secret(name, stored)).cloned().unwrap_or(format!("'{PLACEHOLDER}'"));
+            let resource = wanted.resources.iter().find(|resource| resource.id == method.resource_id);
+            let (path, verb) = (resource.map_or("", |resource| &resource.path), &method.http_method);
+            warnings.push(not_compared(format!(
+                "spec.resources[{path:?}].methods.{verb}.methodIntegration.requestParameters[{name:?}]"
+            )));
+        }
+    }
+    warnings
+}
+
+fn is_secret(parameter: &str, value: &str) -> bool {
+    match Source::parse(value) {
+        Some(Source::Static(_)) => is_credential(parameter),
+        source => matches!(source, Some(Source::Sealed(_))),
+    }
+}
+
+fn stored<N: Noun + Default, T: Tables>(planner: &Planner<'_, T>, object: &Object) -> N {
+    let found = read::find::<N, _>(&planner.view, std::slice::from_ref(&object.name));
+    found.map(|found| found.document).unwrap_or_default()
+}
+
+fn not_compared(at: String) -> Diagnostic {
+    let (message, hint) = ("the value of this secret is not compared", "comparing secrets needs the role deployer");
+    Diagnostic { severity: "warning".to_owned(), ..fault("secret-not-compared", at, message, hint) }
+}

@@ -1,0 +1,8 @@
+//! Validates requested changes against a view of the state and turns them into row changes. Nothing here commits.
+
+pub(crate) mod compiler;
+pub(crate) mod contents;
+pub(crate) mod files;
+pub(crate) mod function_hosts;
+pub(crate) mod function_variables;
+pub(crate) mod plan;

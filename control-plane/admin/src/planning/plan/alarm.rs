@@ -1,0 +1,81 @@
+//! Alarms: what is watched of requests, and who is told.
+
+use sluice_model::check::alarm::{check, is_name};
+use sluice_proto::model::{Alarm, Diagnostic, Stage, VpcLink};
+use sluice_state::Tables;
+
+use super::{Planned, Planner, checked, planned, seconds};
+use crate::{
+    document::read,
+    error::{Refused, fault},
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces an alarm; the answer shows its secret as it is stored. What it watches need not be there, as on AWS: it may
+    /// come.
+    pub(crate) fn put_alarm(&mut self, alarm: Alarm, expected: Option<u64>) -> Result<Planned, Refused> {
+        // Before it is looked for: not every text can be a key.
+        if !is_name(&alarm.alarm_name) {
+            return Err(Refused::faults(check(&alarm).into_messages()));
+        }
+        let mut alarm = self.sealed_alarm(alarm)?;
+        alarm.alarm_configuration_updated_timestamp = Some(seconds(self.now_ms));
+        let (_, expected) = self.present(&alarm, expected)?;
+        let rows = vec![self.row(&alarm, Vec::new(), expected)?];
+        let warnings = self.not_there(&alarm).into_iter().collect();
+        Ok(Planned { warnings, ..planned(alarm, rows) })
+    }
+
+    /// Warns of an alarm that watches what there is not.
+    fn not_there(&self, alarm: &Alarm) -> Option<Diagnostic> {
+        let dimension = |name: &str| alarm.dimensions.get(name);
+        let warning = |name: &str, missing: String, hint: String| {
+            let (at, message) =
+                (format!("dimensions[\"{name}\"]"), format!("{missing}: the alarm has no data until there is"));
+            Some(Diagnostic { severity: "warning".to_owned(), ..fault("nothing-to-watch", at, message, hint) })
+        };
+        if let Some(link) = dimension("VpcLinkId")
+            .filter(|id| read::find::<VpcLink, _>(&self.view, std::slice::from_ref(*id)).is_none())
+        {
+            return warning(
+                "VpcLinkId",
+                format!("there is no VPC link {link}"),
+                "see `sluice vpc-link list`".to_owned(),
+            );
+        }
+        if let Some(node) = dimension("NodeId").filter(|id| self.view.nodes().iter().all(|node| node.id != **id)) {
+            return warning("NodeId", format!("there is no node {node}"), "see `sluice node list`".to_owned());
+        }
+        let api = dimension("ApiId")?;
+        if !read::api_exists(&self.view, api) {
+            return warning("ApiId", format!("there is no api {api}"), "see `sluice api list`".to_owned());
+        }
+        let (stage, resource, method) = (dimension("Stage"), dimension("Resource"), dimension("Method"));
+        let mut stages = read::all_of_api::<Stage, _>(&self.view, api);
+        stages.retain(|found| stage.is_none_or(|stage| *stage == found.document.stage_name));
+        if let Some(stage) = stage.filter(|_| stages.is_empty()) {
+            return warning(
+                "Stage",
+                format!("api {api} has no stage {stage}"),
+                format!("see `sluice stage list {api}`"),
+            );
+        }
+        let name = if resource.is_some() { "Resource" } else { "Method" };
+        let is_any = resource.or(method).is_none();
+        if is_any || stages.iter().any(|stage| self.served(&stage.document).counts(resource, method)) {
+            return None;
+        }
+        let words: Vec<&str> = [method, resource].into_iter().flatten().map(String::as_str).collect();
+        let hint = format!("see `sluice route list {api}`; requests of a method ANY are counted as ANY");
+        warning(name, format!("no stage that it watches serves {}", words.join(" ")), hint)
+    }
+
+    /// The alarm as it is stored, if it can be.
+    pub(crate) fn sealed_alarm(&self, mut alarm: Alarm) -> Result<Alarm, Refused> {
+        self.leveled(&mut alarm)?;
+        // While its secret can be read.
+        checked(&alarm)?;
+        let unopened = self.tools.secrets.credentials(&self.view)?.seal_alarm(&mut alarm);
+        if unopened.has_errors() { Err(Refused::faults(unopened.into_messages())) } else { Ok(alarm) }
+    }
+}

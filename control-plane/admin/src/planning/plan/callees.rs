@@ -1,0 +1,47 @@
+//! What stages call by its name, beside their own API: VPC links, functions and credentials.
+
+use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed};
+use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
+use sluice_proto::{
+    model::Stage,
+    raft::{RowRef, Table},
+};
+use sluice_state::{Tables, View};
+
+use super::{Planner, stage::canary_as_stage};
+use crate::document::{read, resource_kind::row};
+
+impl<T: Tables> Planner<'_, T> {
+    /// The VPC links, functions and credentials that a stage needs, its canary too. A deployment that is not there yet is one of `entries`.
+    pub(crate) fn callees_of(&self, stage: &Stage, entries: &[Entry]) -> Vec<RowRef> {
+        let is_empty = |table| self.view.list::<&str>(table, &[], None, 1).items.is_empty();
+        if Callees::TABLES.into_iter().all(is_empty) {
+            return Vec::new();
+        }
+        let needed = |stage: Stage| {
+            if !read::deployment_exists(&self.view, &stage.api_id, &stage.deployment_id) {
+                return callees_needed(entries, &stage);
+            }
+            let compiler = &self.tools.compiler;
+            callees_needed(&compiler.entries_of_deployment(&self.view, &stage.api_id, &stage.deployment_id), &stage)
+        };
+        let mut called = needed(stage.clone());
+        called.extend(canary_as_stage(stage).map(needed).unwrap_or_default());
+        called.into_iter().map(|(table, id)| row(table, vec![id])).collect()
+    }
+}
+
+/// All of the cluster, whose secrets `key` opens.
+pub(super) fn callees<T: Tables>(view: &View<T>, key: &CredentialKey) -> Callees {
+    let rows = |table: Table| view.list::<&str>(table, &[], None, usize::MAX - 1).items;
+    let (links, functions, credentials) = (rows(Table::VpcLink), rows(Table::Function), rows(Table::Credential));
+    let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
+    let aws_account = AwsAccount::from_row(account.as_deref());
+    Callees {
+        links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)),
+        functions: Functions::open(functions.iter().map(|(_, stored)| &*stored.bytes), key, &aws_account),
+        pools: UserPools::of(account.as_deref()),
+        account: aws_account,
+        credentials: Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key),
+    }
+}

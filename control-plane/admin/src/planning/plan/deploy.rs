@@ -1,0 +1,204 @@
+//! Deploying: an immutable copy of an API, and a stage that serves it.
+
+use sluice_compile::{Entry, check_access, models_needed};
+use sluice_model::level::leveled;
+use sluice_proto::{
+    admin::{Deploy, DeployCanary},
+    model::{CanarySettings, Deployment, Diagnostic, RestApi, Stage},
+    raft::{self, RowChange, row_change},
+};
+use sluice_state::{Tables, View};
+
+use super::{
+    Answer, PENDING, Planned, Planner, checked, missing, planned, put_row,
+    row::encoded,
+    seconds,
+    stage::{canary_as_stage, no_canary, stage_row, stage_stamped},
+};
+use crate::{
+    document::{
+        read::{self, Found},
+        resource_kind::{Noun, ref_of},
+    },
+    error::{Reason, Refused},
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Makes a deployment of the API as it is now, or takes an existing one, and points the stage at it.
+    pub(super) fn deploy(&mut self, deploy: &Deploy) -> Result<Planned, Refused> {
+        let api = self.deployable(&deploy.api_id)?;
+        let key = [deploy.api_id.clone(), deploy.stage_name.clone()];
+        let before = read::find::<Stage, _>(&self.view, &key);
+        expected(deploy, before.as_ref().map(|found| &found.document))?;
+        match &deploy.deployment_id {
+            Some(id) => self.point_back(deploy, id, before),
+            None => self.deploy_new(deploy, &api, before),
+        }
+    }
+
+    fn deployable(&self, api_id: &str) -> Result<Found<RestApi>, Refused> {
+        let key = vec![api_id.to_owned()];
+        read::find::<RestApi, _>(&self.view, &key).ok_or_else(|| missing(RestApi::KIND, &key))
+    }
+
+    fn deploy_new(
+        &mut self,
+        deploy: &Deploy,
+        api: &Found<RestApi>,
+        before: Option<Found<Stage>>,
+    ) -> Result<Planned, Refused> {
+        before.iter().try_for_each(|before| no_canary(&before.document, "stageName"))?;
+        let deployment = self.new_deployment(&deploy.api_id, deploy.description.clone())?;
+        let is_new_stage = before.is_none() && !deploy.stage_name.is_empty();
+        let (stage, expected) = staged(deploy, &deployment.id, before, self.now_ms)?;
+        let mut planned =
+            self.copied(api, deployment, stage.as_ref(), stage.as_ref().map(|stage| (stage, expected)))?;
+        if is_new_stage {
+            planned.warnings.extend(self.one_stage_more(&deploy.api_id));
+        }
+        Ok(planned)
+    }
+
+    /// Makes a deployment of the API as it is now for a share of a stage's requests. AWS: CreateDeployment with canary settings.
+    pub(super) fn deploy_canary(&mut self, deploy: &DeployCanary) -> Result<Planned, Refused> {
+        let api = self.deployable(&deploy.api_id)?;
+        let key = [deploy.api_id.clone(), deploy.stage_name.clone()];
+        let Some(Found { document: before, version }) = read::find::<Stage, _>(&self.view, &key) else {
+            let message =
+                format!("stage {} does not exist, and a canary takes a share of its requests", deploy.stage_name);
+            return Err(Refused::invalid("stageName", message, "deploy to the stage without a canary first"));
+        };
+        let deployment = self.new_deployment(&deploy.api_id, deploy.description.clone())?;
+        let settings = deploy.settings.clone().unwrap_or_default();
+        let canary = CanarySettings { deployment_id: deployment.id.clone(), ..settings };
+        let mut stage = leveled(Stage { canary_settings: Some(canary), ..before.clone() });
+        stage_stamped(&mut stage, Some(&before), self.now_ms);
+        checked(&stage)?;
+        let expected = (version != PENDING).then_some(version);
+        self.copied(&api, deployment, canary_as_stage(&stage).as_ref(), Some((&stage, expected)))
+    }
+
+    fn new_deployment(&mut self, api_id: &str, description: Option<String>) -> Result<Deployment, Refused> {
+        let view = &self.view;
+        let deployment = leveled(Deployment {
+            level: 0,
+            id: self.ids.short(|id| read::deployment_exists(view, api_id, id)),
+            api_id: api_id.to_owned(),
+            description,
+            created_date: Some(seconds(self.now_ms)),
+        });
+        checked(&deployment)?;
+        Ok(deployment)
+    }
+
+    /// The deployment of `api` as it is now, compiled as the stage `serving` it will, and the stage that leads to it with the
+    /// version that it is expected to have.
+    fn copied(
+        &self,
+        api: &Found<RestApi>,
+        deployment: Deployment,
+        serving: Option<&Stage>,
+        stage: Option<(&Stage, Option<u64>)>,
+    ) -> Result<Planned, Refused> {
+        let api_id = &api.document.id;
+        let entries = self.tools.compiler.entries_of_api(&self.view, api_id);
+        let mut warnings = self.tools.compile(&self.view, api_id, &entries, serving)?;
+        warnings.extend(self.access_warnings(&entries)?);
+        let version = (api.version != PENDING).then_some(api.version);
+        let row = |(stage, expected)| stage_row(&self.view, stage, self.callees_of(stage, &entries), expected);
+        let stage = stage.map(row).transpose()?;
+        let mut planned = deploy_planned(&self.view, deployment, stage, version)?;
+        let row = planned.rows.first_mut().and_then(|row| row.kind.as_mut());
+        if let Some(row_change::Kind::Deploy(row)) = row {
+            row.models = models_needed(&entries);
+        }
+        Ok(Planned { warnings, ..planned })
+    }
+
+    /// Checks the access settings of a new deployment, and returns the warnings.
+    pub(crate) fn access_warnings(&self, entries: &[Entry]) -> Result<Vec<Diagnostic>, Refused> {
+        let found = check_access(entries, &read::aws_account(&self.view));
+        if found.has_errors() { Err(Refused::faults(found.into_messages())) } else { Ok(found.into_messages()) }
+    }
+
+    /// Points a stage at a deployment that exists: a rollback, after which no canary is left.
+    fn point_back(&mut self, deploy: &Deploy, id: &str, before: Option<Found<Stage>>) -> Result<Planned, Refused> {
+        let key = vec![deploy.api_id.clone(), id.to_owned()];
+        let deployment =
+            read::find::<Deployment, _>(&self.view, &key).ok_or_else(|| missing(Deployment::KIND, &key))?.document;
+        let (stage, expected) = staged(deploy, id, before, self.now_ms)?;
+        let Some(stage) = stage.map(|stage| Stage { canary_settings: None, ..stage }) else {
+            return Err(Refused::invalid("stageName", "expected the stage to point at the deployment, found none", ""));
+        };
+        let entries = self.tools.compiler.entries_of_deployment(&self.view, &deploy.api_id, id);
+        let warnings = self.tools.compile(&self.view, &deploy.api_id, &entries, Some(&stage))?;
+        let rows = vec![put_row(stage_row(&self.view, &stage, self.callees_of(&stage, &[]), expected)?)];
+        Ok(Planned { warnings, ..planned(deployment, rows) })
+    }
+}
+
+/// Refuses a caller who goes by a deployment that the stage serves no more.
+fn expected(deploy: &Deploy, stage: Option<&Stage>) -> Result<(), Refused> {
+    let served = stage.map(|stage| stage.deployment_id.as_str());
+    match deploy.expected_deployment_id.as_deref() {
+        Some(id) if served != Some(id) => {
+            let served = served.map_or_else(|| "does not exist".to_owned(), |served| format!("serves {served}"));
+            let message = format!("stage {} {served}, not deployment {id} any more; look again", deploy.stage_name);
+            Err(Refused::new(Reason::VersionChanged, message))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The stage as it will be; none where the deployment gets no stage.
+fn staged(
+    deploy: &Deploy,
+    deployment_id: &str,
+    before: Option<Found<Stage>>,
+    now_ms: u64,
+) -> Result<(Option<Stage>, Option<u64>), Refused> {
+    if deploy.stage_name.is_empty() {
+        return Ok((None, None));
+    }
+    let expected = match &before {
+        Some(found) if found.version == PENDING => None,
+        Some(found) => Some(found.version),
+        None => Some(0),
+    };
+    let before = before.map(|found| found.document);
+    let mut stage = before.clone().unwrap_or_else(|| Stage {
+        api_id: deploy.api_id.clone(),
+        stage_name: deploy.stage_name.clone(),
+        ..Stage::default()
+    });
+    // AWS, CreateDeployment: they are those of "the Stage resource that is associated with the new deployment", which may be
+    // there already.
+    stage.variables.extend(deploy.variables.clone());
+    deployment_id.clone_into(&mut stage.deployment_id);
+    stage = leveled(stage);
+    stage_stamped(&mut stage, before.as_ref(), now_ms);
+    checked(&stage)?;
+    Ok((Some(stage), expected))
+}
+
+/// The row of a new deployment; the models that it needs are filled in by who compiled it.
+///
+/// # Errors
+/// `Level`.
+pub(crate) fn deploy_planned<T: Tables>(
+    view: &View<T>,
+    deployment: Deployment,
+    stage: Option<raft::PutRow>,
+    expected_api_version: Option<u64>,
+) -> Result<Planned, Refused> {
+    let row = raft::Deploy {
+        api_id: deployment.api_id.clone(),
+        deployment_id: deployment.id.clone(),
+        deployment: encoded(view, &deployment)?,
+        models: Vec::new(),
+        expected_api_version,
+        stage,
+    };
+    let answer = Answer { name: ref_of(&deployment), document: Some(deployment.into_document()) };
+    Ok(Planned { rows: vec![RowChange { kind: Some(row_change::Kind::Deploy(row)) }], answer, warnings: Vec::new() })
+}

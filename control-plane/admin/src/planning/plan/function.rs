@@ -1,0 +1,109 @@
+//! Functions: what integrations of the types AWS and AWS_PROXY call.
+
+use sluice_compile::{Callees, Entry, callees_needed};
+use sluice_model::{
+    check::function::is_name,
+    function::{MASK, has_plain_variables},
+    level,
+};
+use sluice_proto::{
+    model::{Credential, Diagnostic, Function, Stage},
+    raft::Table,
+};
+use sluice_state::Tables;
+
+use super::{Planned, Planner, Tools, checked, level_fits, planned};
+use crate::{
+    document::{read, resource_kind::row_of},
+    error::{Refused, fault},
+    planning::function_variables::VariableReader,
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a function. The row has its variables sealed, the reply has them in plain text.
+    pub(crate) fn put_function(&mut self, mut function: Function, expected: Option<u64>) -> Result<Planned, Refused> {
+        if !function.sealed_variables.is_empty() {
+            let message = "only the cluster sets this field";
+            return Err(Refused::invalid("sealedVariables", message, "put the values in environment.variables"));
+        }
+        self.leveled(&mut function)?;
+        // Before it is looked for: not every text can be a key.
+        if !is_name(&function.function_name) {
+            return Err(Refused::faults(sluice_model::check::function::check(&function).into_messages()));
+        }
+        let (before, expected) = self.present(&function, expected)?;
+        let key = self.tools.secrets.credentials(&self.view)?;
+        let before = before.and_then(|before| key.open_variables(before.document));
+        let mut warnings = unmask(&mut function, before)?;
+        warnings.extend(checked(&function)?);
+        if function.code.is_some() {
+            warnings
+                .extend(self.tools.function_hosts.warning().map(|warning| Diagnostic { at: "code".into(), ..warning }));
+        }
+        let mut refs = Vec::new();
+        if let Some(name) = &function.credential {
+            let found = read::find::<Credential, _>(&self.view, std::slice::from_ref(name)).ok_or_else(|| {
+                let hint = format!("create it: `sluice credential create {name}`, see its --help");
+                Refused::invalid("credential", format!("there is no credential {name:?}"), &hint)
+            })?;
+            refs.push(row_of(&found.document));
+        }
+        let can_seal = level_fits(level::SECOND, &self.view).is_ok();
+        let stored = if can_seal { key.seal_variables(function.clone()) } else { function.clone() };
+        if has_plain_variables(&stored) {
+            let message = "the values are stored in plain text, because some nodes do not support sealed variables";
+            let hint = "upgrade all nodes; the leader then seals the values";
+            warnings.push(warning(fault("variables-not-sealed", "environment.variables", message, hint)));
+        }
+        let rows = vec![self.row(&stored, refs, expected)?];
+        Ok(Planned { warnings, ..planned(function, rows) })
+    }
+
+    /// Returns a stored function with its variables in plain text.
+    pub(crate) fn opened_function(&self, stored: Function) -> Function {
+        VariableReader::unrestricted(&self.tools.secrets, &self.view).function(stored)
+    }
+}
+
+impl Tools {
+    /// Returns a warning for each function that a deployment calls and that some data nodes cannot run.
+    pub(super) fn function_host_warnings(
+        &self,
+        callees: &Callees,
+        entries: &[Entry],
+        stage: Option<&Stage>,
+    ) -> Vec<Diagnostic> {
+        let found = callees.functions.local().next().and_then(|_| self.function_hosts.warning());
+        let Some(found) = found else { return Vec::new() };
+        let called = callees_needed(entries, stage.unwrap_or(&Stage::default()));
+        let local = callees.functions.local().map(|function| &function.document.function_name);
+        let local = local.filter(|name| called.contains(&(Table::Function, (*name).clone())));
+        local.map(|name| Diagnostic { at: format!("functions[{name:?}]"), ..found.clone() }).collect()
+    }
+}
+
+/// Replaces masked values with those of the function `before`, so that applying a viewer's export destroys no secret.
+fn unmask(function: &mut Function, before: Option<Function>) -> Result<Vec<Diagnostic>, Refused> {
+    let mut stored = before.and_then(|before| before.environment).unwrap_or_default().variables;
+    let (mut warnings, mut errors) = (Vec::new(), Vec::new());
+    let variables = function.environment.iter_mut().flat_map(|environment| &mut environment.variables);
+    for (name, value) in variables.filter(|(_, value)| value.as_str() == MASK) {
+        let problem = |message: &str| {
+            let hint = "write the value itself, or export the function as a deployer";
+            fault("masked-value", format!("environment.variables[{name:?}]"), format!("{MASK} {message}"), hint)
+        };
+        match stored.remove(name) {
+            Some(known) if known == MASK => {}
+            Some(known) => {
+                *value = known;
+                warnings.push(warning(problem("is the mask that viewers see; the stored value is unchanged")));
+            }
+            None => errors.push(problem("is the mask that viewers see, and there is no stored value to use")),
+        }
+    }
+    if errors.is_empty() { Ok(warnings) } else { Err(Refused::faults(errors)) }
+}
+
+fn warning(diagnostic: Diagnostic) -> Diagnostic {
+    Diagnostic { severity: "warning".to_owned(), ..diagnostic }
+}

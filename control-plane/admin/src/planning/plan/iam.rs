@@ -1,0 +1,130 @@
+//! Identities: policies, users, roles and access keys. What is named by another cannot be deleted: apply sees to it.
+
+use sluice_model::{Diagnostics, check::iam};
+use sluice_proto::{
+    model::{IamAccessKey, IamPolicy, IamRole, IamUser},
+    raft::{RowRef, Table},
+};
+use sluice_state::Tables;
+
+use super::{Planned, Planner, checked, planned, seconds};
+use crate::{
+    document::{
+        read,
+        resource_kind::{Noun, row},
+    },
+    error::Refused,
+};
+
+/// What ids of access keys, of users and of roles begin with. AWS: "IAM identifiers".
+pub(crate) const ACCESS_KEY: &str = "AKIA";
+const USER: &str = "AIDA";
+const ROLE: &str = "AROA";
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a policy.
+    pub(crate) fn put_iam_policy(&mut self, mut policy: IamPolicy, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.known_by_name(&mut policy)?;
+        let (found, expected) = self.present(&policy, expected)?;
+        policy.create_date = found.map_or(Some(seconds(self.now_ms)), |found| found.document.create_date);
+        let mut warnings = checked(&policy)?;
+        sluice_compile::read_policy(&policy.policy_document)
+            .map_err(|found| Refused::faults(found.into_messages()).under("policyDocument"))?;
+        let mut found = Diagnostics::new();
+        found.absorb(
+            "policyDocument",
+            sluice_compile::check_identity_policy(&policy.policy_document, &read::aws_account(&self.view)),
+        );
+        if found.has_errors() {
+            return Err(Refused::faults(found.into_messages()));
+        }
+        warnings.extend(found.into_messages());
+        let rows = vec![self.row(&policy, Vec::new(), expected)?];
+        Ok(Planned { warnings, ..planned(policy, rows) })
+    }
+
+    /// Creates or replaces a user.
+    pub(crate) fn put_iam_user(&mut self, mut user: IamUser, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.known_by_name(&mut user)?;
+        let (found, expected) = self.present(&user, expected)?;
+        (user.user_id, user.create_date) = match found {
+            Some(found) => (found.document.user_id, found.document.create_date),
+            None => (Some(self.ids.iam(USER, |_| false)), Some(seconds(self.now_ms))),
+        };
+        let warnings = checked(&user)?;
+        let rows = vec![self.row(&user, self.attached(&user.attached_policies)?, expected)?];
+        Ok(Planned { warnings, ..planned(user, rows) })
+    }
+
+    /// Creates or replaces a role.
+    pub(crate) fn put_iam_role(&mut self, mut role: IamRole, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.known_by_name(&mut role)?;
+        let (found, expected) = self.present(&role, expected)?;
+        (role.role_id, role.create_date) = match found {
+            Some(found) => (found.document.role_id, found.document.create_date),
+            None => (Some(self.ids.iam(ROLE, |_| false)), Some(seconds(self.now_ms))),
+        };
+        let warnings = checked(&role)?;
+        let rows = vec![self.row(&role, self.attached(&role.attached_policies)?, expected)?];
+        Ok(Planned { warnings, ..planned(role, rows) })
+    }
+
+    /// Creates an access key, or replaces one. A secret that was made here is shown by the answer, and never again.
+    pub(crate) fn put_iam_access_key(
+        &mut self,
+        mut key: IamAccessKey,
+        expected: Option<u64>,
+    ) -> Result<Planned, Refused> {
+        if key.access_key_id.is_empty() {
+            let view = &self.view;
+            key.access_key_id =
+                self.ids.iam(ACCESS_KEY, |id| read::exists(view, Table::IamAccessKey, &[id.to_owned()]));
+        }
+        self.leveled(&mut key)?;
+        // Before it is looked for: not every text can be a key.
+        if !iam::is_access_key_id(&key.access_key_id) {
+            return Err(Refused::faults(iam::access_key(&key).into_messages()));
+        }
+        let (found, expected) = self.present(&key, expected)?;
+        let before = found.map(|found| found.document);
+        key.create_date = before.as_ref().map_or(Some(seconds(self.now_ms)), |before| before.create_date);
+        let mut made = None;
+        if key.secret_access_key.is_none() {
+            key.secret_access_key = before.and_then(|before| before.secret_access_key).or_else(|| {
+                made = Some(self.tools.secrets.make_value());
+                made.clone()
+            });
+        }
+        let warnings = checked(&key)?;
+        if !read::exists(&self.view, Table::IamUser, std::slice::from_ref(&key.user_name)) {
+            let hint = format!("create it: `sluice iam user create {}`", key.user_name);
+            return Err(Refused::invalid("userName", format!("there is no user {:?}", key.user_name), hint));
+        }
+        let unopened = self.tools.secrets.credentials(&self.view)?.seal_access_key(&mut key);
+        if unopened.has_errors() {
+            return Err(Refused::faults(unopened.into_messages()));
+        }
+        let rows = vec![self.row(&key, vec![row(Table::IamUser, vec![key.user_name.clone()])], expected)?];
+        let secret_access_key = made.or_else(|| key.secret_access_key.clone());
+        Ok(Planned { warnings, ..planned(IamAccessKey { secret_access_key, ..key }, rows) })
+    }
+
+    /// Refuses a name that is none before it is looked for: not every text can be a key.
+    fn known_by_name<N: Noun>(&self, document: &mut N) -> Result<(), Refused> {
+        self.leveled(document)?;
+        if iam::is_name(document.name()) { Ok(()) } else { checked(document).map(drop) }
+    }
+
+    /// The rows of policies that are attached.
+    fn attached(&self, policies: &[String]) -> Result<Vec<RowRef>, Refused> {
+        let policies = policies.iter().enumerate().map(|(place, name)| {
+            let key = vec![name.clone()];
+            if read::exists(&self.view, Table::IamPolicy, &key) {
+                return Ok(row(Table::IamPolicy, key));
+            }
+            let hint = format!("create it: `sluice iam policy create {name} --file FILE`");
+            Err(Refused::invalid(format!("attachedPolicies[{place}]"), format!("there is no policy {name:?}"), hint))
+        });
+        policies.collect()
+    }
+}

@@ -1,0 +1,116 @@
+//! Usage plans: which stages, how fast.
+
+use std::collections::BTreeSet;
+
+use sluice_proto::{
+    model::{ApiStage, Diagnostic, Stage, UsagePlan},
+    raft::{RowRef, Table},
+};
+use sluice_state::Tables;
+
+use super::{Planned, Planner, check_id, checked, newly_closed, planned, usage_plan_key::shared_stage};
+use crate::{
+    document::{read, resource_kind::row},
+    error::{Refused, fault},
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a usage plan.
+    pub(crate) fn put_usage_plan(&mut self, mut plan: UsagePlan, expected: Option<u64>) -> Result<Planned, Refused> {
+        if plan.id.is_empty() {
+            let view = &self.view;
+            plan.id = self.ids.short(|id| read::exists(view, Table::Plan, &[id.to_owned()]));
+        }
+        check_id(&plan.id, "id")?;
+        self.leveled(&mut plan)?;
+        let (found, expected) = self.present(&plan, expected)?;
+        let mut warnings = checked(&plan)?;
+        for (index, stage) in plan.api_stages.iter().enumerate() {
+            self.stage_exists(stage).map_err(|refused| refused.under(&format!("apiStages[{index}]")))?;
+        }
+        let before = found.as_ref().map(|found| &found.document);
+        warnings.extend(newly_closed(&plan, before));
+        for (index, stage) in plan.api_stages.iter().enumerate() {
+            let known = before.and_then(|before| before.api_stages.iter().find(|old| same(old, stage)));
+            if known != Some(stage) {
+                warnings.extend(self.without_effect(stage, known, &format!("apiStages[{index}]")));
+            }
+        }
+        if let Some(found) = found {
+            self.keys_stay_single(&plan, &found.document)?;
+        }
+        let rows = vec![self.row(&plan, plan_refs(&plan), expected)?];
+        Ok(Planned { warnings, ..planned(plan, rows) })
+    }
+
+    fn stage_exists(&self, stage: &ApiStage) -> Result<(), Refused> {
+        if read::exists(&self.view, Table::Stage, &[stage.api_id.clone(), stage.stage.clone()]) {
+            return Ok(());
+        }
+        let message = format!("stage {} of api {} does not exist", stage.stage, stage.api_id);
+        Err(Refused::invalid("stage", message, "deploy the api to it first"))
+    }
+
+    /// Warns of a stage that the plan gains, or gives other limits, where they throttle nothing: those of methods which its
+    /// deployment does not have, and all when no method needs a key.
+    fn without_effect(&self, stage: &ApiStage, before: Option<&ApiStage>, at: &str) -> Vec<Diagnostic> {
+        let key = [stage.api_id.clone(), stage.stage.clone()];
+        let Some(deployed) = read::find::<Stage, _>(&self.view, &key) else { return Vec::new() };
+        let served = self.served(&deployed.document);
+        let is_gained = |place: &&String| before.is_none_or(|before| !before.throttle.contains_key(*place));
+        let unserved = stage.throttle.keys().filter(is_gained).filter_map(|place| {
+            let warning = served.missing(place, &stage.stage, "limit throttles nothing")?;
+            Some(Diagnostic { at: format!("{at}.throttle[\"{place}\"]"), ..warning })
+        });
+        let mut warnings: Vec<_> = unserved.collect();
+        let keyless = |at: &str, message: String| {
+            let hint = "set apiKeyRequired of its methods (`sluice route set`), and deploy the api";
+            Diagnostic { severity: "warning".to_owned(), ..fault("no-key-needed", at, message, hint) }
+        };
+        if !served.needs_keys() {
+            let message = format!("no method of stage {} needs an API key: the plan limits nothing there", stage.stage);
+            warnings.push(keyless(at, message));
+            return warnings;
+        }
+        let open = stage.throttle.keys().filter(is_gained).filter(|place| served.is_open(place));
+        warnings.extend(open.map(|place| {
+            let message = format!("{place} of stage {} needs no API key: this limit throttles nothing", stage.stage);
+            keyless(&format!("{at}.throttle[\"{place}\"]"), message)
+        }));
+        warnings
+    }
+
+    /// A key may be in one plan per API stage: stages that the plan gains must not meet in another plan of its keys.
+    fn keys_stay_single(&self, plan: &UsagePlan, before: &UsagePlan) -> Result<(), Refused> {
+        let gained = plan.api_stages.iter().filter(|stage| !before.api_stages.iter().any(|old| same(old, stage)));
+        let mut others = BTreeSet::new();
+        for stage in gained {
+            others.extend(read::plans_of_stage(&self.view, &stage.api_id, &stage.stage));
+        }
+        others.remove(&plan.id);
+        if others.is_empty() {
+            return Ok(());
+        }
+        for key in read::keys_of_plan(&self.view, &plan.id) {
+            for other in read::plans_of_key(&self.view, &key).into_iter().filter(|other| others.contains(other)) {
+                if let Some(other) = read::find::<UsagePlan, _>(&self.view, &[other])
+                    && let Some(refused) = shared_stage(&key, plan, &other.document)
+                {
+                    return Err(refused);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether two entries name the same stage.
+pub(super) fn same(left: &ApiStage, right: &ApiStage) -> bool {
+    left.api_id == right.api_id && left.stage == right.stage
+}
+
+/// The rows that a plan holds on to: its stages.
+pub(super) fn plan_refs(plan: &UsagePlan) -> Vec<RowRef> {
+    let stages: BTreeSet<_> = plan.api_stages.iter().map(|stage| (&stage.api_id, &stage.stage)).collect();
+    stages.into_iter().map(|(api, stage)| row(Table::Stage, vec![api.clone(), stage.clone()])).collect()
+}

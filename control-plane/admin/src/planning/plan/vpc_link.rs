@@ -1,0 +1,23 @@
+//! VPC links: named pools of private backends.
+
+use sluice_proto::{model::VpcLink, raft::Table};
+use sluice_state::Tables;
+
+use super::{Planned, Planner, check_id, checked, planned};
+use crate::{document::read, error::Refused};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a VPC link. Its author may choose the id: that of AWS, which an exported API names.
+    pub(crate) fn put_vpc_link(&mut self, mut link: VpcLink, expected: Option<u64>) -> Result<Planned, Refused> {
+        if link.id.is_empty() {
+            let view = &self.view;
+            link.id = self.ids.short(|id| read::exists(view, Table::VpcLink, &[id.to_owned()]));
+        }
+        check_id(&link.id, "id")?;
+        self.leveled(&mut link)?;
+        let (_, expected) = self.present(&link, expected)?;
+        let warnings = checked(&link)?;
+        let rows = vec![self.row(&link, Vec::new(), expected)?];
+        Ok(Planned { warnings, ..planned(link, rows) })
+    }
+}

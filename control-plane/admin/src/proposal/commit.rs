@@ -1,0 +1,299 @@
+//! Plans a request on a view, uploads its content and proposes it; plans again after losing a race.
+//!
+//! A request is applied once: a retry returns the recorded outcome, and each new attempt uses an ID derived from the
+//! request's, so a replay follows the same path. Errors and no-ops are decided on a state at least as recent as the call.
+//! A node that may not be the leader checks the caller's credential again immediately before it proposes.
+
+use futures_util::{StreamExt as _, stream};
+use prost::Message as _;
+use sluice_model::limits;
+use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, outcome};
+use sluice_state::View;
+
+use crate::{
+    access::call::Call,
+    document::ids::derived_id,
+    error::{Reason, Refused},
+    node::{blocking::run_blocking, clock::now_ms, replica::Replica},
+    proposal::{
+        propose::{self, Committed},
+        uploads::{Uploads, upload_commands},
+        view::{barrier, fresh_view},
+    },
+};
+
+/// Times that one request is planned and proposed. Of the writers that meet on one API one wins each time: as many as
+/// there may be at once.
+const ATTEMPTS_MAX: u32 = 128;
+/// Uploads under way at once.
+const UPLOADS_MAX: usize = 4;
+
+/// What a plan wants done.
+#[derive(Debug)]
+pub(crate) struct Intent<P> {
+    pub(crate) uploads: Uploads,
+    /// One change; nothing is proposed when there are none.
+    pub(crate) rows: Vec<RowChange>,
+    /// What the caller is told when it is done.
+    pub(crate) told: P,
+}
+
+/// What became of a request.
+#[derive(Debug)]
+pub(crate) enum Done<P> {
+    /// The plan is in force.
+    Committed(P, Committed),
+    /// An earlier execution of the same request is.
+    Replayed(Committed),
+    /// There was nothing to do.
+    Nothing(P),
+}
+
+/// How a request is carried out.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct How {
+    pub(crate) place: Place,
+    pub(crate) weight: Weight,
+    pub(crate) on_race: OnRace,
+}
+
+/// Where it is proposed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    /// At this node, which leads.
+    Here,
+    /// At whichever node leads.
+    Anywhere,
+}
+
+/// How long planning takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Weight {
+    /// A few reads: on the spot.
+    Light,
+    /// It reads or compiles an API: on a blocking thread.
+    Heavy,
+}
+
+/// What a lost race means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnRace {
+    /// Plan again: the caller did not say which version it expects.
+    Again,
+    /// Refuse: the caller did.
+    Refuse,
+}
+
+/// Carries out the request `request` by `plan`, which is given a view, the stamp and the number of the attempt.
+/// `uploaded` hears how many of the uploads are done.
+///
+/// # Errors
+/// What the plan or apply refuses, or that no outcome came before the deadline.
+pub(crate) async fn commit<R, P, F>(
+    replica: &R,
+    call: &Call,
+    request: RequestId,
+    how: How,
+    plan: F,
+    uploaded: &(dyn Fn(usize, usize) + Send + Sync),
+) -> Result<Done<P>, Refused>
+where
+    R: Replica,
+    P: Send + 'static,
+    F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<P>, Refused> + Clone + Send + 'static,
+{
+    let mut last = Refused::new(Reason::VersionChanged, "others kept changing the same rows; try again");
+    let mut fresh = false;
+    let mut attempt = 0;
+    while attempt < ATTEMPTS_MAX {
+        if how.place == Place::Anywhere && !fresh {
+            fresh_view(replica, call, false).await?;
+            fresh = true;
+        }
+        let request = RequestId { id: attempt_id(&request.id, attempt).into(), hash: request.hash.clone() };
+        match known(&replica.view(), &call.actor, &request)? {
+            Some(Ok(committed)) => return Ok(Done::Replayed(committed)),
+            Some(Err(refused)) if again(&refused, how, attempt) => {
+                last = refused;
+                attempt += 1;
+                continue;
+            }
+            Some(Err(refused)) => return Err(refused),
+            None => {}
+        }
+        let (intent, stamp) = match planned(replica, call, &request, how, plan.clone(), attempt).await {
+            Ok(planned) => planned,
+            // Judged on a view that may be old, of which this very request may be a part by now.
+            Err(_) if !fresh => {
+                barrier(replica, call.deadline).await?;
+                fresh = true;
+                continue;
+            }
+            Err(refused) => return Err(refused),
+        };
+        if intent.rows.is_empty() {
+            if fresh {
+                return Ok(Done::Nothing(intent.told));
+            }
+            // A claim about what is there, made on a view that may lack what was acknowledged before the call.
+            barrier(replica, call.deadline).await?;
+            fresh = true;
+            continue;
+        }
+        if !intent.uploads.is_empty() {
+            upload(replica, intent.uploads, &stamp, how.place, call, uploaded).await?;
+            if how.place == Place::Anywhere {
+                // That may have taken long.
+                fresh_view(replica, call, false).await?;
+            }
+        }
+        match propose_change(replica, stamp, intent.rows, how.place, call).await {
+            Ok(committed) if committed.replayed => return Ok(Done::Replayed(committed)),
+            Ok(committed) => return Ok(Done::Committed(intent.told, committed)),
+            Err(refused) if again(&refused, how, attempt) => {
+                last = refused;
+                attempt += 1;
+                fresh = false;
+            }
+            Err(refused) => return Err(refused),
+        }
+    }
+    Err(last)
+}
+
+/// Plans on the state as this node has it now.
+async fn planned<R, P, F>(
+    replica: &R,
+    call: &Call,
+    request: &RequestId,
+    how: How,
+    plan: F,
+    attempt: u32,
+) -> Result<(Intent<P>, Stamp), Refused>
+where
+    R: Replica,
+    P: Send + 'static,
+    F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<P>, Refused> + Send + 'static,
+{
+    let view = replica.view();
+    let time_ms = now_ms(view.stamp());
+    let stamp = call.stamp(time_ms, Some(request.clone()));
+    let intent = match how.weight {
+        Weight::Light => plan(view, &stamp, attempt)?,
+        Weight::Heavy => {
+            let stamp = stamp.clone();
+            run_blocking(move || plan(view, &stamp, attempt)).await??
+        }
+    };
+    Ok((intent, stamp))
+}
+
+/// Sends uploads ahead of a change, contents before the parts that name them.
+pub(crate) async fn upload<R: Replica>(
+    replica: &R,
+    uploads: Uploads,
+    stamp: &Stamp,
+    place: Place,
+    call: &Call,
+    uploaded: &(dyn Fn(usize, usize) + Send + Sync),
+) -> Result<(), Refused> {
+    let contents = upload_commands(Uploads { parts: Vec::new(), ..uploads.clone() }, stamp);
+    let parts = upload_commands(Uploads { contents: Vec::new(), ..uploads }, stamp);
+    let total = contents.len() + parts.len();
+    let mut done = 0;
+    for commands in [contents, parts] {
+        let sent = commands.into_iter().map(|command| propose_at(replica, command, place, call));
+        let mut sent = stream::iter(sent).buffer_unordered(UPLOADS_MAX);
+        while let Some(outcome) = sent.next().await {
+            outcome?;
+            done += 1;
+            uploaded(done, total);
+        }
+    }
+    Ok(())
+}
+
+async fn propose_change<R: Replica>(
+    replica: &R,
+    stamp: Stamp,
+    rows: Vec<RowChange>,
+    place: Place,
+    call: &Call,
+) -> Result<Committed, Refused> {
+    let command = propose::change(stamp, rows);
+    let bytes = command.encoded_len();
+    if bytes > limits::ENTRY_BYTES_MAX {
+        let message = format!("the change has {bytes} bytes, at most {} fit in one", limits::ENTRY_BYTES_MAX);
+        return Err(Refused::new(Reason::Capacity, format!("{message}; make it in several")));
+    }
+    propose_at(replica, command, place, call).await
+}
+
+async fn propose_at<R: Replica>(
+    replica: &R,
+    command: sluice_proto::raft::Command,
+    place: Place,
+    call: &Call,
+) -> Result<Committed, Refused> {
+    match place {
+        Place::Here => propose::here(replica, command, call.deadline).await,
+        Place::Anywhere => propose::anywhere_of(replica, command, call).await,
+    }
+}
+
+/// The outcome of an earlier execution, if it is known.
+fn known<T: sluice_state::Tables>(
+    view: &View<T>,
+    actor: &str,
+    request: &RequestId,
+) -> Result<Option<Result<Committed, Refused>>, Refused> {
+    let id: [u8; 16] = match request.id.as_ref().try_into() {
+        Ok(id) => id,
+        Err(_) => return Ok(None),
+    };
+    let Some(row) = view.request(actor, &id) else { return Ok(None) };
+    if row.hash != request.hash {
+        let message = "this request id is another change's, whose outcome stands; see what is there now, and make this one without the id";
+        return Err(Refused::new(Reason::RequestReused, message));
+    }
+    Ok(match row.outcome {
+        Some(Outcome { kind: Some(outcome::Kind::Done(done)) }) => {
+            Some(Ok(Committed { number: done.number, version: done.version, replayed: true }))
+        }
+        Some(Outcome { kind: Some(outcome::Kind::Rejected(rejected)) }) => Some(Err(rejected.into())),
+        Some(Outcome { kind: None }) | None => None,
+    })
+}
+
+/// Whether a refusal of apply means that the plan was made on a state that has changed since.
+fn again(refused: &Refused, how: How, attempt: u32) -> bool {
+    match (how.on_race, refused.reason) {
+        (OnRace::Refuse, _) => false,
+        (OnRace::Again, Reason::VersionChanged) => true,
+        // What the plan saw has gone, an upload was trimmed, or what it did not see is there: once more; the plan then says
+        // what is wrong.
+        (OnRace::Again, Reason::NotFound | Reason::Conflict) => attempt == 0,
+        (OnRace::Again, _) => false,
+    }
+}
+
+/// The request id of the `attempt`th try: the caller's, then ids of the same time made from it.
+fn attempt_id(id: &[u8], attempt: u32) -> Vec<u8> {
+    if attempt == 0 {
+        return id.to_vec();
+    }
+    derived_id(id, b"attempt", u64::from(attempt))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::call::new_request_id;
+
+    #[test]
+    fn the_first_try_has_the_id_of_the_request_and_the_next_another() {
+        let id = new_request_id();
+        assert_eq!(attempt_id(&id, 0), id);
+        assert_ne!(attempt_id(&id, 1), id);
+    }
+}

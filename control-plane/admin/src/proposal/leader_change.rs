@@ -1,0 +1,41 @@
+//! Abandons a request to a leader that has been replaced.
+//!
+//! A caller does not wait for a hung or partitioned leader once another is elected. Retrying is safe because every write
+//! carries a request ID.
+
+use std::time::Duration;
+
+use tonic::Status;
+
+use crate::node::replica::{Leader, Replica};
+
+/// How often a call under way looks who leads: often beside an election, seldom beside what a look costs.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// Returns the answer of `leader`, or `Unavailable` as soon as this node knows of another leader.
+///
+/// A node that knows of none waits on: the answer may still come.
+pub(crate) async fn unless_replaced<R: Replica, T>(
+    replica: &R,
+    leader: u64,
+    answer: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    tokio::select! {
+        // An answer that is there counts, whoever leads by now.
+        biased;
+        answer = answer => answer,
+        // Dropping the call is right: whether it was carried out is what asking again with its request id tells.
+        () = replaced(replica, leader) => Err(Status::unavailable(format!("node {leader} leads no more"))),
+    }
+}
+
+async fn replaced<R: Replica>(replica: &R, leader: u64) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        match replica.leader() {
+            Leader::Other(now) if now == leader => {}
+            Leader::Unknown => {}
+            Leader::Other(_) | Leader::This => return,
+        }
+    }
+}

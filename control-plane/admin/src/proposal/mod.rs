@@ -1,0 +1,11 @@
+//! Proposes commands to the Raft log and waits for their outcome, with retries and idempotency.
+
+pub(crate) mod apply_lock;
+pub(crate) mod commit;
+pub(crate) mod leader_change;
+pub(crate) mod level;
+pub(crate) mod propose;
+pub(crate) mod summary;
+pub(crate) mod timeout;
+pub(crate) mod uploads;
+pub(crate) mod view;

@@ -1,0 +1,265 @@
+//! Stamps commands, proposes them locally or through the leader, and converts the outcome.
+//!
+//! A command with a request ID is applied once, however often it is proposed. Waiting ends at the caller's deadline, or
+//! earlier if no leader commits anything. A command that may have been committed is never reported as failed.
+
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::{Duration, Instant},
+};
+
+use sluice_proto::raft::{Command, Outcome, ProposeRequest, Stamp, command, outcome};
+use sluice_raft::{ProposeFailure, ReadFailure};
+use tonic::Code;
+
+use crate::{
+    access::call::{Call, leave_by},
+    error::{Reason, Refused, is_of},
+    node::{
+        clock::now_ms,
+        replica::{Applied, Leader, Replica},
+    },
+    proposal::{
+        leader_change::unless_replaced,
+        level::above,
+        summary::summarized,
+        timeout::{LEADER_WITHIN, nothing_happens},
+        view::fresh_view,
+    },
+};
+
+const PAUSE_FIRST: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// A command that was applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Committed {
+    /// The number after it.
+    pub(crate) number: u64,
+    /// The version of every row it wrote.
+    pub(crate) version: u64,
+    /// Whether an earlier proposal with the same request id was applied instead.
+    pub(crate) replayed: bool,
+}
+
+/// Proposes at this node.
+///
+/// # Errors
+/// What apply refused; `NotLeader` when another node leads; `OutcomeUnknown` at the deadline.
+pub(crate) async fn here<R: Replica>(replica: &R, command: Command, deadline: Instant) -> Result<Committed, Refused> {
+    let command = summarized(command);
+    match replica.propose(command, leave_by(deadline)).await {
+        Ok(applied) => committed(applied),
+        Err(failure) => Err(refusal(replica, &failure)),
+    }
+}
+
+/// Proposes at this node or, if another leads, there; until a leader has answered, none was heard of for
+/// [`LEADER_WITHIN`], or the deadline is over.
+///
+/// # Errors
+/// As [`here`], but never `NotLeader`.
+pub(crate) async fn anywhere<R: Replica>(
+    replica: &R,
+    command: Command,
+    deadline: Instant,
+) -> Result<Committed, Refused> {
+    anywhere_while(replica, command, deadline, None).await
+}
+
+/// As [`anywhere`], as long as the caller is known: looked up again before each try but the first.
+///
+/// # Errors
+/// As [`anywhere`]; `Denied` when the caller was deleted before any leader was asked.
+pub(crate) async fn anywhere_of<R: Replica>(replica: &R, command: Command, call: &Call) -> Result<Committed, Refused> {
+    anywhere_while(replica, command, call.deadline, Some(call)).await
+}
+
+async fn anywhere_while<R: Replica>(
+    replica: &R,
+    command: Command,
+    deadline: Instant,
+    known: Option<&Call>,
+) -> Result<Committed, Refused> {
+    let (command, asked) = (summarized(command), AtomicBool::new(false));
+    tokio::select! {
+        // An outcome that is there counts.
+        biased;
+        outcome = until_answered(replica, &command, deadline, known, &asked) => outcome,
+        // Dropping the proposal is right: asking again with its request id tells what became of it.
+        () = nothing_happens(replica) => Err(unanswered(replica, asked.load(Ordering::Relaxed))),
+    }
+}
+
+/// Why a proposal is waited for no more, of which a leader was `asked` or not.
+fn unanswered<R: Replica>(replica: &R, asked: bool) -> Refused {
+    if !asked {
+        let leader = replica.standing().leader;
+        return Refused::new(Reason::Unavailable, ReadFailure::Timeout { leader }.to_string());
+    }
+    outcome_unknown(&format!("no leader has confirmed itself for {} s", LEADER_WITHIN.as_secs()))
+}
+
+/// For who has waited for a leader until the deadline, of which one was `asked` or not.
+pub(crate) fn no_answer(asked: bool) -> Refused {
+    let why = "no leader answered before the deadline";
+    match asked {
+        true => outcome_unknown(why),
+        false => Refused::new(Reason::Unavailable, format!("{why}; is a majority of the control nodes running?")),
+    }
+}
+
+/// For who waits no more, because of `why`, for the outcome of what a leader was asked for.
+pub(crate) fn outcome_unknown(why: &str) -> Refused {
+    let hint = "the change may have been made: ask again with the same request id";
+    Refused::new(Reason::OutcomeUnknown, format!("{why}; {hint}"))
+}
+
+async fn until_answered<R: Replica>(
+    replica: &R,
+    command: &Command,
+    deadline: Instant,
+    known: Option<&Call>,
+    asked: &AtomicBool,
+) -> Result<Committed, Refused> {
+    let leave = leave_by(deadline);
+    let mut pause = PAUSE_FIRST;
+    loop {
+        let (leader, asked_before) = (replica.leader(), asked.load(Ordering::Relaxed));
+        // Until there is an answer, as who waits no more has to know.
+        asked.store(asked_before || leader != Leader::Unknown, Ordering::Relaxed);
+        let tried = match leader {
+            Leader::This => match replica.propose(command.clone(), leave).await {
+                Ok(applied) => Tried::Applied(applied),
+                Err(ProposeFailure::NotLeader { .. }) => Tried::Elsewhere,
+                Err(failure) => Tried::Refused(refusal(replica, &failure)),
+            },
+            Leader::Other(leader) => at(replica, leader, command, leave).await,
+            Leader::Unknown => Tried::Elsewhere,
+        };
+        match tried {
+            Tried::Applied(applied) => return committed(applied),
+            Tried::Refused(refused) => return Err(without_outcome(refused, asked_before)),
+            Tried::Elsewhere => asked.store(asked_before, Ordering::Relaxed),
+            Tried::Lost => {}
+        }
+        if Instant::now() + pause >= leave {
+            return Err(no_answer(asked.load(Ordering::Relaxed)));
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+        if let Some(call) = known {
+            let view = fresh_view(replica, call, false).await;
+            view.map_err(|refused| without_outcome(refused, asked.load(Ordering::Relaxed)))?;
+        }
+    }
+}
+
+/// What became of one try.
+enum Tried {
+    Applied(Applied),
+    /// It is not to be tried again.
+    Refused(Refused),
+    /// Nothing was proposed: another leads, or none.
+    Elsewhere,
+    /// The answer was lost, of what may have been proposed.
+    Lost,
+}
+
+/// What the caller is told when a proposal ends as `refused`, of which a leader was `asked` before or not: what may have been
+/// done is not said to have failed.
+fn without_outcome(refused: Refused, asked: bool) -> Refused {
+    if asked && refused.reason != Reason::OutcomeUnknown { outcome_unknown(&refused.message) } else { refused }
+}
+
+/// Proposes at `leader`.
+async fn at<R: Replica>(replica: &R, leader: u64, command: &Command, deadline: Instant) -> Tried {
+    let left = deadline.saturating_duration_since(Instant::now());
+    let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+    let request = ProposeRequest { command: Some(command.clone()), timeout_ms };
+    let status = match unless_replaced(replica, leader, replica.propose_at(leader, request, deadline)).await {
+        Ok(reply) if reply.not_leader => return Tried::Elsewhere,
+        Ok(reply) => {
+            let outcome = reply.outcome.unwrap_or_default();
+            return Tried::Applied(Applied { outcome, log_index: reply.log_index });
+        }
+        Err(status) => status,
+    };
+    let reason = match status.code() {
+        Code::Unavailable | Code::Cancelled | Code::Unknown => return Tried::Lost,
+        Code::DeadlineExceeded => return Tried::Refused(refusal(replica, &ProposeFailure::Timeout)),
+        _ if is_of(&status, Reason::DiskFull) => Reason::DiskFull,
+        _ if is_of(&status, Reason::Level) => Reason::Level,
+        Code::ResourceExhausted => Reason::Capacity,
+        _ => Reason::Unavailable,
+    };
+    Tried::Refused(Refused::new(reason, status.message()))
+}
+
+fn committed(applied: Applied) -> Result<Committed, Refused> {
+    let Applied { outcome: Outcome { kind }, log_index } = applied;
+    match kind {
+        Some(outcome::Kind::Done(done)) => {
+            let replayed = done.version != log_index;
+            Ok(Committed { number: done.number, version: done.version, replayed })
+        }
+        Some(outcome::Kind::Rejected(rejected)) => Err(rejected.into()),
+        None => Err(Refused::new(Reason::Unavailable, "the leader is of a release whose outcome is not understood")),
+    }
+}
+
+pub(crate) fn refusal<R: Replica>(replica: &R, failure: &ProposeFailure) -> Refused {
+    match failure {
+        ProposeFailure::NotLeader { .. } => Refused::new(Reason::NotLeader, failure.to_string()),
+        ProposeFailure::Timeout => outcome_unknown("no outcome before the deadline"),
+        ProposeFailure::TooLarge { .. } => Refused::new(Reason::Capacity, failure.to_string()),
+        ProposeFailure::Level { needed, level } => above("command", *needed, *level, &replica.view()),
+        ProposeFailure::DiskFull { .. } => Refused::new(Reason::DiskFull, failure.to_string()),
+        // It may have been in the log by then.
+        ProposeFailure::Stopped => outcome_unknown(&failure.to_string()),
+    }
+}
+
+/// The command with the time of its stamp set to now.
+pub(crate) fn stamped(mut command: Command, previous: u64) -> Command {
+    if let Some(stamp) = stamp_of(&mut command) {
+        stamp.time_ms = now_ms(previous);
+    }
+    command
+}
+
+/// The stamp that a command carries.
+pub(crate) fn stamp_of(command: &mut Command) -> Option<&mut Stamp> {
+    use command::Kind;
+    match command.kind.as_mut()? {
+        Kind::Change(command) => command.stamp.as_mut(),
+        Kind::UploadContent(command) => command.stamp.as_mut(),
+        Kind::RaiseLevel(command) => command.stamp.as_mut(),
+        Kind::Trim(command) => command.stamp.as_mut(),
+        Kind::FoundCluster(command) => command.stamp.as_mut(),
+        Kind::PutNode(command) => command.stamp.as_mut(),
+        Kind::PutJoinToken(command) => command.stamp.as_mut(),
+        Kind::DeleteJoinToken(command) => command.stamp.as_mut(),
+        Kind::UseJoinToken(command) => command.stamp.as_mut(),
+        Kind::RenewCertificate(command) => command.stamp.as_mut(),
+        Kind::RotateKey(command) => command.stamp.as_mut(),
+        Kind::Reseal(command) => command.stamp.as_mut(),
+        Kind::CreateOperator(command) => command.stamp.as_mut(),
+        Kind::ChangeOperator(command) => command.stamp.as_mut(),
+        Kind::DeleteOperator(command) => command.stamp.as_mut(),
+        Kind::RecordCalls(command) => command.stamp.as_mut(),
+        Kind::StageRestore(command) => command.stamp.as_mut(),
+        Kind::Restore(command) => command.stamp.as_mut(),
+        Kind::DropRestore(command) => command.stamp.as_mut(),
+        Kind::RemoveNode(command) => command.stamp.as_mut(),
+        Kind::HoldNode(command) => command.stamp.as_mut(),
+        Kind::Probe(command) => command.stamp.as_mut(),
+        Kind::SettleUsage(command) => command.stamp.as_mut(),
+        Kind::GrantUsage(command) => command.stamp.as_mut(),
+    }
+}
+
+/// Turns a change of rows into a command.
+pub(crate) fn change(stamp: Stamp, rows: Vec<sluice_proto::raft::RowChange>) -> Command {
+    Command { kind: Some(command::Kind::Change(sluice_proto::raft::Change { stamp: Some(stamp), rows })) }
+}

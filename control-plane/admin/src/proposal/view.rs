@@ -1,0 +1,37 @@
+//! Linearizable reads: a view of the state that includes everything committed before the call.
+
+use std::time::Instant;
+
+use sluice_state::View;
+
+use crate::{
+    access::{
+        call::{Call, leave_by},
+        operators::still_known,
+    },
+    error::{Reason, Refused},
+    node::replica::Replica,
+    proposal::timeout::LEADER_WITHIN,
+};
+
+/// The state to read: everything committed before the call, or what this node has where the caller takes it stale.
+///
+/// # Errors
+/// `Unavailable` when no leader confirms itself before the deadline; `Denied` when the caller was deleted meanwhile.
+pub(crate) async fn fresh_view<R: Replica>(replica: &R, call: &Call, stale: bool) -> Result<View<R::Tables>, Refused> {
+    if stale {
+        return Ok(replica.view());
+    }
+    barrier(replica, call.deadline).await?;
+    let view = replica.view();
+    still_known(&view, call)?;
+    Ok(view)
+}
+
+/// Waits until this node's view holds everything that was committed before: long enough for an election, not for as long as
+/// a call that streams may take.
+pub(crate) async fn barrier<R: Replica>(replica: &R, deadline: Instant) -> Result<(), Refused> {
+    let until = deadline.min(Instant::now() + LEADER_WITHIN);
+    let waited = replica.read_barrier(leave_by(until)).await;
+    waited.map_err(|failure| Refused::new(Reason::Unavailable, failure.to_string()))
+}

@@ -1,0 +1,143 @@
+//! The service `Alarms`: what alarms are, and were.
+//!
+//! Absent: judging them, and telling others (`sluice-alarm`).
+
+use sluice_proto::{
+    admin::{
+        AlarmActionLine, AlarmHistoryLine, AlarmLine, DescribeAlarmHistoryReply, DescribeAlarmHistoryRequest,
+        DescribeAlarmsReply, DescribeAlarmsRequest,
+    },
+    model::{Alarm, Kind},
+    raft::{AlarmState, AlarmTransition, Table},
+};
+use sluice_rpc::admin::alarms_server;
+use sluice_state::{Tables, View};
+use tonic::{Request, Response, Status};
+
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::replica::Replica,
+    planning::plan::described,
+    proposal::view::fresh_view,
+    services::{admin::Admin, pagination::PageToken},
+};
+
+/// What the node that leads knows of alarms beside the replicated state. Another node adds nothing.
+pub trait AlarmProgress: Send + Sync + 'static {
+    /// Adds how far an alarm is judged, and what it waits for.
+    fn complete(&self, line: &mut AlarmLine);
+
+    /// Adds to a transition of `alarm` why webhooks were not taken, and when they are sent again.
+    fn complete_transition(&self, alarm: &str, line: &mut AlarmHistoryLine);
+}
+
+#[tonic::async_trait]
+impl<R: Replica> alarms_server::Alarms for Admin<R> {
+    async fn describe(&self, request: Request<DescribeAlarmsRequest>) -> Result<Response<DescribeAlarmsReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let size = read::page_size(message.page_size)?;
+        let after = PageToken::parse(message.page_token.as_deref())?;
+        let view = fresh_view(&self.replica, &call, message.stale).await?;
+        let mut reply = match message.alarm_name {
+            Some(name) => DescribeAlarmsReply { items: vec![known(&view, &name)?], ..DescribeAlarmsReply::default() },
+            None => alarms(&view, after, size),
+        };
+        reply.items.iter_mut().for_each(|line| self.alarm_progress.complete(line));
+        Ok(self.answer(message.stale, view.number(), reply))
+    }
+
+    async fn describe_history(
+        &self,
+        request: Request<DescribeAlarmHistoryRequest>,
+    ) -> Result<Response<DescribeAlarmHistoryReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let size = read::page_size(message.page_size)?;
+        let before = PageToken::parse(message.page_token.as_deref())?;
+        let view = fresh_view(&self.replica, &call, message.stale).await?;
+        known(&view, &message.alarm_name)?;
+        let mut reply = history(&view, &message.alarm_name, before, size);
+        let complete = |line| self.alarm_progress.complete_transition(&message.alarm_name, line);
+        reply.items.iter_mut().for_each(complete);
+        Ok(self.answer(message.stale, view.number(), reply))
+    }
+}
+
+fn known<T: Tables>(view: &View<T>, name: &str) -> Result<AlarmLine, Refused> {
+    let key = [name.to_owned()];
+    let found = if name.contains('/') { None } else { read::find::<Alarm, _>(view, &key) };
+    let found = found.ok_or_else(|| Refused::not_found(format!("{} does not exist", described(Kind::Alarm, &key))))?;
+    Ok(line(view, found.document))
+}
+
+fn alarms<T: Tables>(view: &View<T>, after: Option<PageToken>, size: usize) -> DescribeAlarmsReply {
+    let page = view.list::<&str>(Table::Alarm, &[], after.as_ref().map(|token| token.0.as_slice()), size);
+    let last = page.items.last().filter(|_| page.more).map(|(key, _)| key.clone());
+    let decoded = page.items.iter().filter_map(|(_, stored)| read::decode::<Alarm>(Table::Alarm, &stored.bytes));
+    DescribeAlarmsReply {
+        items: decoded.map(|alarm| line(view, alarm)).collect(),
+        next_page_token: last.map(|key| PageToken(key).to_text()).unwrap_or_default(),
+    }
+}
+
+fn line<T: Tables>(view: &View<T>, alarm: Alarm) -> AlarmLine {
+    let stored = view.get(Table::AlarmState, &[&alarm.alarm_name]);
+    let state = stored.and_then(|stored| read::decode::<AlarmState>(Table::AlarmState, &stored.bytes));
+    let state = state.unwrap_or_default();
+    AlarmLine {
+        alarm: Some(alarm),
+        state_value: state.value().as_str_name().to_owned(),
+        state_updated_ms: state.time_ms,
+        webhooks_dropped: state.webhooks_dropped,
+        state_reason: state.reason,
+        ..AlarmLine::default()
+    }
+}
+
+/// A page of an alarm's transitions, newest first. Few are kept, so that all of them are read.
+fn history<T: Tables>(
+    view: &View<T>,
+    alarm: &str,
+    before: Option<PageToken>,
+    size: usize,
+) -> DescribeAlarmHistoryReply {
+    let kept = view.list(Table::AlarmTransition, &[alarm], None, sluice_model::limits::ALARM_TRANSITIONS_MAX);
+    let is_wanted = |key: &Vec<String>| before.as_ref().is_none_or(|token| *key < token.0);
+    let mut wanted = kept.items.into_iter().rev().filter(|(key, _)| is_wanted(key)).peekable();
+    let mut reply = DescribeAlarmHistoryReply::default();
+    while let Some((key, stored)) = wanted.next() {
+        reply.items.extend(read::decode(Table::AlarmTransition, &stored.bytes).map(transition));
+        if reply.items.len() == size {
+            reply.next_page_token = wanted.peek().map(|_| PageToken(key).to_text()).unwrap_or_default();
+            break;
+        }
+    }
+    reply
+}
+
+fn transition(transition: AlarmTransition) -> AlarmHistoryLine {
+    let old_state_value = transition.old_value().as_str_name().to_owned();
+    let state = transition.state.unwrap_or_default();
+    let actions = transition.actions.into_iter().map(|action| AlarmActionLine {
+        outcome: action.outcome().as_str_name().to_owned(),
+        time_ms: action.time_ms,
+        url: action.url,
+        error: action.error,
+    });
+    AlarmHistoryLine {
+        id: transition.id,
+        time_ms: state.time_ms,
+        period_end_ms: state.period_end_ms,
+        old_state_value,
+        new_state_value: state.value().as_str_name().to_owned(),
+        actions: actions.collect(),
+        reason: state.reason,
+        next_try_ms: 0,
+    }
+}
+
+#[cfg(test)]
+mod tests;

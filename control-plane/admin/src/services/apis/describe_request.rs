@@ -1,0 +1,41 @@
+//! `Apis.DescribeRequest`: what became of a request that was refused or has failed, as the data node remembers it that answered, and
+//! what functions there have written for it.
+
+use sluice_proto::{
+    admin::{DescribeRequestReply, DescribeRequestRequest, LogEvent, RequestStory},
+    sync::{Test, Tested},
+};
+use uuid::Uuid;
+
+use super::ask_everywhere;
+use crate::{access::call::Call, error::Refused, node::replica::Replica, services::admin::Admin};
+
+pub(super) async fn describe_request<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    DescribeRequestRequest { request_id }: DescribeRequestRequest,
+) -> Result<DescribeRequestReply, Refused> {
+    let Ok(id) = Uuid::parse_str(&request_id) else {
+        let message = format!("expected a UUID, found {request_id:?}");
+        return Err(Refused::invalid("requestId", message, "take it from the header x-amzn-RequestId of the answer"));
+    };
+    let question = Test { story_of: id.to_string(), ..Test::default() };
+    let answers = ask_everywhere(admin, call, &question).await;
+    let mut reply = DescribeRequestReply::default();
+    for (node_id, Tested { story, log_events, .. }) in answers.given {
+        let events = log_events.into_iter().map(|event| LogEvent { node_id: node_id.clone(), ..event });
+        reply.log_events.extend(events);
+        reply.story = reply.story.or(story.map(|story| RequestStory { node_id, ..story }));
+    }
+    if reply.story.is_some() || !reply.log_events.is_empty() {
+        return Ok(reply);
+    }
+    let silent = match answers.missing.as_slice() {
+        [] => String::new(),
+        missing => format!("; not asked are data nodes that do not answer: {}", missing.join(", ")),
+    };
+    let message = format!(
+        "no data node remembers request {id}: it was answered as its API wants, or others were refused since that took its place{silent}"
+    );
+    Err(Refused::not_found(message))
+}

@@ -1,0 +1,63 @@
+//! `Apis.Export`: an API as OpenAPI or Swagger, as it is now or as a stage serves it.
+//!
+//! Promise: credentials of backends stand in the file as they are stored, sealed.
+
+use sluice_openapi::{Extensions, Format, write};
+use sluice_proto::{
+    admin::{ExportApiReply, ExportApiRequest},
+    model::Stage,
+};
+use sluice_state::{Tables, View};
+use tonic::Response;
+
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::{blocking::run_blocking, replica::Replica},
+    planning::{compiler::Compiler, contents::Contents},
+    proposal::view::fresh_view,
+    services::admin::Admin,
+};
+
+/// Exports one API.
+pub(super) async fn export<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: ExportApiRequest,
+) -> Result<Response<ExportApiReply>, Refused> {
+    let format = match message.format.as_deref() {
+        None | Some("oas30") => Format::OpenApi3,
+        Some("swagger") => Format::Swagger2,
+        Some(other) => {
+            return Err(Refused::invalid("format", format!("expected oas30 or swagger, found `{other}`"), ""));
+        }
+    };
+    let extensions = Extensions::parse(&message.extensions).map_err(|problem| Refused::faults(vec![problem.into()]))?;
+    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    let (stale, number, tools) = (message.stale, view.number(), admin.tools.clone());
+    let reply = run_blocking(move || {
+        let contents = contents(&view, &tools.compiler, &message.api_id, message.stage_name.as_deref())?;
+        let written = write(contents.into(), format, &extensions);
+        let description_json = written.description.to_string();
+        Ok::<_, Refused>(ExportApiReply { description_json, diagnostics: written.warnings.into_messages() })
+    });
+    Ok(admin.answer(stale, number, reply.await??))
+}
+
+fn contents<T: Tables>(
+    view: &View<T>,
+    compiler: &Compiler,
+    api_id: &str,
+    stage: Option<&str>,
+) -> Result<Contents, Refused> {
+    let entries = match stage {
+        None => compiler.entries_of_api(view, api_id),
+        Some(name) => {
+            let stage = read::find::<Stage, _>(view, &[api_id.to_owned(), name.to_owned()]);
+            let missing = || Refused::not_found(format!("stage {name} of api {api_id} does not exist"));
+            compiler.entries_of_deployment(view, api_id, &stage.ok_or_else(missing)?.document.deployment_id)
+        }
+    };
+    Contents::of_entries(&entries).ok_or_else(|| Refused::not_found(format!("api {api_id} does not exist")))
+}

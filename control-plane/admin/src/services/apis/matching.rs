@@ -1,0 +1,188 @@
+//! `Apis.MatchRoute`: which method a request would meet, and if none, why.
+//!
+//! Promise: what answers is the index that data nodes ask, compiled as they compile it; methods that this release cannot run
+//! yet have their routes all the same. Absent: the request. No key, limit or validator looks at one, and nothing is sent to
+//! a backend.
+
+use http::uri::PathAndQuery;
+use prost::Message as _;
+use sluice_compile::{
+    Captures, CompiledApi, CompiledMethod, Entry, Verb, backend_path, compile_entries, has_dot_segment, link_called,
+};
+use sluice_model::Digest;
+use sluice_proto::{
+    admin::{MatchRouteReply, MatchRouteRequest, RouteMatch},
+    model::{Authorizer, Integration, Method, RestApi, Stage, VpcLink},
+    raft::Table,
+};
+use sluice_state::{Tables, View};
+use tonic::Response;
+
+use super::routes;
+use crate::{
+    access::call::Call,
+    document::{read, resource_kind::Noun},
+    error::Refused,
+    node::{blocking::run_blocking, replica::Replica},
+    planning::plan::{Tools, canary_as_stage},
+    proposal::view::fresh_view,
+    services::admin::Admin,
+};
+
+/// Looks a request up in an API.
+pub(super) async fn match_route<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: MatchRouteRequest,
+) -> Result<Response<MatchRouteReply>, Refused> {
+    if !message.path.starts_with('/') {
+        let text = format!("expected a path that begins with /, found `{}`", message.path);
+        return Err(Refused::invalid("path", text, "write it as it stands behind the stage's name"));
+    }
+    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    if !read::api_exists(&view, &message.api_id) {
+        return Err(Refused::not_found(format!("api {} does not exist", message.api_id)));
+    }
+    let (stale, number, tools) = (message.stale, view.number(), admin.tools.clone());
+    let items = run_blocking(move || matches(&view, &tools, &message)).await??;
+    Ok(admin.answer(stale, number, MatchRouteReply { items }))
+}
+
+fn matches<T: Tables>(view: &View<T>, tools: &Tools, message: &MatchRouteRequest) -> Result<Vec<RouteMatch>, Refused> {
+    let api_id = &message.api_id;
+    let Some(name) = &message.stage_name else {
+        let entries = tools.compiler.entries_of_api(view, api_id);
+        return Ok(vec![found(view, tools, message, &entries, &Stage::default())?]);
+    };
+    let stage = read::find::<Stage, _>(view, &[api_id.clone(), name.clone()]);
+    let missing = || Refused::not_found(format!("stage {name} of api {api_id} does not exist"));
+    let stage = stage.ok_or_else(missing)?.document;
+    let percent = stage.canary_settings.as_ref().map(|canary| canary.percent_traffic.unwrap_or(0.0));
+    let canary = canary_as_stage(&stage).filter(|canary| !canary.deployment_id.is_empty());
+    let served = std::iter::once((stage, None)).chain(canary.map(|canary| (canary, percent)));
+    let matches = served.map(|(stage, percent_traffic)| {
+        let entries = tools.compiler.entries_of_deployment(view, api_id, &stage.deployment_id);
+        let found = found(view, tools, message, &entries, &stage)?;
+        Ok(RouteMatch { deployment_id: stage.deployment_id, percent_traffic, ..found })
+    });
+    matches.collect()
+}
+
+pub(super) fn found<T: Tables>(
+    view: &View<T>,
+    tools: &Tools,
+    message: &MatchRouteRequest,
+    entries: &[Entry],
+    stage: &Stage,
+) -> Result<RouteMatch, Refused> {
+    // As a data node reads the target of a request.
+    let Ok(target) = PathAndQuery::try_from(&*message.path) else {
+        let reason = format!(
+            "the gateway answers 400: {:?} is no path that can be sent; a space (%20), control characters, `<`, `>` and backticks \
+             stand in it percent-encoded",
+            message.path
+        );
+        return Ok(unanswered(reason));
+    };
+    let routes: Vec<Entry> = entries.iter().filter_map(route_alone).collect();
+    let api = compile_entries(&routes, &tools.secrets.credentials(view)?, None, None);
+    let api = api.map_err(|problems| Refused::faults(problems.into_messages()))?;
+    // Data nodes skip extra slashes after the stage.
+    let path = format!("/{}", target.path().trim_start_matches('/'));
+    let (path, mut captures) = (path.as_str(), Captures::new());
+    let method = Verb::parse(&message.http_method).and_then(|verb| api.route(verb, path, &mut captures));
+    let Some(method) = method else {
+        return Ok(unanswered(reason(&api, &message.http_method, path, message.stage_name.as_deref())));
+    };
+    let values: Vec<&str> = (0..captures.len()).filter_map(|at| captures.text(at, path)).collect();
+    Ok(described(view, method, &values, entries, stage))
+}
+
+fn unanswered(reason: String) -> RouteMatch {
+    RouteMatch { reason, ..RouteMatch::default() }
+}
+
+/// An entry with what the index is made of, and nothing that could keep its API from being compiled.
+fn route_alone(entry: &Entry) -> Option<Entry> {
+    let bytes = match entry.table {
+        Table::Resource => return Some(entry.clone()),
+        Table::RestApi => {
+            let RestApi { level, id, name, root_resource_id, .. } = read::decode(entry.table, &entry.bytes)?;
+            RestApi { level, id, name, root_resource_id, ..RestApi::default() }.encode_to_vec()
+        }
+        Table::Method => {
+            let Method { level, api_id, resource_id, http_method, .. } = read::decode(entry.table, &entry.bytes)?;
+            let mock = Integration { r#type: "MOCK".into(), ..Integration::default() };
+            let method_integration = Some(mock);
+            Method { level, api_id, resource_id, http_method, method_integration, ..Method::default() }.encode_to_vec()
+        }
+        _ => return None,
+    };
+    Some(Entry { digest: Digest::of(&bytes), bytes: bytes.into(), ..entry.clone() })
+}
+
+/// What a method requires and what answers it, as its author wrote it, to a request with these `values` in its path; or why
+/// nothing does.
+fn described<T: Tables>(
+    view: &View<T>,
+    method: &CompiledMethod,
+    values: &[&str],
+    entries: &[Entry],
+    stage: &Stage,
+) -> RouteMatch {
+    let document: Method = document(entries, &[&method.resource.id, method.verb.as_str()]).unwrap_or_default();
+    let integration = document.method_integration.clone().unwrap_or_default();
+    let asked = backend_path(&integration, &method.resource.variables, values, stage);
+    if let Some(asked) = asked.filter(|asked| has_dot_segment(asked.as_bytes())) {
+        let (verb, path) = (method.verb.as_str(), &method.resource.path);
+        return unanswered(format!(
+            "the gateway answers 400: {verb} {path} matches, but its backend would be asked for {asked}, and no value of a request \
+             may put `.` or `..` there"
+        ));
+    }
+    let link = link_called(&integration, stage);
+    let named = link.as_ref().and_then(|id| read::find::<VpcLink, _>(view, std::slice::from_ref(id)));
+    let authorizer = document.authorizer_id.as_deref().and_then(|id| self::document::<Authorizer>(entries, &[id]));
+    let values =
+        method.resource.variables.iter().zip(values).map(|(name, value)| (name.to_string(), (*value).to_owned()));
+    RouteMatch {
+        path_parameters: values.collect(),
+        vpc_link_id: link.unwrap_or_default(),
+        vpc_link_name: named.map(|link| link.document.name).unwrap_or_default(),
+        authorizer: authorizer.map(|authorizer| authorizer.name).unwrap_or_default(),
+        request_validator: document.request_validator_id.as_deref().and_then(|id| self::document(entries, &[id])),
+        route: Some(routes::line(&method.resource.path, document)),
+        ..RouteMatch::default()
+    }
+}
+
+/// The document that has this key below the API.
+fn document<N: Noun>(entries: &[Entry], key: &[&str]) -> Option<N> {
+    let found = entries.iter().find(|entry| entry.table == N::TABLE && entry.key[1..].iter().eq(key))?;
+    read::decode(N::TABLE, &found.bytes)
+}
+
+/// Why no method answers, for who wrote the request or the API.
+fn reason(api: &CompiledApi, word: &str, path: &str, stage: Option<&str>) -> String {
+    let listed = |verbs: &[Verb]| verbs.iter().map(|verb| verb.as_str()).collect::<Vec<_>>().join(", ");
+    if Verb::parse(word).is_none() {
+        return format!("{word} is no verb of an API: expected one of {}", listed(&Verb::ALL));
+    }
+    let there = api.verbs(path);
+    if !there.is_empty() {
+        return format!("{path} has no {word}, only {}", listed(&there));
+    }
+    let below =
+        stage.and_then(|stage| path.strip_prefix('/')?.strip_prefix(stage)).filter(|rest| rest.starts_with('/'));
+    if let Some(below) = below.filter(|below| !api.verbs(below).is_empty()) {
+        return format!("no method has the path {path}: without the stage's name it is {below}");
+    }
+    let above = path.rmatch_indices('/').map(|(at, _)| &path[..at.max(1)]).filter(|above| *above != path);
+    let nearest = above.map(|above| (above, api.verbs(above))).find(|(_, verbs)| !verbs.is_empty());
+    match nearest {
+        Some((above, verbs)) => {
+            format!("no method has the path {path}; the nearest above it is {above} with {}", listed(&verbs))
+        }
+        None => format!("no method has the path {path}, nor one above it"),
+    }
+}

@@ -1,0 +1,91 @@
+//! The service `Apis`: what APIs have beyond their documents.
+
+mod describe_request;
+mod diff;
+mod everywhere;
+mod export;
+mod import;
+mod inflate;
+mod matching;
+mod routes;
+mod test_method;
+#[cfg(test)]
+mod tests;
+
+use sluice_proto::admin::{
+    DescribeRequestReply, DescribeRequestRequest, DiffReply, DiffRequest, ExportApiReply, ExportApiRequest,
+    ImportReply, ImportRequest, ListRoutesReply, ListRoutesRequest, MatchRouteReply, MatchRouteRequest,
+    TestMethodReply, TestMethodRequest,
+};
+use sluice_rpc::admin::apis_server;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+pub(crate) use everywhere::ask_everywhere;
+pub(crate) use test_method::run_on_data_node;
+
+use crate::{access::call::Call, node::replica::Replica, services::admin::Admin};
+
+/// Progress messages on their way to a caller who reads slowly; then the import waits.
+const REPLIES_MAX: usize = 16;
+
+#[tonic::async_trait]
+impl<R: Replica> apis_server::Apis for Admin<R> {
+    type ImportStream = ReceiverStream<Result<ImportReply, Status>>;
+
+    /// The import ends with its call: a caller who hangs up stops it at its next step, before the commit or after it.
+    async fn import(&self, request: Request<Streaming<ImportRequest>>) -> Result<Response<Self::ImportStream>, Status> {
+        let call = Call::from_stream(&request);
+        let place = self.imports.admit()?;
+        let (replies, answer) = mpsc::channel(REPLIES_MAX);
+        let admin = self.clone();
+        self.tasks.spawn(async move {
+            let importing = import::import(&admin, &call, request.into_inner(), &replies, place);
+            // A caller that is gone does not wait for the answer.
+            let last = tokio::select! {
+                // Not cancel safe, and need not be: what was uploaded is trimmed, what was committed stays.
+                result = importing => result.map_err(Status::from),
+                () = tokio::time::sleep_until(call.deadline.into()) => {
+                    Err(Status::deadline_exceeded("the import did not end before the deadline; give it more time"))
+                }
+                () = replies.closed() => return,
+            };
+            let _ = replies.send(last).await;
+        });
+        Ok(Response::new(ReceiverStream::new(answer)))
+    }
+
+    async fn export(&self, request: Request<ExportApiRequest>) -> Result<Response<ExportApiReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(export::export(self, &call, request.into_inner()).await?)
+    }
+
+    async fn list_routes(&self, request: Request<ListRoutesRequest>) -> Result<Response<ListRoutesReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(routes::list(self, &call, request.into_inner()).await?)
+    }
+
+    async fn diff(&self, request: Request<DiffRequest>) -> Result<Response<DiffReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(diff::diff(self, &call, request.into_inner()).await?)
+    }
+
+    async fn match_route(&self, request: Request<MatchRouteRequest>) -> Result<Response<MatchRouteReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(matching::match_route(self, &call, request.into_inner()).await?)
+    }
+
+    async fn test_method(&self, request: Request<TestMethodRequest>) -> Result<Response<TestMethodReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(test_method::test_method(self, &call, request.into_inner()).await?))
+    }
+
+    async fn describe_request(
+        &self,
+        request: Request<DescribeRequestRequest>,
+    ) -> Result<Response<DescribeRequestReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(describe_request::describe_request(self, &call, request.into_inner()).await?))
+    }
+}

@@ -1,0 +1,204 @@
+//! `Apis.TestMethod`: a request through one method, on a data node, apart from what that serves.
+//!
+//! AWS: TestInvokeMethod. Promise: the data node is sent the method and what it needs, so that the size of its API does not
+//! matter; authorization, keys, limits and the API's policy do not look at the request. It is sent once: where no answer comes, who
+//! asked is told that the backend may have been called. Absent: running it (`sluice-data`).
+
+use std::{collections::BTreeSet, time::Instant};
+
+use prost::Message;
+use sluice_compile::{Entry, callees_needed, models_needed};
+use sluice_identity::has_cause;
+use sluice_model::{Digest, credential, level, part::join_key};
+use sluice_proto::{
+    admin::{MatchRouteRequest, RouteLine, TestMethodReply, TestMethodRequest},
+    model::{Method, RestApi, Stage},
+    raft::{Table, TestRequest},
+    sync::{Row, Test, TestEntry, Tested},
+};
+use sluice_state::{Tables, View};
+use tokio::time::timeout_at;
+use tonic::{Code, ConnectError};
+
+use super::matching;
+use crate::{
+    access::call::{Call, leave_by},
+    document::read,
+    error::{Reason, Refused},
+    node::{blocking::run_blocking, replica::Replica},
+    planning::plan::Tools,
+    proposal::view::fresh_view,
+    services::{admin::Admin, audit::record_done},
+};
+
+/// AWS's name of the stage of a test that names none.
+const STAGE: &str = "test-invoke-stage";
+/// The deployment that a data node makes of what it is sent.
+const DEPLOYMENT: &str = "test";
+/// Bytes of a test: what a data node reads of one message, less its envelope.
+const TEST_BYTES_MAX: usize = sluice_model::limits::STREAM_MESSAGE_BYTES_MAX - 1024;
+
+/// Has the request sent.
+pub(super) async fn test_method<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: TestMethodRequest,
+) -> Result<TestMethodReply, Refused> {
+    let path = message.path.split('?').next().unwrap_or_default();
+    if !path.starts_with('/') {
+        let text = format!("expected a path that begins with /, found `{path}`");
+        return Err(Refused::invalid("path", text, "write it as it stands behind the stage's name"));
+    }
+    let view = fresh_view(&admin.replica, call, false).await?;
+    if !read::api_exists(&view, &message.api_id) {
+        return Err(Refused::not_found(format!("api {} does not exist", message.api_id)));
+    }
+    let what = format!("test {} {path} of api {}", message.http_method, message.api_id);
+    let tools = admin.tools.clone();
+    let test = run_blocking(move || prepared(&view, &tools, message)).await??;
+    if test.encoded_len() > TEST_BYTES_MAX {
+        let text = format!(
+            "expected a request, a method and models of at most {TEST_BYTES_MAX} bytes together, found {}",
+            test.encoded_len()
+        );
+        return Err(Refused::invalid("body", text, "deploy the API, and send the request with `--as-client`"));
+    }
+    record_done(admin, call, what).await?;
+    let tested = run_on_data_node(admin, call, test).await?;
+    tested.reply.ok_or_else(|| Refused::faults(tested.diagnostics))
+}
+
+/// What a data node needs for it: of a request as clients send it nothing, since it goes through what is served.
+fn prepared<T: Tables>(view: &View<T>, tools: &Tools, request: TestMethodRequest) -> Result<Test, Refused> {
+    if request.as_client {
+        let stage_name = request.stage_name.clone().unwrap_or_default();
+        if !read::exists(view, Table::Stage, &[request.api_id.clone(), stage_name.clone()]) {
+            let text =
+                format!("expected a stage of api {} that clients can call, found {stage_name:?}", request.api_id);
+            return Err(Refused::invalid("stageName", text, "see `sluice stage list`"));
+        }
+        let stage = Stage { api_id: request.api_id.clone(), stage_name, ..Stage::default() };
+        return Ok(Test { request: Some(request), stage: Some(stage), ..Test::default() });
+    }
+    let (entries, variables) = match &request.stage_name {
+        None => (tools.compiler.entries_of_api(view, &request.api_id), Default::default()),
+        Some(name) => {
+            let stage = read::find::<Stage, _>(view, &[request.api_id.clone(), name.clone()]);
+            let missing = || Refused::not_found(format!("stage {name} of api {} does not exist", request.api_id));
+            let stage = stage.ok_or_else(missing)?.document;
+            let entries = tools.compiler.entries_of_deployment(view, &request.api_id, &stage.deployment_id);
+            (entries, stage.variables)
+        }
+    };
+    let asked = MatchRouteRequest {
+        api_id: request.api_id.clone(),
+        stage_name: request.stage_name.clone(),
+        http_method: request.http_method.clone(),
+        path: request.path.clone(),
+        stale: false,
+    };
+    let stage = Stage {
+        level: level::FIRST,
+        api_id: request.api_id.clone(),
+        stage_name: request.stage_name.clone().unwrap_or_else(|| STAGE.to_owned()),
+        deployment_id: DEPLOYMENT.to_owned(),
+        variables: variables.into_iter().chain(request.stage_variables.clone()).collect(),
+        ..Stage::default()
+    };
+    let found = matching::found(view, tools, &asked, &entries, &stage)?;
+    let route = found.route.ok_or_else(|| Refused::not_found(found.reason))?;
+    let entries = needed(&entries, &route);
+    let rows = rows(view, callees_needed(&entries, &stage));
+    let entry = |entry: Entry| TestEntry { table: entry.table.into(), key: entry.key, document: entry.bytes };
+    let entries = entries.into_iter().map(entry).collect();
+    Ok(Test { request: Some(request), stage: Some(stage), entries, rows, ..Test::default() })
+}
+
+/// The method, and what of its API it needs.
+fn needed(entries: &[Entry], route: &RouteLine) -> Vec<Entry> {
+    let key = |entry: &Entry, at: usize| entry.key.get(at).cloned().unwrap_or_default();
+    let is_needed = |entry: &&Entry| match entry.table {
+        Table::Resource => key(entry, 1) == route.resource_id,
+        Table::Method => key(entry, 1) == route.resource_id && key(entry, 2) == route.http_method,
+        Table::Authorizer => false,
+        _ => true,
+    };
+    let mut needed: Vec<Entry> = entries.iter().filter(is_needed).map(opened).collect();
+    let models = models_needed(&needed);
+    needed.retain(|entry| entry.table != Table::Model || models.binary_search(&key(entry, 1)).is_ok());
+    needed
+}
+
+/// An entry without what would keep a test out.
+fn opened(entry: &Entry) -> Entry {
+    let bytes = match entry.table {
+        Table::RestApi => read::decode(entry.table, &entry.bytes).map(|api: RestApi| {
+            let (policy, api_key_source, endpoint_configuration) = (None, None, None);
+            let disable_execute_api_endpoint = None;
+            RestApi { policy, api_key_source, endpoint_configuration, disable_execute_api_endpoint, ..api }
+                .encode_to_vec()
+        }),
+        Table::Method => read::decode(entry.table, &entry.bytes).map(|method: Method| {
+            let (authorization_type, authorizer_id, api_key_required) = (None, None, None);
+            Method { authorization_type, authorizer_id, api_key_required, ..method }.encode_to_vec()
+        }),
+        _ => None,
+    };
+    let Some(bytes) = bytes else { return entry.clone() };
+    Entry { digest: Digest::of(&bytes), bytes: bytes.into(), ..entry.clone() }
+}
+
+/// What of the cluster the method calls, and what opens the credentials of backends.
+fn rows<T: Tables>(view: &View<T>, called: BTreeSet<(Table, String)>) -> Vec<Row> {
+    let row = |(table, key): (Table, String)| {
+        let value = view.get(table, &[&*key])?.bytes;
+        Some(Row { table: table.into(), key: join_key(&[&*key]).into(), number: 0, value })
+    };
+    called.into_iter().chain([(Table::Setting, credential::KEY_ROW.to_owned())]).filter_map(row).collect()
+}
+
+/// Has a data node run a test: one that streams from this node, else one of another control node.
+///
+/// # Errors
+/// `Unavailable` where none runs it, `OutcomeUnknown` where one may have, and did not answer.
+pub(crate) async fn run_on_data_node<R: Replica>(admin: &Admin<R>, call: &Call, test: Test) -> Result<Tested, Refused> {
+    let tested = anywhere(admin, call, test).await?;
+    let lost = tested.diagnostics.iter().find(|problem| problem.code == Reason::OutcomeUnknown.code());
+    match lost {
+        Some(lost) => Err(Refused::new(Reason::OutcomeUnknown, &lost.message)),
+        None => Ok(tested),
+    }
+}
+
+async fn anywhere<R: Replica>(admin: &Admin<R>, call: &Call, test: Test) -> Result<Tested, Refused> {
+    let deadline = leave_by(call.deadline);
+    let left = deadline.saturating_duration_since(Instant::now());
+    let test = Test { timeout_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX), ..test };
+    let late = "there was no answer in time; the backend may have been called";
+    match timeout_at(deadline.into(), admin.sessions.test(test.clone())).await {
+        Ok(Some(tested)) => return Ok(tested),
+        Ok(None) => {}
+        Err(_) => return Err(Refused::new(Reason::OutcomeUnknown, late)),
+    }
+    let standing = admin.replica.standing();
+    let cluster_id = admin.replica.view().cluster().unwrap_or_default().cluster_id;
+    let request = TestRequest { cluster_id, test: test.encode_to_vec().into() };
+    let others = standing.members.iter().filter(|member| member.raft_id != standing.raft_id && !member.down);
+    for other in others {
+        let reply = match admin.replica.test_at(other.raft_id, request.clone(), deadline).await {
+            Ok(reply) => reply,
+            // It is gone, or of an earlier release: no data node of its has heard of the test.
+            Err(status) if status.code() == Code::Unimplemented || has_cause::<ConnectError>(&status) => continue,
+            Err(status) => {
+                let message =
+                    format!("control node {}: {}; the backend may have been called", other.raft_id, status.message());
+                return Err(Refused::new(Reason::OutcomeUnknown, message));
+            }
+        };
+        if let Some(tested) = reply.tested.and_then(|bytes| Tested::decode(bytes).ok()) {
+            return Ok(tested);
+        }
+    }
+    let message = "no data node runs the test: expected one of this release that is connected, see `sluice node list`";
+    Err(Refused::new(Reason::Unavailable, message))
+}

@@ -1,0 +1,106 @@
+//! What a refused call was to do, in words: kinds, ids and names, never what is in a document.
+//!
+//! The leader says it with its refusal, and the node that took the call records it. Absent: calls that are refused at the door,
+//! whose messages nobody reads, and those whose method says it all.
+
+use sluice_proto::{
+    admin::{Deploy, DeployCanary, FlushStageCache, Object, Operation, operation},
+    model::Ref,
+    raft::RowRef,
+};
+
+use crate::{
+    document::resource_kind::{Place, named_row},
+    error::{Attempted, row_in_words},
+    proposal::summary::{ROW_CHARS_MAX, ROWS_SHOWN},
+};
+
+impl Attempted {
+    /// To carry out these operations.
+    pub(crate) fn change(operations: &[Operation]) -> Self {
+        Self::of(operations.iter().filter_map(|operation| Some(operation_in_words(operation.kind.as_ref()?))))
+    }
+
+    /// To apply these objects of files.
+    pub(crate) fn apply(objects: &[Object]) -> Self {
+        Self::of(objects.iter().map(|object| format!("apply {} {}", object.kind, object.name)))
+    }
+
+    /// To promote, demote or remove a node, as the caller names it.
+    pub(crate) fn member(verb: &str, node: &str) -> Self {
+        Self::of(std::iter::once(format!("{verb} node {node}")))
+    }
+
+    fn of(mut all: impl Iterator<Item = String>) -> Self {
+        let first = all.by_ref().take(ROWS_SHOWN).map(|row| row.chars().take(ROW_CHARS_MAX).collect());
+        Self { rows: first.collect(), more_rows: u32::try_from(all.count()).unwrap_or(u32::MAX) }
+    }
+}
+
+fn operation_in_words(operation: &operation::Kind) -> String {
+    use operation::Kind;
+    match operation {
+        Kind::Put(put) => match put.document.as_ref().and_then(|document| document.kind.as_ref()) {
+            Some(document) => {
+                let (row, name) = named_row(document);
+                let name = if name.is_empty() { String::new() } else { format!(" ({name})") };
+                format!("put {}{name}", said(row))
+            }
+            None => "put nothing".to_owned(),
+        },
+        Kind::Patch(patch) => format!("change {}", target_in_words(patch.target.as_ref())),
+        Kind::Delete(delete) => format!("delete {}", target_in_words(delete.target.as_ref())),
+        Kind::Deploy(Deploy { api_id, stage_name, .. }) => format!("deploy api {api_id} to stage {stage_name}"),
+        Kind::DeployCanary(DeployCanary { api_id, stage_name, .. }) => {
+            format!("deploy api {api_id} to the canary of stage {stage_name}")
+        }
+        Kind::FlushStageCache(FlushStageCache { api_id, stage_name }) => {
+            format!("flush the cache of stage {stage_name} of {api_id}")
+        }
+    }
+}
+
+fn target_in_words(target: Option<&Ref>) -> String {
+    let row = target.and_then(|target| {
+        let table = Place::of(target.kind())?.table;
+        Some(RowRef { table: table.into(), key: target.ids.clone() })
+    });
+    row.map_or_else(|| "nothing".to_owned(), said)
+}
+
+/// A row without the ids that the leader would have made.
+fn said(row: RowRef) -> String {
+    row_in_words(&RowRef { key: row.key.into_iter().filter(|part| !part.is_empty()).collect(), ..row })
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::{ApiKey, Kind, Stage};
+
+    use super::*;
+    use crate::testing::{delete, deploy, patch, put};
+
+    #[test]
+    fn a_change_is_told_by_kinds_ids_and_names() {
+        let key =
+            ApiKey { name: "alice".into(), value: Some("a-value-of-twenty-characters".into()), ..ApiKey::default() };
+        let stage = Stage { api_id: "a1".into(), stage_name: "prod".into(), ..Stage::default() };
+        let operations = [
+            put(key),
+            put(stage),
+            patch(Kind::Stage, &["a1", "prod"], &[("replace", "variables/x", "secret")]),
+            delete(Kind::RestApi, &["a1"]),
+            deploy("a1", "prod"),
+        ];
+        let expected = [
+            "put api key (alice)",
+            "put stage prod of a1 (prod)",
+            "change stage prod of a1",
+            "delete api a1",
+            "deploy api a1 to stage prod",
+        ];
+        assert_eq!(Attempted::change(&operations).rows, expected);
+        let many = Attempted::change(&vec![deploy("a1", "prod"); 20]);
+        assert_eq!((many.rows.len(), many.more_rows), (ROWS_SHOWN, 12));
+    }
+}

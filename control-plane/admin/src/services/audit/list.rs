@@ -1,0 +1,165 @@
+//! `Audit.List`: the trail, newest first.
+
+use sluice_identity::roles::METHODS;
+use sluice_proto::{
+    admin::{AuditLine, ListAuditReply, ListAuditRequest},
+    raft::AuditEntry,
+};
+use sluice_state::{AuditKey, Tables, View};
+use tonic::Response;
+use uuid::Uuid;
+
+use super::{DENIED, DONE, REFUSED};
+use crate::{
+    access::call::Call,
+    document::read,
+    error::{Reason, Refused},
+    nearest::did_you_mean,
+    node::{blocking::run_blocking, replica::Replica},
+    proposal::view::fresh_view,
+    services::{admin::Admin, pagination::PageToken},
+};
+
+/// Entries that one page looks at, however few of them are asked for: a page may be short, and even empty.
+const LOOKED_AT_MAX: usize = 20_000;
+
+/// Lists entries, a page at a time.
+pub(super) async fn list<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: ListAuditRequest,
+) -> Result<Response<ListAuditReply>, Refused> {
+    let size = read::page_size(message.page_size)?;
+    are_known(&message)?;
+    let before = PageToken::parse(message.page_token.as_deref())?.and_then(|token| token.0.into_iter().next());
+    let before = before.map(|key| AuditKey::new(&key));
+    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    let (stale, number) = (message.stale, view.number());
+    let reply = run_blocking(move || page(&view, before.as_ref(), &Wanted::of(message), size)).await?;
+    Ok(admin.answer(stale, number, reply))
+}
+
+/// Refuses what no entry can have: an empty answer would be taken for one.
+fn are_known(message: &ListAuditRequest) -> Result<(), Refused> {
+    let outcomes: Vec<_> = [DONE, DENIED, REFUSED].into_iter().chain(Reason::ALL.map(Reason::code)).collect();
+    if let Some(outcome) = message.outcome.as_deref().filter(|outcome| !outcomes.contains(outcome)) {
+        let text = format!("expected {DONE}, {DENIED} or the code of a refusal, found `{outcome}`");
+        return Err(Refused::invalid("outcome", text, did_you_mean(outcome, outcomes)));
+    }
+    let Some(method) = message.method.as_deref() else { return Ok(()) };
+    let wanted = method.to_lowercase();
+    if METHODS.iter().any(|known| known.path.to_lowercase().contains(&wanted)) {
+        return Ok(());
+    }
+    // As lists print them, and by their last name alone.
+    let names = METHODS.iter().flat_map(|known| {
+        let name = known.path.rsplit_once('.').map_or(known.path, |(_, name)| name);
+        [Some(name), name.split_once('/').map(|(_, method)| method)]
+    });
+    let text = format!("expected a method, or a part of its name, such as Config/Change, found `{method}`");
+    Err(Refused::invalid("method", text, did_you_mean(method, names.flatten())))
+}
+
+fn page<T: Tables>(view: &View<T>, before: Option<&AuditKey>, wanted: &Wanted, size: usize) -> ListAuditReply {
+    let mut reply = ListAuditReply::default();
+    for (looked_at, (key, entry)) in view.audit(before).enumerate() {
+        // Times fall with the keys, but for refused calls, which are recorded a little later than they were made.
+        if wanted.is_over(&entry) {
+            break;
+        }
+        if wanted.has(&entry) {
+            reply.items.push(line(entry));
+        }
+        if reply.items.len() == size || looked_at + 1 == LOOKED_AT_MAX {
+            reply.next_page_token = PageToken(vec![key.as_str().to_owned()]).to_text();
+            break;
+        }
+    }
+    reply
+}
+
+/// A call that was refused is recorded within this time.
+const LATE_MS_MAX: u64 = 60_000;
+
+/// What a list is asked for.
+struct Wanted {
+    since_ms: u64,
+    actor: Option<String>,
+    method: Option<String>,
+    outcome: Option<String>,
+}
+
+impl Wanted {
+    fn of(message: ListAuditRequest) -> Self {
+        Self {
+            since_ms: message.since_ms.unwrap_or(0),
+            actor: message.actor,
+            method: message.method.map(|method| method.to_lowercase()),
+            outcome: message.outcome,
+        }
+    }
+
+    /// Whether no older entry can be wanted.
+    fn is_over(&self, entry: &AuditEntry) -> bool {
+        entry.time_ms.saturating_add(LATE_MS_MAX) < self.since_ms
+    }
+
+    fn has(&self, entry: &AuditEntry) -> bool {
+        let method = entry.call.as_ref().map_or("", |call| call.method.as_str());
+        entry.time_ms >= self.since_ms
+            && self.actor.as_ref().is_none_or(|actor| entry.actor == *actor)
+            && self.outcome.as_ref().is_none_or(|outcome| entry.outcome == *outcome)
+            && self.method.as_ref().is_none_or(|wanted| method.to_lowercase().contains(wanted))
+    }
+}
+
+fn line(entry: AuditEntry) -> AuditLine {
+    let call = entry.call.unwrap_or_default();
+    AuditLine {
+        time_ms: entry.time_ms,
+        actor: entry.actor,
+        role: call.role,
+        address: call.address,
+        taken_by: call.taken_by,
+        method: call.method,
+        rows: call.rows,
+        more_rows: call.more_rows,
+        request_id: Uuid::from_slice(&entry.request_id).map(|id| id.to_string()).unwrap_or_default(),
+        number: entry.number,
+        outcome: entry.outcome,
+        count: entry.count.max(1),
+        dropped: entry.dropped,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outcome_or_a_method_that_is_none_is_refused_and_the_nearest_is_named() {
+        let outcome = |text: &str| ListAuditRequest { outcome: Some(text.into()), ..ListAuditRequest::default() };
+        let method = |text: &str| ListAuditRequest { method: Some(text.into()), ..ListAuditRequest::default() };
+        for known in [
+            outcome("done"),
+            outcome("version-changed"),
+            method("config/ch"),
+            method("/sluice.admin.v1.Cluster/Join"),
+            method("Operators"),
+            ListAuditRequest::default(),
+        ] {
+            are_known(&known).unwrap();
+        }
+        for (wrong, at, near) in [
+            (outcome("denyed"), "outcome", "`denied`"),
+            (outcome("zzz"), "outcome", ""),
+            (method("Config/Chnage"), "method", "`Config/Change`"),
+            (method("transferleadr"), "method", "`TransferLeader`"),
+            (method("Foo/Quux"), "method", ""),
+        ] {
+            let refused = are_known(&wrong).unwrap_err();
+            let [one] = refused.diagnostics.as_slice() else { panic!("{refused:?}") };
+            assert!(one.at == at && one.hint.contains(near), "{refused:?}");
+        }
+    }
+}

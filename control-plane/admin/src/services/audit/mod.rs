@@ -1,0 +1,84 @@
+//! The audit trail: what of a call goes into it, and the service `Audit` that lists it.
+//!
+//! Promise: a call that changes something leaves its entry in the command that it causes, or one of its own where it has
+//! none; the value of a key is shown only after the entry that says so is committed, and a backup is sent only then, unless
+//! it is for when there is no leader; a call that was refused leaves one as long as there are not too many of them, and is
+//! counted when there are. No entry holds a value, a token or a document. Absent: reads, but of secrets and backups, and
+//! calls that changed nothing; what nodes do unasked.
+
+mod attempted;
+mod list;
+#[cfg(test)]
+mod tests;
+
+use sluice_proto::{
+    admin::{ListAuditReply, ListAuditRequest},
+    raft::{AuditEntry, Command, RecordCalls, Stamp, command},
+};
+use sluice_rpc::admin::audit_server;
+use tonic::{Request, Response, Status};
+
+use crate::{
+    access::call::Call,
+    error::{Reason, Refused},
+    node::{clock::now_ms, replica::Replica},
+    proposal::propose,
+    services::admin::Admin,
+};
+
+/// What an entry says of a call that was carried out; as apply writes it.
+const DONE: &str = "done";
+/// What an entry says of a call that its caller may not make.
+pub(crate) const DENIED: &str = "denied";
+/// What it says of one that was refused without a code.
+pub(crate) const REFUSED: &str = "refused";
+
+#[tonic::async_trait]
+impl<R: Replica> audit_server::Audit for Admin<R> {
+    async fn list(&self, request: Request<ListAuditRequest>) -> Result<Response<ListAuditReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(list::list(self, &call, request.into_inner()).await?)
+    }
+}
+
+/// Commits the entry of a call that did `what`, and has no command that it could ride in; of one that reads a secret it
+/// says so before it is shown.
+///
+/// # Errors
+/// When no leader has taken the entry before the caller's deadline.
+pub(crate) async fn record_done<R: Replica>(admin: &Admin<R>, call: &Call, what: String) -> Result<(), Refused> {
+    // Without an origin the call came by no port.
+    let Some(mut audited) = call.audited() else { return Ok(()) };
+    audited.rows = vec![what];
+    let view = admin.replica.view();
+    let time_ms = now_ms(view.stamp());
+    let entry = AuditEntry {
+        actor: call.actor.clone(),
+        call: Some(audited),
+        number: view.number(),
+        outcome: DONE.to_owned(),
+        time_ms,
+        ..AuditEntry::default()
+    };
+    drop(view);
+    let stamp = Stamp { actor: call.actor.clone(), time_ms, ..Stamp::default() };
+    propose::anywhere(&admin.replica, record(stamp, vec![entry]), call.deadline).await.map(drop)
+}
+
+/// Does `work`, which ends with [`record_done`], to its end, also when the call is dropped meanwhile: whoever carried it here
+/// drops it as soon as another node leads.
+///
+/// # Errors
+/// Those of `work`.
+pub(crate) async fn to_its_end<R: Replica, T: Send + 'static>(
+    admin: &Admin<R>,
+    work: impl Future<Output = Result<T, Refused>> + Send + 'static,
+) -> Result<T, Refused> {
+    let working = admin.tasks.spawn(work);
+    working.await.map_err(|error| Refused::new(Reason::Unavailable, format!("the call ended: {error}")))?
+}
+
+/// Builds the command that appends `entries` to the audit trail.
+pub(crate) fn record(stamp: Stamp, entries: Vec<AuditEntry>) -> Command {
+    Command { kind: Some(command::Kind::RecordCalls(RecordCalls { stamp: Some(stamp), entries })) }
+}

@@ -1,0 +1,146 @@
+//! The secrets of restored rows: opened with the key that sealed them, sealed with this cluster's.
+//!
+//! Promise: every value is opened before anything changes, so that a restored key can be read and used; a row whose value
+//! is sealed under this cluster's present key and found by its lookup key stays byte for byte as it was. Credentials of
+//! backends stay as they are in any case: a configuration of another cluster brings their key along.
+
+use prost::Message as _;
+use sluice_identity::{Keyring, sealing_key};
+use sluice_model::{CredentialKey, credential};
+use sluice_proto::{
+    model::ApiKey,
+    raft::{BackupHeader, BackupRow, ClusterRow, KeyFields, StoredRow, Table},
+};
+
+use crate::{
+    document::secrets::Secrets,
+    error::{Reason, Refused},
+    planning::plan::hex,
+};
+
+/// What to do about a key that is lacking.
+const HINT: &str = "give the cluster.key of then, of a --data-dir of that cluster's control nodes or a copy from before the rotation, as --cluster-key-file; without it no key value can be restored";
+
+/// Opens and seals the secrets of one restore.
+pub(super) struct Resealer {
+    ours: Secrets,
+    /// By the given key, who opens what ours does not: of a state from the midst of a rotation some rows are sealed with a key
+    /// that is retired, and some with one that is not.
+    given: Option<Secrets>,
+    /// The cluster's sealed lookup key, and the id of the key that seals.
+    lookup_key: String,
+    sealing: String,
+    /// Of rows of another cluster.
+    foreign: Option<Foreign>,
+    pub(super) resealed: u64,
+}
+
+/// What opens the credentials of another cluster's configuration.
+struct Foreign {
+    credentials: CredentialKey,
+    lookup_key: [u8; 32],
+    /// This cluster's.
+    own_lookup_key: [u8; 32],
+}
+
+impl Resealer {
+    /// For rows of the backup of `header`; `given` is the text of the cluster key of then, or empty.
+    ///
+    /// # Errors
+    /// `Invalid` when neither this cluster's key nor the given one opens what the backup holds.
+    pub(super) fn of(
+        header: &BackupHeader,
+        given: &str,
+        ours: &Secrets,
+        cluster: &ClusterRow,
+        sealing: &str,
+    ) -> Result<Self, Refused> {
+        let (lookup_key, sealing) = (cluster.sealed_lookup_key.clone(), sealing.to_owned());
+        let own = ours.keys().open_lookup_key(&lookup_key);
+        let own = own.map_err(|failure| Refused::new(Reason::Unavailable, failure.to_string()))?;
+        let refusal = |message: String| Refused::invalid("clusterKey", message, HINT);
+        let given = match given {
+            "" => None,
+            text => Some(Keyring::parse(text).map_err(|failure| refusal(failure.to_string()))?),
+        };
+        let given = given.map(|keys| Secrets::new(Keyring::of(keys)));
+        let sealed = &header.sealed_lookup_key;
+        let lookup_key_by = |secrets: &Secrets| secrets.keys().open_lookup_key(sealed).ok();
+        let Some(found) = lookup_key_by(ours).or_else(|| given.as_ref().and_then(lookup_key_by)) else {
+            let whose = whose(header, ours, cluster);
+            let problem = if given.is_none() {
+                "which this cluster does not have"
+            } else {
+                "and the key that was given is another"
+            };
+            return Err(refusal(format!("{whose}, {problem}")));
+        };
+        let credentials = CredentialKey::of(&found, None);
+        let foreign = (found != own).then_some(Foreign { credentials, lookup_key: found, own_lookup_key: own });
+        Ok(Self { ours: ours.clone(), given, lookup_key, sealing, foreign, resealed: 0 })
+    }
+
+    /// The row as this cluster holds it; none for one that [`Resealer::last`] makes anew.
+    ///
+    /// # Errors
+    /// When its value does not open.
+    pub(super) fn row(&mut self, row: BackupRow) -> Result<Option<BackupRow>, Refused> {
+        match (row.table(), &mut self.foreign) {
+            (Table::ApiKey, _) => self.api_key(row).map(Some),
+            (Table::Setting, Some(foreign)) if row.key == credential::KEY_ROW => {
+                let stored = StoredRow::decode(row.row).unwrap_or_default();
+                foreign.credentials = CredentialKey::of(&foreign.lookup_key, Some(&stored.document));
+                Ok(None)
+            }
+            _ => Ok(Some(row)),
+        }
+    }
+
+    /// The row that goes behind all others: with it this cluster opens the credentials of another's configuration.
+    pub(super) fn last(&self) -> Option<BackupRow> {
+        let Foreign { credentials, own_lookup_key, .. } = self.foreign.as_ref()?;
+        let stored = StoredRow { document: credentials.to_row(own_lookup_key).into(), ..StoredRow::default() };
+        let key = credential::KEY_ROW.as_bytes().into();
+        Some(BackupRow { table: Table::Setting.into(), key, row: stored.encode_to_vec().into() })
+    }
+
+    fn api_key(&mut self, row: BackupRow) -> Result<BackupRow, Refused> {
+        let id = String::from_utf8_lossy(&row.key).into_owned();
+        let unread = |problem: &str| Refused::new(Reason::Invalid, format!("api key {id} of the backup: {problem}"));
+        let mut stored = StoredRow::decode(row.row.clone()).map_err(|error| unread(&error.to_string()))?;
+        let mut key = ApiKey::decode(stored.document.clone()).map_err(|error| unread(&error.to_string()))?;
+        let sealed = key.sealed_value.clone().unwrap_or_default();
+        let own = self.ours.open(&id, &sealed);
+        if self.foreign.is_none() && own.is_ok() && sealing_key(&sealed) == self.sealing {
+            return Ok(row);
+        }
+        let opened = own.or_else(|refused| self.given.as_ref().map_or(Err(refused), |given| given.open(&id, &sealed)));
+        let value = opened.map_err(|refused| {
+            let refused = unread(&refused.message);
+            let holds = |secrets: &Secrets| secrets.keys().get(sealing_key(&sealed)).is_some();
+            let is_held = holds(&self.ours) || self.given.as_ref().is_some_and(holds);
+            if is_held { refused } else { Refused::invalid("clusterKey", refused.message, HINT) }
+        })?;
+        let hash = self.ours.hash(&self.lookup_key, &value)?.0.to_vec();
+        key.sealed_value = Some(self.ours.seal(&self.sealing, &id, &value)?);
+        key.value_hash = Some(hex(&hash));
+        stored.document = key.encode_to_vec().into();
+        stored.unique = hash.clone().into();
+        stored.key_fields = Some(KeyFields {
+            hash: hash.into(),
+            sealed_with: self.sealing.clone(),
+            ..stored.key_fields.unwrap_or_default()
+        });
+        self.resealed += 1;
+        Ok(BackupRow { row: stored.encode_to_vec().into(), ..row })
+    }
+}
+
+/// Whose key it is that has sealed the secrets of `header`.
+fn whose(header: &BackupHeader, ours: &Secrets, cluster: &ClusterRow) -> String {
+    let (key_id, cluster_id) = (sealing_key(&header.sealed_lookup_key), &header.cluster_id);
+    if *cluster_id == cluster.cluster_id && ours.keys().get(key_id).is_none() {
+        return format!("the secrets of then are sealed with cluster key {key_id}, which was rotated out");
+    }
+    format!("the secrets of this backup are sealed with the cluster key of cluster {cluster_id}")
+}

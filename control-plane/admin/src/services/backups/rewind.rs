@@ -1,0 +1,136 @@
+//! `Backups.Rewind` and `Backups.History`: an earlier revision in, a new generation out.
+//!
+//! Promise: as of a restore from a file: nothing changes until the earlier state was made whole and its secrets were opened.
+//! Absent: how it is made (`sluice-raft`).
+
+use prost_types::Timestamp;
+use sluice_proto::{
+    admin::{HistoryReply, Moment, RestoreReply, RewindRequest, rewind_request},
+    model::Revision,
+};
+use sluice_raft::{self as raft, HistoryWindow, RewindFailure, RewindTo};
+use tracing::info;
+
+use super::{
+    create::header_of,
+    history::HistoryImport,
+    reseal::Resealer,
+    restore::level_fits,
+    transfer::{self, Packer, Replies},
+};
+use crate::{
+    access::call::Call,
+    error::{Reason, Refused},
+    node::{clock::now_ms, replica::Replica},
+    proposal::view::fresh_view,
+    services::{admin::Admin, import_limit},
+};
+
+/// How far clocks of control nodes and their operators may be apart.
+const AHEAD_MS_MAX: u64 = 60_000;
+
+/// Carries out one restore of an earlier revision; returns its last reply.
+pub(super) async fn rewind<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: RewindRequest,
+    replies: &Replies,
+    place: import_limit::Place,
+) -> Result<RestoreReply, Refused> {
+    let to = match message.to {
+        Some(rewind_request::To::Number(number)) => RewindTo::Number(number),
+        Some(rewind_request::To::TimeMs(time_ms)) => RewindTo::Time(time_ms),
+        None => return Err(Refused::invalid("to", "expected the number of a revision or a time, found neither", "")),
+    };
+    // The key is a secret, and says nothing of what is asked.
+    let asked = RewindRequest { cluster_key: String::new(), ..message.clone() };
+    let request = admin.request_id(call, &message.request_id, &asked)?;
+    let unfounded = || Refused::new(Reason::Unavailable, "this node holds no cluster yet");
+    let present = fresh_view(&admin.replica, call, false).await?;
+    has_passed(to, now_ms(present.stamp()))?;
+    let (cluster, sealing) = (present.cluster().ok_or_else(unfounded)?, present.sealing_key());
+    drop(present);
+    let (replica, secrets) = (admin.replica.clone(), admin.tools.secrets.clone());
+    let rows = transfer::start(move |out| {
+        // Held by the thread too, which may outlive the call.
+        let _place = place;
+        let view = replica.rewind(to).map_err(refusal)?;
+        let header = header_of(&view)?;
+        level_fits(header.level, &cluster)?;
+        info!(revision = header.number, ?to, "an earlier state was made again");
+        let resealer = Resealer::of(&header, &message.cluster_key, &secrets, &cluster, &sealing)?;
+        let mut packer = Packer::new(out, resealer, HistoryImport::default());
+        view.backup_rows().try_for_each(|row| packer.add(row))?;
+        packer.finish(header.level)
+    });
+    transfer::carry_out(admin, call, request, rows, std::future::ready(Ok(())), replies).await
+}
+
+/// Which revisions this node can make again.
+pub(super) async fn history<R: Replica>(admin: &Admin<R>) -> Result<HistoryReply, Refused> {
+    let HistoryWindow { from, to } = admin.replica.history().await.map_err(refusal)?;
+    Ok(HistoryReply { from: Some(moment(from)), to: Some(moment(to)), node_id: admin.about.node_id.clone() })
+}
+
+/// Refuses a time that is yet to come: what was meant was another, and the present is no earlier state.
+fn has_passed(to: RewindTo, now_ms: u64) -> Result<(), Refused> {
+    match to {
+        RewindTo::Time(time_ms) if time_ms > now_ms.saturating_add(AHEAD_MS_MAX) => {
+            let message = format!("expected a time that has passed, found {}; nothing was changed", utc(time_ms));
+            let hint = format!("it is {}; see `sluice cluster restore --list`", utc(now_ms));
+            Err(Refused::invalid("to", message, hint))
+        }
+        RewindTo::Time(_) | RewindTo::Number(_) => Ok(()),
+    }
+}
+
+/// An instant in UTC, to the second, as `sluice` prints it.
+fn utc(time_ms: u64) -> String {
+    let seconds = i64::try_from(time_ms / 1000).unwrap_or(i64::MAX);
+    Timestamp { seconds, nanos: 0 }.to_string().replacen('T', " ", 1)
+}
+
+fn moment(moment: raft::Moment) -> Moment {
+    let revision = Revision { generation: moment.generation.to_string(), number: moment.number };
+    Moment { revision: Some(revision), time_ms: moment.time_ms }
+}
+
+fn refusal(failure: RewindFailure) -> Refused {
+    match &failure {
+        RewindFailure::OutOfWindow(HistoryWindow { from, to }) => {
+            let (since, until) = (utc(from.time_ms), utc(to.time_ms));
+            let window = format!("from {} (at {since}) to {} (at {until})", from.number, to.number);
+            let message = format!("this control node can make revisions again {window}, and none beside them");
+            let hint = "see `sluice cluster restore --list`; another control node may keep more, a backup any";
+            Refused::invalid("to", format!("{message}; nothing was changed"), hint)
+        }
+        RewindFailure::Storage(_) => Refused::new(Reason::Unavailable, format!("{failure}; nothing was changed")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-11-28 14:00:00Z.
+    const NOW_MS: u64 = 1_795_874_400_000;
+
+    #[test]
+    fn a_time_that_is_yet_to_come_is_refused() {
+        for time_ms in [0, NOW_MS, NOW_MS + AHEAD_MS_MAX] {
+            has_passed(RewindTo::Time(time_ms), NOW_MS).unwrap();
+        }
+        has_passed(RewindTo::Number(u64::MAX), NOW_MS).unwrap();
+        let refused = has_passed(RewindTo::Time(NOW_MS + AHEAD_MS_MAX + 1_000), NOW_MS).unwrap_err();
+        assert!(refused.message.contains("found 2026-11-28 14:01:01Z"), "{refused:?}");
+        assert!(has_passed(RewindTo::Time(u64::MAX), NOW_MS).is_err());
+    }
+
+    #[test]
+    fn the_window_is_told_in_utc() {
+        let at = |number, time_ms| raft::Moment { number, generation: "g1".into(), time_ms };
+        let window = HistoryWindow { from: at(3, NOW_MS), to: at(9, NOW_MS + 90_999) };
+        let said = refusal(RewindFailure::OutOfWindow(window)).message;
+        assert!(said.contains("from 3 (at 2026-11-28 14:00:00Z) to 9 (at 2026-11-28 14:01:30Z)"), "{said}");
+    }
+}

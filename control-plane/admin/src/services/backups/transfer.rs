@@ -1,0 +1,223 @@
+//! The steps that restore and rewind share: stage the rows from a reader thread, commit them and report the result.
+//!
+//! Nothing changes until the reader has verified all of its input. Staged rows are dropped if the reader fails, the deadline
+//! passes or the caller disconnects.
+
+use std::pin::pin;
+
+use prost::Message as _;
+use sluice_model::{Revision, limits};
+use sluice_proto::{
+    admin::{RestoreProgress, RestoreReply, RestoreResult, restore_reply},
+    raft::{BackupRow, RequestId},
+};
+use sluice_state::{is_history, on_restore};
+use tokio::sync::mpsc;
+use tonic::Status;
+use tracing::info;
+
+use super::{history::HistoryImport, reseal::Resealer, staging::Staging};
+use crate::{
+    access::call::Call,
+    error::{Reason, Refused},
+    node::replica::Replica,
+    proposal::view::barrier,
+    services::admin::Admin,
+};
+
+/// Pieces of rows that wait to be staged.
+const WAITING_MAX: usize = 2;
+
+pub(super) type Replies = mpsc::Sender<Result<RestoreReply, Status>>;
+pub(super) type Rows = mpsc::Receiver<Result<Read, Refused>>;
+
+/// What the reading thread hands over.
+pub(super) enum Read {
+    /// Rows to stage, and how many rows were read so far.
+    Rows(Vec<u8>, u64),
+    /// All was read, and is as it should be.
+    Whole(Box<Whole>),
+}
+
+/// What was read to its end.
+pub(super) struct Whole {
+    /// Feature level of the cluster that the rows are from.
+    level: u32,
+    rows: u64,
+    resealed: u64,
+    history: HistoryImport,
+}
+
+/// Makes pieces of rows; on the reading thread.
+pub(super) struct Packer {
+    out: mpsc::Sender<Result<Read, Refused>>,
+    resealer: Resealer,
+    history: HistoryImport,
+    data: Vec<u8>,
+    rows: u64,
+    /// How many more bytes a restore can stage.
+    capacity: u64,
+}
+
+/// Why reading ends early.
+pub(super) enum Ended {
+    /// It is refused.
+    Refused(Refused),
+    /// Nobody wants more.
+    Unwanted,
+}
+
+impl From<Refused> for Ended {
+    fn from(refused: Refused) -> Self {
+        Self::Refused(refused)
+    }
+}
+
+/// Starts `read` on a thread of its own, with the way to whoever stages what it reads.
+pub(super) fn start(
+    read: impl FnOnce(&mpsc::Sender<Result<Read, Refused>>) -> Result<(), Ended> + Send + 'static,
+) -> Rows {
+    let (out, rows) = mpsc::channel(WAITING_MAX);
+    tokio::task::spawn_blocking(move || {
+        if let Err(Ended::Refused(refused)) = read(&out) {
+            // Nobody waits for it when the caller has gone.
+            let _ = out.blocking_send(Err(refused));
+        }
+    });
+    rows
+}
+
+impl Packer {
+    pub(super) fn new(out: &mpsc::Sender<Result<Read, Refused>>, resealer: Resealer, history: HistoryImport) -> Self {
+        Self { out: out.clone(), resealer, history, data: Vec::new(), rows: 0, capacity: limits::RESTORE_BYTES_MAX }
+    }
+
+    /// Takes a row, if it is one that comes into the cluster.
+    pub(super) fn add(&mut self, row: BackupRow) -> Result<(), Ended> {
+        if is_history(row.table()) {
+            return self.history.add(row, self.capacity).map_or(Ok(()), |row| self.pack(&row));
+        }
+        if !on_restore(row.table()).takes_rows() {
+            return Ok(());
+        }
+        self.rows += 1;
+        self.resealer.row(row)?.map_or(Ok(()), |row| self.pack(&row))
+    }
+
+    fn pack(&mut self, row: &BackupRow) -> Result<(), Ended> {
+        self.pack_encoded(&row.encode_length_delimited_to_vec())
+    }
+
+    fn pack_encoded(&mut self, mut encoded: &[u8]) -> Result<(), Ended> {
+        self.capacity = self.capacity.saturating_sub(encoded.len() as u64);
+        while let Some((head, rest)) = encoded.split_at_checked(limits::RESTORE_CHUNK_BYTES_MAX - self.data.len()) {
+            self.data.extend_from_slice(head);
+            let piece = std::mem::take(&mut self.data);
+            self.hand_over(Read::Rows(piece, self.rows))?;
+            encoded = rest;
+        }
+        self.data.extend_from_slice(encoded);
+        Ok(())
+    }
+
+    /// There are no more rows, and all was well.
+    pub(super) fn finish(mut self, level: u32) -> Result<(), Ended> {
+        self.resealer.last().map_or(Ok(()), |row| self.pack(&row))?;
+        for day in self.history.finish(self.capacity) {
+            self.pack_encoded(&day)?;
+        }
+        // Also when there is nothing: what is staged is taken.
+        let rest = std::mem::take(&mut self.data);
+        self.hand_over(Read::Rows(rest, self.rows))?;
+        let history = std::mem::take(&mut self.history);
+        self.hand_over(Read::Whole(Box::new(Whole {
+            level,
+            rows: self.rows,
+            resealed: self.resealer.resealed,
+            history,
+        })))
+    }
+
+    fn hand_over(&self, read: Read) -> Result<(), Ended> {
+        self.out.blocking_send(Ok(read)).map_err(|_| Ended::Unwanted)
+    }
+}
+
+/// Stages and takes the rows that a thread reads, beside `feeding` it; returns the last reply.
+pub(super) async fn carry_out<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    request: RequestId,
+    mut rows: Rows,
+    feeding: impl Future<Output = Result<(), Refused>>,
+    replies: &Replies,
+) -> Result<RestoreReply, Refused> {
+    let replaced = admin.replica.view().revision();
+    let mut staging = Staging::new(admin, call);
+    let staged = async {
+        let mut feeding = pin!(feeding);
+        let mut staging = pin!(stage(&mut staging, &mut rows, replies));
+        // Neither is polled again when it has ended.
+        tokio::select! {
+            staged = &mut staging => staged,
+            fed = &mut feeding => {
+                fed?;
+                staging.await
+            }
+        }
+    };
+    let whole = tokio::select! {
+        // Not cancel safe, and need not be: what was staged is dropped.
+        whole = staged => whole,
+        () = tokio::time::sleep_until(call.deadline.into()) => {
+            Err(Refused::new(Reason::Silent, "the rows did not come before the deadline; nothing was changed; give it more time"))
+        }
+        () = replies.closed() => Err(Refused::new(Reason::Silent, "the caller has hung up; nothing was changed")),
+    };
+    let taken = match whole {
+        Ok(whole) => {
+            let generation = uuid::Uuid::new_v4().to_string();
+            let history_cluster_id = whole.history.cluster_id.clone().unwrap_or_default();
+            staging.take(request, generation, whole.level, history_cluster_id).await.map(|committed| (whole, committed))
+        }
+        Err(refused) => Err(refused),
+    };
+    // Of a request that was carried out before, nothing is taken.
+    if taken.as_ref().map_or(true, |(_, committed)| committed.replayed) {
+        staging.give_up().await;
+    }
+    let (whole, _) = taken?;
+    barrier(&admin.replica, call.deadline).await?;
+    Ok(result(admin.replica.view().revision(), replaced, whole, &call.actor))
+}
+
+/// Stages what the thread hands over.
+async fn stage<R: Replica>(staging: &mut Staging<'_, R>, rows: &mut Rows, replies: &Replies) -> Result<Whole, Refused> {
+    loop {
+        match rows.recv().await {
+            Some(Ok(Read::Rows(data, rows_staged))) => {
+                staging.add(data).await?;
+                let progress = restore_reply::Kind::Progress(RestoreProgress { rows_staged });
+                // One who does not listen misses a step of the bar.
+                let _ = replies.try_send(Ok(RestoreReply { kind: Some(progress) }));
+            }
+            Some(Ok(Read::Whole(whole))) => return Ok(*whole),
+            Some(Err(refused)) => return Err(refused),
+            None => return Err(Refused::new(Reason::Unavailable, "reading ended early; nothing was changed")),
+        }
+    }
+}
+
+fn result(revision: Revision, replaced: Revision, whole: Whole, actor: &str) -> RestoreReply {
+    let Whole { rows, resealed, history, .. } = whole;
+    info!(actor, %revision, %replaced, rows, resealed, "configuration restored");
+    let result = RestoreResult {
+        revision: Some(revision.into()),
+        replaced: Some(replaced.into()),
+        rows,
+        resealed,
+        history: Some(history.counts),
+        warnings: history.warnings,
+    };
+    RestoreReply { kind: Some(restore_reply::Kind::Result(result)) }
+}

@@ -1,0 +1,33 @@
+//! Validates a node's advertised addresses before they go into its certificate, when it joins or moves.
+//!
+//! An error names the invalid address and the setting that corrects it. Reachability is not checked.
+
+use sluice_identity::{Host, NodeRole};
+use sluice_proto::raft::Node;
+
+use crate::error::Refused;
+
+/// The hosts that `node`, a `role`, announces: none for an address that it does not have.
+///
+/// # Errors
+/// `Invalid` at the address that is none, or that is one of the cluster's own names.
+pub(super) fn hosts(node: &Node, role: NodeRole) -> Result<Vec<String>, Refused> {
+    let public_setting = match role {
+        NodeRole::Control => "--advertise-admin",
+        NodeRole::Data => "--advertise",
+    };
+    let addresses = [
+        ("node.peerAddress", &node.peer_address, "--advertise"),
+        ("node.publicAddress", &node.public_address, public_setting),
+    ];
+    let announced = addresses.into_iter().filter(|(_, address, _)| !address.is_empty());
+    announced
+        .map(|(at, address, setting)| {
+            let host = Host::of_address(address).map_err(|refused| {
+                let hint = format!("start the node with {setting} HOST:PORT, its own machine's name or IP address");
+                Refused::invalid(at, refused.to_string(), hint)
+            })?;
+            Ok(host.to_string())
+        })
+        .collect()
+}

@@ -1,0 +1,270 @@
+//! Drains a data node before it is removed.
+//!
+//! The cluster refuses every call from a removed node, so the node must report its last usage, metrics and logs before the
+//! removal is committed. A node that cannot do so is removed anyway, and the response carries a warning.
+
+use std::time::{Duration, Instant};
+
+use sluice_proto::{
+    admin::{MembersReply, RemoveNodeRequest},
+    model::Diagnostic,
+    raft::Node,
+};
+use tokio::time::{sleep, timeout_at};
+use tracing::{info, warn};
+
+use super::members::{commit_removal, warning};
+use crate::{
+    access::call::{Call, leave_by},
+    error::{Reason, Refused},
+    node::{
+        replica::{Leader, Replica},
+        sessions::Sessions,
+    },
+    services::{
+        admin::Admin,
+        audit::{record_done, to_its_end},
+        fleet::order_to_leave,
+    },
+};
+
+/// Covers a data node's default `--drain-delay` (10 s) and `--drain-timeout` (35 s), and the final reports.
+const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
+/// Each of those two settings can be one hour.
+const DRAIN_TIMEOUT_MAX: Duration = Duration::from_secs(3 * 3_600);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Timeout for sending an order or committing a command.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node that disconnects during the drain may take to reconnect. It retries at least every 5 s.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+/// Release 0.1.0 drains but does not report a final state. It sends usage and metrics every second, so this delay covers them.
+const FLUSH_DELAY: Duration = Duration::from_secs(3);
+
+/// Returns how long the drain may take.
+pub(super) fn drain_timeout(request: &RemoveNodeRequest) -> Result<Duration, Refused> {
+    let timeout = request.drain_timeout_ms.map_or(DRAIN_TIMEOUT_DEFAULT, Duration::from_millis);
+    if timeout > DRAIN_TIMEOUT_MAX {
+        let message = format!("expected a drain timeout of at most 3 hours, found {} s", timeout.as_secs());
+        return Err(Refused::invalid("drainTimeoutMs", message, "use a shorter timeout"));
+    }
+    Ok(timeout)
+}
+
+/// Drains a data node, then removes it. The work outlives the call, because a node that was ordered to leave stops in any case.
+pub(super) async fn drain_and_remove<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    node: Node,
+    timeout: Duration,
+) -> Result<MembersReply, Refused> {
+    let unfinished =
+        format!("data node {} is still draining and will be removed afterwards; repeat the call to wait", node.id);
+    let removal = to_its_end(admin, {
+        let (admin, call) = (admin.clone(), call.clone());
+        async move {
+            let outcome = drain(&admin, &call, &node.id, timeout).await?;
+            let mut reply = commit_removal(&admin, &next_step(&call), &node).await?;
+            if let Some(warning) = outcome.warning(&node.id, timeout) {
+                warn!(node_id = %node.id, ?outcome, "data node removed without a complete drain");
+                reply.warnings.push(warning);
+            }
+            Ok(reply)
+        }
+    });
+    let finished = timeout_at(leave_by(call.deadline).into(), removal).await;
+    finished.unwrap_or_else(|_| Err(Refused::new(Reason::OutcomeUnknown, unfinished)))
+}
+
+async fn drain<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    node_id: &str,
+    timeout: Duration,
+) -> Result<DrainOutcome, Refused> {
+    let mut progress = DrainProgress::new(Instant::now() + timeout);
+    loop {
+        if admin.replica.leader() != Leader::This {
+            return Err(Refused::new(Reason::NotLeader, "the leader changed; the new leader continues the removal"));
+        }
+        if admin.replica.view().is_removed(node_id) {
+            return Ok(DrainOutcome::Complete);
+        }
+        match progress.step(NodeState::observe(&*admin.sessions, node_id), Instant::now()) {
+            Step::Finish(outcome) => return Ok(outcome),
+            Step::Wait => {}
+            Step::SendOrder => {
+                let is_sent = order_to_leave(admin, &next_step(call), node_id).await;
+                if is_sent && !progress.is_ordered {
+                    progress.is_ordered = true;
+                    record_order(admin, call, node_id).await;
+                }
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Adds the order to the audit trail: it stops the node even if the removal is never committed.
+async fn record_order<R: Replica>(admin: &Admin<R>, call: &Call, node_id: &str) {
+    info!(node_id, actor = %call.actor, "draining data node before its removal");
+    if let Err(error) = record_done(admin, &next_step(call), format!("drain and stop data node {node_id}")).await {
+        warn!(node_id, error = error.message, "drain not recorded in the audit trail");
+    }
+}
+
+/// Returns the call with a new deadline. The caller's own may have passed.
+fn next_step(call: &Call) -> Call {
+    let mut call = call.clone();
+    call.deadline = Instant::now() + STEP_TIMEOUT;
+    call
+}
+
+/// The state of a data node as the leader sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NodeState {
+    Serving,
+    Draining,
+    Drained,
+    Stopped,
+    /// The node has no session, but may be moving between control nodes or following one that has not reported yet.
+    Unknown,
+    Disconnected,
+}
+
+impl NodeState {
+    fn observe(sessions: &dyn Sessions, node_id: &str) -> Self {
+        let line = sessions.nodes().into_iter().find(|line| line.id == node_id);
+        match line.as_ref().map_or("gone", |line| line.state.as_str()) {
+            "gone" if sessions.here().is_some_and(|connected| !connected.contains(node_id)) => Self::Disconnected,
+            "gone" => Self::Unknown,
+            "draining" => Self::Draining,
+            "drained" => Self::Drained,
+            "stopped" => Self::Stopped,
+            _ => Self::Serving,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
+    SendOrder,
+    Wait,
+    Finish(DrainOutcome),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DrainOutcome {
+    Complete,
+    NotConnected,
+    ConnectionLost,
+    TimedOut,
+}
+
+impl DrainOutcome {
+    fn warning(self, node_id: &str, timeout: Duration) -> Option<Diagnostic> {
+        let cause = match self {
+            Self::Complete => return None,
+            Self::NotConnected => "was not connected, so it was not drained".to_owned(),
+            Self::ConnectionLost => "disconnected before it finished draining".to_owned(),
+            Self::TimedOut => format!("did not finish draining within {timeout:?}"),
+        };
+        let message = format!("the data node {cause}; any usage, metrics and logs that it had not reported are lost");
+        Some(warning(
+            "not-drained",
+            node_id,
+            message,
+            "make sure that the node is stopped and out of the load balancer",
+        ))
+    }
+}
+
+/// Decides the next step of one drain from the node's state.
+struct DrainProgress {
+    deadline: Instant,
+    is_ordered: bool,
+    last_connected: Option<Instant>,
+    drained_since: Option<Instant>,
+}
+
+impl DrainProgress {
+    fn new(deadline: Instant) -> Self {
+        Self { deadline, is_ordered: false, last_connected: None, drained_since: None }
+    }
+
+    fn step(&mut self, state: NodeState, now: Instant) -> Step {
+        if !matches!(state, NodeState::Unknown | NodeState::Disconnected) {
+            self.last_connected = Some(now);
+        }
+        self.drained_since = (state == NodeState::Drained).then(|| self.drained_since.unwrap_or(now));
+        let has_passed = |since: Option<Instant>, delay| since.is_some_and(|since| now >= since + delay);
+        match state {
+            NodeState::Stopped => Step::Finish(DrainOutcome::Complete),
+            NodeState::Drained if has_passed(self.drained_since, FLUSH_DELAY) => Step::Finish(DrainOutcome::Complete),
+            NodeState::Disconnected if self.last_connected.is_none() => Step::Finish(DrainOutcome::NotConnected),
+            NodeState::Disconnected if has_passed(self.last_connected, RECONNECT_TIMEOUT) => {
+                Step::Finish(DrainOutcome::ConnectionLost)
+            }
+            _ if now >= self.deadline => Step::Finish(DrainOutcome::TimedOut),
+            // The order is repeated while the node serves: it may have been lost, or the node may have restarted.
+            NodeState::Serving => Step::SendOrder,
+            NodeState::Draining | NodeState::Drained if !self.is_ordered => Step::SendOrder,
+            _ => Step::Wait,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        DrainOutcome::{Complete, ConnectionLost, NotConnected, TimedOut},
+        NodeState::{Disconnected, Drained, Draining, Serving, Stopped, Unknown},
+        Step::{Finish, SendOrder, Wait},
+        *,
+    };
+
+    /// The second, the observed state and the expected step.
+    type Observation = (u64, NodeState, Step);
+
+    const CASES: &[(&str, &[Observation])] = &[
+        ("healthy", &[(0, Serving, SendOrder), (1, Draining, Wait), (11, Stopped, Finish(Complete))]),
+        (
+            "drained before",
+            &[(0, Drained, SendOrder), (1, Draining, Wait), (4, Draining, Wait), (5, Stopped, Finish(Complete))],
+        ),
+        (
+            "release 0.1.0",
+            &[(0, Serving, SendOrder), (10, Drained, Wait), (12, Drained, Wait), (13, Drained, Finish(Complete))],
+        ),
+        ("dead", &[(0, Unknown, Wait), (2, Disconnected, Finish(NotConnected))]),
+        ("crashes", &[(0, Serving, SendOrder), (3, Disconnected, Wait), (8, Disconnected, Finish(ConnectionLost))]),
+        (
+            "restarts",
+            &[
+                (0, Serving, SendOrder),
+                (3, Disconnected, Wait),
+                (5, Serving, SendOrder),
+                (16, Stopped, Finish(Complete)),
+            ],
+        ),
+        ("ignores the order", &[(0, Serving, SendOrder), (59, Serving, SendOrder), (60, Serving, Finish(TimedOut))]),
+        ("never finishes", &[(0, Draining, SendOrder), (59, Draining, Wait), (60, Draining, Finish(TimedOut))]),
+    ];
+
+    #[test]
+    fn a_drain_ends_for_every_behaviour_of_the_node() {
+        for (name, observations) in CASES {
+            let start = Instant::now();
+            let mut progress = DrainProgress::new(start + DRAIN_TIMEOUT_DEFAULT);
+            for &(second, state, expected) in *observations {
+                assert_eq!(progress.step(state, start + Duration::from_secs(second)), expected, "{name} at {second} s");
+                progress.is_ordered |= expected == SendOrder;
+            }
+        }
+    }
+
+    #[test]
+    fn an_excessive_drain_timeout_is_rejected() {
+        let request = RemoveNodeRequest { drain_timeout_ms: Some(u64::MAX), ..RemoveNodeRequest::default() };
+        assert_eq!(drain_timeout(&request).unwrap_err().reason, Reason::Invalid);
+    }
+}

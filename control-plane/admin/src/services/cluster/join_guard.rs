@@ -1,0 +1,104 @@
+//! Checks a join token before any work is done for the joining node.
+//!
+//! An invalid token costs one read of the local state. An unknown token may have just been created on another node, so a few
+//! such requests wait for this node to catch up and the rest must retry. The state machine enforces the token's use limit.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use sluice_identity::{JoinRefused, NodeRole, admit};
+use sluice_proto::admin::JoinRequest;
+use sluice_state::{Tables, View};
+use tokio::sync::Semaphore;
+
+use crate::{
+    access::call::Call,
+    error::{Reason, Refused},
+    node::{clock::now_ms, replica::Replica},
+    proposal::view::barrier,
+    services::admin::Admin,
+};
+
+/// Joins by an unknown token that wait at once, as of operators by an unknown one.
+const WAITING_MAX: usize = 4;
+/// How long one waits at most.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Places for those who wait. Clones share them.
+#[derive(Debug, Clone)]
+pub(crate) struct Strangers(Arc<Semaphore>);
+
+impl Default for Strangers {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(WAITING_MAX)))
+    }
+}
+
+#[cfg(test)]
+impl Strangers {
+    /// All places are taken until this is dropped.
+    pub(super) fn crowd(&self) -> tokio::sync::OwnedSemaphorePermit {
+        let all = u32::try_from(WAITING_MAX).unwrap();
+        self.0.clone().try_acquire_many_owned(all).unwrap()
+    }
+}
+
+/// Lets this node catch up for the node `node_id` that asks to join, if that is worth it.
+///
+/// # Errors
+/// `Expired` for a token that will not be accepted, `Unavailable` when too many with unknown tokens wait, or when this
+/// node does not catch up.
+pub(super) async fn catch_up<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    node_id: &str,
+    message: &JoinRequest,
+    role: NodeRole,
+) -> Result<(), Refused> {
+    if is_vouched_for(&admin.replica.view(), node_id, message, role)? {
+        return barrier(&admin.replica, call.deadline).await;
+    }
+    let Ok(_place) = admin.strangers.0.try_acquire() else {
+        let message = "too many nodes at once ask to join by tokens that this control node does not know; ask again";
+        return Err(Refused::new(Reason::Unavailable, message));
+    };
+    barrier(&admin.replica, call.deadline.min(Instant::now() + PATIENCE)).await
+}
+
+/// Whether the token is good, or the node is in the cluster already, as far as this node knows.
+fn is_vouched_for<T: Tables>(
+    view: &View<T>,
+    node_id: &str,
+    message: &JoinRequest,
+    role: NodeRole,
+) -> Result<bool, Refused> {
+    if view.nodes().iter().any(|known| known.id == node_id) {
+        return Ok(true);
+    }
+    let is_known = view.join_tokens().iter().any(|token| token.id == message.token_id);
+    match judge(view, message, role) {
+        Ok(()) => Ok(true),
+        // By a token that has expired since it may have joined; then it is answered again.
+        Err(JoinRefused::Expired { .. }) => Ok(false),
+        Err(JoinRefused::Unknown) if !is_known => Ok(false),
+        // The secret and role of a token do not change.
+        Err(refused @ (JoinRefused::Unknown | JoinRefused::Role { .. })) => Err(not_accepted(&refused)),
+    }
+}
+
+/// Refuses a join by a token that is not good as `view` has it.
+pub(super) fn check<T: Tables>(view: &View<T>, message: &JoinRequest, role: NodeRole) -> Result<(), Refused> {
+    judge(view, message, role).map_err(|refused| not_accepted(&refused))
+}
+
+fn judge<T: Tables>(view: &View<T>, message: &JoinRequest, role: NodeRole) -> Result<(), JoinRefused> {
+    let tokens = view.join_tokens();
+    let kept = tokens.iter().find(|token| token.id == message.token_id);
+    admit(kept, &message.token_secret, role, now_ms(view.stamp()))
+}
+
+fn not_accepted(refused: &JoinRefused) -> Refused {
+    Refused::new(Reason::Expired, refused.to_string())
+}

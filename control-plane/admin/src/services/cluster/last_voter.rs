@@ -1,0 +1,57 @@
+//! What the last voter's operator is told: who could vote in its place.
+//!
+//! Absent: the refusal itself, which is Raft's.
+
+use sluice_proto::raft::Node;
+
+use crate::{error::Refused, node::replica::Standing};
+
+/// The refusal to take the vote of `raft_id`; where it is the last, with the learners that could be given one.
+pub(super) fn or_promote(refused: Refused, raft_id: u64, standing: &Standing, nodes: &[Node]) -> Refused {
+    if standing.members.iter().any(|member| member.voter && member.raft_id != raft_id) {
+        return refused;
+    }
+    let learners = standing.members.iter().filter(|member| !member.voter && !member.down);
+    let name = |raft_id: u64| nodes.iter().find(|node| node.raft_id == raft_id).map(|node| node.id.as_str());
+    let learners: Vec<&str> = learners.filter_map(|member| name(member.raft_id)).collect();
+    let Some(first) = learners.first() else { return refused };
+    let names = learners.join(", ");
+    let message = format!("{}; or promote a learner (`sluice cluster promote {first}`): {names}", refused.message);
+    Refused { message, ..refused }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_raft::MemberStatus;
+
+    use super::*;
+    use crate::error::Reason;
+
+    fn member(raft_id: u64, voter: bool, down: bool) -> MemberStatus {
+        MemberStatus {
+            raft_id,
+            address: String::new(),
+            voter,
+            matched: None,
+            free_bytes: None,
+            down,
+            heard: None,
+            clock_offset_ms: None,
+        }
+    }
+
+    #[test]
+    fn learners_that_answer_are_named_for_the_last_voter_and_only_then() {
+        let nodes: Vec<_> =
+            (1..=4).map(|raft_id| Node { id: format!("c{raft_id}"), raft_id, ..Node::default() }).collect();
+        let said = |members: &[MemberStatus]| {
+            let standing = Standing { members: members.to_vec(), ..Standing::default() };
+            or_promote(Refused::new(Reason::Members, "join one"), 1, &standing, &nodes).message
+        };
+        let learners =
+            [member(1, true, false), member(2, false, false), member(3, false, false), member(4, false, true)];
+        assert_eq!(said(&learners), "join one; or promote a learner (`sluice cluster promote c2`): c2, c3");
+        assert_eq!(said(&learners[..1]), "join one");
+        assert_eq!(said(&[member(1, true, false), member(2, true, true), member(3, false, false)]), "join one");
+    }
+}

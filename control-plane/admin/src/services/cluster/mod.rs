@@ -1,0 +1,104 @@
+//! The service `Cluster`: its members, join tokens, nodes that join and go, their certificates, and the cluster key.
+
+mod advertised;
+mod decommission;
+mod join;
+mod join_guard;
+mod last_voter;
+mod member_status;
+mod members;
+mod node_lookup;
+mod renew;
+mod status;
+mod token;
+
+use sluice_proto::admin::{
+    CreateTokenReply, CreateTokenRequest, DemoteRequest, JoinReply, JoinRequest, ListTokensReply, ListTokensRequest,
+    MembersReply, PromoteRequest, RemoveNodeRequest, RenewReply, RenewRequest, RevokeTokenReply, RevokeTokenRequest,
+    RotateKeyReply, RotateKeyRequest, StatusReply, StatusRequest, TransferLeaderReply, TransferLeaderRequest,
+};
+use sluice_rpc::admin::cluster_server;
+use tonic::{Request, Response, Status};
+
+#[cfg(test)]
+pub(crate) use self::token::create as create_token;
+pub(crate) use self::{
+    join_guard::Strangers,
+    node_lookup::{Named, named},
+};
+use crate::{
+    access::call::Call,
+    error::{Attempted, Refused},
+    node::replica::Replica,
+    services::{admin::Admin, key_rotation},
+};
+
+#[tonic::async_trait]
+impl<R: Replica> cluster_server::Cluster for Admin<R> {
+    async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(status::status(self, &call, request.get_ref()).await?)
+    }
+
+    async fn create_token(&self, request: Request<CreateTokenRequest>) -> Result<Response<CreateTokenReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(token::create(self, &call, request.into_inner()).await?))
+    }
+
+    async fn list_tokens(&self, request: Request<ListTokensRequest>) -> Result<Response<ListTokensReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(token::list(self, &call, request.into_inner()).await?)
+    }
+
+    async fn revoke_token(&self, request: Request<RevokeTokenRequest>) -> Result<Response<RevokeTokenReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(token::revoke(self, &call, request.into_inner()).await?))
+    }
+
+    async fn rotate_key(&self, request: Request<RotateKeyRequest>) -> Result<Response<RotateKeyReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(key_rotation::begin(self, &call, request.into_inner()).await?))
+    }
+
+    async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<RenewReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(renew::renew(self, &call, request.into_inner()).await?))
+    }
+
+    async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(join::join(self, &call, request.into_inner()).await?))
+    }
+
+    async fn promote(&self, request: Request<PromoteRequest>) -> Result<Response<MembersReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let attempted = Attempted::member("promote", &message.node);
+        let changed = members::promote(self, &call, message).await;
+        Ok(Response::new(changed.map_err(|refused| Refused { attempted, ..refused })?))
+    }
+
+    async fn demote(&self, request: Request<DemoteRequest>) -> Result<Response<MembersReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let attempted = Attempted::member("demote", &message.node);
+        let changed = members::demote(self, &call, message).await;
+        Ok(Response::new(changed.map_err(|refused| Refused { attempted, ..refused })?))
+    }
+
+    async fn remove_node(&self, request: Request<RemoveNodeRequest>) -> Result<Response<MembersReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let attempted = Attempted::member("remove", &message.node);
+        let changed = members::remove(self, &call, message).await;
+        Ok(Response::new(changed.map_err(|refused| Refused { attempted, ..refused })?))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<TransferLeaderRequest>,
+    ) -> Result<Response<TransferLeaderReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(members::transfer(self, &call, request.into_inner()).await?))
+    }
+}

@@ -1,0 +1,81 @@
+//! `Config.Apply`: whole configuration as files, one commit.
+
+use sluice_proto::{
+    admin::{ApplyReply, ApplyRequest, ObjectResult},
+    model::Diagnostic,
+    raft::Stamp,
+};
+use sluice_state::View;
+
+use crate::{
+    access::call::Call,
+    document::ids::Ids,
+    error::{Attempted, Refused},
+    node::{blocking::run_blocking, clock::now_ms, replica::Replica},
+    planning::{
+        files::{Files, Owner, SecretMode, plan_files},
+        function_variables::mask_differences,
+    },
+    proposal::{
+        commit::{Done, How, Intent, OnRace, Place, Weight, commit},
+        view::barrier,
+    },
+    services::admin::Admin,
+};
+
+type Told = (Vec<ObjectResult>, Vec<Diagnostic>);
+
+/// Says what applying the objects changes and, unless it is a dry run, changes it.
+pub(super) async fn apply<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: ApplyRequest,
+    secrets: SecretMode,
+) -> Result<ApplyReply, Refused> {
+    let request = admin.request_id(call, &message.request_id, &message)?;
+    let ids = Ids::of_request(&call.actor, &request.id);
+    let files = Files { objects: message.objects.into(), owner: Owner::of(message.owner, message.prune)?, secrets };
+    let objects = files.objects.clone();
+    let plan = {
+        let (tools, files) = (admin.tools.clone(), files);
+        move |view: View<R::Tables>, stamp: &Stamp, _| -> Result<Intent<Told>, Refused> {
+            let planned = plan_files(&view.0, &tools, &mut ids.clone(), stamp, &files)?;
+            let told = (planned.results, planned.warnings);
+            Ok(Intent { uploads: planned.uploads, rows: planned.rows, told })
+        }
+    };
+    let how = How { place: Place::Here, weight: Weight::Heavy, on_race: OnRace::Again };
+    if message.dry_run {
+        return dry_run(admin, call, plan).await;
+    }
+    let turn = admin.turns.next(call.deadline).await?;
+    let done = commit(&admin.replica, call, request, how, plan.clone(), &|_, _| {}).await;
+    let done = done.map_err(|refused| Refused { attempted: Attempted::apply(&objects), ..refused })?;
+    drop(turn);
+    match done {
+        Done::Committed((objects, diagnostics), committed) => {
+            Ok(ApplyReply { objects, revision: Some(admin.revision(committed.number)), diagnostics })
+        }
+        Done::Nothing((objects, diagnostics)) => Ok(ApplyReply { objects, revision: None, diagnostics }),
+        Done::Replayed(committed) => {
+            // What the first execution did is done: now the same files change nothing, unless others changed something.
+            let reply = dry_run(admin, call, plan).await?;
+            Ok(ApplyReply { revision: Some(admin.revision(committed.number)), ..reply })
+        }
+    }
+}
+
+async fn dry_run<R, F>(admin: &Admin<R>, call: &Call, plan: F) -> Result<ApplyReply, Refused>
+where
+    R: Replica,
+    F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<Told>, Refused> + Send + 'static,
+{
+    barrier(&admin.replica, call.deadline).await?;
+    let view = admin.replica.view();
+    let stamp = call.stamp(now_ms(view.stamp()), None);
+    let (mut objects, diagnostics) = run_blocking(move || plan(view, &stamp, 0)).await??.told;
+    mask_differences(call, &mut objects);
+    // Who applies the files makes other ids.
+    objects.iter_mut().filter(|object| object.effect == "created").for_each(|object| object.id.clear());
+    Ok(ApplyReply { objects, revision: None, diagnostics })
+}

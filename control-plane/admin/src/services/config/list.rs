@@ -1,0 +1,202 @@
+//! `Config.List`: documents of one kind, a page at a time.
+
+use sluice_proto::{
+    admin::{ListReply, ListRequest, Stored},
+    model::{Document, Kind, Ref, document},
+    raft::Table,
+};
+use sluice_state::{Tables, View};
+use tonic::Response;
+
+use crate::{
+    access::call::Call,
+    document::{
+        read,
+        resource_kind::{Noun as _, Place},
+    },
+    error::Refused,
+    node::{
+        blocking::run_blocking,
+        replica::{PEER_MESSAGE_BYTES_MAX, Replica},
+    },
+    planning::{function_variables::VariableReader, plan::without_secrets},
+    proposal::view::fresh_view,
+    services::{admin::Admin, pagination::PageToken},
+};
+
+/// Bytes of the documents of a page, which is one message: there are functions with all their code.
+const PAGE_BYTES_MAX: usize = PEER_MESSAGE_BYTES_MAX / 2;
+
+/// Lists documents in the order of their keys; deployments the newest first.
+pub(super) async fn list<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: ListRequest,
+) -> Result<Response<ListReply>, Refused> {
+    let kind = message.kind();
+    let place = Place::of(kind)
+        .ok_or_else(|| Refused::invalid("kind", "expected the kind of the documents to list, found none", ""))?;
+    let parent_fits = message.parent.len() == place.parent_len
+        && (message.parent.is_empty() || sluice_model::part::key_is_valid(&message.parent));
+    if !parent_fits {
+        let expected = match (place.parent_len, place.table) {
+            (0, _) => "nothing",
+            (_, Table::PlanKey) => "the id of a usage plan",
+            _ => "the id of an api",
+        };
+        let message = format!("expected {expected}, found [{}]", message.parent.join(", "));
+        return Err(Refused::invalid("parent", message, ""));
+    }
+    let size = read::page_size(message.page_size)?;
+    let after = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0);
+    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    parent_exists(&view, &message.parent, place)?;
+    let (revision, number) = (view.revision(), view.number());
+    let (parent, name) = (message.parent, message.name);
+    let variables = VariableReader::for_caller(call, &admin.tools.secrets, &view);
+    // Some pages are found only by reading all that an API holds.
+    let read = run_blocking(move || match &name {
+        Some(name) => named(&view, kind, place, &parent, name, after.as_deref(), size),
+        None if kind == Kind::Deployment => newest_first(&view, &parent, after.as_deref(), size),
+        None => all(&view, kind, place, &parent, after.as_deref(), size),
+    });
+    let (mut items, next) = read.await?;
+    items.iter_mut().filter_map(|item| item.document.as_mut()).for_each(|stored| variables.document(stored));
+    let next_page_token = next.map(|key| PageToken(key).to_text()).unwrap_or_default();
+    let reply = ListReply { items, next_page_token, revision: Some(revision.into()) };
+    Ok(admin.answer(message.stale, number, reply))
+}
+
+fn parent_exists<T: Tables>(view: &View<T>, parent: &[String], place: Place) -> Result<(), Refused> {
+    let Some(id) = parent.first() else { return Ok(()) };
+    let (there, noun) = match place.table {
+        Table::PlanKey => (read::plan(view, id).is_some(), "usage plan"),
+        _ => (read::api_exists(view, id), "api"),
+    };
+    if there { Ok(()) } else { Err(Refused::not_found(format!("{noun} {id} does not exist"))) }
+}
+
+type Paged = (Vec<Stored>, Option<Vec<String>>);
+
+fn all<T: Tables>(
+    view: &View<T>,
+    kind: Kind,
+    place: Place,
+    parent: &[String],
+    after: Option<&[String]>,
+    size: usize,
+) -> Paged {
+    let mut page = view.list(place.table, parent, after, size);
+    let fitting = fitting(page.items.iter().map(|(_, stored)| stored.bytes.len()), PAGE_BYTES_MAX);
+    page.more |= fitting < page.items.len();
+    page.items.truncate(fitting);
+    let next = page.items.last().filter(|_| page.more).map(|(key, _)| key.clone());
+    let items = page.items.into_iter().filter_map(|(key, stored)| {
+        let document = read::enveloped(kind, &stored)?;
+        Some(line(kind, key, document, stored.version))
+    });
+    (items.collect(), next)
+}
+
+/// How many of these documents, by their bytes, a page holds: one at least.
+fn fitting(documents: impl Iterator<Item = usize>, bytes_max: usize) -> usize {
+    let sums = documents.scan(0, |sum, bytes| {
+        *sum += bytes;
+        Some(*sum)
+    });
+    sums.take_while(|sum| *sum <= bytes_max).count().max(1)
+}
+
+/// The deployments of an API by their age. Of those of one second the one that was written last is the newest.
+fn newest_first<T: Tables>(view: &View<T>, parent: &[String], after: Option<&[String]>, size: usize) -> Paged {
+    let page = view.list(Table::Deployment, parent, None, usize::MAX - 1);
+    let placed = page.items.into_iter().filter_map(|(key, stored)| {
+        let document = read::enveloped(Kind::Deployment, &stored)?;
+        let Some(document::Kind::Deployment(deployment)) = &document.kind else { return None };
+        // Of one width, so that they are ordered as text.
+        let created = format!("{:020}", deployment.created_date.unwrap_or_default());
+        let place = vec![created, format!("{:020}", stored.version), deployment.id.clone()];
+        Some((place, line(Kind::Deployment, key, document, stored.version)))
+    });
+    let mut placed: Vec<_> = placed.filter(|(place, _)| after.is_none_or(|after| place.as_slice() < after)).collect();
+    placed.sort_by(|(left, _), (right, _)| right.cmp(left));
+    let more = placed.len() > size;
+    placed.truncate(size);
+    let next = placed.last().filter(|_| more).map(|(place, _)| place.clone());
+    (placed.into_iter().map(|(_, item)| item).collect(), next)
+}
+
+/// Documents of one name: by the index where there is one, else by looking at all that the API holds.
+fn named<T: Tables>(
+    view: &View<T>,
+    kind: Kind,
+    place: Place,
+    parent: &[String],
+    name: &str,
+    after: Option<&[String]>,
+    size: usize,
+) -> Paged {
+    // What stands by itself has an index, but for the account, of which there is one.
+    let indexed = place.parent_len == 0 && place.table != Table::Account;
+    let mut keys: Vec<Vec<String>> = if indexed {
+        view.by_name(place.table, name)
+    } else {
+        let page = view.list(place.table, parent, None, usize::MAX - 1);
+        let is_named = |stored: &sluice_state::Stored| {
+            read::enveloped(kind, stored).is_some_and(|document| name_of(&document) == Some(name))
+        };
+        page.items.into_iter().filter(|(_, stored)| is_named(stored)).map(|(key, _)| key).collect()
+    };
+    keys.retain(|key| after.is_none_or(|after| key.as_slice() > after));
+    let next = keys.get(size).and_then(|_| keys.get(size - 1)).cloned();
+    keys.truncate(size);
+    let items = keys.into_iter().filter_map(|key| {
+        let (document, version) = read::document(view, kind, &key)?;
+        Some(line(kind, key, document, version))
+    });
+    (items.collect(), next)
+}
+
+fn name_of(document: &Document) -> Option<&str> {
+    use document::Kind as Of;
+    Some(match document.kind.as_ref()? {
+        Of::RestApi(one) => one.name(),
+        Of::Resource(one) => &one.path,
+        Of::Method(one) => &one.http_method,
+        Of::Model(one) => one.name(),
+        Of::RequestValidator(one) => one.name(),
+        Of::Authorizer(one) => one.name(),
+        Of::GatewayResponse(one) => &one.response_type,
+        Of::Deployment(one) => &one.id,
+        Of::Stage(one) => one.name(),
+        Of::ApiKey(one) => one.name(),
+        Of::UsagePlan(one) => one.name(),
+        Of::UsagePlanKey(one) => &one.key_id,
+        Of::Account(one) => &one.id,
+        Of::VpcLink(one) => one.name(),
+        Of::Function(one) => one.name(),
+        Of::Credential(one) => one.name(),
+        Of::IamPolicy(one) => one.name(),
+        Of::IamUser(one) => one.name(),
+        Of::IamAccessKey(one) => one.name(),
+        Of::IamRole(one) => one.name(),
+        Of::Alarm(one) => one.name(),
+    })
+}
+
+fn line(kind: Kind, ids: Vec<String>, document: Document, version: u64) -> Stored {
+    let document = match document.kind {
+        Some(document::Kind::ApiKey(key)) => without_secrets(key).into_document(),
+        kind => Document { kind },
+    };
+    Stored { r#ref: Some(Ref { kind: kind.into(), ids }), document: Some(document), version }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_page_ends_where_its_message_would_be_too_large() {
+        let fitting = |bytes: &[usize]| super::fitting(bytes.iter().copied(), 10);
+        assert_eq!([fitting(&[4, 4, 2, 1]), fitting(&[4, 4]), fitting(&[11, 1]), fitting(&[])], [3, 2, 1, 1]);
+    }
+}

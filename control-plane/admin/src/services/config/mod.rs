@@ -1,0 +1,59 @@
+//! The service `Config`: every document of the model, by one set of calls.
+
+mod apply;
+mod change;
+mod export;
+mod get;
+mod list;
+mod related;
+mod replay;
+#[cfg(test)]
+mod tests;
+
+use sluice_identity::{OperatorRole, Role};
+use sluice_proto::admin::{
+    ApplyReply, ApplyRequest, ChangeReply, ChangeRequest, ExportReply, ExportRequest, GetReply, GetRequest, ListReply,
+    ListRequest,
+};
+use sluice_rpc::admin::config_server;
+use tonic::{Request, Response, Status};
+
+pub(crate) use change::change;
+
+use crate::{access::call::Call, node::replica::Replica, planning::files::SecretMode, services::admin::Admin};
+
+#[tonic::async_trait]
+impl<R: Replica> config_server::Config for Admin<R> {
+    async fn change(&self, request: Request<ChangeRequest>) -> Result<Response<ChangeReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(change::change(self, &call, request.into_inner()).await?))
+    }
+
+    async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(get::get(self, &call, request.into_inner()).await?)
+    }
+
+    async fn list(&self, request: Request<ListRequest>) -> Result<Response<ListReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(list::list(self, &call, request.into_inner()).await?)
+    }
+
+    async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(apply::apply(self, &call, request.into_inner(), SecretMode::Compare).await?))
+    }
+
+    async fn dry_run(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
+        let call = Call::from_request(&request);
+        let is_deployer = matches!(call.role, Role::Operator(role) if role >= OperatorRole::Deployer);
+        let secrets = if is_deployer { SecretMode::Compare } else { SecretMode::Ignore };
+        let message = ApplyRequest { dry_run: true, ..request.into_inner() };
+        Ok(Response::new(apply::apply(self, &call, message, secrets).await?))
+    }
+
+    async fn export(&self, request: Request<ExportRequest>) -> Result<Response<ExportReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(export::export(self, &call, request.into_inner()).await?)
+    }
+}

@@ -1,0 +1,45 @@
+//! What belongs to a document and is not in it: the keys of a usage plan, the usage plans of an API key.
+
+use sluice_proto::{
+    admin::Related,
+    model::{ApiKey, Kind, UsagePlan},
+};
+use sluice_state::{Tables, View};
+
+use crate::{
+    document::{read, resource_kind::Noun},
+    error::Refused,
+    node::blocking::run_blocking,
+};
+
+/// Documents that an answer names; the others are counted.
+const RELATED_MAX: usize = 20;
+
+/// The first documents that belong to another, and how many there are.
+pub(super) type Relations = (Vec<Related>, u64);
+
+/// What belongs to the document `id` of `kind`; nothing to other kinds. A plan may have any number of keys: they are counted on
+/// a blocking thread.
+///
+/// # Errors
+/// `Unavailable` when the node stops.
+pub(super) async fn relations<T: Tables + Send + 'static>(
+    view: View<T>,
+    kind: Kind,
+    id: String,
+) -> Result<Relations, Refused> {
+    run_blocking(move || match kind {
+        Kind::UsagePlan => named::<ApiKey, _>(&view, read::keys_of_plan(&view, &id)),
+        Kind::ApiKey => named::<UsagePlan, _>(&view, read::plans_of_key(&view, &id).into_iter()),
+        _ => Relations::default(),
+    })
+    .await
+}
+
+fn named<N: Noun, T: Tables>(view: &View<T>, mut ids: impl Iterator<Item = String>) -> Relations {
+    let name = |id: &str| read::find::<N, _>(view, &[id.to_owned()]).map(|found| found.document.name().to_owned());
+    let first = ids.by_ref().take(RELATED_MAX).map(|id| Related { name: name(&id).unwrap_or_default(), id });
+    let first: Vec<_> = first.collect();
+    let all = first.len() + ids.count();
+    (first, all as u64)
+}

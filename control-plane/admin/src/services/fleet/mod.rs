@@ -1,0 +1,64 @@
+//! The service `Fleet`: which node serves which revision.
+
+mod drain;
+
+use std::time::{Duration, Instant};
+
+use sluice_proto::admin::{
+    DrainReply, DrainRequest, ListNodesReply, ListNodesRequest, NodeLine, WaitReply, WaitRequest,
+};
+use sluice_rpc::admin::fleet_server;
+use tonic::{Request, Response, Status};
+
+pub(crate) use self::drain::order_to_leave;
+use crate::{
+    access::call::{Call, leave_by},
+    document::read,
+    error::Refused,
+    node::replica::Replica,
+    proposal::view::fresh_view,
+    services::{admin::Admin, pagination::PageToken},
+};
+
+#[tonic::async_trait]
+impl<R: Replica> fleet_server::Fleet for Admin<R> {
+    async fn wait(&self, request: Request<WaitRequest>) -> Result<Response<WaitReply>, Status> {
+        let call = Call::from_request(&request);
+        let WaitRequest { revision, timeout_ms, api_ids } = request.into_inner();
+        let revision =
+            revision.ok_or_else(|| Refused::invalid("revision", "expected a revision to wait for, found none", ""))?;
+        let left = leave_by(call.deadline).saturating_duration_since(Instant::now());
+        let timeout = Duration::from_millis(timeout_ms).min(left);
+        Ok(Response::new(self.sessions.wait(revision, api_ids, timeout).await))
+    }
+
+    async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(drain::drain(self, &call, request.into_inner()).await?))
+    }
+
+    async fn list_nodes(&self, request: Request<ListNodesRequest>) -> Result<Response<ListNodesReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let size = read::page_size(message.page_size)?;
+        let after = PageToken::parse(message.page_token.as_deref())?.and_then(|token| token.0.into_iter().next());
+        let view = fresh_view(&self.replica, &call, message.stale).await?;
+        let revision = view.revision();
+        let mut lines = self.control_lines(&view);
+        drop(view);
+        lines.extend(self.sessions.nodes());
+        lines.retain(|line| message.role.as_ref().is_none_or(|role| *role == line.role));
+        // A node that is broken as a whole may serve an older form of any API.
+        let is_broken = |line: &NodeLine, api_id| line.broken_apis.contains(api_id) || !line.not_compiled.is_empty();
+        lines.retain(|line| message.broken_api.as_ref().is_none_or(|api_id| is_broken(line, api_id)));
+        lines.sort_by(|left, right| left.id.cmp(&right.id));
+        lines.retain(|line| after.as_ref().is_none_or(|after| line.id > *after));
+        let more = lines.len() > size;
+        lines.truncate(size);
+        let last = lines.last().filter(|_| more);
+        let next_page_token = last.map(|line| PageToken(vec![line.id.clone()]).to_text()).unwrap_or_default();
+        let number = revision.number;
+        let reply = ListNodesReply { items: lines, next_page_token, revision: Some(revision.into()) };
+        Ok(self.answer(message.stale, number, reply))
+    }
+}

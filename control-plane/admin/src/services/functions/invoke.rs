@@ -1,0 +1,129 @@
+//! `Functions.Invoke`: an event for a function, through the test of a method that calls it and has no API.
+//!
+//! AWS: Lambda's Invoke. Promise: the function is called as an integration would call it, wherever it runs, and once at most.
+
+use prost::Message;
+use sluice_model::{credential, level, limits, part::join_key};
+use sluice_proto::{
+    admin::{InvokeReply, InvokeRequest, TestHeader, TestMethodReply, TestMethodRequest},
+    model::{Function, Integration, IntegrationResponse, Method, Resource, RestApi, Stage},
+    raft::Table,
+    sync::{Row, Test, TestEntry},
+};
+
+use crate::{
+    access::call::Call,
+    document::read,
+    error::{Reason, Refused},
+    node::replica::Replica,
+    proposal::view::fresh_view,
+    services::{admin::Admin, apis::run_on_data_node, audit::record_done},
+};
+
+/// What the method, its API and its stage are called, where something fails.
+const NAME: &str = "invoke";
+/// The statuses of a function that has returned or failed. The gateway uses neither for its own errors.
+const RETURNED: &str = "200";
+const FAILED: &str = "424";
+/// Of the answer, by which the function's log names the event.
+const REQUEST_ID: &str = "x-amzn-requestid";
+
+pub(super) async fn invoke<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    InvokeRequest { function_name, payload }: InvokeRequest,
+) -> Result<InvokeReply, Refused> {
+    let view = fresh_view(&admin.replica, call, false).await?;
+    let found = read::find::<Function, _>(&view, std::slice::from_ref(&function_name));
+    let function = found.ok_or_else(|| Refused::not_found(format!("function {function_name} does not exist")))?;
+    let key_row = view.get(Table::Setting, &[credential::KEY_ROW]).map(|row| row.bytes.to_vec());
+    drop(view);
+    let payload = if payload.is_empty() { b"{}".to_vec() } else { payload };
+    if let Err(problem) = serde_json::from_slice::<serde_json::Value>(&payload) {
+        let message = format!("expected an event in JSON, found a text that is not: {problem}");
+        return Err(Refused::invalid("payload", message, ""));
+    }
+    record_done(admin, call, format!("invoke function {function_name}")).await?;
+    let tested = run_on_data_node(admin, call, test(&function.document, key_row, payload)).await?;
+    let reply = tested.reply.ok_or_else(|| Refused::faults(tested.diagnostics))?;
+    let status = reply.status.to_string();
+    if status != RETURNED && status != FAILED {
+        let reason = reply.steps.iter().find(|step| step.what == "refused").map(|step| step.text.as_str());
+        let why = reason.map_or_else(|| String::from_utf8_lossy(&reply.body), Into::into);
+        return Err(Refused::new(Reason::Unavailable, format!("the function was not invoked, status {status}: {why}")));
+    }
+    let failed = status == FAILED || has_empty_error(&reply);
+    let request_id = reply.headers.into_iter().find(|header| header.name == REQUEST_ID);
+    Ok(InvokeReply {
+        failed,
+        payload: reply.body,
+        request_id: request_id.map(|header| header.value).unwrap_or_default(),
+        latency_us: reply.latency_us,
+    })
+}
+
+/// Whether the function failed without a message. No selection pattern can distinguish that from success.
+fn has_empty_error(reply: &TestMethodReply) -> bool {
+    serde_json::from_slice::<serde_json::Value>(&reply.body).is_ok_and(|body| body["errorMessage"] == "")
+}
+
+/// The request through a method whose integration is the function. `key_row` opens the variables of a restored function.
+fn test(function: &Function, key_row: Option<Vec<u8>>, payload: Vec<u8>) -> Test {
+    let (level, id) = (level::FIRST, || NAME.to_owned());
+    let answer = |status: &str, selection_pattern: Option<&str>| {
+        let selection_pattern = selection_pattern.map(str::to_owned);
+        let answer = IntegrationResponse { status_code: status.into(), selection_pattern, ..Default::default() };
+        (status.to_owned(), answer)
+    };
+    let name = &function.function_name;
+    let integration = Integration {
+        r#type: "AWS".into(),
+        http_method: Some("POST".into()),
+        uri: Some(format!("arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/{name}/invocations")),
+        timeout_in_millis: Some(limits::INTEGRATION_TIMEOUT_MS_MAX),
+        // The pattern is that of any error's message.
+        integration_responses: [answer(RETURNED, None), answer(FAILED, Some(r"[\s\S]+"))].into(),
+        ..Integration::default()
+    };
+    let method = Method {
+        level,
+        api_id: id(),
+        resource_id: id(),
+        http_method: "POST".into(),
+        method_integration: Some(integration),
+        ..Method::default()
+    };
+    let api = RestApi { level, id: id(), name: id(), root_resource_id: id(), ..RestApi::default() };
+    let resource = Resource { level, id: id(), api_id: id(), path: "/".into(), ..Resource::default() };
+    let entry = |table: Table, key: Vec<String>, document: Vec<u8>| TestEntry {
+        table: table.into(),
+        key,
+        document: document.into(),
+    };
+    let row = |table: Table, key: &str, value: Vec<u8>| Row {
+        table: table.into(),
+        key: join_key(&[key]).into(),
+        number: 0,
+        value: value.into(),
+    };
+    let headers = vec![TestHeader { name: "content-type".into(), value: "application/json".into() }];
+    let request = TestMethodRequest {
+        http_method: "POST".into(),
+        path: "/".into(),
+        headers,
+        body: payload,
+        ..Default::default()
+    };
+    let key_row = key_row.map(|value| row(Table::Setting, credential::KEY_ROW, value));
+    Test {
+        request: Some(request),
+        stage: Some(Stage { level, api_id: id(), stage_name: id(), deployment_id: id(), ..Stage::default() }),
+        entries: vec![
+            entry(Table::RestApi, vec![id()], api.encode_to_vec()),
+            entry(Table::Resource, vec![id(), id()], resource.encode_to_vec()),
+            entry(Table::Method, vec![id(), id(), "POST".into()], method.encode_to_vec()),
+        ],
+        rows: key_row.into_iter().chain([row(Table::Function, name, function.encode_to_vec())]).collect(),
+        ..Test::default()
+    }
+}

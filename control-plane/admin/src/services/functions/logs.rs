@@ -1,0 +1,42 @@
+//! `Functions.GetLogEvents`: what a function has written lately, gathered from the data nodes.
+//!
+//! Promise: a data node that does not answer is named, and keeps nobody from the lines of the others. Absent: keeping lines: each
+//! data node has its own, for as long as it runs.
+
+use sluice_proto::{
+    admin::{GetLogEventsReply, GetLogEventsRequest, LogEvent},
+    model::Function,
+    sync::Test,
+};
+
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::replica::Replica,
+    proposal::view::fresh_view,
+    services::{admin::Admin, apis::ask_everywhere},
+};
+
+pub(super) async fn log_events<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    GetLogEventsRequest { function_name }: GetLogEventsRequest,
+) -> Result<GetLogEventsReply, Refused> {
+    let view = fresh_view(&admin.replica, call, false).await?;
+    let function = read::find::<Function, _>(&view, std::slice::from_ref(&function_name));
+    let function = function.ok_or_else(|| Refused::not_found(format!("function {function_name} does not exist")))?;
+    drop(view);
+    if function.document.code.is_none() {
+        let message = format!("function {function_name} runs elsewhere, and so does its log");
+        return Err(Refused::invalid("functionName", message, "see who serves its endpoint"));
+    }
+    let answers = ask_everywhere(admin, call, &Test { logs_of: function_name, ..Test::default() }).await;
+    let mut events: Vec<LogEvent> = Vec::new();
+    for (node_id, tested) in answers.given {
+        events.extend(tested.log_events.into_iter().map(|event| LogEvent { node_id: node_id.clone(), ..event }));
+    }
+    // Those of one node stay in their order.
+    events.sort_by_key(|event| event.timestamp);
+    Ok(GetLogEventsReply { events, missing: answers.missing })
+}

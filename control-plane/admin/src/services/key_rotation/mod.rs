@@ -1,0 +1,227 @@
+//! The rotation of the cluster key.
+//!
+//! A leader makes the key and has a majority of the voters keep it in their files, over connections between control nodes
+//! only; then the log says that it seals. From then on each control node that lacks it fetches it, and whoever leads seals
+//! anew what the key before has sealed, some rows at a time (`steps`), until nothing refers to that and all forget it
+//! (`held`).
+//!
+//! Promise: at every moment each secret opens with a key that a majority holds, whoever is killed; a rotation that was begun
+//! is brought to its end by whoever leads; one that was not begun leaves no key for ever, and goes on with its key when it is
+//! asked again. Absent: the CA's key and the lookup key stay what they are, sealed anew.
+
+mod keyring;
+mod steps;
+
+use std::{
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use futures_util::future::join_all;
+use sluice_identity::ClusterKey;
+use sluice_proto::{
+    admin::{RotateKeyReply, RotateKeyRequest},
+    raft::{Command, KeepKeyRequest, RotateKey, Stamp, command, rotate_key::Step},
+};
+use sluice_raft::ProposeFailure;
+use tracing::{info, warn};
+
+pub(crate) use self::keyring::keep;
+use crate::{
+    access::call::Call,
+    error::{Reason, Refused},
+    node::{
+        clock::now_ms,
+        replica::{Leader, Replica},
+    },
+    proposal::{
+        propose::{here, refusal},
+        view::barrier,
+    },
+    services::admin::Admin,
+};
+
+/// How often a node looks whether there is something to do.
+const EVERY: Duration = Duration::from_millis(500);
+/// For one control node to keep a key.
+const KEEPING: Duration = Duration::from_secs(5);
+/// For a rotation to begin: what a node keeps for one that has not by then may be forgotten.
+const BEGINNING: Duration = Duration::from_secs(60);
+const _: () =
+    assert!(keyring::LEFT_BEHIND.as_secs() >= 10 * BEGINNING.as_secs(), "no key is forgotten that may begin to seal");
+
+/// How far the rotation is that this node brings to its end.
+#[derive(Debug, Default)]
+pub(crate) struct Progress(Mutex<Option<u64>>);
+
+impl Progress {
+    /// How many secrets are still sealed with the old key; none when this node does not know.
+    pub(crate) fn left(&self) -> Option<u64> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set(&self, left: Option<u64>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = left;
+    }
+}
+
+/// Keeps this node's keys those of the cluster, and rotates while it leads; until it is dropped.
+pub(crate) async fn run<R: Replica>(admin: Admin<R>) {
+    let mut rotating = steps::Rotating::default();
+    loop {
+        let turn = async {
+            keyring::follow(&admin, Instant::now()).await?;
+            rotating.turn(&admin).await
+        };
+        match turn.await {
+            Ok(steps::Turn::More) => tokio::task::yield_now().await,
+            Ok(steps::Turn::Quiet) => tokio::time::sleep(EVERY).await,
+            Err(refused) => {
+                warn!(reason = refused.message, "cluster keys are not what they should be yet");
+                rotating = steps::Rotating::default();
+                tokio::time::sleep(EVERY).await;
+            }
+        }
+    }
+}
+
+/// Begins a rotation, or finds one under way.
+pub(crate) async fn begin<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: RotateKeyRequest,
+) -> Result<RotateKeyReply, Refused> {
+    let request = admin.request_id(call, &message.request_id, &message)?;
+    barrier(&admin.replica, call.deadline).await?;
+    if under_way(admin).is_some() || is_known(admin, call, &request.id) {
+        return Ok(answer(admin, true, Vec::new()));
+    }
+    expect_to_lead(admin)?;
+    let deadline = call.deadline.min(Instant::now() + BEGINNING);
+    let keys = admin.tools.secrets.keys();
+    let failed = |failure: sluice_identity::IdentityFailure| Refused::new(Reason::Unavailable, failure.to_string());
+    let key = keys.of_request(&call.actor, &request.id).map_err(failed)?;
+    // One that is held already may be in a command whose outcome the caller does not know.
+    let is_new = keys.get(key.id()).is_none();
+    keep(keys, vec![key.to_text().expose().clone()]).await.map_err(failed)?;
+    let nodes_without = match spread(admin, &key, deadline).await {
+        Ok(nodes_without) => nodes_without,
+        Err(refused) => {
+            if is_new {
+                give_up(admin, &key).await?;
+            }
+            return Err(refused);
+        }
+    };
+    let stamp = call.stamp(now_ms(admin.replica.view().stamp()), Some(request));
+    match propose(admin, stamp, Step::Begin, key.id(), deadline).await {
+        Ok(()) => info!(key_id = key.id(), "cluster key is rotated"),
+        Err(refused) => {
+            // Of what may have been proposed the outcome may still come.
+            if is_new && !matches!(refused.reason, Reason::OutcomeUnknown | Reason::Unavailable) {
+                give_up(admin, &key).await?;
+            }
+            // Another call was faster.
+            return if under_way(admin).is_some() { Ok(answer(admin, true, Vec::new())) } else { Err(refused) };
+        }
+    }
+    Ok(answer(admin, false, nodes_without))
+}
+
+/// Refuses to make a key where it cannot begin to seal.
+fn expect_to_lead<R: Replica>(admin: &Admin<R>) -> Result<(), Refused> {
+    let leader = match admin.replica.leader() {
+        Leader::This => return Ok(()),
+        Leader::Other(leader) => Some(leader),
+        Leader::Unknown => None,
+    };
+    Err(refusal(&admin.replica, &ProposeFailure::NotLeader { leader }))
+}
+
+/// Forgets a key that this call has made, and with which nothing was begun. Other nodes forget it by themselves (`held`).
+async fn give_up<R: Replica>(admin: &Admin<R>, key: &ClusterKey) -> Result<(), Refused> {
+    let id = key.id().to_owned();
+    if keyring::named(&admin.replica.view()).contains(&id) {
+        return Ok(());
+    }
+    keyring::forget(admin.tools.secrets.keys(), move |keys| keys.remove(&[id])).await.map(drop)
+}
+
+/// The key before, while there is a rotation.
+fn under_way<R: Replica>(admin: &Admin<R>) -> Option<String> {
+    admin.replica.view().cluster().map(|cluster| cluster.old_key_id).filter(|old| !old.is_empty())
+}
+
+fn is_known<R: Replica>(admin: &Admin<R>, call: &Call, request_id: &[u8]) -> bool {
+    <[u8; 16]>::try_from(request_id).is_ok_and(|id| admin.replica.view().request(&call.actor, &id).is_some())
+}
+
+fn answer<R: Replica>(admin: &Admin<R>, under_way: bool, nodes_without: Vec<String>) -> RotateKeyReply {
+    let view = admin.replica.view();
+    let old_key_id = view.cluster().map(|cluster| cluster.old_key_id).unwrap_or_default();
+    RotateKeyReply { key_id: view.sealing_key(), old_key_id, under_way, nodes_without }
+}
+
+/// Has the other control nodes keep the key; the ids of those that did not.
+///
+/// # Errors
+/// `Unavailable` when a majority of the voters does not hold it then.
+async fn spread<R: Replica>(admin: &Admin<R>, key: &ClusterKey, deadline: Instant) -> Result<Vec<String>, Refused> {
+    let standing = admin.replica.standing();
+    let (cluster_id, nodes) = {
+        let view = admin.replica.view();
+        (view.cluster().unwrap_or_default().cluster_id, view.nodes())
+    };
+    let deadline = deadline.min(Instant::now() + KEEPING);
+    let tell = |raft_id: u64| {
+        let request = KeepKeyRequest { cluster_id: cluster_id.clone(), key: key.to_text().expose().clone() };
+        async move { (raft_id, admin.replica.keep_key(raft_id, request, deadline).await) }
+    };
+    let others = standing.members.iter().filter(|member| member.raft_id != standing.raft_id);
+    let told = join_all(others.map(|member| tell(member.raft_id))).await;
+    let without: Vec<u64> = told
+        .iter()
+        .filter_map(|(raft_id, kept)| {
+            let status = kept.as_ref().err()?;
+            warn!(
+                raft_id,
+                reason = sluice_identity::status_text(status),
+                "control node did not keep the new cluster key"
+            );
+            Some(*raft_id)
+        })
+        .collect();
+    let voters: Vec<u64> = standing.members.iter().filter(|member| member.voter).map(|member| member.raft_id).collect();
+    let holding = voters.iter().filter(|voter| !without.contains(voter)).count();
+    if holding * 2 <= voters.len() && !voters.is_empty() {
+        return Err(Refused::new(
+            Reason::Unavailable,
+            format!(
+                "expected a majority of {} control nodes to keep the new key, found {holding}; nothing was changed",
+                voters.len()
+            ),
+        ));
+    }
+    let name = |raft_id: &u64| {
+        let node = nodes.iter().find(|node| node.raft_id == *raft_id);
+        node.map_or_else(|| raft_id.to_string(), |node| node.id.clone())
+    };
+    Ok(without.iter().map(name).collect())
+}
+
+async fn propose<R: Replica>(
+    admin: &Admin<R>,
+    stamp: Stamp,
+    step: Step,
+    key_id: &str,
+    deadline: Instant,
+) -> Result<(), Refused> {
+    let rotate = RotateKey { stamp: Some(stamp), step: step.into(), key_id: key_id.to_owned() };
+    let command = Command { kind: Some(command::Kind::RotateKey(rotate)) };
+    here(&admin.replica, command, deadline).await.map(drop)
+}
+
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,237 @@
+//! One commit of a CSV import: up to a thousand keys and their memberships.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sluice_model::level::leveled;
+use sluice_proto::{
+    model::{ApiKey, Diagnostic, UsagePlan, UsagePlanKey},
+    raft::{RowChange, Stamp},
+};
+use sluice_state::{Tables, View};
+
+use crate::{
+    document::{
+        ids::Ids,
+        read::{self, Found},
+        resource_kind::{self, Noun as _},
+    },
+    error::{Refused, fault, join},
+    planning::{
+        contents::Uploads,
+        plan::{Planner, Tools, checked, joined, key_row, put_row, removal, seconds, shared_stage, without_secrets},
+    },
+    proposal::commit::Intent,
+    services::keys::csv::{KeyRow, Mode, Report, warning},
+};
+
+/// The result of importing some rows.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Outcome {
+    pub(super) created: u64,
+    pub(super) updated: u64,
+    pub(super) unchanged: u64,
+    pub(super) report: Report,
+}
+
+impl Outcome {
+    pub(super) fn merge(&mut self, other: Self) {
+        self.created += other.created;
+        self.updated += other.updated;
+        self.unchanged += other.unchanged;
+        self.report.merge(other.report);
+    }
+}
+
+/// Plans the commit that creates or updates the keys of `rows`.
+///
+/// # Errors
+/// `Unavailable` when values cannot be sealed. An invalid row is reported in the outcome.
+pub(super) fn plan<T: Tables>(
+    view: View<T>,
+    tools: &Tools,
+    ids: &mut Ids,
+    stamp: &Stamp,
+    rows: &[KeyRow],
+    mode: Mode,
+) -> Result<Intent<Outcome>, Refused> {
+    let mut batch = Batch {
+        planner: Planner { view: View(&view.0), tools, ids, now_ms: stamp.time_ms },
+        stamp,
+        outcome: Outcome::default(),
+        changes: Vec::new(),
+        plans: BTreeMap::new(),
+        members: BTreeMap::new(),
+    };
+    let sealed_lookup_key = batch.planner.view.cluster().unwrap_or_default().sealed_lookup_key;
+    for row in rows {
+        // Drawn for every row, so that a row's id does not depend on those before it.
+        let id = batch.planner.ids.api_key(|_| false);
+        let hash = tools.secrets.hash(&sealed_lookup_key, &row.value)?;
+        let view = &batch.planner.view;
+        let stored = read::key_by_hash(view, &hash.0).and_then(|key| read::find::<ApiKey, _>(view, &[key.id]));
+        match (stored, mode) {
+            (None, _) => batch.create(row, &id)?,
+            (Some(stored), Mode::DisableOnly) => batch.disable(row, stored)?,
+            (Some(stored), Mode::Overwrite) => batch.overwrite(row, stored)?,
+        }
+    }
+    let Batch { planner, outcome, mut changes, plans, members, .. } = batch;
+    for (plan, keys) in members {
+        if let Some(Some(plan)) = plans.get(&plan) {
+            changes.extend(joined(&planner.view, plan, &keys)?);
+        }
+    }
+    Ok(Intent { uploads: Uploads::default(), rows: changes, told: outcome })
+}
+
+struct Batch<'a, T: Tables> {
+    planner: Planner<'a, T>,
+    stamp: &'a Stamp,
+    outcome: Outcome,
+    changes: Vec<RowChange>,
+    /// Plans that rows name, by ID; `None` if there is no such plan.
+    plans: BTreeMap<String, Option<Found<UsagePlan>>>,
+    /// New members by plan ID. Every plan listed here is rewritten, so that a concurrent change to it fails the commit.
+    members: BTreeMap<String, Vec<String>>,
+}
+
+impl<T: Tables> Batch<'_, T> {
+    fn create(&mut self, row: &KeyRow, id: &str) -> Result<(), Refused> {
+        let mut key = document(row, id, self.stamp);
+        if !self.validate(row, &key) {
+            return Ok(());
+        }
+        self.planner.seal(&mut key, &row.value)?;
+        self.changes.push(put_row(key_row(&self.planner.view, &without_value(key), Some(0))?));
+        self.outcome.created += 1;
+        for plan in row.plan_ids.iter().flatten() {
+            self.members.entry(plan.clone()).or_default().push(id.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Applies `enabled=false`, and warns about every other difference.
+    fn disable(&mut self, row: &KeyRow, stored: Found<ApiKey>) -> Result<(), Refused> {
+        let disables = row.enabled == Some(false) && stored.document.enabled != Some(false);
+        let mut ignored = self.differences(row, &stored.document);
+        ignored.retain(|column| *column != "enabled" || !disables);
+        if !ignored.is_empty() {
+            let message =
+                format!("API key {} exists and keeps its value for: {}", stored.document.id, ignored.join(", "));
+            let hint = "use --overwrite to apply the whole row";
+            self.outcome.report.warn([warning("key-differs", format!("lines[{}]", row.line), message, hint)]);
+        }
+        if !disables {
+            self.outcome.unchanged += 1;
+            return Ok(());
+        }
+        self.update(ApiKey { enabled: Some(false), ..stored.document }, stored.version)
+    }
+
+    /// Applies every field that the row has.
+    fn overwrite(&mut self, row: &KeyRow, stored: Found<ApiKey>) -> Result<(), Refused> {
+        if self.differences(row, &stored.document).is_empty() {
+            self.outcome.unchanged += 1;
+            return Ok(());
+        }
+        let mut key = ApiKey { name: row.name.clone(), ..stored.document };
+        key.enabled = row.enabled.or(key.enabled);
+        key.description = row.description.clone().or(key.description).filter(|text| !text.is_empty());
+        if !self.validate(row, &key) {
+            return Ok(());
+        }
+        if let Some(plan_ids) = &row.plan_ids {
+            let current = read::plans_of_key(&self.planner.view, &key.id);
+            for plan in current.iter().filter(|plan| !plan_ids.contains(plan)) {
+                self.changes
+                    .push(removal(resource_kind::row(UsagePlanKey::TABLE, vec![plan.clone(), key.id.clone()]), None));
+            }
+            for plan in plan_ids {
+                let members = self.members.entry(plan.clone()).or_default();
+                members.extend((!current.contains(plan)).then(|| key.id.clone()));
+            }
+        }
+        self.update(key, stored.version)
+    }
+
+    fn update(&mut self, key: ApiKey, version: u64) -> Result<(), Refused> {
+        let key = ApiKey { last_updated_date: Some(seconds(self.stamp.time_ms)), ..key };
+        self.changes.push(put_row(key_row(&self.planner.view, &key, Some(version))?));
+        self.outcome.updated += 1;
+        Ok(())
+    }
+
+    /// The columns in which a row differs from the stored key.
+    fn differences(&self, row: &KeyRow, key: &ApiKey) -> Vec<&'static str> {
+        let description = key.description.as_deref().unwrap_or_default();
+        let other_plans = |ids: &Vec<String>| {
+            let current = read::plans_of_key(&self.planner.view, &key.id);
+            ids.iter().collect::<BTreeSet<_>>() != current.iter().collect::<BTreeSet<_>>()
+        };
+        let columns = [
+            ("name", row.name != key.name),
+            ("description", row.description.as_deref().is_some_and(|text| text != description)),
+            ("enabled", row.enabled.is_some_and(|enabled| enabled != key.enabled.unwrap_or(true))),
+            ("usageplanIds", row.plan_ids.as_ref().is_some_and(other_plans)),
+        ];
+        columns.into_iter().filter_map(|(column, differs)| differs.then_some(column)).collect()
+    }
+
+    /// Checks the key and the plans of its row. Reports the row and returns false if either is invalid.
+    fn validate(&mut self, row: &KeyRow, key: &ApiKey) -> bool {
+        if let Err(error) = plans_fit(&self.planner, row, &mut self.plans) {
+            self.outcome.report.fail([error]);
+            return false;
+        }
+        let Err(refused) = checked(key) else { return true };
+        let at = format!("lines[{}]", row.line);
+        let errors = refused.diagnostics.into_iter().map(|error| Diagnostic { at: join(&at, &error.at), ..error });
+        self.outcome.report.fail(errors);
+        false
+    }
+}
+
+fn document(row: &KeyRow, id: &str, stamp: &Stamp) -> ApiKey {
+    let now = Some(seconds(stamp.time_ms));
+    leveled(ApiKey {
+        id: id.to_owned(),
+        name: row.name.clone(),
+        description: row.description.clone().filter(|text| !text.is_empty()),
+        enabled: Some(row.enabled.unwrap_or(true)),
+        created_date: now,
+        last_updated_date: now,
+        ..ApiKey::default()
+    })
+}
+
+/// The sealed value and the hash stay, the value goes.
+fn without_value(key: ApiKey) -> ApiKey {
+    ApiKey { sealed_value: key.sealed_value.clone(), value_hash: key.value_hash.clone(), ..without_secrets(key) }
+}
+
+/// Checks that the plans of a row exist, and that no two of them name one stage.
+fn plans_fit<T: Tables>(
+    planner: &Planner<'_, T>,
+    row: &KeyRow,
+    plans: &mut BTreeMap<String, Option<Found<UsagePlan>>>,
+) -> Result<(), Diagnostic> {
+    let at = || format!("lines[{}].usageplanIds", row.line);
+    let mut seen = BTreeSet::new();
+    for id in row.plan_ids.iter().flatten() {
+        let found = plans.entry(id.clone()).or_insert_with(|| read::plan(&planner.view, id));
+        if found.is_none() {
+            return Err(fault("not-found", at(), format!("usage plan `{id}` does not exist"), ""));
+        }
+        if !seen.insert(id) {
+            return Err(fault("conflict", at(), format!("usage plan `{id}` is listed twice"), ""));
+        }
+    }
+    let of_row: Vec<&UsagePlan> =
+        row.plan_ids.iter().flatten().filter_map(|id| plans.get(id)?.as_ref()).map(|found| &found.document).collect();
+    for (index, plan) in of_row.iter().enumerate() {
+        if let Some(refused) = of_row[..index].iter().find_map(|other| shared_stage(&row.name, plan, other)) {
+            return Err(fault("conflict", at(), refused.message, ""));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,143 @@
+//! Validates one row of a key file.
+
+use sluice_model::{
+    check::text::is_key_value,
+    limits::{KEY_VALUE_CHARS_MAX, KEY_VALUE_CHARS_MIN},
+};
+use sluice_proto::model::Diagnostic;
+
+use super::{
+    INVALID_BYTE,
+    header::{Column, Header},
+    printable,
+    records::{Fields, RECORD_BYTES_MAX, SyntaxError},
+};
+use crate::error::fault;
+
+/// A valid row. An attribute is `None` if the row has no field for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct KeyRow {
+    /// Line in the file, from 1.
+    pub(crate) line: u64,
+    pub(crate) name: String,
+    pub(crate) value: String,
+    pub(crate) description: Option<String>,
+    pub(crate) enabled: Option<bool>,
+    pub(crate) plan_ids: Option<Vec<String>>,
+}
+
+/// Why a row is not imported. It is formatted only if it is reported, and never holds text that could be a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum RowError {
+    Syntax(SyntaxError),
+    Encoding,
+    TooManyFields { expected: usize, found: usize },
+    NoName,
+    InvalidKey { chars: usize },
+    InvalidEnabled { found: Option<String> },
+    InvalidPlanId,
+    ExposesKey { column: &'static str },
+    Duplicate { first_line: u64 },
+    AboveHeader,
+}
+
+impl KeyRow {
+    /// Validates the fields of a record.
+    ///
+    /// # Errors
+    /// Every problem of the row, or only the one that makes its fields meaningless.
+    pub(super) fn new(fields: &Fields<'_>, header: &Header, line: u64) -> Result<Self, Vec<RowError>> {
+        let field = |column: Column| fields.get(header.index(column)?).map(AsRef::<str>::as_ref);
+        if fields.iter().skip(header.width).any(|extra| !extra.is_empty()) {
+            return Err(vec![RowError::TooManyFields { expected: header.width, found: fields.len() }]);
+        }
+        let (name, value) = (field(Column::Name).unwrap_or_default(), field(Column::Key).unwrap_or_default());
+        let description = field(Column::Description);
+        if [name, value].into_iter().chain(description).any(|text| text.contains(char::from(INVALID_BYTE))) {
+            return Err(vec![RowError::Encoding]);
+        }
+        let mut errors = Vec::new();
+        if name.is_empty() {
+            errors.push(RowError::NoName);
+        }
+        if !is_key_value(value) {
+            errors.push(RowError::InvalidKey { chars: value.chars().count() });
+        }
+        let enabled = field(Column::Enabled).map(|text| {
+            let is_true = text.is_empty() || text.eq_ignore_ascii_case("true");
+            if !is_true && !text.eq_ignore_ascii_case("false") {
+                errors.push(RowError::InvalidEnabled { found: printable(text) });
+            }
+            is_true
+        });
+        let plan_ids = field(Column::PlanIds).map(split_plan_ids);
+        if plan_ids.iter().flatten().any(|id| printable(id).is_none()) {
+            errors.push(RowError::InvalidPlanId);
+        }
+        if !errors.is_empty() {
+            return Err(errors);
+        }
+        let description = description.map(str::to_owned);
+        Ok(Self { line, name: name.to_owned(), value: value.to_owned(), description, enabled, plan_ids })
+    }
+
+    /// Returns an error if the name or description, which every viewer can read, contains this key or one of `is_key`.
+    pub(super) fn exposed_key(&self, is_key: impl Fn(&str) -> bool) -> Option<RowError> {
+        let exposes = |text: &str| {
+            let mut words = text.split(|letter: char| !letter.is_ascii_graphic() || ",;|\"'()".contains(letter));
+            text.contains(&self.value) || words.any(|word| is_key(word) || is_key(word.trim_end_matches('.')))
+        };
+        let texts = [("name", self.name.as_str()), ("description", self.description.as_deref().unwrap_or_default())];
+        texts.into_iter().find(|(_, text)| exposes(text)).map(|(column, _)| RowError::ExposesKey { column })
+    }
+}
+
+fn split_plan_ids(field: &str) -> Vec<String> {
+    let ids = field.split(|letter: char| letter.is_whitespace() || matches!(letter, ',' | ';' | '\''));
+    ids.filter(|id| !id.is_empty()).map(str::to_owned).collect()
+}
+
+impl RowError {
+    pub(super) fn diagnostic(&self, line: u64) -> Diagnostic {
+        let (code, column, message, hint) = match self {
+            Self::Syntax(SyntaxError::UnclosedQuote) => {
+                ("invalid", "", "a quote is not closed".to_owned(), "close it; write a quote inside a field as \"\"")
+            }
+            Self::Syntax(SyntaxError::TextAfterQuote) => {
+                let hint = "quote the whole field; write a quote inside it as \"\"";
+                ("invalid", "", "a closing quote is followed by more text".to_owned(), hint)
+            }
+            Self::Syntax(SyntaxError::TooLong) => {
+                ("invalid", "", format!("the row is longer than {RECORD_BYTES_MAX} bytes"), "")
+            }
+            Self::Encoding => ("invalid", "", "the row is not valid UTF-8".to_owned(), "save the file as CSV in UTF-8"),
+            Self::TooManyFields { expected, found } => {
+                let message = format!("expected {expected} fields, found {found}");
+                ("invalid", "", message, "quote fields that contain the separator")
+            }
+            Self::NoName => ("required", "name", "expected a name, found none".to_owned(), ""),
+            Self::InvalidKey { chars } => {
+                let message = format!(
+                    "expected {KEY_VALUE_CHARS_MIN} to {KEY_VALUE_CHARS_MAX} printable ASCII characters without spaces, \
+                     commas or double quotes, found {chars} characters"
+                );
+                ("invalid-key-value", "key", message, "")
+            }
+            Self::InvalidEnabled { found } => {
+                let found = found.as_ref().map(|text| format!(", found {text}")).unwrap_or_default();
+                ("invalid", "enabled", format!("expected TRUE or FALSE{found}"), "")
+            }
+            Self::InvalidPlanId => {
+                ("invalid", "usageplanIds", "expected usage plan IDs".to_owned(), "see `sluice plan list`")
+            }
+            Self::ExposesKey { column } => {
+                let message = format!("the {column} contains a key value, which every viewer could read");
+                ("invalid", *column, message, "remove the value, or check the quotes and the order of the columns")
+            }
+            Self::Duplicate { first_line } => ("conflict", "key", format!("line {first_line} has the same key"), ""),
+            Self::AboveHeader => ("invalid", "", "the row is above the header".to_owned(), "move the header to line 1"),
+        };
+        let at = if column.is_empty() { format!("lines[{line}]") } else { format!("lines[{line}].{column}") };
+        fault(code, at, message, hint)
+    }
+}

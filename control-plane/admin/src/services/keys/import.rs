@@ -1,0 +1,203 @@
+//! `Keys.ImportCsv`: a thousand rows a commit.
+//!
+//! An invalid row does not affect the others. The import is not atomic, but it is idempotent: sending the same file again
+//! resumes an interrupted import.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures_util::Stream;
+use sluice_model::limits::{DIAGNOSTICS_MAX, IMPORT_BYTES_MAX, KEY_IMPORT_ROWS};
+use sluice_proto::{
+    admin::{
+        ImportCsvProgress, ImportCsvReply, ImportCsvRequest, ImportCsvResult, ImportCsvStart, import_csv_reply,
+        import_csv_request,
+    },
+    model::Diagnostic,
+    raft::{RequestId, Stamp},
+};
+use sluice_state::View;
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use crate::{
+    access::call::Call,
+    document::ids::{Ids, derived_id},
+    error::{Reason, Refused, fault},
+    node::{blocking::run_blocking, replica::Replica},
+    proposal::commit::{Done, How, OnRace, Place, Weight, commit},
+    services::{
+        admin::Admin,
+        import_limit,
+        keys::{
+            batch::{self, Outcome},
+            csv::{self, KeyRow, Mode, Report},
+        },
+    },
+};
+
+/// Bytes of one entry of the log that the rows of one commit may fill: a row is at most about 1.5 KiB with its seal.
+const BATCH_BYTES_MAX: usize = 256 * 1024;
+
+type Replies = mpsc::Sender<Result<ImportCsvReply, Status>>;
+
+/// Carries out one import; the last reply is returned, those before it go to `replies`.
+pub(super) async fn import<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    mut requests: impl Stream<Item = Result<ImportCsvRequest, Status>> + Unpin,
+    replies: &Replies,
+    place: import_limit::Place,
+) -> Result<ImportCsvReply, Refused> {
+    let start = started(&mut requests).await?;
+    let bytes = received(&mut requests).await?;
+    let request = admin.request_id_of(call, &start.request_id, &bytes)?;
+    // Held by the thread too, which may outlive the call.
+    let held = place.clone();
+    let mode = if start.overwrite { Mode::Overwrite } else { Mode::DisableOnly };
+    let read = run_blocking(move || {
+        let _place = held;
+        csv::read(bytes, mode)
+    });
+    let (file, report) = read.await??;
+    let mut outcome = Outcome { report, ..Outcome::default() };
+    let (mut rows, mut rows_done) = (file.rows(), 0);
+    while let Some(batch) = next_batch(&mut rows) {
+        rows_done += batch.len() as u64;
+        outcome.merge(commit_batch(admin, call, &request, batch, mode).await?);
+        let progress = import_csv_reply::Kind::Progress(ImportCsvProgress { rows_done });
+        // A caller that is gone hears nothing; the import is stopped where it was started.
+        let _ = replies.send(Ok(ImportCsvReply { kind: Some(progress) })).await;
+    }
+    crate::proposal::view::barrier(&admin.replica, call.deadline).await?;
+    let Outcome { created, updated, unchanged, report } = outcome;
+    let result = ImportCsvResult {
+        created,
+        updated: Some(updated),
+        unchanged,
+        failed: report.failed,
+        diagnostics: listed(report),
+        revision: Some(admin.replica.view().revision().into()),
+    };
+    Ok(ImportCsvReply { kind: Some(import_csv_reply::Kind::Result(result)) })
+}
+
+/// Commits some rows. When apply refuses them all, each is tried by itself, so that only the wrong one is lost.
+async fn commit_batch<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    request: &RequestId,
+    rows: Arc<[KeyRow]>,
+    mode: Mode,
+) -> Result<Outcome, Refused> {
+    match commit_rows(admin, call, request, b"rows", rows.clone(), mode).await {
+        Err(refused) if is_of_a_row(&refused) => {
+            let mut outcome = Outcome::default();
+            for row in rows.iter() {
+                match commit_rows(admin, call, request, b"row", Arc::from([row.clone()]), mode).await {
+                    Ok(one) => outcome.merge(one),
+                    Err(refused) if is_of_a_row(&refused) => {
+                        let at = format!("lines[{}]", row.line);
+                        outcome.report.fail([fault(refused.reason.code(), at, refused.message, "")]);
+                    }
+                    Err(refused) => return Err(refused),
+                }
+            }
+            Ok(outcome)
+        }
+        other => other,
+    }
+}
+
+/// Whether a refusal is about rows: not about the cluster, the deadline or the request.
+fn is_of_a_row(refused: &Refused) -> bool {
+    matches!(
+        refused.reason,
+        Reason::Conflict | Reason::NotFound | Reason::Referenced | Reason::Invalid | Reason::VersionChanged
+    )
+}
+
+async fn commit_rows<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    request: &RequestId,
+    purpose: &[u8],
+    rows: Arc<[KeyRow]>,
+    mode: Mode,
+) -> Result<Outcome, Refused> {
+    let first = rows.first().map_or(0, |row| row.line);
+    // The same request ID and file in the other mode is a different change, not a replay.
+    let suffix: &[u8] = if mode == Mode::Overwrite { b"-overwrite" } else { b"" };
+    let id = derived_id(&request.id, &[purpose, suffix].concat(), first);
+    let ids = Ids::of_request(&call.actor, &id);
+    let request = RequestId { id: id.into(), hash: request.hash.clone() };
+    let how = How { place: Place::Anywhere, weight: Weight::Heavy, on_race: OnRace::Again };
+    // What the last plan said: a replay is told what the first execution would have been told.
+    let last: Arc<Mutex<Outcome>> = Arc::default();
+    let plan = {
+        let (tools, rows, last) = (admin.tools.clone(), rows.clone(), last.clone());
+        move |view: View<R::Tables>, stamp: &Stamp, _| {
+            let intent = batch::plan(view, &tools, &mut ids.clone(), stamp, &rows, mode)?;
+            last.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&intent.told);
+            Ok(intent)
+        }
+    };
+    match commit(&admin.replica, call, request, how, plan, &|_, _| {}).await? {
+        Done::Committed(told, _) | Done::Nothing(told) => Ok(told),
+        Done::Replayed(_) => {
+            let planned = last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let known = rows.len() as u64 - planned.report.failed;
+            // They are there, made by an earlier execution of this import.
+            Ok(Outcome { unchanged: known, report: planned.report, ..Outcome::default() })
+        }
+    }
+}
+
+async fn started(
+    requests: &mut (impl Stream<Item = Result<ImportCsvRequest, Status>> + Unpin),
+) -> Result<ImportCsvStart, Refused> {
+    match import_limit::next(requests).await? {
+        Some(ImportCsvRequest { kind: Some(import_csv_request::Kind::Start(start)) }) => Ok(start),
+        Some(_) | None => Err(Refused::invalid("start", "expected the start of an import first", "")),
+    }
+}
+
+async fn received(
+    requests: &mut (impl Stream<Item = Result<ImportCsvRequest, Status>> + Unpin),
+) -> Result<Vec<u8>, Refused> {
+    let mut bytes = Vec::new();
+    while let Some(request) = import_limit::next(requests).await? {
+        let Some(import_csv_request::Kind::Chunk(chunk)) = request.kind else {
+            return Err(Refused::invalid("chunk", "expected a piece of the file, found something else", ""));
+        };
+        if bytes.len() + chunk.len() > IMPORT_BYTES_MAX {
+            let message = format!("expected at most {IMPORT_BYTES_MAX} bytes, found more");
+            return Err(Refused::invalid("file", message, "split the file"));
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes)
+}
+
+/// Takes the rows of the next commit: a thousand, or fewer if they are large.
+fn next_batch(rows: &mut impl Iterator<Item = KeyRow>) -> Option<Arc<[KeyRow]>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < KEY_IMPORT_ROWS && bytes < BATCH_BYTES_MAX {
+        let Some(row) = rows.next() else { break };
+        bytes += row.name.len()
+            + row.value.len()
+            + row.description.as_ref().map_or(0, String::len)
+            + row.plan_ids.iter().flatten().map(|id| 2 * id.len() + 64).sum::<usize>();
+        batch.push(row);
+    }
+    (!batch.is_empty()).then(|| batch.into())
+}
+
+/// The diagnostics to return, ordered by line. At the reporting limit, errors take precedence over warnings.
+fn listed(report: Report) -> Vec<Diagnostic> {
+    let mut diagnostics: Vec<_> = report.errors.into_iter().chain(report.warnings).take(DIAGNOSTICS_MAX).collect();
+    diagnostics.sort_by_key(|diagnostic| {
+        let number = diagnostic.at.strip_prefix("lines[")?.split(']').next()?;
+        number.parse::<u64>().ok()
+    });
+    diagnostics
+}

@@ -1,0 +1,124 @@
+//! Operators that are made, and their tokens.
+
+use std::time::Duration;
+
+use sluice_identity::{BOOTSTRAP, ClusterKey, OperatorRole, Secret, check_operator_name, operator_token, token_hash};
+use sluice_proto::{
+    admin::{CreateOperatorReply, CreateOperatorRequest, OperatorLine, RotateOperatorReply, RotateOperatorRequest},
+    raft::{ChangeOperator, Command, CreateOperator, Operator, RequestId, command},
+};
+
+use super::{line, list};
+use crate::{
+    access::call::Call,
+    error::{Reason, Refused},
+    node::{clock::now_ms, replica::Replica},
+    proposal::propose::here,
+    services::admin::Admin,
+};
+
+/// The longest time that an operator is made for; longer is without an end.
+const TTL_MAX: Duration = Duration::from_secs(10 * 366 * 86_400);
+
+pub(super) async fn create<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: CreateOperatorRequest,
+) -> Result<CreateOperatorReply, Refused> {
+    let request = admin.request_id(call, &message.request_id, &message)?;
+    check_operator_name(&message.name).map_err(|text| Refused::invalid("name", text, ""))?;
+    let role = OperatorRole::parse(&message.role).ok_or_else(|| {
+        let text = format!("expected admin, deployer or viewer, found `{}`", message.role);
+        Refused::invalid("role", text, crate::nearest::did_you_mean(&message.role, ["admin", "deployer", "viewer"]))
+    })?;
+    let ttl_ms = message.ttl_seconds.map(|ttl| ttl_ms(ttl, TTL_MAX)).transpose()?;
+    let (token, request_id) = (token(admin, call, &request)?, request.id.clone());
+    let time_ms = now_ms(admin.replica.view().stamp());
+    let operator = Operator {
+        name: message.name.clone(),
+        role: role.as_str().to_owned(),
+        token_hash: token_hash(token.expose()).as_bytes().to_vec().into(),
+        expires_ms: ttl_ms.map_or(0, |ttl| time_ms + ttl),
+        created_ms: time_ms,
+        created_by: call.actor.clone(),
+        token_made_ms: time_ms,
+        ..Operator::default()
+    };
+    let command = CreateOperator { stamp: Some(call.stamp(time_ms, Some(request))), operator: Some(operator) };
+    here(&admin.replica, Command { kind: Some(command::Kind::CreateOperator(command)) }, call.deadline).await?;
+    let (operator, token) = kept(admin, &message.name, |key| operator_token(key, &call.actor, &request_id))?;
+    Ok(CreateOperatorReply { operator: Some(operator), token: token.expose().clone() })
+}
+
+/// A new token in place of the one before.
+pub(super) async fn rotate<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: RotateOperatorRequest,
+) -> Result<RotateOperatorReply, Refused> {
+    let request = admin.request_id(call, &message.request_id, &message)?;
+    let (token, request_id) = (token(admin, call, &request)?, request.id.clone());
+    let time_ms = now_ms(admin.replica.view().stamp());
+    let hash = token_hash(token.expose()).as_bytes().to_vec();
+    let command = ChangeOperator {
+        stamp: Some(call.stamp(time_ms, Some(request))),
+        name: message.name.clone(),
+        token_hash: Some(hash.into()),
+        certificate: None,
+    };
+    here(&admin.replica, Command { kind: Some(command::Kind::ChangeOperator(command)) }, call.deadline).await?;
+    let (operator, token) = kept(admin, &message.name, |key| operator_token(key, &call.actor, &request_id))?;
+    Ok(RotateOperatorReply { operator: Some(operator), token: token.expose().clone() })
+}
+
+/// The token that a request makes now.
+fn token<R: Replica>(admin: &Admin<R>, call: &Call, request: &RequestId) -> Result<Secret<String>, Refused> {
+    let key = admin.tools.secrets.keys().get(&admin.replica.view().sealing_key());
+    let key =
+        key.ok_or_else(|| Refused::new(Reason::Unavailable, "this node has yet to get the cluster key; ask again"))?;
+    Ok(operator_token(&key, &call.actor, &request.id))
+}
+
+/// The operator as it is kept, with its token: of those that the request may have made the one whose hash is kept. A replay
+/// was made of the key that sealed then, and may be told of one that is worthless by now.
+fn kept<R: Replica>(
+    admin: &Admin<R>,
+    name: &str,
+    of_key: impl Fn(&ClusterKey) -> Secret<String>,
+) -> Result<(OperatorLine, Secret<String>), Refused> {
+    let view = admin.replica.view();
+    let found = match name {
+        BOOTSTRAP => list::bootstrap(&view)
+            .map(|line| (line, view.cluster().map(|cluster| cluster.bootstrap_token_hash).unwrap_or_default())),
+        _ => view.operator(name).map(|operator| {
+            let hash = operator.token_hash.clone();
+            (line(operator), hash)
+        }),
+    };
+    let shown = found.and_then(|(line, hash)| {
+        let mut made = admin.tools.secrets.keys().all().into_iter().map(|key| of_key(&key));
+        let token = made.find(|token| token_hash(token.expose()).as_bytes()[..] == hash)?;
+        Some((line, token))
+    });
+    shown.ok_or_else(|| {
+        let message = "the token that this request made is worthless by now, or was made of a cluster key that is \
+                       retired; make another, with a new request id";
+        Refused::new(Reason::Expired, message)
+    })
+}
+
+/// Of shorter use nothing is that a person takes up.
+const TTL_MIN: Duration = Duration::from_secs(60);
+
+/// A time to live in milliseconds.
+pub(super) fn ttl_ms(seconds: u64, most: Duration) -> Result<u64, Refused> {
+    if (TTL_MIN.as_secs()..=most.as_secs()).contains(&seconds) {
+        return Ok(seconds * 1_000);
+    }
+    let text = format!("expected 1 minute to {} days, found {seconds} s", most.as_secs() / 86_400);
+    Err(Refused::invalid(
+        "ttlSeconds",
+        text,
+        "say how long it is to be of use, such as 90d; an operator that should be none is deleted",
+    ))
+}

@@ -1,0 +1,88 @@
+//! The service `Operators`: who drives the cluster, and by which tokens and certificates.
+//!
+//! Promise: a token is shown once and kept as its hash; asking again with the same request id shows the same one, while the
+//! cluster key is held that it was made of. Each operator has one token and at most one certificate that are good: a new one
+//! makes the one before worthless. Absent: what a role may call (`sluice_identity::roles`).
+
+mod certify;
+mod create;
+mod list;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+use sluice_proto::{
+    admin::{
+        CertifyOperatorReply, CertifyOperatorRequest, CreateOperatorReply, CreateOperatorRequest, DeleteOperatorReply,
+        DeleteOperatorRequest, ListOperatorsReply, ListOperatorsRequest, OperatorLine, RotateOperatorReply,
+        RotateOperatorRequest,
+    },
+    raft::{Command, DeleteOperator, Operator, command},
+};
+use sluice_rpc::admin::operators_server;
+use tonic::{Request, Response, Status};
+
+use crate::{
+    access::call::Call,
+    error::Refused,
+    node::{clock::now_ms, replica::Replica},
+    proposal::propose::here,
+    services::admin::Admin,
+};
+
+#[tonic::async_trait]
+impl<R: Replica> operators_server::Operators for Admin<R> {
+    async fn create(&self, request: Request<CreateOperatorRequest>) -> Result<Response<CreateOperatorReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(create::create(self, &call, request.into_inner()).await?))
+    }
+
+    async fn list(&self, request: Request<ListOperatorsRequest>) -> Result<Response<ListOperatorsReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(list::list(self, &call, request.into_inner()).await?)
+    }
+
+    async fn delete(&self, request: Request<DeleteOperatorRequest>) -> Result<Response<DeleteOperatorReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(delete(self, &call, request.into_inner()).await?))
+    }
+
+    async fn rotate(&self, request: Request<RotateOperatorRequest>) -> Result<Response<RotateOperatorReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(create::rotate(self, &call, request.into_inner()).await?))
+    }
+
+    async fn certify(
+        &self,
+        request: Request<CertifyOperatorRequest>,
+    ) -> Result<Response<CertifyOperatorReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(certify::certify(self, &call, request.into_inner()).await?))
+    }
+}
+
+async fn delete<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: DeleteOperatorRequest,
+) -> Result<DeleteOperatorReply, Refused> {
+    let request = admin.request_id(call, &message.request_id, &message)?;
+    let stamp = call.stamp(now_ms(admin.replica.view().stamp()), Some(request));
+    let command = DeleteOperator { stamp: Some(stamp), name: message.name };
+    here(&admin.replica, Command { kind: Some(command::Kind::DeleteOperator(command)) }, call.deadline).await?;
+    Ok(DeleteOperatorReply {})
+}
+
+fn line(operator: Operator) -> OperatorLine {
+    OperatorLine {
+        name: operator.name,
+        role: operator.role,
+        expires_ms: operator.expires_ms,
+        created_ms: operator.created_ms,
+        created_by: operator.created_by,
+        token_made_ms: operator.token_made_ms,
+        certificate_serial: operator.certificate_serial,
+        certificate_expires_ms: operator.certificate_expires_ms,
+    }
+}

@@ -1,0 +1,33 @@
+//! Operators for tests.
+
+use sluice_identity::{Operator, OperatorRole, Peer, Shown, token_hash};
+use sluice_proto::{
+    admin::CreateOperatorRequest,
+    raft::{Command, DeleteOperator, Stamp, command, outcome},
+};
+use tonic::Request;
+
+use crate::{access::call::Call, node::clock::now_ms, services::admin::Admin, testing::MemoryReplica};
+
+/// Makes an operator that does not expire; its token.
+pub(crate) async fn create(admin: &Admin<MemoryReplica>, name: &str, role: &str) -> String {
+    let (name, role) = (name.to_owned(), role.to_owned());
+    let message = CreateOperatorRequest { name, role, ..CreateOperatorRequest::default() };
+    super::create::create(admin, &Call::from_request(&Request::new(())), message).await.unwrap().token
+}
+
+/// Makes an operator that does not expire; a call by its token.
+pub(crate) async fn caller(admin: &Admin<MemoryReplica>, name: &str, role: OperatorRole) -> Call {
+    let token = create(admin, name, role.as_str()).await;
+    let mut request = Request::new(());
+    request.extensions_mut().insert(Peer::operator(&Operator::new(name, role), Shown::Token(token_hash(&token))));
+    Call::from_stream(&request)
+}
+
+/// Deletes an operator, at once.
+pub(crate) fn delete(replica: &MemoryReplica, name: &str) {
+    let stamp = Stamp { actor: "admin".into(), time_ms: now_ms(0), ..Stamp::default() };
+    let delete = DeleteOperator { stamp: Some(stamp), name: name.to_owned() };
+    let applied = replica.apply(&Command { kind: Some(command::Kind::DeleteOperator(delete)) });
+    assert!(matches!(applied.outcome.kind, Some(outcome::Kind::Done(_))), "{applied:?}");
+}

@@ -1,0 +1,46 @@
+//! `Usage.Grant`: more of a quota, or less.
+
+use sluice_proto::{
+    admin::{GrantUsageReply, GrantUsageRequest},
+    raft::{Command, GrantUsage, Table, command},
+};
+
+use super::Today;
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::{clock::now_ms, replica::Replica},
+    proposal::{propose::here, view::fresh_view},
+    services::admin::Admin,
+};
+
+pub(super) async fn grant<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: GrantUsageRequest,
+) -> Result<GrantUsageReply, Refused> {
+    let request = admin.request_id(call, &message.request_id, &message)?;
+    let GrantUsageRequest { plan_id, key_id, remaining: left, .. } = message;
+    let view = fresh_view(&admin.replica, call, false).await?;
+    let mut today = Today::of(&view, admin.sessions.here());
+    let Some(quota) = today.known_plan(&view, &plan_id)?.quota else {
+        let message = format!("usage plan {plan_id} has no quota: its keys have no end of requests");
+        return Err(Refused::invalid(
+            "planId",
+            message,
+            format!("give it one: `sluice plan set {plan_id} --quota 1000/day`"),
+        ));
+    };
+    if !read::exists(&view, Table::PlanKey, &[plan_id.clone(), key_id.clone()]) {
+        return Err(Refused::not_found(format!("api key {key_id} is not in usage plan {plan_id}")));
+    }
+    let stamp = Some(call.stamp(now_ms(view.stamp()), Some(request)));
+    let (of_plan, of_key) = (plan_id.clone(), key_id.clone());
+    let (quota, day, out_of_reach) = (Some(quota), today.day, today.out_of_reach.numbers());
+    let command = GrantUsage { stamp, plan_id, key_id, left, quota, day, out_of_reach };
+    here(&admin.replica, Command { kind: Some(command::Kind::GrantUsage(command)) }, call.deadline).await?;
+    let view = admin.replica.view();
+    let used = today.used_by(&view, &of_plan, &of_key);
+    Ok(GrantUsageReply { usage: Some(today.line(&view, today.day, used)) })
+}

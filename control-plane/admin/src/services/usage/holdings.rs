@@ -1,0 +1,94 @@
+//! `Usage.ListHoldings`: who holds what of a plan's limits right now.
+
+use prost::Message as _;
+use sluice_compile::throttles_of;
+use sluice_model::part::LookupHash;
+use sluice_proto::{
+    admin::{Holding, ListHoldingsReply, ListHoldingsRequest},
+    raft::{KeyView, Table},
+};
+use sluice_state::{Tables, View};
+
+use super::Today;
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::{blocking::run_blocking, replica::Replica, sessions::HeldTokens},
+    proposal::view::fresh_view,
+    services::{admin::Admin, pagination::PageToken},
+};
+
+/// A key of the plan, the names of its buckets by method, and who holds credits of its quota.
+struct Member {
+    id: String,
+    name: String,
+    buckets: Vec<(String, u128)>,
+    credits: Vec<(String, u64)>,
+}
+
+pub(super) async fn list<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: ListHoldingsRequest,
+) -> Result<ListHoldingsReply, Refused> {
+    let size = read::page_size(message.page_size)?;
+    let after = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0);
+    let view = fresh_view(&admin.replica, call, false).await?;
+    let (members, next_page_token) =
+        run_blocking(move || members(&view, &message.plan_id, after.as_deref(), size)).await??;
+    let buckets = members.iter().flat_map(|member| &member.buckets).map(|(_, bucket)| *bucket).collect();
+    let mut held = admin.sessions.tokens_held(buckets).await.into_iter();
+    let mut items = Vec::new();
+    for member in members {
+        items.extend(holdings(member, &mut held));
+    }
+    Ok(ListHoldingsReply { items, next_page_token })
+}
+
+/// The keys of a page, and the token of the next one.
+fn members<T: Tables>(
+    view: &View<T>,
+    plan_id: &str,
+    after: Option<&[String]>,
+    size: usize,
+) -> Result<(Vec<Member>, String), Refused> {
+    let mut today = Today::of(view, None);
+    let quota = today.known_plan(view, plan_id)?.quota;
+    let plan = read::plan(view, plan_id).map(|found| found.document).unwrap_or_default();
+    let page = view.list(Table::PlanKey, &[plan_id], after, size);
+    let last = page.items.last().filter(|_| page.more).map(|(key, _)| PageToken(key.clone()).to_text());
+    let member = |id: String| {
+        let name = view.get(Table::ApiKey, &[&id]).map(|stored| stored.name).unwrap_or_default();
+        let seen = view.get(Table::KeyView, &[&id]).and_then(|stored| KeyView::decode(stored.bytes).ok());
+        let hash = seen.and_then(|seen| LookupHash::from_slice(&seen.hash));
+        let throttles = hash.map(|hash| throttles_of(&plan, &hash)).unwrap_or_default();
+        let buckets = throttles.into_iter().map(|(method, throttle)| (method, throttle.id.0)).collect();
+        let mut credits = view.credits_held(plan_id, &id, &today.processes);
+        if let Some(quota) = quota.as_ref().filter(|_| !credits.is_empty()) {
+            credits.push((String::new(), view.unheld(plan_id, &id, quota).0));
+        }
+        Member { id, name, buckets, credits }
+    };
+    let members = page.items.into_iter().filter_map(|(mut key, _)| key.pop()).map(member).collect();
+    Ok((members, last.unwrap_or_default()))
+}
+
+/// A line for each node that has something of a limit; `held` says what, bucket by bucket.
+fn holdings(member: Member, held: &mut impl Iterator<Item = Vec<HeldTokens>>) -> Vec<Holding> {
+    let Member { id, name, buckets, mut credits } = member;
+    let line = |node_id: String| Holding { key_id: id.clone(), key_name: name.clone(), node_id, ..Holding::default() };
+    let mut lines = Vec::new();
+    for (method, _) in buckets {
+        for HeldTokens { node_id, rate, tokens, kept_back_for } in held.next().unwrap_or_default() {
+            let node_id = node_id.unwrap_or_default();
+            // A quota is over all methods.
+            let own = credits.iter().position(|(node, _)| method.is_empty() && *node == node_id);
+            let credits = own.map_or(0, |at| credits.swap_remove(at).1);
+            let kept_back_s = kept_back_for.map(|seconds| seconds.ceil() as u32);
+            lines.push(Holding { rate, tokens, credits, kept_back_s, method: method.clone(), ..line(node_id) });
+        }
+    }
+    lines.extend(credits.into_iter().map(|(node, credits)| Holding { credits, ..line(node) }));
+    lines
+}

@@ -1,0 +1,130 @@
+//! `Usage.List`: day by day, and on each day by key.
+
+use std::collections::BTreeMap;
+
+use sluice_model::{day, limits::USAGE_DAYS_MAX};
+use sluice_proto::{
+    admin::{ListUsageReply, ListUsageRequest, UsageLine},
+    raft::Table,
+};
+use sluice_state::{Tables, Used, View};
+use tonic::Response;
+
+use super::Today;
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::{blocking::run_blocking, replica::Replica},
+    proposal::view::fresh_view,
+    services::{admin::Admin, pagination::PageToken},
+};
+
+pub(super) async fn list<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    message: ListUsageRequest,
+) -> Result<Response<ListUsageReply>, Refused> {
+    let size = read::page_size(message.page_size)?;
+    let after = PageToken::parse(message.page_token.as_deref())?;
+    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    let mut today = Today::of(&view, admin.sessions.here());
+    let plan_id = Some(message.plan_id).filter(|plan| !plan.is_empty());
+    if let Some(plan_id) = &plan_id {
+        today.known_plan(&view, plan_id)?;
+    }
+    let (from, to) = days(&today, message.from.as_deref(), message.to.as_deref())?;
+    let mut wanted = Wanted { today, plan_id, key_id: message.key_id, from, to };
+    let (stale, number) = (message.stale, view.number());
+    let reply = run_blocking(move || wanted.page(&view, after, size)).await?;
+    Ok(admin.answer(stale, number, reply))
+}
+
+/// The first and the last day that are asked for.
+fn days(today: &Today, from: Option<&str>, to: Option<&str>) -> Result<(u32, u32), Refused> {
+    let read = |at: &str, text: &str| {
+        let wrong = || Refused::invalid(at, format!("expected a day as 2026-12-20, found `{text}`"), "");
+        day::parse(text).ok_or_else(wrong)
+    };
+    let to = to.map_or(Ok(today.day), |text| read("to", text))?;
+    let from = from.map_or(Ok(to.min(today.day)), |text| read("from", text))?;
+    if from > to {
+        let message = format!("expected a day up to {}, found {}", day::text(to), day::text(from));
+        return Err(Refused::invalid("from", message, ""));
+    }
+    // Nothing is kept of days before, and nothing is known of those to come.
+    Ok((from.max(today.day.saturating_sub(USAGE_DAYS_MAX)), to.min(today.day)))
+}
+
+struct Wanted {
+    today: Today,
+    plan_id: Option<String>,
+    key_id: Option<String>,
+    from: u32,
+    to: u32,
+}
+
+impl Wanted {
+    /// A page behind the day, the plan and the key at which the one before ended.
+    fn page<T: Tables>(&mut self, view: &View<T>, after: Option<PageToken>, size: usize) -> ListUsageReply {
+        let after = after.map(|token| token.0);
+        let (first, mut last) = match after.as_deref() {
+            Some([day, plan, key]) => (day.parse().unwrap_or(self.from), Some((plan.clone(), key.clone()))),
+            _ => (self.from, None),
+        };
+        let mut reply = ListUsageReply::default();
+        for day in first.max(self.from)..=self.to {
+            let room = size - reply.items.len();
+            let after = last.take().filter(|(plan, _)| !plan.is_empty());
+            let after = after.as_ref().map(|(plan, key)| (plan.as_str(), key.as_str()));
+            let lines = self.on(view, day, after, room + 1);
+            let is_full = lines.len() > room;
+            reply.items.extend(lines.into_iter().take(room));
+            if is_full {
+                // On a day of which nothing was taken yet it begins before its first key.
+                let last = reply.items.last().filter(|_| room > 0);
+                let (plan, key) = last.map(|line| (line.plan_id.clone(), line.key_id.clone())).unwrap_or_default();
+                reply.next_page_token = PageToken(vec![day.to_string(), plan, key]).to_text();
+                break;
+            }
+        }
+        reply
+    }
+
+    fn on<T: Tables>(&mut self, view: &View<T>, day: u32, after: Option<(&str, &str)>, most: usize) -> Vec<UsageLine> {
+        let (today, plan) = (&mut self.today, self.plan_id.as_deref());
+        let used = match (plan, self.key_id.as_deref()) {
+            (Some(plan), Some(key)) if after.is_some_and(|after| after >= (plan, key)) => Vec::new(),
+            (Some(plan), Some(key)) if day == today.day && is_member(view, plan, key) => {
+                vec![today.used_by(view, plan, key)]
+            }
+            (Some(plan), Some(key)) => view.used_by(plan, key, day, &today.processes).into_iter().collect(),
+            (Some(plan), None) if day == today.day => of_today(view, today, plan, after, most),
+            _ => view.used(day, plan, after, most, &today.processes),
+        };
+        used.into_iter().map(|used| today.line(view, day, used)).collect()
+    }
+}
+
+/// What keys of a plan used today, also nothing where they have used something of a quota that began before.
+fn of_today<T: Tables>(
+    view: &View<T>,
+    today: &mut Today,
+    plan: &str,
+    after: Option<(&str, &str)>,
+    most: usize,
+) -> Vec<Used> {
+    let used = view.used(today.day, Some(plan), after, most, &today.processes);
+    let quota = today.plan(view, plan).and_then(|plan| plan.quota).filter(|quota| quota.from_day < today.day);
+    let Some(quota) = quota else { return used };
+    let mut by_key: BTreeMap<String, Used> = used.into_iter().map(|used| (used.key_id.clone(), used)).collect();
+    for key in view.keys_in_period(plan, &quota, after.map(|(_, key)| key), most) {
+        by_key.entry(key).or_insert_with_key(|key| today.used_by(view, plan, key));
+    }
+    by_key.into_values().take(most).collect()
+}
+
+/// Whether a key has something left of a plan, though it has used none.
+fn is_member<T: Tables>(view: &View<T>, plan: &str, key: &str) -> bool {
+    read::exists(view, Table::PlanKey, &[plan.to_owned(), key.to_owned()])
+}

@@ -1,0 +1,61 @@
+//! The service `VpcLinks`: what is known of VPC links beside their documents.
+//!
+//! Absent: probing, which data nodes do, and who does which (`sluice-sync`).
+
+use sluice_proto::{
+    admin::{DescribeTargetHealthReply, DescribeTargetHealthRequest},
+    model::VpcLink,
+};
+use sluice_rpc::admin::vpc_links_server;
+use tonic::{Request, Response, Status};
+
+use crate::{
+    access::call::Call, document::read, error::Refused, node::replica::Replica, proposal::view::fresh_view,
+    services::admin::Admin,
+};
+
+#[tonic::async_trait]
+impl<R: Replica> vpc_links_server::VpcLinks for Admin<R> {
+    async fn describe_target_health(
+        &self,
+        request: Request<DescribeTargetHealthRequest>,
+    ) -> Result<Response<DescribeTargetHealthReply>, Status> {
+        let call = Call::from_request(&request);
+        let id = request.into_inner().vpc_link_id;
+        let view = fresh_view(&self.replica, &call, false).await?;
+        let found = read::find::<VpcLink, _>(&view, std::slice::from_ref(&id));
+        let link = found.ok_or_else(|| Refused::not_found(format!("VPC link {id} does not exist")))?.document;
+        if link.health_check.is_none() {
+            let message = format!("VPC link {id} has no health check: nobody probes its targets");
+            let hint = format!("give it one: `sluice vpc-link set {id} --health-check-protocol HTTP`");
+            return Err(Refused::invalid("vpcLinkId", message, hint).into());
+        }
+        Ok(Response::new(DescribeTargetHealthReply { items: self.sessions.target_health(&id) }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::HealthCheck;
+    use sluice_rpc::admin::vpc_links_server::VpcLinks as _;
+    use tonic::Code;
+
+    use super::*;
+    use crate::testing::{as_admin, founded, id_of, put};
+
+    #[tokio::test]
+    async fn only_a_link_with_a_health_check_has_health() {
+        let admin = founded();
+        let link = VpcLink { name: "orders".into(), target_arns: vec!["10.0.0.5:80".into()], ..VpcLink::default() };
+        let plain = id_of(&admin.done(put(link.clone())).await);
+        let health_check = Some(HealthCheck::default());
+        let checked = id_of(&admin.done(put(VpcLink { health_check, ..link })).await);
+        let ask = async |id: &str| {
+            let request = DescribeTargetHealthRequest { vpc_link_id: id.into() };
+            admin.describe_target_health(as_admin(request)).await.map(Response::into_inner)
+        };
+        assert_eq!(ask(&checked).await.unwrap().items.len(), 1);
+        assert!(ask(&plain).await.unwrap_err().message().contains("no health check"));
+        assert_eq!(ask("none").await.unwrap_err().code(), Code::NotFound);
+    }
+}
