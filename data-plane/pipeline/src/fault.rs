@@ -3,11 +3,13 @@
 //! Promise: one table holds what AWS answers for each kind (type of gateway response, status, message, error type), and
 //! it is the only place that knows them. Absent: bytes. `respond` makes them, with what the API customises.
 
+pub(crate) mod integration;
+
 use std::borrow::Cow;
 
 use http::StatusCode;
 
-use crate::limited::Limited;
+use crate::limits::headers::Limited;
 
 /// A request that cannot go on.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 //! Promise: every request is answered, also when this program has a defect: a panic costs one 500, is counted and logged.
 //! Absent: sockets and HTTP framing; the server owns them.
 
-use std::net::IpAddr;
+pub(crate) mod response_body;
+
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::rc::Rc;
@@ -20,83 +21,30 @@ use sluice_compile::RedactedNames;
 use sluice_integrate::{FaultKind as Failed, Guard, RequestBody, Upstreams};
 use tracing::error;
 
-use crate::address_rate::client_network;
-use crate::answer_body::AnswerBody;
-use crate::bound::Bound;
-use crate::core::{Core, GatewaySettings};
-use crate::events::{EventLog, EventSink};
-use crate::exchange::Exchange;
+use crate::context::exchange::Exchange;
+use crate::context::local_functions::LocalFunctions;
+use crate::context::per_core::{Core, GatewaySettings};
+use crate::context::snapshot::{Pin, SnapshotSource, View};
 use crate::fault::{Fault, FaultKind};
-use crate::function::LocalFunctions;
-use crate::journey::Journey;
+use crate::gateway::response_body::AnswerBody;
 use crate::limits::Limits;
-use crate::lines::{LineBuffer, LineSink, Log};
-use crate::phase::{Flow, Halt, Reply};
-use crate::received::Received;
-use crate::request_id::RequestIds;
-use crate::respond::{conform, identify, respond};
-use crate::stories::{Stories, Story, reason};
-use crate::tally::CoreTally;
-use crate::time::Clock;
-use crate::trace::{Trace, message};
-use crate::traced::SpanSink;
-use crate::view::{Pin, SnapshotSource, View};
-
-/// What a client speaks under HTTP.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scheme {
-    /// Plaintext.
-    Http,
-    /// TLS.
-    Https,
-}
-
-impl Scheme {
-    /// As in a URL.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-        }
-    }
-}
-
-/// A client's connection, as its requests need it. Made once per connection.
-#[derive(Debug)]
-pub struct Connection {
-    /// The peer, which may be a proxy.
-    pub(crate) peer: IpAddr,
-    /// The same as text.
-    pub(crate) address: Box<str>,
-    /// The port that the client called.
-    pub(crate) port: Box<str>,
-    pub(crate) scheme: Scheme,
-    /// Where it comes from, if it came by a private listener.
-    pub(crate) network: Option<Arc<PrivateNetwork>>,
-}
-
-/// The operator's own network, whose callers reach private APIs. Of AWS it is a VPC with an endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PrivateNetwork {
-    /// What policies know as `aws:SourceVpc`.
-    pub vpc: Option<String>,
-    /// What policies know as `aws:SourceVpce`.
-    pub vpc_endpoint: Option<String>,
-}
-
-impl Connection {
-    /// A connection from `peer`, which called `port`.
-    pub fn new(peer: IpAddr, port: u16, scheme: Scheme) -> Self {
-        let peer = peer.to_canonical();
-        Self { peer, address: peer.to_string().into(), port: port.to_string().into(), scheme, network: None }
-    }
-
-    /// The same by a private listener, which stands for `network`.
-    #[must_use]
-    pub fn within(self, network: Arc<PrivateNetwork>) -> Self {
-        Self { network: Some(network), ..self }
-    }
-}
+use crate::limits::address_rate::client_network;
+use crate::phases::phase::{Flow, Halt, Reply};
+use crate::phases::pipeline::Journey;
+use crate::phases::respond::{conform, identify, respond};
+use crate::reporting::completion::CompletionGuard;
+use crate::reporting::failed_request;
+use crate::request::connection::Connection;
+use crate::request::id::RequestIds;
+use crate::request::received::Received;
+use crate::telemetry::counters::CoreTally;
+use crate::telemetry::events::{EventLog, EventSink};
+use crate::telemetry::failed_requests::Stories;
+use crate::telemetry::log_buffer::{LineBuffer, LineSink, Log};
+use crate::telemetry::resource_limit::Bound;
+use crate::telemetry::spans::SpanSink;
+use crate::telemetry::step_recorder::{Trace, message};
+use crate::util::time::Clock;
 
 /// What a core's gateway is made of.
 pub struct Parts {
@@ -219,22 +167,23 @@ impl Gateway {
         let connection = forwarded.as_deref().unwrap_or(connection);
         let started = Instant::now();
         let id = self.core.ids.draw(self.core.clock.epoch_ms(started));
-        let mut exchange = Exchange::new(id, started, client, Rc::clone(&self.core));
+        let mut completion = CompletionGuard(Exchange::new(id, started, client, Rc::clone(&self.core)));
+        let exchange = &mut completion.0;
         if let Some(trace) = trace {
             trace.hide_those_of(parts, &RedactedNames::default());
             exchange.watch(trace.clone());
         }
         let body = body.map(|body| body.of(client_network(client)));
-        let received = Received::read(parts, body, connection, view.as_deref());
+        let received = Received::read(parts, body, connection);
         let outcome = match received {
             Ok(received) => {
                 // Pinned where it is made: it has some 4 KiB, which `catch_unwind` and `await` would move.
-                let journey = AssertUnwindSafe(pin!(self.journey.run(received, &mut exchange)));
+                let journey = AssertUnwindSafe(pin!(self.journey.run(received, view.as_deref(), exchange)));
                 journey.catch_unwind().await.unwrap_or_else(|_| Err(self.panicked().into()))
             }
             Err(fault) => {
                 if fault.kind == FaultKind::RequestTooLarge {
-                    self.place(parts, connection, view.as_deref(), &mut exchange);
+                    self.place(parts, connection, view.as_deref(), exchange);
                 }
                 Err(fault.into())
             }
@@ -245,14 +194,14 @@ impl Gateway {
         };
         let mut reply = match outcome {
             Ok(reply) if !reply.status().is_server_error() => reply,
-            outcome => self.told(outcome, parts, &mut exchange, view.as_deref()),
+            outcome => self.told(outcome, parts, exchange, view.as_deref()),
         };
         conform(&mut reply, &asked);
         if in_doubt {
             // RFC 9112, section 9.6: who will close says so. HTTP/2's engine leaves it out.
             reply.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
-        identify(&mut reply, &exchange, &self.core.ids);
+        identify(&mut reply, exchange, &self.core.ids);
         if is_read {
             exchange.answered(reply.status());
         }
@@ -260,14 +209,14 @@ impl Gateway {
             exchange
                 .note("map_response", "answer", || message(reply.status().as_str(), reply.headers(), &Bytes::new()));
         }
-        reply.map(|body| AnswerBody::new(body, exchange))
+        reply.map(|body| AnswerBody::new(body, completion))
     }
 
     /// Finds out where a request was going whose body is refused.
     #[cold]
     fn place(&self, parts: &mut request::Parts, connection: &Connection, view: Option<&View>, exchange: &mut Exchange) {
-        if let Ok(received) = Received::read(parts, Ok(RequestBody::empty()), connection, view) {
-            self.journey.place(received, exchange);
+        if let Ok(received) = Received::read(parts, Ok(RequestBody::empty()), connection) {
+            self.journey.place(received, view, exchange);
         }
     }
 
@@ -285,10 +234,10 @@ impl Gateway {
             Err(Halt::Reply(reply)) => return *reply,
             Err(Halt::Fault(fault)) => (respond(&fault, exchange, view), Some(fault)),
         };
-        self.core.stories.keep(|| Story::of(parts, exchange, (reply.status(), fault.as_ref())));
+        self.core.stories.keep(|| failed_request::record(parts, exchange, (reply.status(), fault.as_ref())));
         if let Some(fault) = fault {
             let redacted = exchange.redacted();
-            exchange.failed(|| Fault { detail: reason(parts, &redacted, &fault).into(), ..fault });
+            exchange.failed(|| Fault { detail: failed_request::reason(parts, &redacted, &fault).into(), ..fault });
         }
         reply
     }

@@ -1,80 +1,51 @@
-//! The journey of a request through a data node, a file per phase:
-//! `route → guard → authorize → admit → validate → map_request → integrate → map_response`.
+//! The request pipeline of a data node: `route → guard → authorize → admit → validate → map_request → integrate →
+//! map_response`.
 //!
-//! Promise: each phase takes the proof of the one before by value, so that none can be left out; only `respond` turns a
-//! fault into bytes; a request pins one snapshot for its life; nothing on its way is shared between cores but read-only
-//! data and the words of the rate limits. Absent: sockets (`sluice-data`), backends (`sluice-integrate`), compiling
-//! (`sluice-compile`).
+//! The modules form layers. Each imports only from those listed after it:
+//!
+//! - `gateway`: the entry point of one core; turns a request into a response.
+//! - `phases`: the pipeline, one module per phase.
+//! - `reporting`: the access log, the execution log and failure records, written from the request's state.
+//! - `context`: the state of a core, a configuration snapshot and a request.
+//! - `telemetry`: counters, log buffers, spans and their sinks.
+//! - `request`: the connection and the validated request head.
+//! - `fault`: the reasons to reject a request, and AWS's response to each.
+//! - `limits`, `redact`: rate limits; removal of secrets from logged text.
+//! - `util`: text and time helpers.
+//!
+//! Each phase takes the result of the previous one by value, so none can be skipped. Only `respond` turns a fault into
+//! bytes. A request uses one snapshot from start to end. Cores share only read-only data and the atomic state of the
+//! rate limits.
+//!
+//! Sockets are in `sluice-data`, backend clients in `sluice-integrate`, and the compiler in `sluice-compile`.
 
-mod access_log;
-mod address;
-mod address_connections;
-mod address_rate;
-mod answer_body;
-mod bound;
-mod cached;
-mod client;
-mod coding;
-mod core;
-mod events;
-mod exchange;
-mod execution_log;
+mod context;
 mod fault;
-mod function;
 mod gateway;
-mod header_spelling;
-mod journey;
-mod limited;
 pub mod limits;
-mod lines;
-mod payload;
-mod phase;
-mod place;
-mod received;
+mod phases;
 mod redact;
-mod request_id;
-pub mod tally;
-mod time;
-mod trace;
-mod trace_context;
-mod traced;
-mod values;
-mod view;
+mod reporting;
+mod request;
+mod telemetry;
+mod util;
 
-mod route;
-
-mod guard;
-
-mod authorize;
-
-mod admit;
-
-mod validate;
-
-mod map_request;
-
-mod integrate;
-
-mod map_response;
-mod mapping;
-
-mod respond;
-mod stories;
-
-pub use address::PathAddresses;
-pub use address_connections::{AddressConnections, AddressSeat};
-pub use address_rate::{ADDRESSES_MAX, AddressRate};
-pub use answer_body::AnswerBody;
-pub use bound::{BOUNDS, Bound};
-pub use client::{NotANetwork, TrustedProxies};
-pub use core::GatewaySettings;
-pub use events::{Event, EventSink, Events, Series};
-pub use function::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
-pub use gateway::{Connection, Gateway, Parts, PrivateNetwork, Scheme};
-pub use header_spelling::HeaderSpelling;
-pub use lines::{Batch, LineHead, LineSink, Log};
-pub use received::{BODY_BYTES_MAX, HEADER_VALUE_BYTES_MAX, TARGET_BYTES_MAX};
-pub use stories::{Stories, Story};
-pub use trace::{Step, Trace};
-pub use traced::{Callee, SpanSink, TracedPhase, TracedRequest};
-pub use view::{Served, SnapshotSource};
+pub use context::local_functions::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
+pub use context::per_core::GatewaySettings;
+pub use context::snapshot::{Served, SnapshotSource};
+pub use gateway::response_body::AnswerBody;
+pub use gateway::{Gateway, Parts};
+pub use limits::address_connections::{AddressConnections, AddressSeat};
+pub use limits::address_rate::{ADDRESSES_MAX, AddressRate};
+pub use request::address::PathAddresses;
+pub use request::connection::{Connection, PrivateNetwork, Scheme};
+pub use request::header_spelling::HeaderSpelling;
+pub use request::received::{BODY_BYTES_MAX, HEADER_VALUE_BYTES_MAX, TARGET_BYTES_MAX};
+pub use request::trusted_proxies::{NotANetwork, TrustedProxies};
+pub use telemetry::counters as tally;
+pub use telemetry::events::{Event, EventSink, Events, Series};
+pub use telemetry::failed_requests::{Stories, Story};
+pub use telemetry::log_buffer::{Batch, LineHead, LineSink, Log};
+pub use telemetry::resource_limit::{BOUNDS, Bound};
+pub use telemetry::spans::{Callee, SpanSink, TracedPhase, TracedRequest};
+pub use telemetry::step_recorder::{Step, Trace};

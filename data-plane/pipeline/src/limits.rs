@@ -4,6 +4,10 @@
 //! a new configuration finds them as they were, and all cores spend from the same one. A core keeps the handles it has
 //! used, so that the usual request takes no lock. Absent: other nodes; who follows a cluster has another [`Limits`].
 
+pub(crate) mod address_connections;
+pub(crate) mod address_rate;
+pub(crate) mod headers;
+
 use std::cell::RefCell;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};

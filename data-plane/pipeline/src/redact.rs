@@ -16,9 +16,10 @@ use std::ops::Range;
 
 use sluice_compile::RedactedNames;
 
-pub(crate) use self::elements::texts_of_element;
 use self::layer::Layer;
 use self::name::why;
+
+pub(crate) use self::elements::texts_of_element;
 pub(crate) use self::name::{Why, is_hidden, why_of_value};
 pub(crate) use self::parameters::values_of_cookies;
 pub(crate) use self::secrets::{HALF_BYTES_MAX, Secrets};

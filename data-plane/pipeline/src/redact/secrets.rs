@@ -9,8 +9,7 @@ use std::ops::{Bound, Range};
 use aho_corasick::{AhoCorasick, Input, MatchKind};
 
 use super::HIDDEN;
-use crate::trace::beginning;
-use crate::values::escaped;
+use crate::util::text::{beginning, escaped};
 
 /// Texts of one request. Of a request with more of them nothing is shown: to look for them would take too long.
 const TEXTS_MAX: usize = 1_000;

@@ -1,0 +1,72 @@
+//! What one traffic core has for its requests: shared by its phases, never with another core.
+
+use std::sync::Arc;
+
+use sluice_authorize::{Decisions, KeySets, SigningKeys};
+use sluice_cache::Answers;
+use sluice_integrate::Upstreams;
+
+use crate::context::local_functions::LocalFunctions;
+use crate::context::snapshot::Pin;
+use crate::limits::Limits;
+use crate::request::address::PathAddresses;
+use crate::request::id::RequestIds;
+use crate::request::received::BODY_BYTES_MAX;
+use crate::request::trusted_proxies::TrustedProxies;
+use crate::telemetry::counters::CoreTally;
+use crate::telemetry::events::EventLog;
+use crate::telemetry::failed_requests::Stories;
+use crate::telemetry::log_buffer::LineBuffer;
+use crate::telemetry::spans::SpanSink;
+use crate::util::time::Clock;
+
+/// How a gateway reads its clients.
+#[derive(Debug, Clone)]
+pub struct GatewaySettings {
+    /// Who may address an API by path.
+    pub path_addresses: PathAddresses,
+    /// Whose `X-Forwarded-For` is believed.
+    pub trusted_proxies: TrustedProxies,
+    /// Bytes of a request's body.
+    pub body_bytes_max: u64,
+    /// Of the requests of stages with tracing, those that are recorded where their clients do not decide: 0 to 1.
+    pub trace_sampling: f64,
+}
+
+impl Default for GatewaySettings {
+    fn default() -> Self {
+        Self {
+            path_addresses: PathAddresses::default(),
+            trusted_proxies: TrustedProxies::default(),
+            body_bytes_max: BODY_BYTES_MAX,
+            trace_sampling: 0.05,
+        }
+    }
+}
+
+/// One core's things.
+pub(crate) struct Core {
+    pub(crate) settings: GatewaySettings,
+    pub(crate) pin: Pin,
+    pub(crate) limits: Box<dyn Limits>,
+    pub(crate) functions: Option<Arc<dyn LocalFunctions>>,
+    pub(crate) upstreams: Upstreams,
+    pub(crate) answers: Option<Arc<dyn Answers>>,
+    pub(crate) decisions: Decisions,
+    pub(crate) key_sets: KeySets,
+    pub(crate) signing_keys: SigningKeys,
+    pub(crate) clock: Clock,
+    pub(crate) ids: RequestIds,
+    pub(crate) tally: Arc<CoreTally>,
+    pub(crate) stories: Arc<Stories>,
+    pub(crate) events: Option<EventLog>,
+    pub(crate) access_log: Option<LineBuffer>,
+    pub(crate) execution_log: Option<LineBuffer>,
+    pub(crate) spans: Option<Arc<dyn SpanSink>>,
+}
+
+impl std::fmt::Debug for Core {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Core").field("pin", &self.pin).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,355 @@
+//! What a mapping expression is worth for one request: `method.request.header.X`, `context.requestId`, and the rest.
+//!
+//! Promise: a value is borrowed from the request wherever it stands there as it is.
+
+mod headers;
+mod log_variables;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, Method, Uri, Version, header};
+use sluice_compile::{
+    BodyPath, CompiledMethod, CompiledStage, CompiledVariant, ContextVariable, LogVariable, Piece, ValueSource,
+    Variables,
+};
+use sluice_template::{Value, json};
+
+use self::log_variables::ending;
+use crate::context::exchange::{Authorized, Exchange, Signed};
+use crate::fault::Fault;
+use crate::request::headers::sent_key;
+use crate::request::id::RequestId;
+use crate::request::view::RequestView;
+use crate::util::text::{escaped, joined, lossy, protocol, text_of};
+use crate::util::time::{apache_time, epoch_ms};
+
+pub(crate) use self::headers::VisibleHeaders;
+
+/// A request as mapping expressions see it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestValues<'a> {
+    pub(crate) request: RequestView<'a>,
+    pub(crate) stage: Option<StageView<'a>>,
+    pub(crate) route: Option<RouteView<'a>>,
+    /// The id of the API key that it was admitted by.
+    pub(crate) key_id: Option<&'a str>,
+    /// Its body, where something is mapped from it.
+    pub(crate) body: Option<&'a HeldBody>,
+    pub(crate) error: Option<ErrorView<'a>>,
+    /// What an authorizer says of its caller.
+    pub(crate) authorized: Option<&'a Authorized>,
+    /// Who has signed it.
+    pub(crate) signed: Option<&'a Signed>,
+    pub(crate) id: &'a RequestId,
+    pub(crate) client: IpAddr,
+    /// How it ended, for the access log.
+    pub(crate) ended: Option<&'a Exchange>,
+    /// The request while it is in flight, for mappings that name a variable of the access log.
+    pub(crate) in_flight: Option<&'a Exchange>,
+}
+
+/// A request's body, from which parameters are mapped.
+#[derive(Debug)]
+pub(crate) struct HeldBody {
+    bytes: Bytes,
+    /// Parsed when the first path asks; `None`: it is no JSON.
+    document: OnceCell<Option<Value>>,
+}
+
+/// The stage it reached.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StageView<'a> {
+    pub(crate) account_id: &'a str,
+    pub(crate) api_id: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) deployment_id: &'a str,
+    pub(crate) variables: &'a Variables,
+    /// Which deployment serves it; none where the stage has no canary.
+    pub(crate) variant: Option<Variant>,
+}
+
+/// The method it reached.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RouteView<'a> {
+    pub(crate) resource_id: &'a str,
+    pub(crate) resource_path: &'a str,
+    pub(crate) operation_name: Option<&'a str>,
+    /// Names of the path's variables, in their order.
+    pub(crate) names: &'a [Box<str>],
+    pub(crate) captured: Captured<'a>,
+}
+
+/// The values of the path's variables, percent-encoded as sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Captured<'a> {
+    /// Where they lie in the path below the stage.
+    InPath(&'a sluice_compile::Captures, &'a str),
+    /// Kept beside it.
+    Kept(&'a [Box<str>]),
+}
+
+/// The error that is being answered.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ErrorView<'a> {
+    pub(crate) fault: &'a Fault,
+}
+
+/// What a customised gateway response may name, kept while the request itself is on its way to a backend.
+#[derive(Debug)]
+pub(crate) struct Facts {
+    pub(crate) method: Method,
+    pub(crate) uri: Uri,
+    pub(crate) headers: HeaderMap,
+    pub(crate) version: Version,
+    pub(crate) path_start: usize,
+    pub(crate) api_id: Arc<str>,
+    pub(crate) stage: Arc<str>,
+    pub(crate) variant: Variant,
+    pub(crate) route: Option<KeptRoute>,
+}
+
+/// Which deployment of a stage serves a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Variant {
+    Main,
+    Canary,
+}
+
+/// The method a kept request reached.
+#[derive(Debug)]
+pub(crate) struct KeptRoute {
+    pub(crate) method: Arc<CompiledMethod>,
+    pub(crate) captured: Vec<Box<str>>,
+}
+
+impl Variant {
+    /// Which deployment of `stage` its `variant` is.
+    pub(crate) fn of(stage: &CompiledStage, variant: &CompiledVariant) -> Self {
+        if std::ptr::eq(variant, &stage.main) { Self::Main } else { Self::Canary }
+    }
+}
+
+impl<'a> StageView<'a> {
+    /// A stage that serves a request by its `variant`.
+    pub(crate) fn of(stage: &'a CompiledStage, variant: &'a CompiledVariant) -> Self {
+        Self {
+            account_id: stage.account.id(),
+            api_id: &stage.api_id,
+            name: &stage.name,
+            deployment_id: &variant.deployment_id,
+            variables: &variant.variables,
+            variant: stage.canary.as_ref().map(|_| Variant::of(stage, variant)),
+        }
+    }
+}
+
+impl<'a> RouteView<'a> {
+    /// A method that a request reached, with the values of its path's variables.
+    pub(crate) fn of(method: &'a CompiledMethod, captured: Captured<'a>) -> Self {
+        let resource = &method.resource;
+        Self {
+            resource_id: &resource.id,
+            resource_path: &resource.path,
+            operation_name: method.operation_name.as_deref(),
+            names: &resource.variables,
+            captured,
+        }
+    }
+
+    /// The path's variables that have a value.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let captured = self.captured;
+        self.names.iter().enumerate().filter_map(move |(index, name)| Some((&**name, captured.get(index)?)))
+    }
+
+    fn variable(&self, name: &str) -> Option<&'a str> {
+        self.captured.get(self.names.iter().position(|known| **known == *name)?)
+    }
+}
+
+impl Facts {
+    pub(crate) fn request(&self) -> RequestView<'_> {
+        RequestView {
+            method: &self.method,
+            uri: &self.uri,
+            headers: &self.headers,
+            extensions: None,
+            version: self.version,
+            path_start: self.path_start,
+        }
+    }
+
+    pub(crate) fn route(&self) -> Option<RouteView<'_>> {
+        self.route.as_ref().map(|route| RouteView::of(&route.method, Captured::Kept(&route.captured)))
+    }
+}
+
+impl HeldBody {
+    pub(crate) fn new(bytes: Bytes) -> Self {
+        Self { bytes, document: OnceCell::new() }
+    }
+
+    fn text(&self) -> Cow<'_, str> {
+        lossy(&self.bytes)
+    }
+
+    /// What a path leads to, as a text.
+    fn at(&self, path: &BodyPath) -> Option<String> {
+        let document = self.document.get_or_init(|| json::parse(&self.text())).as_ref()?;
+        Some(text_of(&path.path.read(document)?).into_owned())
+    }
+}
+
+impl<'a> RequestValues<'a> {
+    /// The value of an expression, several of them joined by commas; `None` when the request has none.
+    pub(crate) fn value<'s>(&'s self, source: &'s ValueSource) -> Option<Cow<'s, str>> {
+        match source {
+            ValueSource::Static(text) => Some(Cow::Borrowed(text)),
+            ValueSource::Path(index) => self.route.as_ref()?.captured.get(usize::from(*index)).map(Cow::Borrowed),
+            ValueSource::Query(name) => self.request.query(name).last(),
+            ValueSource::MultiQuery(name) => joined(self.request.query(name)),
+            ValueSource::Header(name) => self.request.header(name).next_back(),
+            ValueSource::MultiHeader(name) => joined(self.request.header(name)),
+            ValueSource::Context(variable) => self.context(*variable),
+            ValueSource::Authorizer(name) => self.authorizer(name),
+            ValueSource::StageVariable(name) => self.stage.as_ref()?.variables.get(name).map(Cow::Borrowed),
+            ValueSource::Body => self.body.map(HeldBody::text),
+            ValueSource::BodyPath(path) => self.body?.at(path).map(Cow::Owned),
+            ValueSource::PathName(name) => self.route.as_ref()?.variable(name).map(Cow::Borrowed),
+            ValueSource::Parameter(name) => self.parameter(name),
+        }
+    }
+
+    /// Finds a parameter in the path, then the query string, then the client's headers.
+    fn parameter(&self, name: &str) -> Option<Cow<'a, str>> {
+        let in_header = || self.request.header(&HeaderName::from_bytes(name.as_bytes()).ok()?).next_back();
+        self.path_or_query(name).or_else(in_header)
+    }
+
+    /// Returns the path variable with this name, else the last value of the query parameter.
+    pub(crate) fn path_or_query(&self, name: &str) -> Option<Cow<'a, str>> {
+        let in_path = self.route.as_ref().and_then(|route| route.variable(name)).map(Cow::Borrowed);
+        in_path.or_else(|| self.request.query(name).last())
+    }
+
+    /// What `$context.authorizer` says under one name.
+    pub(crate) fn authorizer(&self, name: &str) -> Option<Cow<'a, str>> {
+        match name {
+            "integrationLatency" => Some(self.authorized?.within.as_millis().to_string().into()),
+            name => self.authorized?.decision.value(name),
+        }
+    }
+
+    /// A text with its values put in; an absent value is an empty text.
+    pub(crate) fn render(&self, pieces: &[Piece]) -> String {
+        pieces
+            .iter()
+            .map(|piece| match piece {
+                Piece::Literal(text) => Cow::Borrowed(&**text),
+                Piece::Value(source) => self.value(source).unwrap_or_default(),
+            })
+            .collect()
+    }
+
+    /// What `$context` says under one name.
+    pub(crate) fn context(&self, variable: ContextVariable) -> Option<Cow<'a, str>> {
+        let domain = || {
+            let host = self.request.host();
+            host.rsplit_once(':').map_or(host, |(host, _)| host)
+        };
+        let stage = self.stage.as_ref();
+        let borrowed = match variable {
+            ContextVariable::AccountId => stage?.account_id,
+            ContextVariable::ApiId => stage?.api_id,
+            ContextVariable::DeploymentId => stage?.deployment_id,
+            ContextVariable::Stage => stage?.name,
+            ContextVariable::IsCanaryRequest => match stage?.variant? {
+                Variant::Main => "false",
+                Variant::Canary => "true",
+            },
+            ContextVariable::DomainName => domain(),
+            ContextVariable::DomainPrefix => domain().split('.').next()?,
+            ContextVariable::HttpMethod => self.request.method.as_str(),
+            ContextVariable::Protocol => protocol(self.request.version),
+            ContextVariable::ResourceId => self.route.as_ref()?.resource_id,
+            ContextVariable::ResourcePath => self.route.as_ref()?.resource_path,
+            ContextVariable::ApiKey => {
+                self.key_id?;
+                let named = self.authorized.and_then(|authorized| authorized.decision.usage_key());
+                named.or_else(|| sent_key(self.request.headers))?
+            }
+            ContextVariable::ApiKeyId => self.key_id?,
+            ContextVariable::ErrorMessage => self.error.as_ref()?.fault.message()?,
+            ContextVariable::ErrorResponseType => self.error.as_ref()?.fault.kind.answered().response_type?,
+            ContextVariable::UserAgent => return self.request.header(&header::USER_AGENT).next_back(),
+            ContextVariable::Path => return Some(format!("/{}{}", stage?.name, self.request.sent_path()).into()),
+            ContextVariable::ErrorMessageString => {
+                let message = self.error.as_ref()?.fault.message();
+                return Some(message.map_or("null".into(), |message| format!("\"{}\"", escaped(message)).into()));
+            }
+            // AWS escapes it, and leaves the quotes to the template.
+            ContextVariable::ErrorValidationString => {
+                let said = self.error.as_ref()?.fault.said.as_ref()?;
+                let logged = said.mismatch.as_ref().filter(|_| self.ended.is_some()).map(|mismatch| &mismatch.errors);
+                return Some(escaped(logged.or(said.validation_errors.as_ref())?).into());
+            }
+            ContextVariable::ExtendedRequestId => return Some(self.id.extended().into()),
+            ContextVariable::RequestId => return Some(self.id.uuid().to_string().into()),
+            ContextVariable::RequestTime => return Some(apache_time(self.arrived()).into()),
+            ContextVariable::RequestTimeEpoch => return Some(epoch_ms(self.arrived()).to_string().into()),
+            ContextVariable::SourceIp => return Some(self.client.to_string().into()),
+            ContextVariable::AccessKey => &*self.signed?.access_key_id,
+            ContextVariable::CallerAccountId => self.signed?.signatory.identity.account_id(),
+            ContextVariable::Caller => return Some(self.signed?.signatory.id()),
+            ContextVariable::UserArn => return Some(self.signed?.signatory.arn()),
+            // The outcome of a failed check is recorded only after its gateway response is built.
+            ContextVariable::Logged(LogVariable::CheckStatus(_)) if self.in_flight.and(self.error).is_some() => {
+                return None;
+            }
+            ContextVariable::Logged(variable) => return ending(self.ended.or(self.in_flight)?, variable),
+            ContextVariable::Absent => return None,
+        };
+        Some(Cow::Borrowed(borrowed))
+    }
+
+    /// When it came; until it has ended, that is taken for now.
+    fn arrived(&self) -> SystemTime {
+        let now = SystemTime::now();
+        self.ended.and_then(|exchange| now.checked_sub(exchange.started().elapsed())).unwrap_or(now)
+    }
+}
+
+impl sluice_integrate::Values for RequestValues<'_> {
+    fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str)) {
+        match source {
+            ValueSource::MultiQuery(name) => self.request.query(name).for_each(|value| take(&value)),
+            ValueSource::MultiHeader(name) => self.request.header(name).for_each(|value| take(&value)),
+            ValueSource::Path(index) => {
+                if let Some(value) = self.route.as_ref().and_then(|route| route.captured.get(usize::from(*index))) {
+                    take(value);
+                }
+            }
+            source => {
+                if let Some(value) = self.value(source) {
+                    take(&value);
+                }
+            }
+        }
+    }
+}
+
+impl<'a> Captured<'a> {
+    pub(crate) fn get(&self, index: usize) -> Option<&'a str> {
+        match *self {
+            Self::InPath(captures, path) => captures.text(index, path),
+            Self::Kept(values) => values.get(index).map(|value| &**value),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! What only the access log says of a request: how it ended.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use http::StatusCode;
+use sluice_compile::{Check, LogVariable};
+
+use crate::context::exchange::{Exchange, IntegrationStatus};
+use crate::fault::{Fault, FaultKind};
+use crate::telemetry::phase_name;
+
+/// The value of a variable; `None` where the request has none.
+pub(crate) fn ending(exchange: &Exchange, variable: LogVariable) -> Option<Cow<'_, str>> {
+    let status = |status: StatusCode| Some(Cow::Owned(status.as_str().to_owned()));
+    match variable {
+        LogVariable::Status => exchange.status().map(|status| status.as_str().into()),
+        LogVariable::ResponseLength => Some(exchange.sent().to_string().into()),
+        LogVariable::ResponseLatency => Some(millis(exchange.started().elapsed())),
+        LogVariable::IntegrationLatency => exchange.integrated_within().map(millis),
+        LogVariable::IntegrationStatus => match exchange.integration_status()? {
+            IntegrationStatus::Answer(of_all) | IntegrationStatus::Invocation(of_all) => status(of_all),
+        },
+        LogVariable::IntegrationCodeStatus => match exchange.integration_status()? {
+            IntegrationStatus::Answer(of_answer) => status(of_answer),
+            // What a function's code returns is the answer, unless it is none.
+            IntegrationStatus::Invocation(_) if exchange.fault().is_some() => None,
+            IntegrationStatus::Invocation(_) => exchange.status().map(|status| status.as_str().into()),
+        },
+        LogVariable::IntegrationError => {
+            let of_integration = [
+                FaultKind::IntegrationFailure,
+                FaultKind::IntegrationTimeout,
+                FaultKind::FunctionFailed,
+                FaultKind::FunctionRejected,
+            ];
+            let fault = exchange.fault().filter(|fault| of_integration.contains(&fault.kind));
+            fault.map(|fault| (&*fault.detail).into())
+        }
+        LogVariable::TraceId => exchange.traced().map(|traced| traced.xray_id().into()),
+        LogVariable::CheckStatus(check) => match refusal(exchange, check) {
+            Some(fault) => status(fault.kind.answered().status),
+            None => has_passed(exchange, check).then_some("200".into()),
+        },
+        LogVariable::CheckError(check) => refusal(exchange, check).map(|fault| match check {
+            // Its caller is told nothing of most of them.
+            Check::Authorizer => (&*fault.detail).into(),
+            Check::Signature | Check::Policies => fault.message().unwrap_or_default().into(),
+        }),
+    }
+}
+
+fn millis(time: Duration) -> Cow<'static, str> {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).to_string().into()
+}
+
+/// The fault for which this check has not let a caller in.
+fn refusal(exchange: &Exchange, check: Check) -> Option<&Fault> {
+    let of_check = |kind: FaultKind| match kind {
+        FaultKind::AccessDenied => Some(Check::Policies),
+        FaultKind::Unauthorized | FaultKind::AuthorizerFailure | FaultKind::AuthorizerConfigurationError => {
+            Some(Check::Authorizer)
+        }
+        FaultKind::MissingAuthenticationToken
+        | FaultKind::IncompleteSignature
+        | FaultKind::InvalidSignature
+        | FaultKind::UnrecognizedClient
+        | FaultKind::ExpiredToken => Some(Check::Signature),
+        _ => None,
+    };
+    exchange.fault().filter(|fault| fault.phase == phase_name::AUTHORIZE && of_check(fault.kind) == Some(check))
+}
+
+fn has_passed(exchange: &Exchange, check: Check) -> bool {
+    let (is_signed, is_judged) = (exchange.signed().is_some(), exchange.authorized().is_some());
+    match check {
+        Check::Signature => is_signed,
+        Check::Authorizer => is_judged,
+        Check::Policies => is_signed || is_judged,
+    }
+}

@@ -1,0 +1,47 @@
+//! Converts the errors of backend calls into faults.
+
+use sluice_integrate::FaultKind as Failed;
+
+use crate::fault::{Fault, FaultKind, Origin, Retry};
+
+/// What a failed call is for the caller of the API.
+pub(crate) fn call_fault(failed: sluice_integrate::Fault) -> Fault {
+    let kind = match failed.kind {
+        Failed::Timeout => FaultKind::IntegrationTimeout,
+        Failed::Connect | Failed::Resolve | Failed::Tls | Failed::Reset | Failed::BadResponse | Failed::Stalled => {
+            FaultKind::IntegrationFailure
+        }
+        Failed::Exhausted => FaultKind::IntegrationFailure,
+        Failed::ClientGone => FaultKind::ClientGone,
+        Failed::BadFraming | Failed::ClientStalled | Failed::DotSegment | Failed::Unsignable => {
+            FaultKind::MalformedRequest
+        }
+        Failed::BodyTooLarge => FaultKind::RequestTooLarge,
+        Failed::NoRoom => FaultKind::NoRoom,
+        Failed::BadTarget | Failed::Unsigned | Failed::NoMockAnswer | Failed::NoMockStatus => {
+            FaultKind::ApiConfigurationError
+        }
+        Failed::UnsupportedMediaType => FaultKind::UnsupportedMediaType,
+    };
+    let origin = match failed.origin() {
+        sluice_integrate::FaultOrigin::Client => Origin::Client,
+        sluice_integrate::FaultOrigin::Gateway => Origin::Gateway,
+        sluice_integrate::FaultOrigin::Integration => Origin::Integration,
+    };
+    let retry = match failed.retry {
+        sluice_integrate::Retry::Safe => Retry::Later,
+        sluice_integrate::Retry::Unsafe => Retry::Never,
+    };
+    Fault { origin, retry, ..Fault::new(kind, failed.detail) }
+}
+
+/// The same of what fails behind the backend's answer, where the request has been served: no caller may be told to send it
+/// again, as a 503 for want of room does.
+pub(crate) fn answer_fault(failed: sluice_integrate::Fault) -> Fault {
+    match call_fault(failed) {
+        Fault { kind: FaultKind::NoRoom, detail, .. } => {
+            Fault { retry: Retry::Never, ..Fault::new(FaultKind::IntegrationFailure, detail) }
+        }
+        other => other,
+    }
+}

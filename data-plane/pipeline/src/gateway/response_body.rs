@@ -1,0 +1,54 @@
+//! The body of a response, which carries its exchange to the last byte.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body::{Frame, SizeHint};
+use sluice_integrate::{Body, Fault};
+use tracing::debug;
+
+use crate::fault::integration::answer_fault;
+use crate::reporting::completion::CompletionGuard;
+
+/// A response's body. Dropping it ends the exchange, which is then counted.
+#[derive(Debug)]
+pub struct AnswerBody {
+    body: Body,
+    completion: CompletionGuard,
+}
+
+impl AnswerBody {
+    pub(crate) fn new(body: Body, completion: CompletionGuard) -> Self {
+        Self { body, completion }
+    }
+
+    #[cold]
+    fn cut_short(&mut self, fault: &Fault) {
+        self.completion.0.failed(|| answer_fault(fault.clone()));
+        debug!(request_id = %self.completion.0.id().uuid(), kind = ?fault.kind, error = &*fault.detail, "answer cut short");
+    }
+}
+
+impl http_body::Body for AnswerBody {
+    type Data = Bytes;
+    type Error = Fault;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(cx);
+        match &frame {
+            Poll::Ready(Some(Ok(frame))) => self.completion.0.passed(frame.data_ref().map_or(&[], |data| &data[..])),
+            Poll::Ready(Some(Err(fault))) => self.cut_short(fault),
+            Poll::Ready(None) | Poll::Pending => {}
+        }
+        frame
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

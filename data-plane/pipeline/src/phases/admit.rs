@@ -1,0 +1,100 @@
+//! Admit: whether the caller's usage plan lets this request in.
+//!
+//! AWS: a plan's limit of the method goes before the plan's own; both count per key, the latter over all stages of the
+//! plan. The quota comes last, so that a throttled request costs none of it. Promise: a request refused here leaves every bucket as
+//! it was, the stage's included.
+
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use sluice_limit::Shortage;
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::fault::{Fault, FaultKind};
+use crate::limits::headers::Limited;
+use crate::limits::{Demands, Throttled};
+use crate::phases::authorize::{Authorized, Caller};
+use crate::phases::guard::{Guarded, met};
+use crate::phases::phase::{Flow, Phase};
+use crate::telemetry::counters::ThrottledBy;
+use crate::telemetry::phase_name;
+
+/// What is said of a request that came too early, not too late.
+const NO_CREDIT: &str = "no request of the usage plan's quota can be given out at the moment: no control node leads, or \
+                         other data nodes hold the last ones";
+
+/// The fourth phase.
+#[derive(Debug)]
+pub(crate) struct Admit {
+    pub(crate) core: Rc<Core>,
+}
+
+/// A request within all limits; its tokens are spent.
+#[derive(Debug)]
+pub(crate) struct Admitted<'v> {
+    pub(crate) authorized: Authorized<'v>,
+}
+
+impl<'v> Phase<'v> for Admit {
+    type In = Authorized<'v>;
+    type Out = Admitted<'v>;
+    const NAME: &'static str = phase_name::ADMIT;
+
+    async fn run(&self, authorized: Authorized<'v>, exchange: &mut Exchange) -> Flow<Admitted<'v>> {
+        let Caller::Key { key, plan } = authorized.caller else {
+            self.tell(&authorized, &Demands::default(), exchange);
+            return Ok(Admitted { authorized });
+        };
+        let routed = &authorized.guarded.routed;
+        let (of_method, of_plan) = (plan.method_throttle(routed.stage, &routed.route, key), plan.throttle(key));
+        exchange.explain(Self::NAME, "limits", || met([("method", of_method), ("plan", of_plan)], Some(plan)));
+        let demands = Demands::new(of_method, of_plan);
+        let limits = &self.core.limits;
+        if let Err(Throttled(id)) = limits.take(exchange.started(), &demands).done().await {
+            limits.give_back(&authorized.guarded.held);
+            exchange.throttled(ThrottledBy::Plan);
+            let limited = Limited::refused("plan", routed.stage, &**limits, (&demands, id));
+            let fault = Fault::new(FaultKind::Throttled, "a limit of the usage plan is reached");
+            return Err(fault.telling(limited).into());
+        }
+        if demands.iter().next().is_some() {
+            self.core.tally.let_in(ThrottledBy::Plan);
+        }
+        let usage = plan.usage(key);
+        if let Err(shortage) = limits.count(exchange.started(), &usage).done().await {
+            limits.give_back(&demands);
+            limits.give_back(&authorized.guarded.held);
+            exchange.throttled(ThrottledBy::Quota);
+            let is_told = routed.stage.rate_limit_headers;
+            let limited = is_told.then(|| Limited::by_quota(plan, SystemTime::now(), shortage)).flatten();
+            let fault = match shortage {
+                Shortage::UsedUp => Fault::new(FaultKind::QuotaExceeded, "the quota of the usage plan is used up"),
+                Shortage::Passing => Fault::new(FaultKind::Throttled, NO_CREDIT),
+            };
+            return Err(fault.telling(limited).into());
+        }
+        if usage.quota.is_some() {
+            self.core.tally.let_in(ThrottledBy::Quota);
+        }
+        self.tell(&authorized, &demands, exchange);
+        Ok(Admitted { authorized })
+    }
+}
+
+impl Admit {
+    /// Has the answer say what is left of the rate that has the least, if the stage says so.
+    fn tell(&self, authorized: &Authorized<'_>, of_plan: &Demands, exchange: &mut Exchange) {
+        let Guarded { routed, held } = &authorized.guarded;
+        if !routed.stage.rate_limit_headers {
+            return;
+        }
+        let account = routed.view.snapshot.account.map(|account| account.id);
+        let of_all = held.iter().map(|rate| (if account == Some(rate.id) { "account" } else { "stage" }, rate));
+        let met = of_all.chain(of_plan.iter().map(|rate| ("plan", rate)));
+        let met = met.map(|(policy, rate)| (policy, rate, self.core.limits.left(exchange.started(), rate)));
+        if let Some((policy, rate, left)) = met.min_by_key(|(_, _, left)| left.unwrap_or(u64::MAX)) {
+            exchange.tell(Limited::within(policy, rate, left));
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Authorize: whether the caller may call at all: what the API's policy and an authorizer say, and the API key, through the usage
+//! plans of the stage.
+//!
+//! AWS: the policy goes first, then the authorizer, which may name the key. A method with `apiKeyRequired` needs a key that is enabled and in a usage plan of this API and stage; anything
+//! else is 403 Forbidden, whichever it is. A key on a method that does not need one is not looked at.
+//! Promise: only this file can make an `Authorized`.
+
+mod access;
+mod cache_invalidation;
+mod explain;
+mod iam;
+mod identity;
+mod lambda;
+mod policy_request;
+mod user_pool;
+
+use std::rc::Rc;
+
+use http::HeaderMap;
+use sluice_compile::{CompiledPlan, KeyEntry, KeyNeed, KeySource, SignatureNeed};
+use sluice_model::part::lookup_hash;
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::guard::Guarded;
+use crate::phases::phase::{Flow, Phase};
+use crate::phases::route::Routed;
+use crate::request::headers::API_KEY;
+use crate::telemetry::phase_name;
+use crate::telemetry::step_recorder::Because;
+
+pub(crate) use cache_invalidation::may_invalidate;
+pub(crate) use iam::no_method;
+
+/// The third phase.
+#[derive(Debug)]
+pub(crate) struct Authorize {
+    pub(crate) core: Rc<Core>,
+}
+
+/// A request that may call its method.
+#[derive(Debug)]
+pub(crate) struct Authorized<'v> {
+    pub(crate) guarded: Guarded<'v>,
+    pub(crate) caller: Caller<'v>,
+    /// Nobody else makes one.
+    _proof: Proof,
+}
+
+#[derive(Debug)]
+struct Proof;
+
+/// Who calls.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Caller<'v> {
+    /// Whoever it is.
+    Anyone,
+    /// The holder of a key, under a plan of this stage.
+    Key {
+        /// The key.
+        key: &'v KeyEntry,
+        /// The plan by which it may call.
+        plan: &'v CompiledPlan,
+    },
+}
+
+impl<'v> Phase<'v> for Authorize {
+    type In = Guarded<'v>;
+    type Out = Authorized<'v>;
+    const NAME: &'static str = phase_name::AUTHORIZE;
+
+    async fn run(&self, mut guarded: Guarded<'v>, exchange: &mut Exchange) -> Flow<Authorized<'v>> {
+        let routed = &mut guarded.routed;
+        if routed.route.method.signature == SignatureNeed::Required {
+            // In a box: the journeys of other methods need no room for it.
+            Box::pin(iam::check(&self.core, routed, exchange)).await?;
+        } else if (routed.route.method.judged.is_some() || routed.variant.api.policy.is_some())
+            && let Some(asking) = access::check(&self.core, routed, exchange)?
+        {
+            asking.await?;
+        }
+        let caller = match guarded.routed.route.method.api_key {
+            KeyNeed::NotRequired => Caller::Anyone,
+            KeyNeed::Required => {
+                holder(&guarded.routed, exchange).map_err(|detail| Fault::new(FaultKind::InvalidApiKey, detail))?
+            }
+        };
+        if let Caller::Key { key, plan } = caller {
+            exchange.let_in_by(key.id);
+            exchange.explain(Self::NAME, "key", || {
+                let because = Because::new(format!("key {} of the usage plan {}", key.id.as_str(), plan.name));
+                because.with("keyId", key.id.as_str()).with("usagePlanId", &plan.id).with("usagePlan", &plan.name)
+            });
+        }
+        Ok(Authorized { guarded, caller, _proof: Proof })
+    }
+}
+
+/// Finds the key of a request and the plan that admits it; the reason of a refusal is for logs only.
+fn holder<'v>(routed: &Routed<'v>, exchange: &Exchange) -> Result<Caller<'v>, &'static str> {
+    let value = match routed.variant.api.key_source {
+        KeySource::Header => only_key(&routed.received.parts.headers)?,
+        KeySource::Authorizer => {
+            let named = exchange.authorized().and_then(|authorized| authorized.decision.usage_key());
+            named.ok_or("no authorizer has named an api key")?
+        }
+    };
+    let view = routed.view;
+    let key = view.snapshot.key(&lookup_hash(&view.lookup_key, value)).ok_or("unknown api key")?;
+    if !key.enabled {
+        return Err("the api key is disabled");
+    }
+    let plan = view.snapshot.plan_of(key, routed.stage).ok_or("the api key is in no plan of this stage")?;
+    Ok(Caller::Key { key, plan })
+}
+
+fn only_key(headers: &HeaderMap) -> Result<&str, &'static str> {
+    let mut sent = headers.get_all(&API_KEY).iter();
+    let value = sent.next().ok_or("no api key")?;
+    if sent.next().is_some() {
+        // The backend might take another of them for the caller's than the one that was looked at.
+        return Err("more than one api key");
+    }
+    value.to_str().map_err(|_| "the api key is not text")
+}

@@ -1,0 +1,140 @@
+//! Callers who sign their requests: methods with `AWS_IAM`.
+//!
+//! AWS: "Control access for invoking an API"; "How API Gateway resource policies affect authorization workflow", for callers of the same
+//! account: one of both, the caller's policies or the API's, has to allow the method, and neither to deny it. Promise: a body is taken in
+//! only for a caller whose access key is known, and hashed as it comes; nobody is called before all of it was verified. Absent: bodies
+//! that are not signed (`UNSIGNED-PAYLOAD`), which AWS takes for S3 only.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use http::HeaderMap;
+use sluice_authorize::{BodyHash, Request, Signature, Unverified};
+use sluice_compile::{NoSignatory, Signatory};
+use sluice_policy::{Asked, Facts, Verdict};
+
+use super::access::refused;
+use super::explain;
+use super::policy_request::Invoking;
+use crate::context::exchange::{Exchange, Signed};
+use crate::context::per_core::Core;
+use crate::fault::integration::call_fault;
+use crate::fault::{Fault, FaultKind, Said};
+use crate::phases::route::Routed;
+use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::request::headers::host;
+use crate::request::received::{METHOD_OVERRIDE, Received};
+use crate::util::time::epoch_ms;
+
+/// Finds out who has signed a request, and whether that one may call the method.
+pub(super) async fn check(core: &Rc<Core>, routed: &mut Routed<'_>, exchange: &mut Exchange) -> Result<(), Fault> {
+    let identities = &routed.view.snapshot.identities;
+    let Received { parts, body, verb, .. } = &mut routed.received;
+    let request = Request {
+        verb: verb.as_ref().unwrap_or(&parts.method).as_str(),
+        path: parts.uri.path(),
+        query: parts.uri.query().unwrap_or_default(),
+        host: host(&parts.uri, &parts.headers),
+        headers: &parts.headers,
+    };
+    let now = now();
+    let signature = Signature::read(&request, now).map_err(unverified)?;
+    if verb.is_some() && !signature.covers(METHOD_OVERRIDE.as_str()) {
+        // Who changes the verb has to be who signed it.
+        return Err(unverified(Unverified::uncovered("'X-HTTP-Method-Override'")));
+    }
+    let (secret, signatory) =
+        identities.find(signature.access_key_id(), signature.token(), now).map_err(|error| match error {
+            NoSignatory::Unknown => unverified(Unverified::Unrecognized),
+            NoSignatory::Expired => unverified(Unverified::Expired),
+        })?;
+    let mut hash = BodyHash::default();
+    if body.exact_len() != Some(0) {
+        core.upstreams
+            .hold_seen(body, HELD_BODY_BYTES_MAX, &mut |piece| hash.update(piece))
+            .await
+            .map_err(call_fault)?;
+    }
+    core.signing_keys.verify(&signature, &secret, &request, hash).map_err(unverified)?;
+    let access_key_id = signature.access_key_id().into();
+    let verdict = judge(routed, exchange, &signatory);
+    exchange.signed_by(Signed { access_key_id, signatory });
+    verdict
+}
+
+/// Whether who signed may call the method.
+fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Result<(), Fault> {
+    let invoking = Invoking::of(routed, exchange);
+    invoking.check_path()?;
+    let asked = Asked { facts: &Caller { signatory, invoking: &invoking }, ..invoking.asked() };
+    let of_caller = signatory.identity.judge(&asked);
+    let policy = routed.variant.api.policy.as_deref();
+    let of_api = policy.map(|policy| policy.judge(&asked));
+    exchange.explain("authorize", "signature", || explain::of_signatory(signatory, &asked));
+    if let Some(policy) = policy {
+        exchange.explain("authorize", "resource policy", || explain::of_policy(policy, &asked));
+    }
+    let verdict = match (of_caller, of_api) {
+        (Verdict::Denied, _) | (_, Some(Verdict::Denied)) => Verdict::Denied,
+        (Verdict::Allowed, _) | (_, Some(Verdict::Allowed)) => return Ok(()),
+        (Verdict::Silent, _) => Verdict::Silent,
+    };
+    let of_policy = policy.map(|policy| format!("; the API's policy: {}", explain::of_policy(policy, &asked).text));
+    let why = explain::of_signatory(signatory, &asked).text + &of_policy.unwrap_or_default();
+    Err(refused(&signatory.arn(), &asked, verdict, why))
+}
+
+/// What a caller is told of a path and a verb that no method has. AWS: one who shows what is no signature is told that first.
+pub(crate) fn no_method(headers: &HeaderMap) -> Fault {
+    let request = Request { verb: "", path: "", query: "", host: "", headers };
+    match Signature::read(&request, now()) {
+        Err(incomplete @ Unverified::Incomplete(_)) => unverified(incomplete),
+        _ => Fault::new(FaultKind::MissingAuthenticationToken, "no method has this path and verb"),
+    }
+}
+
+fn now() -> i64 {
+    i64::try_from(epoch_ms(SystemTime::now()) / 1_000).unwrap_or(i64::MAX)
+}
+
+fn unverified(why: Unverified) -> Fault {
+    let kind = match why {
+        Unverified::Unsigned => {
+            return Fault::new(FaultKind::MissingAuthenticationToken, "nobody has signed the request");
+        }
+        Unverified::Incomplete(_) => FaultKind::IncompleteSignature,
+        Unverified::Invalid(_) => FaultKind::InvalidSignature,
+        Unverified::Unrecognized => FaultKind::UnrecognizedClient,
+        Unverified::Expired => FaultKind::ExpiredToken,
+    };
+    let message = why.to_string();
+    Fault::new(kind, message.clone()).saying(Said { message: Some(message), ..Said::default() })
+}
+
+/// The call of a method by a caller who is known.
+pub(super) struct Caller<'a> {
+    pub(super) signatory: &'a Signatory,
+    pub(super) invoking: &'a Invoking<'a>,
+}
+
+impl Facts for Caller<'_> {
+    fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
+        let identity = &*self.signatory.identity;
+        match key {
+            "aws:principalarn" => Some((&*identity.arn).into()),
+            "aws:principalaccount" => Some(identity.account_id().into()),
+            "aws:principalisawsservice" | "aws:viaawsservice" => Some("false".into()),
+            "aws:multifactorauthpresent" => self.signatory.session.as_ref().map(|_| "false".into()),
+            "aws:tokenissuetime" => self.signatory.issue_time.map(|seconds| seconds.to_string().into()),
+            "aws:principaltype" if self.signatory.session.is_some() => Some("AssumedRole".into()),
+            "aws:principaltype" => Some("User".into()),
+            "aws:userid" => Some(self.signatory.id()),
+            "aws:username" if self.signatory.session.is_none() => identity.arn.rsplit('/').next().map(Cow::Borrowed),
+            _ => match key.strip_prefix("aws:principaltag/") {
+                Some(tag) => identity.tag(tag).map(Cow::Borrowed),
+                None => self.invoking.fact(key),
+            },
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Who calls, as an authorizer is shown it.
+//!
+//! Promise: who sends no identity, or one that cannot be good, is refused before anybody is asked.
+
+use std::borrow::Cow;
+
+use sluice_authorize::Identity;
+use sluice_compile::{CompiledAuthorizer, Judge, Shown, ValueSource};
+use sluice_integrate::Values as _;
+
+use super::explain;
+use crate::context::values::RequestValues;
+use crate::fault::{Fault, FaultKind};
+
+/// The identity of a caller.
+pub(super) fn identify(authorizer: &CompiledAuthorizer, values: &RequestValues<'_>) -> Result<Identity, Fault> {
+    let unauthorized = |detail: Cow<'static, str>| Fault::new(FaultKind::Unauthorized, detail);
+    let mut identity = Identity::of(authorizer.hash);
+    let is_token = !matches!(authorizer.judge, Judge::Function(Shown::Request(_), _));
+    for source in &authorizer.sources {
+        let mut count = 0;
+        let mut is_whole = true;
+        let mut take = |value: &[u8]| {
+            count += 1;
+            is_whole &= !value.is_empty();
+            identity.add(value);
+        };
+        match source {
+            // As it was sent: of a caller who is known nobody asks whether it is text.
+            ValueSource::MultiHeader(name) => {
+                values.request.headers.get_all(&**name).iter().for_each(|value| take(value.as_bytes()));
+            }
+            source => values.each(source, &mut |value| take(value.as_bytes())),
+        }
+        identity.end_source();
+        // AWS: without a cache a function of the type REQUEST sees for itself what is missing.
+        if (count == 0 || !is_whole) && (is_token || !authorizer.ttl.is_zero()) {
+            return Err(unauthorized(explain::of_missing(source)));
+        }
+        if is_token && count > 1 {
+            // The backend might take another of them for the caller's than the one that was looked at.
+            return Err(unauthorized("more than one token".into()));
+        }
+    }
+    if let Judge::Function(Shown::Token(Some(expression)), _) = &authorizer.judge
+        && !expression.is_match(&identity.token())
+    {
+        return Err(unauthorized("the token does not match the authorizer's expression".into()));
+    }
+    Ok(identity)
+}

@@ -1,0 +1,143 @@
+//! Asking the function of an authorizer.
+//!
+//! AWS: "Use API Gateway Lambda authorizers". A decision is a policy, which is looked at again for each method that its caller calls
+//! while it is kept.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use http::{HeaderMap, HeaderValue, Method, header};
+use sluice_authorize::{Decision, Identity, Outcome, Refusal};
+use sluice_compile::{CompiledAuthorizer, ContextVariable, Judge, KeySource, Shown, ValueSource};
+use sluice_integrate::{Call, Forwarded, Passed, RequestBody, Values};
+
+use super::Caller;
+use super::policy_request::Invoking;
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::context::request_span::trace_id;
+use crate::limits::address_rate::client_network;
+use crate::phases::route::Routed;
+use crate::phases::shared::function;
+use crate::request::connection::Connection;
+use crate::request::headers::TRACE_ID;
+
+/// What a function says of a caller whom it does not know.
+const UNAUTHORIZED: &str = "Unauthorized";
+
+/// What the function says of a caller, which is kept.
+pub(super) async fn ask(
+    core: &Rc<Core>,
+    (authorizer, shown): (&Arc<CompiledAuthorizer>, &Shown),
+    (identity, invoking): (Identity, &Invoking<'_>),
+    (routed, caller, exchange): (&Routed<'_>, &Caller<'_>, &Exchange),
+) -> Outcome {
+    let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "authorize");
+    let event = match shown {
+        Shown::Token(_) => function::token_event(&identity.token(), &invoking.arn),
+        Shown::Request(headers) => {
+            let sent = (&trace_id, routed.received.connection, &**headers);
+            function::request_event(&routed.values(caller, exchange), sent, &invoking.arn)
+        }
+    };
+    let asking = Asking {
+        core: Rc::clone(core),
+        authorizer: Arc::clone(authorizer),
+        api_id: Arc::clone(&routed.stage.api_id),
+        client: Client::of(routed.received.connection),
+        request: OfRequest { id: exchange.id().uuid().to_string(), stage: Arc::clone(&routed.stage.name) },
+        headers: HeaderMap::from_iter([
+            (header::CONTENT_TYPE, HeaderValue::from_static("application/json")),
+            (TRACE_ID, trace_id),
+        ]),
+    };
+    let client = client_network(exchange.client());
+    core.decisions.ask(identity, client, authorizer.ttl, asking.run(event)).await
+}
+
+/// The call of an authorizer's function. It borrows nothing: others may wait for it when the request that began it has gone.
+struct Asking {
+    core: Rc<Core>,
+    authorizer: Arc<CompiledAuthorizer>,
+    api_id: Arc<str>,
+    client: Client,
+    request: OfRequest,
+    headers: HeaderMap,
+}
+
+/// How the client came who is asked about first.
+struct Client {
+    address: Box<str>,
+    port: Box<str>,
+    proto: &'static str,
+}
+
+impl Client {
+    fn of(connection: &Connection) -> Self {
+        let Connection { address, port, scheme, .. } = connection;
+        Self { address: address.clone(), port: port.clone(), proto: scheme.as_str() }
+    }
+}
+
+/// What a call of an authorizer has of the request that it is for: its function's log is found by that.
+#[derive(Debug)]
+struct OfRequest {
+    id: String,
+    stage: Arc<str>,
+}
+
+impl Values for OfRequest {
+    fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str)) {
+        match source {
+            ValueSource::Context(ContextVariable::RequestId) => take(&self.id),
+            ValueSource::Context(ContextVariable::Stage) => take(&self.stage),
+            _ => {}
+        }
+    }
+}
+
+/// A call of an issuer has no mappings.
+#[derive(Debug)]
+pub(super) struct Nothing;
+
+impl Values for Nothing {
+    fn each(&self, _source: &ValueSource, _take: &mut dyn FnMut(&str)) {}
+}
+
+impl Asking {
+    async fn run(self, event: String) -> Outcome {
+        let Self { core, authorizer, client, request, headers, api_id } = &self;
+        let undecided = |why: String| Refusal::Undecided(why.into());
+        let Judge::Function(_, invocation) = &authorizer.judge else {
+            return Err(undecided("the authorizer is no function".to_owned()));
+        };
+        let failed = |fault: sluice_integrate::Fault| undecided(format!("the authorizer cannot be asked: {fault}"));
+        let call = Call {
+            method: &Method::POST,
+            headers,
+            query: "",
+            passed: Passed::All,
+            body: RequestBody::full(core.upstreams.keep(event.into()).map_err(failed)?),
+            values: request,
+            api_id,
+            trace_id: None,
+            traceparent: None,
+            forwarded: Forwarded { address: &client.address, port: &client.port, proto: client.proto },
+            began: Instant::now(),
+        };
+        let answer = function::invoke(core, invocation, &invocation.backend, call).await;
+        let answer = answer.map_err(failed)?;
+        match function::error_of(&answer) {
+            Ok(None) => {}
+            Ok(Some(message)) if message == UNAUTHORIZED => return Err(Refusal::Unauthorized),
+            Ok(Some(message)) => return Err(undecided(format!("the authorizer has failed: {message}"))),
+            Err(fault) => return Err(undecided(fault.detail.into_owned())),
+        }
+        let decision = Decision::read(function::held(&answer)).map_err(|why| undecided(why.to_string()))?;
+        Ok(Rc::new(match authorizer.key_source {
+            KeySource::Header => decision.without_usage_key(),
+            KeySource::Authorizer => decision,
+        }))
+    }
+}

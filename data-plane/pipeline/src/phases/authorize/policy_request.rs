@@ -1,0 +1,201 @@
+//! The call of a method, as policies see it.
+//!
+//! AWS: "Statement reference of execution policies", "AWS condition keys that can be used in resource policies". Promise: a method has
+//! one name here, however its path is spelled, so that no spelling goes around a statement.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use http::{HeaderMap, header};
+use percent_encoding::percent_decode_str;
+use sluice_compile::{Captures, Exposure, Verb};
+use sluice_policy::{Asked, Facts};
+
+use crate::context::exchange::Exchange;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::route::Routed;
+use crate::request::connection::{PrivateNetwork, Scheme};
+use crate::util::text::lossy;
+use crate::util::time::epoch_ms;
+
+/// What it takes to call a method.
+const ACTION: &str = "execute-api:Invoke";
+
+/// Somebody calls a method.
+#[derive(Debug)]
+pub(super) struct Invoking<'a> {
+    /// What is called.
+    pub(super) arn: String,
+    /// Whether the router and a policy would read the path differently.
+    is_ambiguous: bool,
+    headers: &'a HeaderMap,
+    client: IpAddr,
+    scheme: Scheme,
+    /// Where callers of a private API come from. Those of others have no such keys, whatever listener they come by.
+    network: Option<&'a PrivateNetwork>,
+}
+
+impl<'a> Invoking<'a> {
+    pub(super) fn of(routed: &Routed<'a>, exchange: &Exchange) -> Self {
+        let received = &routed.received;
+        let sent = received.as_view(routed.path_start).path();
+        let path = canonical(sent);
+        let is_ambiguous = matches!(path, Cow::Owned(_)) && is_ambiguous(routed, sent, &path);
+        let (api, stage, verb) = (&routed.variant.api.arn, &routed.stage.name, &received.parts.method);
+        let arn = [api, "/", stage, "/", verb.as_str(), &path].concat();
+        let connection = received.connection;
+        let is_private = routed.variant.api.exposure == Exposure::Private;
+        Self {
+            arn,
+            is_ambiguous,
+            headers: &received.parts.headers,
+            client: exchange.client(),
+            scheme: connection.scheme,
+            network: connection.network.as_deref().filter(|_| is_private),
+        }
+    }
+
+    /// Rejects a request whose ARN may not describe the method that it was routed to.
+    pub(super) fn check_path(&self) -> Result<(), Fault> {
+        if self.is_ambiguous {
+            return Err(Fault::new(
+                FaultKind::AccessDenied,
+                "the path has a dot segment, or empty segments that change its route",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn asked(&self) -> Asked<'_> {
+        Asked { action: ACTION, resource: &self.arn, facts: self }
+    }
+}
+
+impl Facts for Invoking<'_> {
+    fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
+        let header = |name| self.headers.get(name).map(|value| lossy(value.as_bytes()));
+        match key {
+            "aws:sourceip" => Some(self.client.to_string().into()),
+            "aws:vpcsourceip" => self.network.map(|_| self.client.to_string().into()),
+            "aws:sourcevpc" => self.network?.vpc.as_deref().map(Cow::Borrowed),
+            "aws:sourcevpce" => self.network?.vpc_endpoint.as_deref().map(Cow::Borrowed),
+            "aws:useragent" => header(header::USER_AGENT),
+            "aws:referer" => header(header::REFERER),
+            "aws:requestedregion" => self.arn.split(':').nth(3).map(Cow::Borrowed),
+            "aws:resourceaccount" => self.arn.split(':').nth(4).map(Cow::Borrowed),
+            "aws:securetransport" => Some(if self.scheme == Scheme::Https { "true" } else { "false" }.into()),
+            "aws:currenttime" | "aws:epochtime" => Some((epoch_ms(SystemTime::now()) / 1_000).to_string().into()),
+            _ => None,
+        }
+    }
+}
+
+/// The router reads `/admin/../public` as a path below `/admin`, and so does a function. An HTTP backend reads it as `/public`. No single
+/// ARN is right for both.
+fn is_ambiguous(routed: &Routed<'_>, sent: &str, canonical: &str) -> bool {
+    let has_same_route = || {
+        let verb = Verb::parse(routed.received.parts.method.as_str());
+        let method = verb.and_then(|verb| routed.variant.api.route(verb, canonical, &mut Captures::new()));
+        method.is_some_and(|method| Arc::ptr_eq(method, routed.route.method))
+    };
+    sent.split('/').any(|segment| matches!(&*renamed(segment), "." | ".."))
+        || (sent.contains("//") && !has_same_route())
+}
+
+/// A path by the one name that all its spellings have. Routes compare what a path says, not how it is encoded, and backends take `//` for
+/// `/` and follow dots: a name that kept any of this would let a caller go around a statement. Encoded is only what no path can hold as it
+/// is (RFC 3986, section 3.3), and a slash within a segment.
+fn canonical(path: &str) -> Cow<'_, str> {
+    if path == "/" || is_canonical(path.as_bytes()) {
+        return path.into();
+    }
+    let mut segments = Vec::new();
+    for segment in path.split('/') {
+        match &*renamed(segment) {
+            "" | "." => {}
+            ".." => drop(segments.pop()),
+            name => segments.push(name.to_owned()),
+        }
+    }
+    format!("/{}", segments.join("/")).into()
+}
+
+/// Whether a path surely has its name: each request of a method with a policy is looked at.
+fn is_canonical(path: &[u8]) -> bool {
+    let mut before = 0;
+    for byte in path {
+        if !IS_PLAIN[usize::from(*byte)] || before == b'/' && matches!(*byte, b'/' | b'.') {
+            return false;
+        }
+        before = *byte;
+    }
+    before != b'/'
+}
+
+fn renamed(segment: &str) -> String {
+    let mut name = String::with_capacity(segment.len());
+    for byte in percent_decode_str(segment) {
+        if IS_PATH_CHAR[usize::from(byte)] {
+            name.push(byte.into());
+        } else {
+            let _ = write!(name, "%{byte:02X}");
+        }
+    }
+    name
+}
+
+/// Whether a byte stands for itself in a segment (`pchar`).
+const IS_PATH_CHAR: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0;
+    while byte < 128 {
+        table[byte] = (byte as u8).is_ascii_alphanumeric();
+        byte += 1;
+    }
+    let others = b"-._~!$&'()*+,;=:@";
+    let mut place = 0;
+    while place < others.len() {
+        table[others[place] as usize] = true;
+        place += 1;
+    }
+    table
+};
+
+/// The same, and the slash between segments.
+const IS_PLAIN: [bool; 256] = {
+    let mut table = IS_PATH_CHAR;
+    table[b'/' as usize] = true;
+    table
+};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_of_a_path_has_one_name() {
+        for (path, expect) in [
+            ("/", "/"),
+            ("/pets/", "/pets"),
+            ("/%70ets/%37", "/pets/7"),
+            ("/a%2fb%2Fc%20d", "/a%2Fb%2Fc%20d"),
+            ("/docs%3Apurge", "/docs:purge"),
+            ("/%40%21%24%27%28%29%2C%3B%3D%2B%26%2A", "/@!$'(),;=+&*"),
+            ("/100%", "/100%25"),
+            ("/100%25", "/100%25"),
+            ("/%zz%4", "/%25zz%254"),
+            ("/%2570ets", "/%2570ets"),
+            ("//iam//admin", "/iam/admin"),
+            ("/pub/../admin/./x/..", "/admin"),
+            ("/pub/%2e%2E/admin", "/admin"),
+            ("/../..", "/"),
+            ("/.well-known", "/.well-known"),
+            ("/a\"b", "/a%22b"),
+        ] {
+            assert_eq!(canonical(path), expect, "{path}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Guard: what protects the cluster and a stage from all callers together: the account's limit, and the stage's on the method.
+//!
+//! Promise: a `Guarded` request holds its tokens of these buckets; it gets them back when another limit refuses it.
+//! One that is refused for its key has spent them: guessing keys is held to the stage's limit too.
+//! Absent: connection rates, which are kept where connections are accepted, and resource policies.
+
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use sluice_compile::{CompiledPlan, Throttle};
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::fault::{Fault, FaultKind};
+use crate::limits::headers::Limited;
+use crate::limits::{Demands, Throttled};
+use crate::phases::phase::{Flow, Phase};
+use crate::phases::route::Routed;
+use crate::telemetry::counters::ThrottledBy;
+use crate::telemetry::phase_name;
+use crate::telemetry::step_recorder::Because;
+use crate::util::time::epoch_ms;
+
+/// The second phase.
+#[derive(Debug)]
+pub(crate) struct Guard {
+    pub(crate) core: Rc<Core>,
+}
+
+/// A request within the limits of its stage.
+#[derive(Debug)]
+pub(crate) struct Guarded<'v> {
+    pub(crate) routed: Box<Routed<'v>>,
+    /// What it took; given back when another limit refuses it.
+    pub(crate) held: Demands,
+}
+
+impl<'v> Phase<'v> for Guard {
+    type In = Box<Routed<'v>>;
+    type Out = Guarded<'v>;
+    const NAME: &'static str = phase_name::GUARD;
+
+    async fn run(&self, routed: Box<Routed<'v>>, exchange: &mut Exchange) -> Flow<Guarded<'v>> {
+        let account = routed.view.snapshot.account;
+        let held = Demands::new(account, routed.route.throttle);
+        exchange.explain(Self::NAME, "limits", || met([("account", account), ("stage", routed.route.throttle)], None));
+        if let Err(Throttled(id)) = self.core.limits.take(exchange.started(), &held).done().await {
+            let (by, policy, detail) = match account.filter(|account| account.id == id) {
+                Some(_) => (ThrottledBy::Account, "account", "the limit of all requests is reached"),
+                None => (ThrottledBy::Method, "stage", "the stage's limit on the method is reached"),
+            };
+            exchange.throttled(by);
+            let limited = Limited::refused(policy, routed.stage, &*self.core.limits, (&held, id));
+            return Err(Fault::new(FaultKind::Throttled, detail).telling(limited).into());
+        }
+        if account.is_some() {
+            self.core.tally.let_in(ThrottledBy::Account);
+        }
+        if routed.route.throttle.is_some() {
+            self.core.tally.let_in(ThrottledBy::Method);
+        }
+        Ok(Guarded { routed, held })
+    }
+}
+
+/// The limits that a request meets, for who tests it.
+pub(super) fn met(rates: [(&'static str, Option<Throttle>); 2], plan: Option<&CompiledPlan>) -> Because {
+    let rates = rates.into_iter().filter_map(|(name, throttle)| {
+        let limit = throttle?.limit;
+        // A rate is kept a little lower than it was set.
+        let (each, rate) = match limit.rate_per_s() {
+            rate if rate < 0.1 => ("an hour", rate * 3_600.0),
+            rate => ("a second", rate),
+        };
+        Some((name, format!("{} {each}, burst {}", (rate * 1_000.0).round() / 1_000.0, limit.burst())))
+    });
+    let quota = plan.and_then(|plan| plan.quota_at(epoch_ms(SystemTime::now()))).map(|quota| {
+        let days = quota.until_day - quota.from_day;
+        ("quota", format!("{} in {}", quota.limit, if days == 1 { "a day".to_owned() } else { format!("{days} days") }))
+    });
+    let because = rates.chain(quota).fold(Because::default(), |because, (name, limit)| because.line(name, limit));
+    if because.text.is_empty() { Because::new("none") } else { because }
+}

@@ -1,0 +1,203 @@
+//! Integrate: calls what answers the method, within its time, unless its stage keeps an answer.
+//!
+//! Promise: one answer or one fault; dropping it closes the connection to the backend. Absent: the client itself, which
+//! is `sluice-integrate`.
+
+mod reverse_proxy;
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::HeaderMap;
+use sluice_compile::{HttpProxy, Scheme as UriScheme};
+use sluice_integrate::{Answer, Body, Call, Passed, RequestBody, answer_mock};
+
+use self::reverse_proxy::rewrite_location;
+use crate::context::exchange::{Exchange, IntegrationStatus};
+use crate::context::per_core::Core;
+use crate::context::request_span::Traced;
+use crate::fault::Fault;
+use crate::fault::integration::{answer_fault, call_fault};
+use crate::phases::map_request::{Mapped, Target};
+use crate::phases::phase::{Flow, Phase};
+use crate::phases::shared::cache::cacheability::without_conditions;
+use crate::phases::shared::cache::{Cached, look_up};
+use crate::phases::shared::mapping::{Next, call_with};
+use crate::phases::shared::{function, mapping};
+use crate::redact::Why;
+use crate::telemetry::phase_name;
+use crate::telemetry::step_recorder::{Depth, message, texts, with_body, without_constants, without_credentials};
+use crate::util::text::lossy;
+
+pub(crate) use self::reverse_proxy::ReverseProxy;
+
+/// The seventh phase.
+#[derive(Debug)]
+pub(crate) struct Integrate {
+    pub(crate) core: Rc<Core>,
+}
+
+/// A request that was answered.
+#[derive(Debug)]
+pub(crate) struct Integrated<'v> {
+    pub(crate) answer: Answer,
+    /// The request, where the answer has mappings of its own, or the API has a say in its bytes.
+    pub(crate) mapped: Option<Box<Mapped<'v>>>,
+    /// Only of methods whose answers are kept.
+    pub(crate) cached: Option<Box<Cached>>,
+}
+
+impl<'v> Phase<'v> for Integrate {
+    type In = Mapped<'v>;
+    type Out = Integrated<'v>;
+    const NAME: &'static str = phase_name::INTEGRATE;
+
+    async fn run(&self, mut mapped: Mapped<'v>, exchange: &mut Exchange) -> Flow<Integrated<'v>> {
+        let mut cached = None;
+        let reverse_proxy = ReverseProxy::new(&self.core, &mapped, exchange);
+        let reverse_proxy = reverse_proxy.as_deref();
+        if let Some(caching) = mapped.routed.route.caching {
+            // In a box: the journeys of other requests need no room for it.
+            match Box::pin(look_up(&self.core, &mapped, reverse_proxy, caching, exchange)).await? {
+                (Some(answer), found) => return Ok(from_cache(answer, mapped, found, reverse_proxy)),
+                (None, looked_up) => cached = Some(looked_up),
+            }
+        }
+        let body = std::mem::replace(&mut mapped.routed.received.body, RequestBody::empty());
+        if let Some(traced) = exchange.traced_mut() {
+            traced.call(|| mapped.target.callee(&mapped.routed.received.parts.method));
+        }
+        let values = mapped.values(exchange);
+        let began = Instant::now();
+        let outcome = match &mapped.target {
+            Target::Mock(mock) => answer_mock(mock, values.request.headers, &values)
+                .inspect_err(|fault| self.core.upstreams.counters().failed(fault.kind)),
+            Target::HttpProxy { proxy, trace_id } => {
+                let proxy = reverse_proxy.map_or(*proxy, |reverse_proxy| &reverse_proxy.integration);
+                let is_for_all = cached.as_ref().is_some_and(|cached| cached.is_fetching());
+                let unconditional = is_for_all.then(|| without_conditions(values.request.headers)).flatten();
+                let headers = unconditional.as_ref().unwrap_or(values.request.headers);
+                let query = values.request.uri.query().unwrap_or_default();
+                let traceparent = exchange.traced().map(Traced::traceparent);
+                let call = call_with(headers, body, &mapped.routed, &values);
+                let mut call = Call { query, trace_id: trace_id.as_ref(), traceparent, ..call };
+                note_call(exchange, proxy, &mut call);
+                self.core.upstreams.call(proxy, call).await
+            }
+            Target::Prepared(prepared) => {
+                let call = call_with(values.request.headers, body, &mapped.routed, &values);
+                let call = |trace_id| Call { passed: Passed::ContentType, trace_id: Some(trace_id), ..call };
+                match &prepared.next {
+                    Next::Status(status) => {
+                        Ok(Answer { status: *status, headers: HeaderMap::new(), body: Body::Empty })
+                    }
+                    Next::Call(proxy, trace_id) => {
+                        let traceparent = exchange.traced().map(Traced::traceparent);
+                        let mut call = Call { traceparent, ..call(trace_id) };
+                        note_call(exchange, proxy, &mut call);
+                        self.core.upstreams.call(proxy, call).await
+                    }
+                    Next::Invoke(proxy, trace_id, invocation) => {
+                        let mut call = call(trace_id);
+                        function::note(exchange, invocation, proxy, &mut call);
+                        // In a box: the journeys of other requests need no room for it.
+                        Box::pin(function::invoke(&self.core, invocation, proxy, call)).await
+                    }
+                }
+            }
+            Target::Function(invoked) => {
+                Box::pin(function::call(&self.core, invoked, body, (&mapped.routed, &values, exchange))).await
+            }
+        };
+        exchange.integrated(began.elapsed());
+        if exchange.shows(Depth::Data) {
+            Box::pin(hide_session_token(&mapped, exchange)).await;
+        }
+        if let (Err(fault), Some(cached)) = (&outcome, &mut cached) {
+            cached.failed(fault, exchange);
+        }
+        let of_target = if mapped.target.is_function() { function::fault } else { call_fault };
+        let mut answer = outcome.map_err(of_target)?;
+        exchange.integration_answered(status_of(&mapped.target, &answer));
+        if !mapped.is_answered_as_is() && exchange.shows(Depth::Everything) {
+            answer = Box::pin(shown(answer, exchange, mapped.target.timeout())).await?;
+        } else {
+            note_answer(exchange, &answer, &mapped);
+        }
+        if let Some(cached) = &mut cached {
+            answer = Box::pin(cached.take(answer, &mapped, exchange)).await?;
+        }
+        rewrite_location(reverse_proxy, &mut answer.headers);
+        // Not by a function: what most requests let go of here is large, and would be copied for it.
+        let mapped = (!mapped.is_answered_as_is()).then(|| Box::new(mapped));
+        Ok(Integrated { answer, mapped, cached })
+    }
+}
+
+/// A response from the stage's cache.
+fn from_cache<'v>(
+    mut answer: Answer,
+    mapped: Mapped<'v>,
+    found: Box<Cached>,
+    reverse_proxy: Option<&ReverseProxy>,
+) -> Integrated<'v> {
+    rewrite_location(reverse_proxy, &mut answer.headers);
+    let mapped = (!mapped.is_answered_as_is()).then(|| Box::new(mapped));
+    Integrated { answer, mapped, cached: Some(found) }
+}
+
+/// The status of what was called, as the access log names it.
+fn status_of(target: &Target<'_>, answer: &Answer) -> IntegrationStatus {
+    match target {
+        Target::Function(_) => IntegrationStatus::Invocation(answer.status),
+        _ => IntegrationStatus::Answer(answer.status),
+    }
+}
+
+/// Does not show the session token that a call was signed with: its backend was sent it, and may repeat it.
+async fn hide_session_token(mapped: &Mapped<'_>, exchange: &Exchange) {
+    if let Some(signing) = mapped.target.signing()
+        && let Some(token) = exchange.upstreams().session_token(signing).await
+    {
+        exchange.hide(&token, Why::Credential);
+    }
+}
+
+/// Notes what a backend has answered, as far as it is there. A body that is the client's, or not in memory, may be streamed.
+fn note_answer(exchange: &Exchange, answer: &Answer, mapped: &Mapped<'_>) {
+    exchange.hide_by_name(texts(&answer.headers));
+    exchange.note(Integrate::NAME, "answer", || {
+        let held = match &answer.body {
+            Body::Full(body) if !mapped.is_answered_as_is() => body.clone(),
+            _ => Bytes::new(),
+        };
+        message(answer.status.as_str(), &answer.headers, &held)
+    });
+}
+
+/// Notes what a backend is sent, which may repeat it.
+pub(crate) fn note_call(exchange: &Exchange, proxy: &HttpProxy, call: &mut Call<'_>) {
+    exchange.note(Integrate::NAME, "request", || {
+        let origin = &proxy.uri.origin;
+        let link = proxy.link.as_ref().map(|link| format!(", through VPC link {}", link.id)).unwrap_or_default();
+        let signed = proxy.signing.as_ref().map(|signing| format!(", signed with {}", signing.credential.name));
+        let scheme = if origin.scheme == UriScheme::Https { "https" } else { "http" };
+        let head = call.head(&without_constants(proxy)).map(|head| {
+            without_credentials(&lossy(&head), &exchange.redacted(), |value, why| exchange.hide(value, why))
+        });
+        let head = head.unwrap_or_default();
+        exchange.hide_sent(&mut call.body);
+        let body = call.body.as_replayable().cloned().unwrap_or_default();
+        let (host, signed) = (lossy(origin.authority.as_bytes()), signed.unwrap_or_default());
+        with_body(format!("to {scheme}://{host}{link}{signed}\n{}", head.trim_end()), &body)
+    });
+}
+
+/// Notes what a backend has answered, whole: a test waits for the end of its body.
+async fn shown(answer: Answer, exchange: &Exchange, within: Duration) -> Result<Answer, Fault> {
+    let body = exchange.upstreams().whole(answer.body, mapping::HELD_BODY_BYTES_MAX, within).await;
+    let body = body.map_err(answer_fault)?.ok_or_else(mapping::too_large)?;
+    exchange.note(Integrate::NAME, "answer", || message(answer.status.as_str(), &answer.headers, &body));
+    Ok(Answer { body: Body::of(body), ..answer })
+}

@@ -1,0 +1,78 @@
+//! Map the response: from the integration's answer to what the client sees.
+//!
+//! AWS: proxies, and mocks whose templates are static, answer as they are; a body without a type is `application/json`. Absent:
+//! response templates and parameters, which `mapping` runs, and what becomes of the bytes, which `payload` and `coding` say.
+
+use http::{HeaderValue, Response, header};
+use http_body::Body as _;
+use sluice_integrate::{Answer, media_type};
+
+use crate::context::exchange::Exchange;
+use crate::fault::Fault;
+use crate::phases::integrate::Integrated;
+use crate::phases::map_request::{Mapped, Target};
+use crate::phases::phase::{Flow, Halt, Phase, Reply};
+use crate::phases::shared::payload::AnswerForm;
+use crate::phases::shared::{content_coding, function, mapping, payload};
+use crate::telemetry::phase_name;
+
+/// The eighth phase.
+#[derive(Debug)]
+pub(crate) struct MapResponse;
+
+impl<'v> Phase<'v> for MapResponse {
+    type In = Integrated<'v>;
+    type Out = Reply;
+    const NAME: &'static str = phase_name::MAP_RESPONSE;
+
+    async fn run(&self, integrated: Integrated<'v>, exchange: &mut Exchange) -> Flow<Reply> {
+        let Integrated { answer, mapped, cached } = integrated;
+        let mut reply = match mapped {
+            None => Ok(passed(answer)),
+            // In a box: the journeys of other requests need no room for it.
+            Some(mapped) => Box::pin(finished(&mapped, answer, exchange)).await.map_err(Halt::from),
+        };
+        if let Some(cached) = cached {
+            cached.end(&mut reply, exchange);
+        }
+        reply
+    }
+}
+
+fn passed(answer: Answer) -> Reply {
+    let mut headers = answer.headers;
+    if !answer.body.is_end_stream() && !headers.contains_key(header::CONTENT_TYPE) {
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    }
+    let mut reply = Response::new(answer.body);
+    *reply.status_mut() = answer.status;
+    *reply.headers_mut() = headers;
+    reply
+}
+
+/// An answer that has mappings, or whose bytes the API has a say in.
+async fn finished(mapped: &Mapped<'_>, mut answer: Answer, exchange: &Exchange) -> Result<Reply, Fault> {
+    let payloads = mapped.routed.variant.api.payloads.as_deref();
+    let asked = &mapped.routed.received.parts.headers;
+    let mut reply = match &mapped.target {
+        Target::Prepared(prepared) => mapping::map_answer(mapped, prepared, answer, exchange).await?,
+        Target::Function(invoked) => {
+            let form = AnswerForm { payloads, handling: None, asked };
+            function::reply(invoked, &answer, form, exchange.upstreams())?
+        }
+        Target::HttpProxy { .. } | Target::Mock(_) => {
+            let form = AnswerForm { payloads, handling: None, asked };
+            if let Some(conversion) = form.conversion(&media_type(&answer.headers)) {
+                let within = mapped.target.timeout();
+                // That of an answer to HEAD, which GET would not have.
+                answer.headers.remove(header::CONTENT_LENGTH);
+                answer.body = payload::convert_answer(exchange.upstreams(), answer.body, conversion, within).await?;
+            }
+            passed(answer)
+        }
+    };
+    if let Some(least) = payloads.and_then(|payloads| payloads.compressed_from) {
+        content_coding::compress(&mut reply, least, asked);
+    }
+    Ok(reply)
+}

@@ -1,0 +1,72 @@
+//! The journey of a request: eight phases, each the only one that can make what the next one takes.
+
+use std::rc::Rc;
+
+use futures_util::FutureExt as _;
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::context::snapshot::View;
+use crate::phases::admit::Admit;
+use crate::phases::authorize::Authorize;
+use crate::phases::guard::Guard;
+use crate::phases::integrate::Integrate;
+use crate::phases::map_request::MapRequest;
+use crate::phases::map_response::MapResponse;
+use crate::phases::phase::{Flow, Reply, step};
+use crate::phases::route::Route;
+use crate::phases::validate::Validate;
+use crate::request::received::Received;
+
+/// The phases of one core.
+#[derive(Debug)]
+pub(crate) struct Journey {
+    route: Route,
+    guard: Guard,
+    authorize: Authorize,
+    admit: Admit,
+    validate: Validate,
+    map_request: MapRequest,
+    integrate: Integrate,
+    map_response: MapResponse,
+}
+
+impl Journey {
+    pub(crate) fn new(core: &Rc<Core>) -> Self {
+        let core = || Rc::clone(core);
+        Self {
+            route: Route { core: core() },
+            guard: Guard { core: core() },
+            authorize: Authorize { core: core() },
+            admit: Admit { core: core() },
+            validate: Validate { core: core() },
+            map_request: MapRequest { core: core() },
+            integrate: Integrate { core: core() },
+            map_response: MapResponse,
+        }
+    }
+
+    /// Takes a request through all phases.
+    pub(crate) async fn run(
+        &self,
+        received: Received<'_>,
+        view: Option<&View>,
+        exchange: &mut Exchange,
+    ) -> Flow<Reply> {
+        let routed = step(&self.route, (received, view), exchange).await?;
+        let guarded = step(&self.guard, routed, exchange).await?;
+        let authorized = step(&self.authorize, guarded, exchange).await?;
+        let admitted = step(&self.admit, authorized, exchange).await?;
+        let validated = step(&self.validate, admitted, exchange).await?;
+        let mapped = step(&self.map_request, validated, exchange).await?;
+        let integrated = step(&self.integrate, mapped, exchange).await?;
+        step(&self.map_response, integrated, exchange).await
+    }
+
+    /// Finds out where a request was going that is refused before it begins: it is counted and logged there.
+    #[cold]
+    pub(crate) fn place(&self, received: Received<'_>, view: Option<&View>, exchange: &mut Exchange) {
+        // This phase waits for nothing, and whatever it says, the request is refused for something else.
+        drop(step(&self.route, (received, view), exchange).now_or_never());
+    }
+}

@@ -1,0 +1,74 @@
+//! Which answers are kept: those that are the same for everyone.
+
+use http::{HeaderMap, StatusCode, header};
+use sluice_cache::Unkept;
+use sluice_integrate::media_type;
+
+use super::key::varied;
+use crate::phases::shared::function::FUNCTION_ERROR;
+
+/// Why an answer is not kept, as far as its head shows it.
+pub(super) fn of_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (Unkept, &'static str)> {
+    if !is_for_everyone(status) {
+        Err((Unkept::One, "of its status"))
+    } else if headers.contains_key(&FUNCTION_ERROR) {
+        Err((Unkept::One, "the function has failed"))
+    } else if varied(headers).any(|name| name == "*") {
+        Err((Unkept::One, "its backend chose it by more than the request says"))
+    } else if media_type(headers) == "text/event-stream" {
+        Err((Unkept::All, "it is a stream of events"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether an answer of this status is the same for all who ask. Others speak of who has asked, with which conditions, or of the moment: where
+/// one is sent for now is often a page to log in.
+pub(super) fn is_for_everyone(status: StatusCode) -> bool {
+    let is_found = status.is_success() && status != StatusCode::PARTIAL_CONTENT;
+    let is_elsewhere =
+        matches!(status, StatusCode::MULTIPLE_CHOICES | StatusCode::MOVED_PERMANENTLY | StatusCode::PERMANENT_REDIRECT);
+    is_found || is_elsewhere || matches!(status, StatusCode::NOT_FOUND | StatusCode::GONE)
+}
+
+/// The headers of a request without those by which its answer would be for this client only: what is kept is for all.
+pub(crate) fn without_conditions(asked: &HeaderMap) -> Option<HeaderMap> {
+    let conditions = [
+        header::IF_MATCH,
+        header::IF_MODIFIED_SINCE,
+        header::IF_NONE_MATCH,
+        header::IF_RANGE,
+        header::IF_UNMODIFIED_SINCE,
+        header::RANGE,
+    ];
+    conditions.iter().any(|name| asked.contains_key(name)).then(|| {
+        let mut rest = asked.clone();
+        for name in conditions {
+            rest.remove(name);
+        }
+        rest
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_is_kept_that_is_the_same_for_everyone() {
+        let kept = (200..600).filter(|status| is_for_everyone(StatusCode::from_u16(*status).unwrap()));
+        let expect = (200..300).filter(|status| *status != 206).chain([300, 301, 308, 404, 410]);
+        assert_eq!(kept.collect::<Vec<_>>(), expect.collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn conditions_of_one_client_are_left_out_and_nothing_else_is() {
+        let asked = HeaderMap::from_iter([
+            (header::RANGE, "bytes=0-0".parse().unwrap()),
+            (header::ACCEPT, "a/b".parse().unwrap()),
+        ]);
+        let rest = without_conditions(&asked).unwrap();
+        assert!(rest.len() == 1 && rest.contains_key(header::ACCEPT));
+        assert!(without_conditions(&rest).is_none());
+    }
+}

@@ -1,0 +1,157 @@
+//! Content codings: requests lose theirs before anything reads them, answers get the one that the client prefers.
+//!
+//! AWS: "Enable payload compression for an API" and the two pages behind it. Every API undoes gzip and deflate of requests;
+//! answers are compressed from the API's `minimumCompressionSize` on. Promise: a request without a coding costs a look at its
+//! headers, and one without a body not even that. Absent: other codings, which are refused in requests.
+
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http_body::Body as _;
+use sluice_integrate::{Body, Coding, RequestBody};
+
+use crate::context::per_core::Core;
+use crate::fault::integration::call_fault;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::phase::Reply;
+use crate::phases::route::Routed;
+
+/// Bytes of a coded body that is taken in before its coding is undone, so that a backend is told the length of what is short
+/// without it too, as on AWS. All others go on streaming, in chunks.
+const HELD_BYTES_MAX: u64 = 32 * 1024;
+
+/// Says whether a request's body has a coding.
+pub(crate) fn is_coded(routed: &Routed<'_>) -> bool {
+    routed.received.body.exact_len() != Some(0) && routed.received.parts.headers.contains_key(header::CONTENT_ENCODING)
+}
+
+/// Undoes the coding of a request's body.
+pub(crate) async fn undo(core: &Core, routed: &mut Routed<'_>) -> Result<(), Fault> {
+    let length = routed.received.body.exact_len();
+    let mut values = routed.received.parts.headers.get_all(header::CONTENT_ENCODING).iter();
+    let Some(value) = values.next() else { return Ok(()) };
+    // AWS: neither way for a body below the minimum.
+    let least = routed.variant.api.payloads.as_ref().and_then(|payloads| payloads.compressed_from);
+    if length.zip(least).is_some_and(|(length, least)| length < least) {
+        return Ok(());
+    }
+    let name = value.to_str().unwrap_or("?").trim();
+    if name.is_empty() || name.eq_ignore_ascii_case("identity") {
+        return Ok(());
+    }
+    let unknown = || Fault::new(FaultKind::UnsupportedMediaType, "the request's content coding is not gzip or deflate");
+    let coding = Coding::parse(name).filter(|_| values.next().is_none()).ok_or_else(unknown)?;
+    let mut coded = std::mem::replace(&mut routed.received.body, RequestBody::empty());
+    if length.is_some_and(|length| length <= HELD_BYTES_MAX) {
+        core.upstreams.hold(&mut coded, HELD_BYTES_MAX).await.map_err(call_fault)?;
+    }
+    routed.received.body = coded.undone(coding, core.settings.body_bytes_max).map_err(call_fault)?;
+    Ok(())
+}
+
+/// Compresses an answer as the client prefers, where it has at least `least` bytes.
+///
+/// One that streams without a length counts as large: to wait for so many bytes would hold up those that are there.
+pub(crate) fn compress(reply: &mut Reply, least: u64, asked: &HeaderMap) {
+    if reply.body().is_end_stream() {
+        // An answer to HEAD may tell it (RFC 9110, section 8.6), and GET would have another one.
+        reply.headers_mut().remove(header::CONTENT_LENGTH);
+        return;
+    }
+    let is_small = reply.body().size_hint().exact().is_some_and(|length| length < least);
+    if is_small || !may_be_coded(reply) {
+        return;
+    }
+    // RFC 9110, section 12.5.5: also of the answers that are not compressed, for who keeps them.
+    reply.headers_mut().append(header::VARY, HeaderValue::from_static("accept-encoding"));
+    let Some(coding) = preferred(asked) else { return };
+    let body = std::mem::replace(reply.body_mut(), Body::Empty);
+    *reply.body_mut() = body.compressed(coding);
+    let headers = reply.headers_mut();
+    headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(coding.as_str()));
+    // RFC 9110, section 8.8.3.3: these are other bytes than those that the tag was made for.
+    let strong = headers.get(header::ETAG).filter(|tag| tag.as_bytes().starts_with(b"\""));
+    let weak = strong.and_then(|tag| HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()).ok());
+    if let Some(weak) = weak {
+        headers.insert(header::ETAG, weak);
+    }
+}
+
+/// Says whether a client takes bodies with a coding (RFC 9110, section 12.5.3).
+pub(crate) fn accepts(asked: &HeaderMap, coding: &str) -> bool {
+    let fields = asked.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+    let items: Vec<_> =
+        fields.flat_map(|value| value.split(',')).map(|item| item.split_once(';').unwrap_or((item, ""))).collect();
+    let named = |wanted: &str| items.iter().find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted));
+    // An asterisk stands for those that are not named.
+    named(coding).or_else(|| named("*")).is_some_and(|(_, weight)| {
+        weight.trim().strip_prefix("q=").and_then(|weight| weight.parse::<f32>().ok()) != Some(0.0)
+    })
+}
+
+/// Whether an answer has no coding, and its bytes may be changed (RFC 9111, section 5.2.2.6; RFC 9110, section 14.4).
+fn may_be_coded(reply: &Reply) -> bool {
+    let headers = reply.headers();
+    let mut controls = headers.get_all(header::CACHE_CONTROL).iter().filter_map(|value| value.to_str().ok());
+    !headers.contains_key(header::CONTENT_ENCODING)
+        && reply.status() != StatusCode::PARTIAL_CONTENT
+        && !controls.any(|value| value.to_ascii_lowercase().contains("no-transform"))
+}
+
+/// The coding that a client puts first in `Accept-Encoding`, if it is one of ours.
+///
+/// AWS: the one with the highest priority must be supported, else nothing is compressed; `*`, which is also what is meant
+/// where the field is missing, names none.
+fn preferred(asked: &HeaderMap) -> Option<Coding> {
+    let fields = asked.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+    let mut first: Option<(&str, f32)> = None;
+    for item in fields.flat_map(|value| value.split(',')) {
+        let (name, weight) = item.split_once(';').unwrap_or((item, ""));
+        let weight = weight.trim().strip_prefix("q=").map_or(1.0, |weight| weight.trim().parse().unwrap_or(0.0));
+        if weight > first.map_or(0.0, |(_, most)| most) {
+            first = Some((name.trim(), weight));
+        }
+    }
+    Coding::parse(first?.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_coding_that_the_client_prefers_counts_and_no_other() {
+        for (accepted, expected) in [
+            // AWS, "Content codings supported by API Gateway".
+            ("deflate,gzip", Some(Coding::Deflate)),
+            ("", None),
+            ("*", None),
+            ("deflate;q=0.5,gzip;q=1.0", Some(Coding::Gzip)),
+            ("gzip;q=1.0,identity;q=0.5,*;q=0", Some(Coding::Gzip)),
+            ("gzip, deflate, br", Some(Coding::Gzip)),
+            ("br, gzip", None),
+            ("br;q=0.9, gzip", Some(Coding::Gzip)),
+            ("identity", None),
+            ("gzip;q=0", None),
+            ("GZIP ; q=0.2", Some(Coding::Gzip)),
+        ] {
+            let asked = HeaderMap::from_iter([(header::ACCEPT_ENCODING, accepted.parse().unwrap())]);
+            assert_eq!(preferred(&asked), expected, "{accepted}");
+        }
+        assert_eq!(preferred(&HeaderMap::new()), None);
+    }
+
+    #[test]
+    fn a_coding_is_taken_where_it_is_named_and_not_weighed_as_nothing() {
+        for (accepted, expected) in [
+            ("gzip, br", true),
+            ("BR;q=0.1", true),
+            ("*", true),
+            ("br;q=0, *", false),
+            ("br;q=0", false),
+            ("br; q=0.0, gzip", false),
+            ("", false),
+        ] {
+            let asked = HeaderMap::from_iter([(header::ACCEPT_ENCODING, accepted.parse().unwrap())]);
+            assert_eq!(accepts(&asked, "br"), expected, "{accepted}");
+        }
+    }
+}

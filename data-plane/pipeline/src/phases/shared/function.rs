@@ -1,0 +1,153 @@
+//! Functions: how requests come to them, and their answers back.
+//!
+//! AWS: "Set up Lambda integrations in API Gateway". A function is invoked through Lambda's Invoke API. Promise: its answer is
+//! held, within [`HELD_BODY_BYTES_MAX`], and there whole within its time. Absent: signatures of calls; what is mapped for a
+//! function that is sent no event, which `mapping` does; running functions, which is behind [`LocalFunctions`].
+
+mod event;
+mod local;
+mod rejection;
+mod response;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use sluice_compile::{Deadline, HttpProxy, Invocation};
+use sluice_integrate::{Answer, Body, Call, FaultKind as Failed, FaultOrigin, RequestBody, Upstreams};
+
+use self::event::Sent;
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::context::request_span::trace_id;
+use crate::context::values::RequestValues;
+use crate::fault::integration::{answer_fault, call_fault};
+use crate::fault::{Fault, FaultKind};
+use crate::phases::authorize::Caller;
+use crate::phases::integrate::note_call;
+use crate::phases::route::Routed;
+use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::phases::shared::{mapping, payload};
+use crate::request::headers::TRACE_ID;
+use crate::telemetry::step_recorder::{TEXT_BYTES_MAX, with_body};
+use crate::util::text::beginning;
+
+pub(crate) use event::{request_event, token_event};
+pub(crate) use response::{error_of, held, reply, said};
+
+/// What the Invoke API says beside the answer of a function that has failed.
+pub(crate) const FUNCTION_ERROR: HeaderName = HeaderName::from_static("x-amz-function-error");
+const JSON: HeaderValue = HeaderValue::from_static("application/json");
+
+/// A request as the event of a function.
+#[derive(Debug)]
+pub(crate) struct Invoked<'v> {
+    pub(crate) invocation: &'v Invocation,
+    /// What the endpoint is sent beside the event.
+    headers: HeaderMap,
+}
+
+/// Makes the event. The body of `routed` is then what the function is sent.
+pub(crate) async fn prepare<'v>(
+    core: &Core,
+    routed: &mut Routed<'v>,
+    caller: &Caller<'v>,
+    exchange: &Exchange,
+    invocation: &'v Invocation,
+) -> Result<Invoked<'v>, Fault> {
+    let mut body = std::mem::replace(&mut routed.received.body, RequestBody::empty());
+    let held = core.upstreams.hold(&mut body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+    exchange.note_body("map_request", &held);
+    let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "integrate");
+    let sent = Sent {
+        body: &held,
+        is_binary: payload::is_binary(routed),
+        is_undone: body.is_undone(),
+        trace_id: &trace_id,
+        connection: routed.received.connection,
+    };
+    let event = event::event(&routed.values(caller, exchange), &sent);
+    exchange.note("map_request", "event", || beginning(&event, TEXT_BYTES_MAX).to_owned());
+    routed.received.body = RequestBody::full(core.upstreams.keep(event.into()).map_err(call_fault)?);
+    let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, JSON), (TRACE_ID, trace_id)]);
+    Ok(Invoked { invocation, headers })
+}
+
+/// Has the function answer; `event` is what it is sent.
+pub(crate) async fn call(
+    core: &Core,
+    Invoked { invocation, headers }: &Invoked<'_>,
+    event: RequestBody,
+    (routed, values, exchange): (&Routed<'_>, &RequestValues<'_>, &Exchange),
+) -> Result<Answer, sluice_integrate::Fault> {
+    let mut call = mapping::call_with(headers, event, routed, values);
+    note(exchange, invocation, &invocation.backend, &mut call);
+    invoke(core, invocation, &invocation.backend, call).await
+}
+
+/// Notes what a function is sent.
+pub(crate) fn note(exchange: &Exchange, invocation: &Invocation, backend: &HttpProxy, call: &mut Call<'_>) {
+    let Some(function) = &invocation.local else { return note_call(exchange, backend, call) };
+    exchange.note("integrate", "request", || {
+        exchange.hide_sent(&mut call.body);
+        let event = call.body.as_replayable().cloned().unwrap_or_default();
+        with_body(format!("to the function {} on this data node", function.document.function_name), &event)
+    });
+}
+
+/// Invokes a function, wherever it runs; `backend` is that of `invocation`, with what a template has set.
+pub(crate) async fn invoke(
+    core: &Core,
+    invocation: &Invocation,
+    backend: &HttpProxy,
+    call: Call<'_>,
+) -> Result<Answer, sluice_integrate::Fault> {
+    if let Some(function) = &invocation.local {
+        return local::invoke(core, function, backend, call).await;
+    }
+    match answered(&core.upstreams, backend, call).await {
+        Err(failed) if failed.kind == Failed::Timeout && invocation.ends_with == Deadline::Function => {
+            Ok(timed_out(backend.timeout))
+        }
+        answered => answered,
+    }
+}
+
+/// The whole answer.
+async fn answered(
+    upstreams: &Upstreams,
+    backend: &HttpProxy,
+    call: Call<'_>,
+) -> Result<Answer, sluice_integrate::Fault> {
+    let began = call.began;
+    let mut answer = upstreams.call(backend, call).await?;
+    let left = backend.timeout.saturating_sub(began.elapsed());
+    let body = upstreams.whole(answer.body, HELD_BODY_BYTES_MAX, left).await?;
+    let too_large = || sluice_integrate::Fault::new(Failed::BadResponse, "the function's answer is too large");
+    // Whatever the endpoint says: the emulators differ.
+    answer.headers.insert(header::CONTENT_TYPE, JSON);
+    Ok(Answer { body: Body::of(body.ok_or_else(too_large)?), ..answer })
+}
+
+/// What Lambda answers for a function whose time is over.
+fn timed_out(timeout: Duration) -> Answer {
+    let seconds = timeout.as_secs_f64();
+    let error =
+        format!(r#"{{"errorType":"Sandbox.Timedout","errorMessage":"Task timed out after {seconds:.2} seconds"}}"#);
+    failed(error.into())
+}
+
+/// What Lambda answers for a function that has failed with this `error`.
+fn failed(error: Bytes) -> Answer {
+    let failed = (FUNCTION_ERROR, HeaderValue::from_static("Unhandled"));
+    let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, JSON), failed]);
+    Answer { status: StatusCode::OK, headers, body: Body::of(error) }
+}
+
+/// What a failed call of a function is for the caller of the API.
+pub(crate) fn fault(failed: sluice_integrate::Fault) -> Fault {
+    if failed.origin() == FaultOrigin::Integration && failed.kind != Failed::Timeout {
+        return Fault::new(FaultKind::FunctionFailed, format!("the function cannot be invoked: {failed}"));
+    }
+    answer_fault(failed)
+}

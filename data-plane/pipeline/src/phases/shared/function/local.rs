@@ -1,0 +1,89 @@
+//! Functions that this node runs itself: what their calls are, and how Lambda would answer them.
+//!
+//! AWS: "Invoke" of Lambda's API. Promise: a call has the integration's time; the function's own is kept by who runs it, and a
+//! function goes on when its caller does not wait. Absent: processes, which are behind [`LocalFunctions`].
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, StatusCode, header};
+use serde::de::IgnoredAny;
+use sluice_compile::{ContextVariable, HttpProxy, LocalFunction, ValueSource};
+use sluice_integrate::{Answer, Body, Call, Fault, FaultKind, Values};
+use tokio::time::timeout;
+
+use super::rejection::{INVALID_CONTENT, NOT_JSON};
+use super::{JSON, failed, rejection};
+use crate::context::local_functions::{LocalEvent, NotQueued, Outcome};
+use crate::context::per_core::Core;
+use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::request::headers::TRACE_ID;
+
+const INVOCATION_TYPE: HeaderName = HeaderName::from_static("x-amz-invocation-type");
+const THROTTLED: &str = "TooManyRequestsException";
+const NO_FUNCTIONS: &str = "this data node runs no functions: see --limits-functions";
+
+/// Invokes `function` by `backend`, which has the integration's time and the headers of the invocation.
+pub(super) async fn invoke(
+    core: &Core,
+    function: &Arc<LocalFunction>,
+    backend: &HttpProxy,
+    mut call: Call<'_>,
+) -> Result<Answer, Fault> {
+    let trace_id = call.trace_id.or_else(|| call.headers.get(&TRACE_ID));
+    let payload = core.upstreams.hold(&mut call.body, HELD_BODY_BYTES_MAX).await?;
+    let event = LocalEvent {
+        payload: if payload.is_empty() { Bytes::from_static(b"{}") } else { payload },
+        request_id: value(call.values, &ValueSource::Context(ContextVariable::RequestId)),
+        trace_id: trace_id.and_then(|id| id.to_str().ok()).unwrap_or_default().to_owned(),
+        // Those of tests are not.
+        stage: core.execution_log.as_ref().map(|_| {
+            let stage = value(call.values, &ValueSource::Context(ContextVariable::Stage));
+            (call.api_id.into(), stage.into())
+        }),
+    };
+    if let Err(error) = serde_json::from_slice::<IgnoredAny>(&event.payload) {
+        return Ok(rejection::response(StatusCode::BAD_REQUEST, INVALID_CONTENT, &format!("{NOT_JSON}: {error}")));
+    }
+    let kind = backend.headers.iter().find(|header| header.name == INVOCATION_TYPE);
+    match kind.map(|kind| value(call.values, &kind.value)).as_deref() {
+        Some("Event") => return Ok(enqueue(core, function, event)),
+        Some("DryRun") => return Ok(answer(StatusCode::NO_CONTENT, Bytes::new())),
+        _ => {}
+    }
+    let Some(functions) = &core.functions else {
+        return Ok(failed(format!(r#"{{"errorType":"Sandbox.Unavailable","errorMessage":"{NO_FUNCTIONS}"}}"#).into()));
+    };
+    let running = functions.invoke(function, event);
+    let left = backend.timeout.saturating_sub(call.began.elapsed());
+    let late = |_| Fault::new(FaultKind::Timeout, "the function has not answered within the integration's time");
+    Ok(match timeout(left, running).await.map_err(late)? {
+        Outcome::Returned(payload) => answer(StatusCode::OK, core.upstreams.keep(payload)?),
+        Outcome::Failed(error) => failed(error),
+        Outcome::Throttled => rejection::response(StatusCode::TOO_MANY_REQUESTS, THROTTLED, "Rate Exceeded."),
+    })
+}
+
+/// Queues an asynchronous event. Only an event that is in the queue gets 202.
+pub(crate) fn enqueue(core: &Core, function: &Arc<LocalFunction>, event: LocalEvent) -> Answer {
+    let unavailable = |message| rejection::response(StatusCode::SERVICE_UNAVAILABLE, "ServiceException", message);
+    match core.functions.as_ref().map(|functions| functions.enqueue(function, event)) {
+        Some(Ok(())) => answer(StatusCode::ACCEPTED, Bytes::new()),
+        Some(Err(NotQueued::Full)) => {
+            rejection::response(StatusCode::TOO_MANY_REQUESTS, THROTTLED, "the queue of asynchronous events is full")
+        }
+        Some(Err(NotQueued::Closed)) => unavailable("this data node accepts no asynchronous events"),
+        None => unavailable(NO_FUNCTIONS),
+    }
+}
+
+fn answer(status: StatusCode, payload: Bytes) -> Answer {
+    Answer { status, headers: HeaderMap::from_iter([(header::CONTENT_TYPE, JSON)]), body: Body::of(payload) }
+}
+
+/// A value of the request; empty where there is none.
+fn value(values: &dyn Values, source: &ValueSource) -> String {
+    let mut found = String::new();
+    values.each(source, &mut |value| value.clone_into(&mut found));
+    found
+}

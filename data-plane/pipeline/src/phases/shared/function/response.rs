@@ -1,0 +1,165 @@
+//! What a function answers, as a client sees it.
+//!
+//! AWS: "Output format of a Lambda function for proxy integration", and answers that were recorded there: no field has to be there,
+//! and none may that AWS does not know. Anything else is a 502, and the client is told no more.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use serde::Deserialize;
+use serde_json::Value;
+use sluice_integrate::{Answer, Body, Upstreams, answered_as};
+
+use super::{FUNCTION_ERROR, Invoked, JSON, rejection};
+use crate::fault::integration::answer_fault;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::phase::Reply;
+use crate::phases::shared::payload;
+use crate::phases::shared::payload::{AnswerForm, Conversion};
+use crate::request::headers::TRACE_ID;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct Output {
+    status_code: Value,
+    headers: Option<BTreeMap<String, Value>>,
+    multi_value_headers: Option<BTreeMap<String, Value>>,
+    body: Value,
+    is_base64_encoded: Value,
+    /// The name that Java serializers give to `isBase64Encoded`.
+    base64_encoded: Value,
+}
+
+impl Output {
+    /// Whether the body is Base64; `None` for an invalid flag. The rules follow AWS SAM CLI, whose authors tried them on AWS.
+    fn is_base64(&self) -> Option<bool> {
+        match if self.base64_encoded.is_null() { &self.is_base64_encoded } else { &self.base64_encoded } {
+            Value::Null => Some(false),
+            Value::Bool(flag) => Some(*flag),
+            Value::String(text) if matches!(text.as_str(), "true" | "True") => Some(true),
+            Value::String(text) if matches!(text.as_str(), "false" | "False") => Some(false),
+            _ => None,
+        }
+    }
+}
+
+/// What a client is answered by the function of an AWS_PROXY.
+pub(crate) fn reply(
+    invoked: &Invoked<'_>,
+    answer: &Answer,
+    form: AnswerForm<'_>,
+    upstreams: &Upstreams,
+) -> Result<Reply, Fault> {
+    if answer.status != StatusCode::OK || answer.headers.contains_key(&FUNCTION_ERROR) {
+        let said = error_of(answer)?.unwrap_or_else(|| format!("status {}", answer.status.as_u16()));
+        return Err(failed(format!("the function has failed: {said}")));
+    }
+    let output: Output = serde_json::from_slice(held(answer))
+        .map_err(|error| malformed(&format!("expected an object of AWS's fields: {error}")))?;
+    let mut headers = headers(&output)?;
+    headers.entry(header::CONTENT_TYPE).or_insert(JSON);
+    if let Some(trace_id) = invoked.headers.get(&TRACE_ID) {
+        headers.insert(TRACE_ID, trace_id.clone());
+    }
+    let text = text_of(&output.body).ok_or_else(|| malformed("the body is no text"))?;
+    let is_base64 = output.is_base64().ok_or_else(|| malformed("isBase64Encoded is neither true nor false"))?;
+    let is_decoded = is_base64 && form.asks_for_binary();
+    let body = match text {
+        Some(text) if is_decoded => payload::converted(text.as_bytes(), Conversion::ToBinary)?,
+        Some(text) => Bytes::from(text.into_owned()),
+        None => Bytes::new(),
+    };
+    let mut reply = Response::new(Body::of(upstreams.keep(body).map_err(answer_fault)?));
+    *reply.status_mut() = status(&output.status_code).ok_or_else(|| malformed("the statusCode is none"))?;
+    *reply.headers_mut() = headers;
+    Ok(reply)
+}
+
+/// The headers that the function of an AWS_PROXY answers its client with; none where that is no answer to a client.
+pub(crate) fn said(answer: &Answer) -> HeaderMap {
+    let output = serde_json::from_slice::<Output>(held(answer)).ok();
+    output.and_then(|output| headers(&output).ok()).unwrap_or_default()
+}
+
+/// The message of the error that a function has ended with, if it has.
+///
+/// # Errors
+/// The function could not be invoked.
+pub(crate) fn error_of(answer: &Answer) -> Result<Option<String>, Fault> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Failure {
+        error_message: String,
+    }
+    let failure = serde_json::from_slice::<Failure>(held(answer)).ok();
+    // Some emulators report a function's own error with an error status.
+    let has_run = failure.is_some() || answer.headers.contains_key(&FUNCTION_ERROR);
+    if !answer.status.is_success() {
+        if !has_run {
+            return Err(rejection::fault(answer));
+        }
+        return Ok(Some(
+            failure.map_or_else(|| format!("status {}", answer.status.as_u16()), |failure| failure.error_message),
+        ));
+    }
+    Ok(failure.map(|failure| failure.error_message))
+}
+
+/// The body of an answer that is there.
+pub(crate) fn held(answer: &Answer) -> &[u8] {
+    if let Body::Full(bytes) = &answer.body { bytes } else { &[] }
+}
+
+fn failed(detail: String) -> Fault {
+    Fault::new(FaultKind::FunctionFailed, detail)
+}
+
+fn malformed(why: &str) -> Fault {
+    failed(format!("the function's answer is malformed: {why}"))
+}
+
+/// A number, or a text that is one; without it 200.
+fn status(value: &Value) -> Option<StatusCode> {
+    let number = match value {
+        Value::Null => return Some(StatusCode::OK),
+        Value::Number(number) => number.as_u64()?.try_into().ok()?,
+        Value::String(text) => text.parse().ok()?,
+        _ => return None,
+    };
+    // One that ends no exchange would leave the client waiting.
+    StatusCode::from_u16(number).ok().filter(|_| (200..600).contains(&number))
+}
+
+/// Those with several values go first; the same value under the same name is sent once.
+fn headers(output: &Output) -> Result<HeaderMap, Fault> {
+    let several = output.multi_value_headers.iter().flatten().flat_map(|(name, values)| {
+        let values = if let Value::Array(values) = values { values.as_slice() } else { std::slice::from_ref(values) };
+        values.iter().map(move |value| (name, value))
+    });
+    let mut headers = HeaderMap::new();
+    for (name, value) in several.chain(output.headers.iter().flatten()) {
+        let wrong = || malformed(&format!("the header {name:?} cannot be sent"));
+        let Some(text) = text_of(value).ok_or_else(wrong)? else { continue };
+        let value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| wrong())?;
+        let Some(name) = answered_as(&HeaderName::from_bytes(name.as_bytes()).map_err(|_| wrong())?) else { continue };
+        if headers.get_all(&name).iter().all(|known| known != value) {
+            headers.try_append(name, value).map_err(|_| malformed("it has too many headers"))?;
+        }
+    }
+    Ok(headers)
+}
+
+/// A value as a text; nothing for null, and `None` for what has parts.
+fn text_of(value: &Value) -> Option<Option<Cow<'_, str>>> {
+    match value {
+        Value::Null => Some(None),
+        Value::String(text) => Some(Some(text.into())),
+        Value::Bool(_) | Value::Number(_) => Some(Some(value.to_string().into())),
+        Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,145 @@
+//! Mappings of integrations that are no proxies: requests and answers on their way through templates and parameters.
+//!
+//! AWS: "Data transformations for REST APIs". Promise: a body is held only where a template or a parameter reads it, within
+//! [`HELD_BODY_BYTES_MAX`]; any other streams. What a template does not finish is a 500, told in the log of debug with
+//! line and column. Absent: proxies, whose mappings are written with the head of the request.
+
+mod context;
+mod overrides;
+mod request;
+mod response;
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use http::{HeaderValue, StatusCode};
+use sluice_compile::{HttpProxy, Invocation, Mapping};
+use sluice_model::limits;
+use sluice_template::{Budget, CustomOverrides, Exchange as Rendering, Overrides, Stopped, Template};
+
+use crate::context::exchange::Exchange;
+use crate::context::values::{RequestValues, VisibleHeaders};
+use crate::fault::{Fault, FaultKind, Origin};
+use crate::request::connection::Connection;
+use crate::telemetry::step_recorder::Depth;
+use crate::util::text::lossy;
+
+pub(crate) use request::{call_with, map_request};
+pub(crate) use response::map_answer;
+
+/// Bytes of a body, of a request or of a backend's answer, that is held because a mapping reads it: as many as for a validator.
+pub(crate) const HELD_BODY_BYTES_MAX: u64 = limits::VALIDATED_BODY_BYTES_MAX;
+
+/// What answers a request that is mapped.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Callee<'v> {
+    /// A backend.
+    Http(&'v HttpProxy),
+    /// A function.
+    Function(&'v Invocation),
+    /// The gateway itself.
+    Mock,
+}
+
+/// A request after its mappings.
+#[derive(Debug)]
+pub(crate) struct Prepared<'v> {
+    mapping: &'v Mapping,
+    pub(crate) next: Next<'v>,
+    state: TemplateState,
+}
+
+/// The values that the request template and the response template of one request share.
+#[derive(Debug, Clone)]
+struct TemplateState {
+    overrides: Overrides,
+    custom_overrides: CustomOverrides,
+    /// The value of `X-Amzn-Trace-Id`.
+    trace_id: HeaderValue,
+}
+
+/// What comes next.
+#[derive(Debug)]
+pub(crate) enum Next<'v> {
+    /// A call of a backend, traced by this id.
+    Call(Cow<'v, HttpProxy>, HeaderValue),
+    /// The same of a function.
+    Invoke(Cow<'v, HttpProxy>, HeaderValue, &'v Invocation),
+    /// The status that a MOCK's template has named.
+    Status(StatusCode),
+}
+
+impl Prepared<'_> {
+    /// The function that is called, if one is.
+    pub(crate) fn invocation(&self) -> Option<&Invocation> {
+        if let Next::Invoke(_, _, invocation) = self.next { Some(invocation) } else { None }
+    }
+
+    /// Whether a function is called.
+    pub(crate) fn is_function(&self) -> bool {
+        self.invocation().is_some()
+    }
+
+    /// The backend that is called, of a function too; `None` for the gateway itself.
+    pub(crate) fn backend(&self) -> Option<&HttpProxy> {
+        match &self.next {
+            Next::Call(proxy, _) | Next::Invoke(proxy, ..) => Some(proxy),
+            Next::Status(_) => None,
+        }
+    }
+
+    /// How long the backend may take; nothing for the gateway itself.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.backend().map_or(Duration::ZERO, |backend| backend.timeout)
+    }
+}
+
+impl TemplateState {
+    fn new(trace_id: HeaderValue) -> Self {
+        Self { overrides: Overrides::default(), custom_overrides: CustomOverrides::default(), trace_id }
+    }
+
+    /// Renders a template over a body, and stores the overrides that it sets.
+    fn render(
+        &mut self,
+        template: &Template,
+        body: &[u8],
+        (values, connection): (&RequestValues<'_>, &Connection),
+        (exchange, phase): (&Exchange, &'static str),
+    ) -> Result<String, Fault> {
+        let body = lossy(body);
+        let params =
+            context::Sent(values, VisibleHeaders { request: values.request, connection, trace_id: &self.trace_id });
+        let (context, variables) = (context::Context(values), context::Stage(values));
+        let mut rendering = Rendering::new(&body, &params, &context, &variables);
+        rendering.overrides = std::mem::take(&mut self.overrides);
+        rendering.custom_overrides = std::mem::take(&mut self.custom_overrides);
+        rendering.seen = exchange.shows(Depth::Data).then(Vec::new);
+        let text = template.render(&mut rendering, Budget::default());
+        exchange.note(phase, "template values", || template.line_by_line(&rendering.seen.take().unwrap_or_default()));
+        let text = text.map_err(|stopped| fault(&stopped))?;
+        exchange.note(phase, "template", || text.clone());
+        (self.overrides, self.custom_overrides) = (rendering.overrides, rendering.custom_overrides);
+        Ok(text)
+    }
+}
+
+/// AWS answers all of these as an internal server error.
+fn fault(stopped: &Stopped) -> Fault {
+    let detail = match stopped {
+        Stopped::Steps => "a template takes too many steps".into(),
+        Stopped::Bytes => "a template makes too much text".into(),
+        Stopped::Depth => "a template is nested too deep".into(),
+        Stopped::Failed(mistake) => {
+            format!("a template failed in line {}, column {}: {}", mistake.line, mistake.column, mistake.message)
+        }
+    };
+    // It depends on what was sent: a client must not fill the log of warnings.
+    Fault { origin: Origin::Client, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
+}
+
+/// A body that cannot be held.
+pub(crate) fn too_large() -> Fault {
+    let detail = format!("the backend's body has more than {} bytes, and a mapping reads it", HELD_BODY_BYTES_MAX);
+    Fault { origin: Origin::Integration, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
+}

@@ -1,0 +1,151 @@
+//! The parts of a request that mapping templates read besides its body.
+//!
+//! AWS: "API Gateway mapping template and access logging variable reference". Values are built on demand. As in function events, path
+//! variables stay percent-encoded, query parameters are decoded, and the headers are the [`VisibleHeaders`].
+
+use std::borrow::Cow;
+
+use http::HeaderName;
+use sluice_compile::ContextVariable;
+use sluice_integrate::query;
+use sluice_template::{AsParameters, Map, Parameters, Value, Variables, json};
+
+use crate::context::values::{RequestValues, RouteView, VisibleHeaders};
+
+/// `$context`.
+pub(super) struct Context<'a>(pub(super) &'a RequestValues<'a>);
+
+/// `$stageVariables`.
+pub(super) struct Stage<'a>(pub(super) &'a RequestValues<'a>);
+
+/// `$input.params`.
+pub(super) struct Sent<'a>(pub(super) &'a RequestValues<'a>, pub(super) VisibleHeaders<'a>);
+
+/// What `$context` shows as a whole.
+const NAMES: [&str; 17] = [
+    "accountId",
+    "apiId",
+    "deploymentId",
+    "domainName",
+    "domainPrefix",
+    "extendedRequestId",
+    "httpMethod",
+    "isCanaryRequest",
+    "path",
+    "protocol",
+    "requestId",
+    "requestTime",
+    "requestTimeEpoch",
+    "resourceId",
+    "resourcePath",
+    "stage",
+    "xrayTraceId",
+];
+/// The members that `$context.identity` always has; unset ones are empty (recorded on AWS).
+const IDENTITY: [&str; 12] = [
+    "identity.accessKey",
+    "identity.accountId",
+    "identity.caller",
+    "identity.cognitoAuthenticationProvider",
+    "identity.cognitoAuthenticationType",
+    "identity.cognitoIdentityId",
+    "identity.cognitoIdentityPoolId",
+    "identity.principalOrgId",
+    "identity.sourceIp",
+    "identity.user",
+    "identity.userAgent",
+    "identity.userArn",
+];
+/// The members that it has only for a request with an API key.
+const KEY_IDENTITY: [&str; 2] = ["identity.apiKey", "identity.apiKeyId"];
+
+impl Variables for Context<'_> {
+    fn variable(&self, name: &str) -> Option<Value> {
+        match name {
+            "" => {
+                let all = self.group(&NAMES);
+                all.put_text("identity", self.identity());
+                if let Some(authorizer) = self.authorizer() {
+                    all.put_text("authorizer", authorizer);
+                }
+                Some(Value::Map(all))
+            }
+            "identity" => Some(self.identity()),
+            "authorizer" => self.authorizer(),
+            name => self.text(name).map(|value| text(&value)),
+        }
+    }
+
+    fn text(&self, name: &str) -> Option<Cow<'_, str>> {
+        match name.strip_prefix("authorizer.") {
+            Some(name) => self.0.authorizer(name),
+            None => self.0.context(ContextVariable::parse_mapped(name)?),
+        }
+    }
+}
+
+impl Context<'_> {
+    /// All that an authorizer says of the caller.
+    fn authorizer(&self) -> Option<Value> {
+        let context = self.0.authorized?.decision.context();
+        json::parse(&serde_json::to_string(context).ok()?)
+    }
+
+    fn identity(&self) -> Value {
+        let identity = self.group(&KEY_IDENTITY);
+        for name in IDENTITY {
+            identity.put_text(name.trim_start_matches("identity."), text(&self.text(name).unwrap_or_default()));
+        }
+        Value::Map(identity)
+    }
+
+    fn group(&self, names: &[&str]) -> Map {
+        let map = Map::default();
+        for name in names {
+            if let Some(value) = self.variable(name) {
+                map.put_text(name.trim_start_matches("identity."), value);
+            }
+        }
+        map
+    }
+}
+
+impl Variables for Stage<'_> {
+    fn variable(&self, name: &str) -> Option<Value> {
+        let variables = self.0.stage.as_ref()?.variables;
+        if !name.is_empty() {
+            return variables.get(name).map(text);
+        }
+        let map = Map::default();
+        variables.iter().for_each(|(name, value)| map.put_text(name, text(value)));
+        Some(Value::Map(map))
+    }
+}
+
+fn text(value: &str) -> Value {
+    Value::Text(value.into())
+}
+
+impl AsParameters for Sent<'_> {
+    fn parameters(&self) -> Cow<'_, Parameters<'_>> {
+        let request = &self.0.request;
+        let query = query::parameters(request.uri.query().unwrap_or_default());
+        let headers = self.1.all().into_iter();
+        let header = headers.flat_map(|(name, values)| values.into_iter().map(move |value| (name.clone(), value)));
+        Cow::Owned(Parameters {
+            path: self
+                .0
+                .route
+                .iter()
+                .flat_map(RouteView::variables)
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+            querystring: query.map(|one| (query::decoded(one.name), query::decoded(one.value))).collect(),
+            header: header.collect(),
+        })
+    }
+
+    fn parameter(&self, name: &str) -> Option<Cow<'_, str>> {
+        self.0.path_or_query(name).or_else(|| self.1.values(&HeaderName::from_bytes(name.as_bytes()).ok()?).pop())
+    }
+}

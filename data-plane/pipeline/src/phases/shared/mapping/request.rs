@@ -1,0 +1,141 @@
+//! From the client's request to the call of an integration that is no proxy.
+//!
+//! AWS, "Set up HTTP integrations", "Set up Lambda custom integrations": a backend sees of the client's headers and query what is mapped, and the content type.
+
+use std::borrow::Cow;
+use std::time::Instant;
+
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
+use sluice_compile::{Mapping, MappingTemplate, Passthrough, status_code};
+use sluice_integrate::{Call, Forwarded, Passed, RequestBody, media_type};
+
+use super::overrides::overridden;
+use super::{Callee, HELD_BODY_BYTES_MAX, Next, Prepared, TemplateState};
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::context::request_span::trace_id;
+use crate::context::values::RequestValues;
+use crate::fault::integration::call_fault;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::authorize::Caller;
+use crate::phases::route::Routed;
+use crate::phases::shared::payload;
+use crate::phases::shared::payload::Conversion;
+
+/// Runs the request template that the request's media type has. The body of `routed` is then what the integration is sent.
+pub(crate) async fn map_request<'v>(
+    core: &Core,
+    routed: &mut Routed<'v>,
+    caller: &Caller<'v>,
+    exchange: &Exchange,
+    (mapping, callee): (&'v Mapping, Callee<'v>),
+) -> Result<Prepared<'v>, Fault> {
+    let chosen = mapping.template(&media_type(&routed.received.parts.headers));
+    if matches!(chosen, Err(Passthrough::Refuse)) {
+        return Err(Fault::new(FaultKind::UnsupportedMediaType, "no template for the request's media type"));
+    }
+    let conversion = payload::of_request(routed);
+    let mut state = TemplateState::new(trace_id(core, &routed.received.parts.headers, exchange, "integrate"));
+    let text = match chosen {
+        Ok(template) => {
+            payload::check_transformable(routed)?;
+            Some(transformed(core, (template, &mut state), routed, caller, exchange).await?)
+        }
+        Err(_) => None,
+    };
+    let (proxy, function) = match callee {
+        Callee::Mock => {
+            let next = Next::Status(mock_status(text.as_deref())?);
+            return Ok(Prepared { mapping, next, state });
+        }
+        Callee::Http(proxy) => (proxy, None),
+        Callee::Function(invocation) => (&invocation.backend, Some(invocation)),
+    };
+    // The text form was made before the template.
+    let conversion = conversion.filter(|conversion| text.is_none() || *conversion == Conversion::ToBinary);
+    if let Some(text) = text {
+        routed.received.body = RequestBody::full(text);
+    }
+    if let Some(conversion) = conversion {
+        let body = std::mem::replace(&mut routed.received.body, RequestBody::empty());
+        routed.received.body = payload::convert(core, body, conversion).await?;
+    }
+    if function.is_some() && routed.received.body.exact_len() == Some(0) {
+        // What a function is given is JSON, always.
+        routed.received.body = RequestBody::full(Bytes::from_static(b"{}"));
+    }
+    if let Some(signing) = &proxy.signing
+        && !(signing.streams() && routed.received.body.exact_len().is_some())
+    {
+        // Its signature covers the body, and S3 wants to know the length.
+        core.upstreams.hold(&mut routed.received.body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+    }
+    let trace_id = state.trace_id.clone();
+    let proxy = overridden(proxy, mapping, &state.overrides.request);
+    let body = routed.received.body.as_replayable().map(|bytes| &**bytes).unwrap_or_default();
+    let proxy = proxy.for_service_body(body).map_or(proxy, Cow::Owned);
+    let next = match function {
+        Some(invocation) => Next::Invoke(proxy, trace_id, invocation),
+        None => Next::Call(proxy, trace_id),
+    };
+    Ok(Prepared { mapping, next, state })
+}
+
+/// What a template makes of the request, whose body is gone then.
+async fn transformed(
+    core: &Core,
+    (template, state): (&MappingTemplate, &mut TemplateState),
+    routed: &mut Routed<'_>,
+    caller: &Caller<'_>,
+    exchange: &Exchange,
+) -> Result<Bytes, Fault> {
+    let mut body = std::mem::replace(&mut routed.received.body, RequestBody::empty());
+    match template {
+        MappingTemplate::Static(text) => Ok(text.clone()),
+        MappingTemplate::Rendered(template) => {
+            let mut held = core.upstreams.hold(&mut body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+            exchange.note_body("map_request", &held);
+            if payload::of_request(routed) == Some(Conversion::ToText) {
+                held = payload::converted(&held, Conversion::ToText)?;
+            }
+            let values = routed.values(caller, exchange);
+            let text =
+                state.render(template, &held, (&values, routed.received.connection), (exchange, "map_request"))?;
+            core.upstreams.keep(text.into()).map_err(call_fault)
+        }
+    }
+}
+
+fn mock_status(text: Option<&[u8]>) -> Result<StatusCode, Fault> {
+    let status = text.and_then(|text| status_code(std::str::from_utf8(text).ok()?));
+    let status = status.and_then(|status| StatusCode::from_u16(status).ok());
+    status.ok_or_else(|| Fault::new(FaultKind::ApiConfigurationError, "the template names no status"))
+}
+
+/// The call of a backend that sees nothing of the client's request but `headers` and what is mapped.
+pub(crate) fn call_with<'a>(
+    headers: &'a HeaderMap,
+    body: RequestBody,
+    routed: &'a Routed<'_>,
+    values: &'a RequestValues<'_>,
+) -> Call<'a> {
+    let connection = routed.received.connection;
+    Call {
+        method: values.request.method,
+        headers,
+        query: "",
+        passed: Passed::All,
+        body,
+        values,
+        api_id: &routed.stage.api_id,
+        trace_id: None,
+        traceparent: None,
+        forwarded: Forwarded {
+            address: &connection.address,
+            port: &connection.port,
+            proto: connection.scheme.as_str(),
+        },
+        began: Instant::now(),
+    }
+}

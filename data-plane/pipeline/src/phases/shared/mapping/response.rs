@@ -1,0 +1,232 @@
+//! From the answer of an integration that is no proxy to what the client sees.
+//!
+//! AWS, "Integration response for REST APIs": the status, or the error of a function, selects an integration response, which says the client's status, its
+//! headers and the body. Of the backend's headers the client sees what is mapped; a body without a mapped type is
+//! `application/json`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use http_body::Body as _;
+use sluice_compile::{MappingTemplate, ResponseHeader, ResponseMapping, ResponseSource, ResponseTemplate};
+use sluice_integrate::{Answer, Body, Upstreams, answered_as, media_type};
+use sluice_template::json_path::JsonPath;
+use sluice_template::{Map, ResponseOverride, Value, json};
+
+use super::{HELD_BODY_BYTES_MAX, Next, Prepared, too_large};
+use crate::context::exchange::Exchange;
+use crate::context::values::RequestValues;
+use crate::fault::integration::answer_fault;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::map_request::Mapped;
+use crate::phases::phase::Reply;
+use crate::phases::shared::payload::{AnswerForm, Conversion};
+use crate::phases::shared::{function, payload};
+use crate::request::headers::TRACE_ID;
+use crate::util::text::{lossy, text_of};
+
+/// For how many headers of an answer there is room at first, those that every answer gets among them.
+const HEADERS: usize = 6;
+/// The API ID and deployment ID of the temporary API through which a control node runs `sluice function invoke`.
+const DIRECT_INVOCATION: &str = "invoke";
+
+/// Runs the integration response that the answer's status selects.
+pub(crate) async fn map_answer(
+    mapped: &Mapped<'_>,
+    prepared: &Prepared<'_>,
+    answer: Answer,
+    exchange: &Exchange,
+) -> Result<Reply, Fault> {
+    let mut state = prepared.state.clone();
+    let response = select(mapped, prepared, &answer)?;
+    let answered_type = media_type(&answer.headers);
+    let selected = response.template(&payload::accepted(&mapped.routed.received.parts.headers));
+    let chosen = selected.filter(|template| !template.is_passthrough());
+    let form = AnswerForm {
+        payloads: mapped.routed.variant.api.payloads.as_deref(),
+        handling: response.content_handling,
+        asked: &mapped.routed.received.parts.headers,
+    };
+    let conversion = form.conversion(&answered_type);
+    let upstreams = exchange.upstreams();
+    let made = |bytes: Bytes| upstreams.keep(bytes).map_err(answer_fault);
+    let (held, streamed) = if reads_body(chosen, response, conversion) {
+        let held = held(answer.body, prepared, upstreams).await?;
+        exchange.hide_fields(&held);
+        let is_text = conversion == Some(Conversion::ToText);
+        (if is_text { made(payload::converted(&held, Conversion::ToText)?)? } else { held }, None)
+    } else {
+        (Bytes::new(), Some(answer.body))
+    };
+    let values = mapped.values(exchange);
+    let mut body = match chosen.map(|chosen| &chosen.template) {
+        Some(MappingTemplate::Rendered(template)) => {
+            let request = (&values, mapped.routed.received.connection);
+            Body::of(made(state.render(template, &held, request, (exchange, "map_response"))?.into())?)
+        }
+        Some(MappingTemplate::Static(text)) => Body::of(text.clone()),
+        None => streamed.unwrap_or_else(|| Body::of(held.clone())),
+    };
+    let is_decoded = match chosen {
+        Some(chosen) => form.converts_text(chosen.media_type()),
+        None => conversion == Some(Conversion::ToBinary),
+    };
+    if is_decoded {
+        body = payload::convert_answer(upstreams, body, Conversion::ToBinary, Duration::ZERO).await?;
+    }
+    let answered =
+        Answered { headers: &answer.headers, body: &held, values: &values, is_function: prepared.is_function() };
+    let mut headers = unmapped_headers(&prepared.next, &answered, selected, &body);
+    map_headers(response, &answered, &mut headers);
+    let status = override_head(&state.overrides.response, response.status, &mut headers);
+    let mut reply = Response::new(body);
+    *reply.status_mut() = status;
+    *reply.headers_mut() = headers;
+    Ok(reply)
+}
+
+/// Selects the integration response by the backend's status or the function's error message.
+fn select<'v>(mapped: &Mapped<'_>, prepared: &Prepared<'v>, answer: &Answer) -> Result<&'v ResponseMapping, Fault> {
+    let (mapping, routed) = (prepared.mapping, &mapped.routed);
+    let response = if !prepared.is_function() {
+        mapping.response(answer.status.as_u16())
+    } else if *routed.stage.api_id == *DIRECT_INVOCATION && *routed.variant.deployment_id == *DIRECT_INVOCATION {
+        // This API's only pattern means "any error". The one that 0.1.0 control nodes send also matches the empty message of a success.
+        match function::error_of(answer)? {
+            Some(_) => mapping.response_to_function(Some("error")),
+            None => mapping.default_function_response(),
+        }
+    } else {
+        mapping.response_to_function(function::error_of(answer)?.as_deref())
+    };
+    response.ok_or_else(|| Fault::new(FaultKind::ApiConfigurationError, "no integration response fits the answer"))
+}
+
+/// Headers that need no mapping.
+fn unmapped_headers(
+    next: &Next<'_>,
+    answered: &Answered<'_>,
+    selected: Option<&ResponseTemplate>,
+    body: &Body,
+) -> HeaderMap {
+    let content_type = match selected {
+        Some(selected) => Some(selected.content_type.clone()),
+        None => (!body.is_end_stream()).then_some(HeaderValue::from_static("application/json")),
+    };
+    let mut headers = HeaderMap::with_capacity(HEADERS);
+    if let Some(content_type) = content_type {
+        headers.insert(header::CONTENT_TYPE, content_type);
+    }
+    // The coding, without which the client could not read a body that passes; and what the gateway itself says of the client's
+    // connection: the backend's own word has another name here.
+    let is_passthrough = selected.is_none_or(ResponseTemplate::is_passthrough);
+    let passed = [header::CONNECTION].into_iter().chain(is_passthrough.then_some(header::CONTENT_ENCODING));
+    for name in passed {
+        if let Some(value) = answered.headers.get(&name) {
+            headers.insert(name, value.clone());
+        }
+    }
+    if let Next::Call(_, trace_id) | Next::Invoke(_, trace_id, _) = next {
+        headers.insert(TRACE_ID, trace_id.clone());
+    }
+    headers
+}
+
+/// Whether the backend's body must be there as a whole.
+fn reads_body(chosen: Option<&ResponseTemplate>, response: &ResponseMapping, conversion: Option<Conversion>) -> bool {
+    let is_read = match chosen.map(|chosen| &chosen.template) {
+        Some(MappingTemplate::Rendered(_)) => true,
+        Some(MappingTemplate::Static(_)) => false,
+        None => conversion.is_some(),
+    };
+    is_read || response.reads_body()
+}
+
+/// The whole body, for who reads it.
+async fn held(body: Body, prepared: &Prepared<'_>, upstreams: &Upstreams) -> Result<Bytes, Fault> {
+    upstreams.whole(body, HELD_BODY_BYTES_MAX, prepared.timeout()).await.map_err(answer_fault)?.ok_or_else(too_large)
+}
+
+/// What an integration's response may name.
+struct Answered<'a> {
+    headers: &'a HeaderMap,
+    body: &'a [u8],
+    values: &'a RequestValues<'a>,
+    is_function: bool,
+}
+
+fn map_headers(response: &ResponseMapping, answered: &Answered<'_>, headers: &mut HeaderMap) {
+    // Parsed once, and only where something asks.
+    let reads_path = |header: &ResponseHeader| matches!(header.value, ResponseSource::BodyPath(_));
+    let is_read = response.headers.iter().any(reads_path);
+    let document = is_read.then(|| json::parse(&lossy(answered.body))).flatten();
+    for header in &response.headers {
+        let Some(name) = answered_as(&header.name) else { continue };
+        let values = answered.values_of(&header.value, document.as_ref());
+        for (place, value) in values.into_iter().enumerate() {
+            if place == 0 {
+                headers.insert(name.clone(), value);
+            } else {
+                headers.append(name.clone(), value);
+            }
+        }
+    }
+}
+
+impl Answered<'_> {
+    fn values_of(&self, source: &ResponseSource, document: Option<&Value>) -> Vec<HeaderValue> {
+        let one = match source {
+            ResponseSource::Value(source) => self.values.value(source).and_then(|text| valid(&text)),
+            ResponseSource::Header(name) => self.backend(name).last().cloned(),
+            ResponseSource::MultiHeader(name) => return self.backend(name).cloned().collect(),
+            ResponseSource::Body => valid(&lossy(self.body)),
+            ResponseSource::BodyPath(path) => {
+                document.and_then(|document| self.read(path, document)).and_then(|value| valid(&text_of(&value)))
+            }
+        };
+        one.into_iter().collect()
+    }
+
+    /// Reads a path of the body. AWS, "Handle Lambda errors in API Gateway": a path continues into an `errorMessage` that contains JSON.
+    fn read(&self, path: &JsonPath, document: &Value) -> Option<Value> {
+        let found = path.read(document);
+        let is_missing =
+            found.as_ref().is_none_or(|found| matches!(found, Value::List(list) if list.0.borrow().is_empty()));
+        if is_missing
+            && self.is_function
+            && let Value::Map(error) = document
+            && let Some(Value::Text(message)) = error.get_text("errorMessage")
+            && let Some(custom @ (Value::Map(_) | Value::List(_))) = json::parse(&message)
+        {
+            let decoded = Map::default();
+            decoded.put_text("errorMessage", custom);
+            return path.read(&Value::Map(decoded)).or(found);
+        }
+        found
+    }
+
+    /// A header of the backend's, also one that is known by its remapped name only.
+    fn backend(&self, name: &HeaderName) -> impl Iterator<Item = &HeaderValue> {
+        let remapped = if self.headers.contains_key(name) { None } else { answered_as(name) };
+        self.headers.get_all(remapped.as_ref().unwrap_or(name)).iter()
+    }
+}
+
+/// A value that can stand in a header; others are left out, as absent ones are.
+fn valid(text: &str) -> Option<HeaderValue> {
+    HeaderValue::from_str(text).ok()
+}
+
+/// Puts `$context.responseOverride` over what is mapped; returns the status that counts.
+fn override_head(set: &ResponseOverride, status: StatusCode, headers: &mut HeaderMap) -> StatusCode {
+    for (name, value) in &set.header {
+        let name = HeaderName::from_bytes(name.as_bytes()).ok().and_then(|name| answered_as(&name));
+        if let (Some(name), Some(value)) = (name, valid(value)) {
+            headers.insert(name, value);
+        }
+    }
+    // A status that ends no exchange would leave the client waiting.
+    let wanted = set.status.filter(|status| (200..600).contains(status));
+    wanted.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(status)
+}

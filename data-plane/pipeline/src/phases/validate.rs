@@ -1,0 +1,149 @@
+//! Validate: whether the request is what the method's validator asks for, once its body has lost its content coding.
+//!
+//! AWS, "Request validation for REST APIs": first the required parameters, all missing ones at once; then the body, against the
+//! model of its content type. Promise: a method without such a validator costs one comparison, and its body streams; the body
+//! of another one is held within [`limits::VALIDATED_BODY_BYTES_MAX`], and passed on byte for byte. Absent: models that are
+//! wrong, which do not compile.
+
+use std::rc::Rc;
+
+use http::HeaderMap;
+use http::header::CONTENT_TYPE;
+use sluice_compile::{BodyFormat, CompiledModel, RedactedNames, RequestCheck, Unfit, ValueSource, in_java_order};
+use sluice_integrate::{Values as _, media_type};
+use sluice_model::limits;
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::fault::integration::call_fault;
+use crate::fault::{Fault, FaultKind, Mismatch, Said};
+use crate::phases::admit::Admitted;
+use crate::phases::authorize::Authorized;
+use crate::phases::phase::{Flow, Phase};
+use crate::phases::shared::content_coding;
+use crate::redact::{Secrets, Why, is_hidden, without_hidden};
+use crate::telemetry::phase_name;
+
+/// Bytes of a body that is judged where it arrives, in some hundred microseconds; larger ones would hold up the core's other
+/// requests, and are judged on a thread of their own.
+const JUDGED_HERE_BYTES_MAX: usize = 32 * 1024;
+
+/// The fifth phase.
+#[derive(Debug)]
+pub(crate) struct Validate {
+    pub(crate) core: Rc<Core>,
+}
+
+/// A request that its method accepts.
+#[derive(Debug)]
+pub(crate) struct Validated<'v> {
+    pub(crate) admitted: Admitted<'v>,
+}
+
+impl<'v> Phase<'v> for Validate {
+    type In = Admitted<'v>;
+    type Out = Validated<'v>;
+    const NAME: &'static str = phase_name::VALIDATE;
+
+    async fn run(&self, mut admitted: Admitted<'v>, exchange: &mut Exchange) -> Flow<Validated<'v>> {
+        let routed = &mut admitted.authorized.guarded.routed;
+        if content_coding::is_coded(routed) {
+            Box::pin(content_coding::undo(&self.core, routed)).await?;
+        }
+        let method: &'v _ = admitted.authorized.guarded.routed.route.method;
+        if let Some(check) = &method.check {
+            check_parameters(check, &admitted.authorized, exchange)?;
+            // In a box: the journeys of other methods need no room for it.
+            Box::pin(self.check_body(check, &mut admitted.authorized, exchange)).await?;
+            exchange.note(Self::NAME, "request", || "it is what the method's validator asks for".into());
+        }
+        Ok(Validated { admitted })
+    }
+}
+
+fn check_parameters(check: &RequestCheck, authorized: &Authorized<'_>, exchange: &Exchange) -> Result<(), Fault> {
+    let values = authorized.guarded.routed.values(&authorized.caller, exchange);
+    let is_blank = |source: &ValueSource| {
+        let mut is_blank = true;
+        values.each(source, &mut |value| is_blank &= value.trim().is_empty());
+        is_blank
+    };
+    let missing = check.parameters.iter().filter(|parameter| is_blank(&parameter.source));
+    let missing: Vec<String> = missing.map(|parameter| parameter.name.to_string()).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let errors = format!("[{}]", in_java_order(missing).join(", "));
+    let message = format!("Missing required request parameters: {errors}");
+    let fault = Fault::new(FaultKind::BadRequestParameters, message.clone());
+    Err(fault.saying(Said { message: Some(message), validation_errors: Some(errors), ..Said::default() }))
+}
+
+impl Validate {
+    async fn check_body(
+        &self,
+        check: &RequestCheck,
+        authorized: &mut Authorized<'_>,
+        exchange: &Exchange,
+    ) -> Result<(), Fault> {
+        let received = &mut authorized.guarded.routed.received;
+        let Some((model, format)) = select_model(check, &received.parts.headers) else { return Ok(()) };
+        let body = self.core.upstreams.hold(&mut received.body, limits::VALIDATED_BODY_BYTES_MAX).await;
+        let body = body.map_err(call_fault)?;
+        exchange.note_body(Self::NAME, &body);
+        let judged = if body.len() <= JUDGED_HERE_BYTES_MAX {
+            judge(model, &format, &body, || exchange.redacted())
+        } else {
+            let (model, redacted) = (model.clone(), exchange.redacted());
+            let judged = tokio::task::spawn_blocking(move || judge(&model, &format, &body, || redacted)).await;
+            // A defect of this program costs its request, as one on this thread does.
+            judged.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
+        };
+        judged.map_err(|unfit| match unfit {
+            (Unfit::Invalid(told), errors) => {
+                if told != errors {
+                    // The API may answer with them.
+                    exchange.hide(&told, Why::Named);
+                }
+                let media_type = media_type(&received.parts.headers).into_owned();
+                let mismatch = Some(Mismatch { media_type, errors });
+                Fault::new(FaultKind::BadRequestBody, "the request is not what its method asks for").saying(Said {
+                    message: None,
+                    validation_errors: Some(told),
+                    mismatch,
+                })
+            }
+            (Unfit::TooCostly, _) => {
+                Fault::new(FaultKind::ApiConfigurationError, "the body takes too many steps to validate")
+            }
+        })
+    }
+}
+
+/// Selects the model by `Content-Type`. Neither a repeated header nor a non-ASCII parameter avoids validation.
+fn select_model<'c>(check: &'c RequestCheck, headers: &HeaderMap) -> Option<(&'c CompiledModel, BodyFormat)> {
+    let mut values = headers.get_all(CONTENT_TYPE).iter().peekable();
+    if values.peek().is_none() {
+        return check.select(None);
+    }
+    values.find_map(|value| check.select(Some(&String::from_utf8_lossy(value.as_bytes()))))
+}
+
+/// Validates a body. An error comes with its redacted text for logs.
+fn judge(
+    model: &CompiledModel,
+    format: &BodyFormat,
+    body: &[u8],
+    redacted: impl FnOnce() -> RedactedNames,
+) -> Result<(), (Unfit, String)> {
+    model.validate(format, body).map_err(|unfit| {
+        let redacted = redacted();
+        let errors = match unfit {
+            Unfit::Invalid(_) => model.redacted_errors(format, body, &|name| is_hidden(name, &redacted)),
+            Unfit::TooCostly => String::new(),
+        };
+        // Errors quote whole objects and texts, which have names of their own in them.
+        let errors = without_hidden(&errors, &redacted, &Secrets::default()).into_owned();
+        (unfit, errors)
+    })
+}

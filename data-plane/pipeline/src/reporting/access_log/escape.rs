@@ -1,0 +1,179 @@
+//! Values in a line of the access log.
+//!
+//! AWS puts them in as they are, so that a client's `User-Agent` can end a text, or a line. Promise: here a line stays one, and what
+//! stands in quotes stays there; JSON, XML, CSV and CLF stay what they are, and their readers find what was sent.
+
+use std::fmt::Write as _;
+use std::io::Write as _;
+
+use sluice_compile::Place;
+
+use crate::util::text::escaped;
+
+/// AWS's word for a value that a request does not have.
+pub(super) const ABSENT: &str = "-";
+
+/// Writes a value at its place.
+pub(super) fn put(value: Option<&str>, place: Place, line: &mut Vec<u8>) {
+    let text = value.unwrap_or(ABSENT);
+    match place {
+        Place::Text => put_escaped(text, line),
+        Place::Json if is_json(text) => line.extend_from_slice(text.as_bytes()),
+        Place::Json => put_quoted(text, line),
+        Place::Quoted if value.is_none() => put_quoted(text, line),
+        Place::Quoted | Place::Escaped => line.extend_from_slice(text.as_bytes()),
+        Place::Xml => put_in_xml(text, line),
+        Place::ClfText => put_in_clf(text, b"", line),
+        // Nothing is no word.
+        Place::ClfWord if text.is_empty() => line.extend_from_slice(ABSENT.as_bytes()),
+        Place::ClfWord => put_in_clf(text, b" ,", line),
+        Place::CsvText => put_in_csv(text, line),
+        Place::CsvColumn if fits_csv(text) => line.extend_from_slice(text.as_bytes()),
+        Place::CsvColumn => {
+            line.push(b'"');
+            put_in_csv(text, line);
+            line.push(b'"');
+        }
+    }
+}
+
+fn put_quoted(text: &str, line: &mut Vec<u8>) {
+    line.push(b'"');
+    put_escaped(text, line);
+    line.push(b'"');
+}
+
+fn put_escaped(text: &str, line: &mut Vec<u8>) {
+    let is_plain = |letter: u8| matches!(letter, b' '..=b'~') && letter != b'"' && letter != b'\\';
+    // No end at the first that is not: so many are looked at at a time.
+    if text.bytes().fold(true, |all, letter| all & is_plain(letter)) {
+        line.extend_from_slice(text.as_bytes());
+    } else {
+        line.extend_from_slice(escaped(text).as_bytes());
+    }
+}
+
+/// Whether a text is a number or a truth as it stands.
+fn is_json(text: &str) -> bool {
+    let is_number = text.bytes().all(|digit| digit.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
+    (is_number && !text.is_empty()) || matches!(text, "true" | "false")
+}
+
+fn put_in_xml(text: &str, line: &mut Vec<u8>) {
+    let mut out = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match letter {
+            '<' => out.push_str("&lt;"),
+            '>' => out.push_str("&gt;"),
+            '&' => out.push_str("&amp;"),
+            '"' => out.push_str("&quot;"),
+            '\'' => out.push_str("&apos;"),
+            ' '..='~' => out.push(letter),
+            // XML has no way to say most of them, and none for these two (XML 1.0, section 2.2).
+            letter if letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}') => out.push(' '),
+            // Writing to a String cannot fail.
+            letter => drop(write!(out, "&#{};", u32::from(letter))),
+        }
+    }
+    line.extend_from_slice(out.as_bytes());
+}
+
+/// As Apache writes a header in its log, and the letters in `apart` as it writes those that it cannot print.
+fn put_in_clf(text: &str, apart: &[u8], line: &mut Vec<u8>) {
+    for letter in text.bytes() {
+        match letter {
+            b'"' | b'\\' => line.extend([b'\\', letter]),
+            b' '..=b'~' if !apart.contains(&letter) => line.push(letter),
+            b'\n' => line.extend_from_slice(b"\\n"),
+            b'\r' => line.extend_from_slice(b"\\r"),
+            b'\t' => line.extend_from_slice(b"\\t"),
+            // Writing to a Vec cannot fail.
+            _ => drop(write!(line, "\\x{letter:02x}")),
+        }
+    }
+}
+
+/// Whether a column has this text without quotes.
+fn fits_csv(text: &str) -> bool {
+    let is_plain = |letter: u8| matches!(letter, b' '..=b'~') && letter != b'"' && letter != b',';
+    text.bytes().fold(true, |all, letter| all & is_plain(letter)) && text.trim_matches(' ').len() == text.len()
+}
+
+/// CSV has no escapes but for quotes. What would end a line for one reader or another is written as in JSON.
+fn put_in_csv(text: &str, line: &mut Vec<u8>) {
+    for letter in text.chars() {
+        match letter {
+            '"' => line.extend_from_slice(b"\"\""),
+            letter if letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}') => {
+                line.extend_from_slice(escaped(letter.encode_utf8(&mut [0; 4])).as_bytes());
+            }
+            letter => line.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(value: Option<&str>, place: Place, expect: &str) {
+        let mut line = Vec::new();
+        put(value, place, &mut line);
+        assert_eq!(String::from_utf8(line).unwrap(), expect, "{value:?} as {place:?}");
+    }
+
+    #[test]
+    fn no_value_leaves_its_place() {
+        let forged = "x\", \"status\": \"200\\\r\n\u{2028}<a>&";
+        check(Some(forged), Place::Text, r#"x\", \"status\": \"200\\\r\n\u2028<a>&"#);
+        check(Some(forged), Place::Json, r#""x\", \"status\": \"200\\\r\n\u2028<a>&""#);
+        check(Some(forged), Place::Xml, "x&quot;, &quot;status&quot;: &quot;200\\  &#8232;&lt;a&gt;&amp;");
+        check(Some(forged), Place::ClfText, r#"x\", \"status\": \"200\\\r\n\xe2\x80\xa8<a>&"#);
+        check(Some(forged), Place::ClfWord, r#"x\"\x2c\x20\"status\":\x20\"200\\\r\n\xe2\x80\xa8<a>&"#);
+        check(Some(forged), Place::CsvText, r#"x"", ""status"": ""200\\r\n\u2028<a>&"#);
+        check(Some(forged), Place::CsvColumn, r#""x"", ""status"": ""200\\r\n\u2028<a>&""#);
+    }
+
+    #[test]
+    fn xml_has_only_letters_that_its_readers_take() {
+        check(Some("a\0\t\u{7f}\u{9b}b"), Place::Xml, "a    b");
+        check(Some("a\u{fffe}b\u{ffff}c\u{fffd}\u{10ffff}"), Place::Xml, "a b c&#65533;&#1114111;");
+    }
+
+    #[test]
+    fn a_column_has_quotes_where_it_needs_them() {
+        for bare in ["", "200", "24/Dec/2026:06:19:02 +0000", r"a\b", "x'y;z"] {
+            check(Some(bare), Place::CsvColumn, bare);
+        }
+        for text in [" a", "a ", "a,b", "é"] {
+            check(Some(text), Place::CsvColumn, &format!("\"{text}\""));
+        }
+        check(Some(""), Place::ClfWord, "-");
+    }
+
+    #[test]
+    fn json_has_numbers_and_truths_without_quotes_and_nothing_else() {
+        for bare in ["0", "200", "1735689599000", "true", "false"] {
+            check(Some(bare), Place::Json, bare);
+        }
+        for text in ["", "007", "1.5", "null", "1,2"] {
+            check(Some(text), Place::Json, &format!("\"{text}\""));
+        }
+    }
+
+    #[test]
+    fn an_absent_value_is_a_hyphen_and_has_the_quotes_that_json_needs() {
+        for (place, expect) in [
+            (Place::Text, "-"),
+            (Place::Escaped, "-"),
+            (Place::Xml, "-"),
+            (Place::ClfWord, "-"),
+            (Place::CsvColumn, "-"),
+            (Place::Json, "\"-\""),
+            (Place::Quoted, "\"-\""),
+        ] {
+            check(None, place, expect);
+        }
+        check(Some("\"Forbidden\""), Place::Quoted, "\"Forbidden\"");
+    }
+}

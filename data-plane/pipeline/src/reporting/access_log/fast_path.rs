@@ -1,0 +1,65 @@
+//! Values of which most lines are made, written without a text of their own.
+//!
+//! Promise: what stands in the line is what the value would be as a text, escaped where it may have to be.
+
+use std::net::IpAddr;
+
+use sluice_compile::{ContextVariable, LogVariable, Place, ValueSource};
+use uuid::fmt::Hyphenated;
+
+use super::escape;
+use super::escape::ABSENT;
+use crate::context::exchange::Exchange;
+use crate::context::values::Facts;
+use crate::util::text::protocol;
+
+/// Writes a value that is one of these, and says whether it was.
+#[inline] // Called ten times a line, each for a few instructions.
+pub(super) fn put(
+    source: &ValueSource,
+    place: Place,
+    (exchange, facts): (&Exchange, &Facts),
+    line: &mut Vec<u8>,
+) -> bool {
+    let ValueSource::Context(variable) = source else { return false };
+    // The others have rules for what is no text.
+    if !matches!(place, Place::Text | Place::ClfText | Place::ClfWord | Place::CsvText | Place::CsvColumn) {
+        return false;
+    }
+    match variable {
+        ContextVariable::RequestId => {
+            let id = exchange.id().uuid().hyphenated();
+            line.extend_from_slice(id.encode_lower(&mut [0; Hyphenated::LENGTH]).as_bytes());
+        }
+        // No letter of a token is a quote, a backslash, a comma or a blank (RFC 9110, section 5.6.2).
+        ContextVariable::HttpMethod => line.extend_from_slice(facts.method.as_str().as_bytes()),
+        ContextVariable::ResourcePath => {
+            let Some(route) = &facts.route else { return false };
+            escape::put(Some(&route.method.resource.path), place, line);
+        }
+        ContextVariable::Protocol => line.extend_from_slice(protocol(facts.version).as_bytes()),
+        ContextVariable::Absent => line.extend_from_slice(ABSENT.as_bytes()),
+        ContextVariable::Caller if exchange.signed().is_none() => line.extend_from_slice(ABSENT.as_bytes()),
+        ContextVariable::RequestTime => line.extend_from_slice(&exchange.arrived_as_apache_writes()),
+        ContextVariable::SourceIp => {
+            let IpAddr::V4(address) = exchange.client() else { return false };
+            for (at, part) in address.octets().into_iter().enumerate() {
+                if at > 0 {
+                    line.push(b'.');
+                }
+                put_number(part, line);
+            }
+        }
+        ContextVariable::Logged(LogVariable::Status) => {
+            let Some(status) = exchange.status() else { return false };
+            line.extend_from_slice(status.as_str().as_bytes());
+        }
+        ContextVariable::Logged(LogVariable::ResponseLength) => put_number(exchange.sent(), line),
+        _ => return false,
+    }
+    true
+}
+
+fn put_number(number: impl itoa::Integer, line: &mut Vec<u8>) {
+    line.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+}

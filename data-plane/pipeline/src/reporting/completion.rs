@@ -1,0 +1,29 @@
+//! Counts and logs a request when it ends.
+//!
+//! This happens exactly once, when the guard is dropped: after the last byte of the response, or when the client
+//! disconnects.
+
+use std::time::Instant;
+
+use crate::context::exchange::Exchange;
+use crate::reporting::{access_log, execution_log};
+
+/// Owns the exchange of a request, and reports it when dropped.
+#[derive(Debug)]
+pub(crate) struct CompletionGuard(pub(crate) Exchange);
+
+impl Drop for CompletionGuard {
+    fn drop(&mut self) {
+        let exchange = &mut self.0;
+        let ended = Instant::now();
+        exchange.count(ended);
+        let ended_ms = || exchange.core().clock.epoch_ms(ended);
+        if let Some((lines, seat)) = exchange.access_lines() {
+            access_log::write(lines, exchange, seat, ended_ms());
+        }
+        if let Some(log) = exchange.execution_log() {
+            execution_log::write(log, exchange, ended_ms());
+        }
+        exchange.finish_span();
+    }
+}

@@ -1,0 +1,51 @@
+//! Builds the record of a rejected or failed request for `sluice logs request`.
+
+use std::borrow::Cow;
+use std::time::SystemTime;
+
+use http::{StatusCode, request};
+use sluice_compile::RedactedNames;
+
+use crate::context::exchange::Exchange;
+use crate::fault::{Fault, FaultKind};
+use crate::request::headers::host;
+use crate::telemetry::failed_requests::Story;
+use crate::telemetry::step_recorder::Trace;
+
+/// The story of a request that is being answered; `None` as fault: its backend has failed, or a function that answers for one.
+pub(crate) fn record(
+    parts: &request::Parts,
+    exchange: &Exchange,
+    (status, fault): (StatusCode, Option<&Fault>),
+) -> Story {
+    let reason = fault
+        .map_or_else(|| "the integration answered so".to_owned(), |fault| reason(parts, &exchange.redacted(), fault));
+    Story {
+        request_id: exchange.id().uuid().to_string(),
+        answered: SystemTime::now(),
+        client: exchange.client(),
+        method: parts.method.to_string(),
+        host: host(&parts.uri, &parts.headers).to_owned(),
+        path: exchange.shown_path(parts.uri.path()),
+        stage: exchange.stage().cloned(),
+        status: fault.is_none_or(|fault| fault.kind != FaultKind::ClientGone).then_some(status.as_u16()),
+        phase: fault.map_or("integrate", |fault| fault.phase),
+        reason,
+        within: exchange.started().elapsed(),
+        authorized_within: exchange.authorized().map(|authorized| authorized.within),
+        integrated_within: exchange.integrated_within(),
+    }
+}
+
+/// Why a request was refused or has failed, without its credentials, and what the operator has named.
+pub(crate) fn reason(parts: &request::Parts, redacted: &RedactedNames, fault: &Fault) -> String {
+    match &fault.detail {
+        Cow::Borrowed(reason) => (*reason).to_owned(),
+        // What was made for this request may repeat what it sent.
+        Cow::Owned(reason) => {
+            let trace = Trace::default();
+            trace.hide_those_of(parts, redacted);
+            trace.logged(reason, redacted).into_owned()
+        }
+    }
+}

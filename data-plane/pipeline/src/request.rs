@@ -1,0 +1,10 @@
+//! A request as it arrives, before any API is known: its connection, client address, head and ID.
+
+pub(crate) mod address;
+pub(crate) mod connection;
+pub(crate) mod header_spelling;
+pub(crate) mod headers;
+pub(crate) mod id;
+pub(crate) mod received;
+pub(crate) mod trusted_proxies;
+pub(crate) mod view;

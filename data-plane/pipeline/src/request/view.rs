@@ -1,0 +1,51 @@
+//! A borrowed view of a request head, with the position of the path below the stage.
+
+use std::borrow::Cow;
+
+use http::{Extensions, HeaderMap, HeaderName, Method, Uri, Version};
+use sluice_integrate::query;
+
+use crate::request::headers::host;
+use crate::util::text::lossy;
+
+/// The request itself.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestView<'a> {
+    pub(crate) method: &'a Method,
+    pub(crate) uri: &'a Uri,
+    pub(crate) headers: &'a HeaderMap,
+    /// Holds the spelling of the header names.
+    pub(crate) extensions: Option<&'a Extensions>,
+    pub(crate) version: Version,
+    /// Where the path below the stage begins.
+    pub(crate) path_start: usize,
+}
+
+impl<'a> RequestView<'a> {
+    /// The path below the stage, as sent; `/` when nothing follows the stage.
+    pub(crate) fn path(&self) -> &'a str {
+        let path = &self.uri.path()[self.path_start..];
+        if path.is_empty() { "/" } else { path }
+    }
+
+    /// Like [`Self::path`], with the extra leading slashes that routing skips.
+    pub(crate) fn sent_path(&self) -> &'a str {
+        let path = self.uri.path();
+        let below_stage = &path[path[..self.path_start].trim_end_matches('/').len()..];
+        if below_stage.is_empty() { "/" } else { below_stage }
+    }
+
+    /// The host the client asked for, with its port; empty where HTTP/1.0 named none.
+    pub(crate) fn host(&self) -> &'a str {
+        host(self.uri, self.headers)
+    }
+
+    pub(crate) fn query(&self, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
+        let sent = query::parameters(self.uri.query().unwrap_or_default());
+        sent.filter(move |one| query::decoded(one.name) == name).map(|one| query::decoded(one.value))
+    }
+
+    pub(crate) fn header(&self, name: &HeaderName) -> impl DoubleEndedIterator<Item = Cow<'a, str>> {
+        self.headers.get_all(name).iter().map(|value| lossy(value.as_bytes()))
+    }
+}

@@ -1,0 +1,135 @@
+//! Lines of logs that a core has written, on their way to who keeps them.
+//!
+//! Promise: a core fills a buffer of its own for each log, hands whole batches over, and waits for nobody. Absent: what lines say.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+use http::StatusCode;
+
+use crate::telemetry::batch_index::Place;
+use crate::telemetry::counters::StageName;
+
+/// Bytes of a batch that is handed over before its time.
+const BATCH_BYTES: usize = 32 * 1024;
+/// Room for the line that fills it.
+const LINE_BYTES: usize = 2 * 1024;
+
+/// What lines are of.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub enum Log {
+    /// Requests that have ended, in the format of their stage.
+    #[default]
+    Access,
+    /// What their phases did.
+    Execution,
+}
+
+/// Whole lines of one log.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// Which.
+    pub log: Log,
+    /// Each with its line break.
+    pub text: Vec<u8>,
+    /// What each is found by.
+    pub heads: Vec<LineHead>,
+    /// The stages that they are of.
+    pub stages: Vec<StageName>,
+}
+
+/// What a line is found by, without having to be read.
+#[derive(Debug, Clone, Copy)]
+pub struct LineHead {
+    /// When its request had ended or, in the execution log, had come so far; milliseconds since the epoch.
+    pub time_ms: u64,
+    /// The id of its request.
+    pub request_id: u128,
+    /// Of the answer; `None`: there was none.
+    pub status: Option<StatusCode>,
+    /// Bytes of the line, with its break.
+    pub bytes: u32,
+    /// The place of its stage in [`Batch::stages`].
+    pub stage: u32,
+}
+
+impl Batch {
+    /// How many lines it has.
+    pub fn lines(&self) -> u64 {
+        self.heads.len() as u64
+    }
+}
+
+/// Where the lines of all cores go.
+pub trait LineSink: Send + Sync {
+    /// Takes a batch, which others are given too, or counts it as lost. It is called on traffic cores, and must not wait.
+    fn take(&self, batch: Arc<Batch>);
+}
+
+/// The lines of one core in one log.
+pub(crate) struct LineBuffer {
+    log: Log,
+    sinks: Vec<Arc<dyn LineSink>>,
+    /// From 1 on.
+    number: Cell<u64>,
+    batch: RefCell<Batch>,
+}
+
+impl LineBuffer {
+    pub(crate) fn new(log: Log, sinks: Vec<Arc<dyn LineSink>>) -> Self {
+        Self { log, sinks, number: Cell::new(1), batch: RefCell::default() }
+    }
+
+    /// Adds the line that `write` writes of a request.
+    pub(crate) fn add(&self, origin: LineOrigin<'_>, time_ms: u64, write: impl FnOnce(&mut Vec<u8>)) {
+        let mut batch = self.batch.borrow_mut();
+        let Batch { text, heads, stages, .. } = &mut *batch;
+        if heads.is_empty() {
+            text.reserve(BATCH_BYTES + LINE_BYTES);
+        }
+        let begins = text.len();
+        write(text);
+        text.push(b'\n');
+        heads.push(LineHead {
+            time_ms,
+            request_id: origin.request_id,
+            status: origin.status,
+            bytes: u32::try_from(text.len() - begins).expect("a line has some values of a request's head"),
+            stage: origin.stage_indexes[self.log as usize].within(self.number.get(), stages, || origin.stage.clone()),
+        });
+        let is_full = text.len() >= BATCH_BYTES;
+        drop(batch);
+        if is_full {
+            self.hand_over();
+        }
+    }
+
+    /// Hands over what there is.
+    pub(crate) fn hand_over(&self) {
+        let batch = self.batch.take();
+        if batch.heads.is_empty() {
+            return;
+        }
+        self.number.set(self.number.get() + 1);
+        let batch = Arc::new(Batch { log: self.log, ..batch });
+        for sink in &self.sinks {
+            sink.take(Arc::clone(&batch));
+        }
+    }
+}
+
+impl Drop for LineBuffer {
+    fn drop(&mut self) {
+        self.hand_over();
+    }
+}
+
+/// The request that a line belongs to.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LineOrigin<'a> {
+    pub(crate) request_id: u128,
+    pub(crate) status: Option<StatusCode>,
+    pub(crate) stage: &'a StageName,
+    /// The index of the stage in the current batch of each [`Log`].
+    pub(crate) stage_indexes: &'a [Place; 2],
+}

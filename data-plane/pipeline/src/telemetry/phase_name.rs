@@ -1,0 +1,13 @@
+//! The names under which logs, spans and `route test` report the phases. They are a released interface.
+
+pub(crate) const ROUTE: &str = "route";
+pub(crate) const GUARD: &str = "guard";
+pub(crate) const AUTHORIZE: &str = "authorize";
+pub(crate) const ADMIT: &str = "admit";
+pub(crate) const VALIDATE: &str = "validate";
+pub(crate) const MAP_REQUEST: &str = "map_request";
+pub(crate) const INTEGRATE: &str = "integrate";
+pub(crate) const MAP_RESPONSE: &str = "map_response";
+
+/// All names, in pipeline order.
+pub(crate) const ALL: [&str; 8] = [ROUTE, GUARD, AUTHORIZE, ADMIT, VALIDATE, MAP_REQUEST, INTEGRATE, MAP_RESPONSE];

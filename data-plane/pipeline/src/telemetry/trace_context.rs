@@ -1,0 +1,157 @@
+//! The trace that a request is part of, as clients name it and integrations are told: W3C's `traceparent`, AWS's `X-Amzn-Trace-Id`.
+//!
+//! "Trace Context", level 1, of W3C; "Tracing header" of AWS X-Ray. Promise: a header that is not valid counts as absent, and what is written is
+//! valid. Absent: `tracestate`, which goes on as it came; who is traced, and what is recorded (`traced`).
+
+use std::num::{NonZeroU64, NonZeroU128};
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+use crate::request::headers::TRACE_ID;
+use crate::request::id::write_hex;
+
+const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
+
+/// What a client says of the trace that its request is part of.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Incoming {
+    pub(crate) trace_id: Option<NonZeroU128>,
+    /// The client's own span; only of a trace that has an id.
+    pub(crate) parent_id: Option<NonZeroU64>,
+    /// Whether the trace is recorded; `None` where nobody has decided.
+    pub(crate) sampled: Option<bool>,
+    /// By which header it is known.
+    pub(crate) named_by: NamedBy,
+}
+
+/// The header that names a trace.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum NamedBy {
+    /// `traceparent`: a `tracestate` beside it belongs to the trace.
+    W3c,
+    /// `X-Amzn-Trace-Id`, or none.
+    #[default]
+    Other,
+}
+
+/// A span, as those are told who are called within it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SpanContext {
+    pub(crate) trace_id: NonZeroU128,
+    pub(crate) span_id: NonZeroU64,
+    pub(crate) sampled: bool,
+}
+
+impl Incoming {
+    /// Reads what a client has sent. W3C's header goes first: load balancers add the other one to requests that have a trace.
+    pub(crate) fn read(headers: &HeaderMap) -> Self {
+        let mut parents = headers.get_all(TRACEPARENT).iter();
+        let parent = match (parents.next(), parents.next()) {
+            (Some(only), None) => Self::of_w3c(only.as_bytes()),
+            _ => None,
+        };
+        let of_aws = || headers.get(TRACE_ID).map(|value| Self::of_aws(value.as_bytes()));
+        parent.or_else(of_aws).unwrap_or_default()
+    }
+
+    /// `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`; later versions may go on behind another hyphen.
+    fn of_w3c(text: &[u8]) -> Option<Self> {
+        let part = |from: usize, to| Some(text.get(from..to)?).filter(|_| from == 0 || text[from - 1] == b'-');
+        let is_whole = match digits(part(0, 2)?)? {
+            0xff => false,
+            0 => text.len() == 55,
+            _ => matches!(text.get(55), None | Some(b'-')),
+        };
+        let (trace_id, parent_id) = (digits(part(3, 35)?)?, digits(part(36, 52)?)?);
+        let flags = digits(part(53, 55)?)?;
+        is_whole.then_some(Self {
+            trace_id: Some(NonZeroU128::new(trace_id)?),
+            parent_id: Some(span_id(parent_id)?),
+            sampled: Some(flags & 1 == 1),
+            named_by: NamedBy::W3c,
+        })
+    }
+
+    /// `Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1`, in any order and with other fields between; each
+    /// may be missing.
+    fn of_aws(text: &[u8]) -> Self {
+        let mut found = Self::default();
+        for field in text.split(|byte| *byte == b';').map(<[u8]>::trim_ascii) {
+            if let Some(root) = field.strip_prefix(b"Root=") {
+                found.trace_id = root_id(root);
+            } else if let Some(parent) = field.strip_prefix(b"Parent=") {
+                found.parent_id = Some(parent).filter(|parent| parent.len() == 16).and_then(digits).and_then(span_id);
+            } else if let Some(sampled) = field.strip_prefix(b"Sampled=") {
+                found.sampled = match sampled {
+                    b"0" => Some(false),
+                    b"1" => Some(true),
+                    // `?` asks whoever is called to decide.
+                    _ => None,
+                };
+            }
+        }
+        Self { parent_id: found.parent_id.filter(|_| found.trace_id.is_some()), ..found }
+    }
+}
+
+/// `1-5759e988-bd862e3fe1be46a994272793`: the version, the time, and 96 bits.
+fn root_id(text: &[u8]) -> Option<NonZeroU128> {
+    let (time, random) = (text.get(2..10)?, text.get(11..)?);
+    let has_form = text.starts_with(b"1-") && text[10] == b'-' && random.len() == 24;
+    NonZeroU128::new(digits(time)? << 96 | digits(random).filter(|_| has_form)?)
+}
+
+fn span_id(number: u128) -> Option<NonZeroU64> {
+    NonZeroU64::new(number.try_into().ok()?)
+}
+
+/// The number that up to 32 digits stand for; both headers have lower case only.
+fn digits(text: &[u8]) -> Option<u128> {
+    text.iter().try_fold(0, |number, digit| {
+        let digit = match digit {
+            b'0'..=b'9' => digit - b'0',
+            b'a'..=b'f' => digit - b'a' + 10,
+            _ => return None,
+        };
+        Some(number << 4 | u128::from(digit))
+    })
+}
+
+impl SpanContext {
+    /// The value of `traceparent`.
+    pub(crate) fn traceparent(&self) -> HeaderValue {
+        let mut text = *b"00-00000000000000000000000000000000-0000000000000000-00";
+        write_hex(&mut text[3..35], &self.trace_id.get().to_be_bytes());
+        write_hex(&mut text[36..52], &self.span_id.get().to_be_bytes());
+        text[54] = self.flag();
+        header(&text)
+    }
+
+    /// The value of `X-Amzn-Trace-Id`.
+    pub(crate) fn trace_id_header(&self) -> HeaderValue {
+        let mut text = *b"Root=1-00000000-000000000000000000000000;Parent=0000000000000000;Sampled=0";
+        text[5..40].copy_from_slice(&root_text(self.trace_id));
+        write_hex(&mut text[48..64], &self.span_id.get().to_be_bytes());
+        text[73] = self.flag();
+        header(&text)
+    }
+
+    fn flag(&self) -> u8 {
+        if self.sampled { b'1' } else { b'0' }
+    }
+}
+
+/// The id of a trace as X-Ray writes it.
+pub(crate) fn root_text(trace_id: NonZeroU128) -> [u8; 35] {
+    let (mut text, id) = (*b"1-00000000-000000000000000000000000", trace_id.get().to_be_bytes());
+    write_hex(&mut text[2..10], &id[..4]);
+    write_hex(&mut text[11..], &id[4..]);
+    text
+}
+
+fn header(text: &[u8]) -> HeaderValue {
+    HeaderValue::from_bytes(text).expect("digits and names are visible ASCII")
+}
+
+#[cfg(test)]
+mod tests;

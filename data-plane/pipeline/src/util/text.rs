@@ -1,0 +1,74 @@
+//! Texts of requests, as they are shown and escaped.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+
+use http::Version;
+use sluice_template::{Value, json};
+
+/// Bytes as a text. Most are one, which is found out many at a time; the library's lossy form looks at one after the other.
+pub(crate) fn lossy(bytes: &[u8]) -> Cow<'_, str> {
+    simdutf8::basic::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+}
+
+/// The name of a header as most clients write it: `x-api-key` as `X-Api-Key`.
+pub(crate) fn title_case(name: &str) -> String {
+    let mut begins = true;
+    let letter = |letter: char| {
+        let cased = if begins { letter.to_ascii_uppercase() } else { letter };
+        begins = letter == '-';
+        cased
+    };
+    name.chars().map(letter).collect()
+}
+
+/// A text as it stands between the quotes of JSON; ASCII only, as AWS writes it.
+pub(crate) fn escaped(text: &str) -> String {
+    let mut out = String::with_capacity(text.len() + 16);
+    for letter in text.chars() {
+        match letter {
+            '"' | '\\' => out.extend(['\\', letter]),
+            ' '..='~' => out.push(letter),
+            '\n' => out.push_str("\\n"),
+            '\r' => out.push_str("\\r"),
+            '\t' => out.push_str("\\t"),
+            _ => {
+                for unit in letter.encode_utf16(&mut [0; 2]) {
+                    // Writing to a String cannot fail.
+                    let _ = write!(out, "\\u{unit:04X}");
+                }
+            }
+        }
+    }
+    out
+}
+
+pub(crate) fn joined<'a>(values: impl Iterator<Item = Cow<'a, str>>) -> Option<Cow<'a, str>> {
+    values.reduce(|all, value| Cow::Owned(format!("{all},{value}")))
+}
+
+pub(crate) fn protocol(version: Version) -> &'static str {
+    match version {
+        Version::HTTP_10 => "HTTP/1.0",
+        Version::HTTP_2 => "HTTP/2.0",
+        _ => "HTTP/1.1",
+    }
+}
+
+/// The first bytes of a text, as many as are whole letters.
+pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
+    let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or_default()]
+}
+
+pub(crate) fn text_of(value: &Value) -> Cow<'_, str> {
+    match value {
+        Value::Text(text) => Cow::Borrowed(text),
+        Value::Null => Cow::Borrowed(""),
+        other => {
+            let mut text = String::new();
+            json::write(other, &mut text);
+            Cow::Owned(text)
+        }
+    }
+}
