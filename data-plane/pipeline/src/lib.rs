@@ -1,5 +1,5 @@
-//! The request pipeline of a data node: `route → guard → authorize → admit → validate → map_request → integrate →
-//! map_response`.
+//! The request pipeline of a data node:
+//! `resolve → route → guard → authorize → admit → validate → map_request → integrate → map_response`.
 //!
 //! The modules form layers. Each imports only from those listed after it:
 //!

@@ -9,6 +9,7 @@ pub(crate) mod map_request;
 pub(crate) mod map_response;
 pub(crate) mod phase;
 pub(crate) mod pipeline;
+pub(crate) mod resolve;
 pub(crate) mod respond;
 pub(crate) mod route;
 pub(crate) mod shared;

@@ -77,7 +77,10 @@ impl Traced {
 
     /// It goes on to a phase, `at` so long after its arrival.
     pub(crate) fn enter(&mut self, phase: &'static str, at: impl FnOnce() -> Duration) {
-        if let Some(record) = &mut self.record {
+        // `resolve` and `route` share one span.
+        if let Some(record) = &mut self.record
+            && record.phases.last().is_none_or(|last| last.name != phase)
+        {
             record.phases.push(self.span.phase(phase, at()));
         }
     }

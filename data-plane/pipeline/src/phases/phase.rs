@@ -38,6 +38,8 @@ pub(crate) trait Phase<'v> {
     type Out;
     /// The phase's verb, for logs.
     const NAME: &'static str;
+    /// The name in faults and spans; one of `phase_name::ALL`.
+    const REPORTED_NAME: &'static str = Self::NAME;
 
     /// Takes the step.
     async fn run(&self, input: Self::In, exchange: &mut Exchange) -> Flow<Self::Out>;
@@ -50,11 +52,11 @@ pub(crate) fn step<'v, P: Phase<'v>>(
     exchange: &mut Exchange,
 ) -> impl Future<Output = Flow<P::Out>> {
     let id = *exchange.id();
-    exchange.enter(P::NAME);
+    exchange.enter(P::REPORTED_NAME);
     // Not an async function: that would hold what it is given twice, and move it once more.
     phase.run(input, exchange).map(move |mut outcome| {
         if let Err(Halt::Fault(fault)) = &mut outcome {
-            fault.phase = P::NAME;
+            fault.phase = P::REPORTED_NAME;
         }
         if enabled!(Level::DEBUG) {
             let stopped = matches!(outcome, Err(Halt::Fault(_)));

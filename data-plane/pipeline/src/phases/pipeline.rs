@@ -14,6 +14,7 @@ use crate::phases::integrate::Integrate;
 use crate::phases::map_request::MapRequest;
 use crate::phases::map_response::MapResponse;
 use crate::phases::phase::{Flow, Reply, step};
+use crate::phases::resolve::Resolve;
 use crate::phases::route::Route;
 use crate::phases::validate::Validate;
 use crate::request::received::Received;
@@ -21,6 +22,7 @@ use crate::request::received::Received;
 /// The phases of one core.
 #[derive(Debug)]
 pub(crate) struct Journey {
+    resolve: Resolve,
     route: Route,
     guard: Guard,
     authorize: Authorize,
@@ -35,7 +37,8 @@ impl Journey {
     pub(crate) fn new(core: &Rc<Core>) -> Self {
         let core = || Rc::clone(core);
         Self {
-            route: Route { core: core() },
+            resolve: Resolve { core: core() },
+            route: Route,
             guard: Guard { core: core() },
             authorize: Authorize { core: core() },
             admit: Admit { core: core() },
@@ -53,7 +56,8 @@ impl Journey {
         view: Option<&View>,
         exchange: &mut Exchange,
     ) -> Flow<Reply> {
-        let routed = step(&self.route, (received, view), exchange).await?;
+        let resolved = step(&self.resolve, (received, view), exchange).await?;
+        let routed = step(&self.route, resolved, exchange).await?;
         let guarded = step(&self.guard, routed, exchange).await?;
         let authorized = step(&self.authorize, guarded, exchange).await?;
         let admitted = step(&self.admit, authorized, exchange).await?;
@@ -66,7 +70,9 @@ impl Journey {
     /// Finds out where a request was going that is refused before it begins: it is counted and logged there.
     #[cold]
     pub(crate) fn place(&self, received: Received<'_>, view: Option<&View>, exchange: &mut Exchange) {
-        // This phase waits for nothing, and whatever it says, the request is refused for something else.
-        drop(step(&self.route, (received, view), exchange).now_or_never());
+        // Neither phase waits, and the request is rejected whatever they return.
+        if let Some(Ok(resolved)) = step(&self.resolve, (received, view), exchange).now_or_never() {
+            drop(step(&self.route, resolved, exchange).now_or_never());
+        }
     }
 }

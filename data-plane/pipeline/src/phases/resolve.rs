@@ -1,0 +1,136 @@
+//! Resolve: finds the stage and the base path from the host and the path.
+//!
+//! This phase does not look at the API's resources, so a phase between it and `route` also sees requests that match no
+//! method.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use http::{HeaderMap, HeaderName};
+use sluice_compile::{CompiledStage, CompiledVariant, Exposure};
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::context::request_span::Traced;
+use crate::context::snapshot::View;
+use crate::context::values::{Facts, Variant};
+use crate::fault::{Fault, FaultKind};
+use crate::phases::phase::{Flow, Phase};
+use crate::request::address;
+use crate::request::address::{PathAddresses, PathForms};
+use crate::request::received::Received;
+use crate::telemetry::phase_name;
+
+/// Names the API in a request to a VPC endpoint. AWS: "Invoke a private API".
+const API_ID: HeaderName = HeaderName::from_static("x-apigw-api-id");
+
+/// The phase that finds the stage.
+#[derive(Debug)]
+pub(crate) struct Resolve {
+    pub(crate) core: Rc<Core>,
+}
+
+/// A request for a stage that is served on the endpoint where the request arrived.
+#[derive(Debug)]
+pub(crate) struct Resolved<'v> {
+    pub(crate) received: Received<'v>,
+    pub(crate) view: &'v View,
+    pub(crate) stage: &'v CompiledStage,
+    /// The main deployment or the canary.
+    pub(crate) variant: &'v CompiledVariant,
+    /// The length of the base path: the offset in the request's path at which the resource path starts.
+    pub(crate) path_start: usize,
+}
+
+impl<'v> Phase<'v> for Resolve {
+    /// The view is `None` until the node has a configuration.
+    type In = (Received<'v>, Option<&'v View>);
+    type Out = Resolved<'v>;
+    const NAME: &'static str = "resolve";
+    const REPORTED_NAME: &'static str = phase_name::ROUTE;
+
+    async fn run(&self, (received, view): Self::In, exchange: &mut Exchange) -> Flow<Resolved<'v>> {
+        let view = view.ok_or_else(|| Fault::new(FaultKind::NoConfiguration, "nothing is served yet"))?;
+        let (stage, path_start) = self.locate(view, &received, exchange)?;
+        let variant = stage.variant(|| self.core.ids.percent());
+        // A canary has its own endpoint settings, and cannot be more exposed than the stage.
+        check_endpoint(&stage.main, &received)?;
+        check_endpoint(variant, &received)?;
+        exchange.reached(view.seat(stage, &self.core));
+        if stage.tracing {
+            exchange.trace_as(Traced::begin(&self.core, &received, exchange));
+        }
+        exchange.set_variant(Variant::of(stage, variant));
+        let sent = &received.parts.headers;
+        let headers = match exchange.logged() {
+            _ if variant.api.has_gateway_responses() => Some(sent.clone()),
+            logged => logged.map(|logged| logged.headers(sent)),
+        };
+        if let Some(headers) = headers {
+            exchange.keep(facts(&received, path_start, headers, (stage, variant)));
+        }
+        Ok(Resolved { received, view, stage, variant, path_start })
+    }
+}
+
+impl Resolve {
+    /// Finds the stage that the request addresses, and the length of its base path.
+    fn locate<'v>(
+        &self,
+        view: &'v View,
+        received: &Received<'_>,
+        exchange: &Exchange,
+    ) -> Result<(&'v Arc<CompiledStage>, usize), Fault> {
+        let unknown = |detail: &'static str| Fault::new(FaultKind::UnknownApi, detail);
+        let forms = match self.core.settings.path_addresses {
+            PathAddresses::On => PathForms::Read,
+            PathAddresses::Loopback if exchange.client().is_loopback() => PathForms::Read,
+            PathAddresses::Loopback | PathAddresses::Off => PathForms::Ignored,
+        };
+        let address = address::locate(received.host(), api_id_header(received), received.parts.uri.path(), forms);
+        let address = address.ok_or_else(|| unknown("neither host nor path names an api"))?;
+        let unit = view.snapshot.stage(&address.api_id, address.stage);
+        let unit = unit.ok_or_else(|| unknown("no such api or stage"))?;
+        let broken = || Fault::new(FaultKind::ApiBroken, "the stage has never compiled on this node");
+        let stage = unit.serving.as_ref().ok_or_else(broken)?;
+        Ok((stage, address.rest.start))
+    }
+}
+
+/// Returns the API ID header of a request to a private listener, if there is exactly one.
+fn api_id_header<'r>(received: &'r Received<'_>) -> Option<&'r str> {
+    received.connection.network.as_ref()?;
+    let mut values = received.parts.headers.get_all(API_ID).iter();
+    values.next().filter(|_| values.next().is_none())?.to_str().ok()
+}
+
+/// Rejects a request that arrived at an endpoint that the deployment is not served on.
+fn check_endpoint(variant: &CompiledVariant, received: &Received<'_>) -> Result<(), Fault> {
+    if variant.api.endpoint == sluice_compile::Endpoint::Disabled {
+        return Err(Fault::new(FaultKind::UnknownApi, "the default endpoint of this api is disabled"));
+    }
+    if variant.api.exposure == Exposure::Private && received.connection.network.is_none() {
+        return Err(Fault::new(FaultKind::UnknownApi, "this api is private, and the listener is not"));
+    }
+    Ok(())
+}
+
+/// Keeps what gateway responses and the access log may name while the request itself travels on.
+fn facts(
+    received: &Received<'_>,
+    path_start: usize,
+    headers: HeaderMap,
+    (stage, variant): (&CompiledStage, &CompiledVariant),
+) -> Facts {
+    Facts {
+        method: received.parts.method.clone(),
+        uri: received.parts.uri.clone(),
+        headers,
+        version: received.parts.version,
+        path_start,
+        api_id: Arc::clone(&stage.api_id),
+        stage: Arc::clone(&stage.name),
+        variant: Variant::of(stage, variant),
+        route: None,
+    }
+}
