@@ -285,7 +285,7 @@ impl Gateway {
 
     fn panicked(&self) -> Fault {
         self.core.tally.panics.add(1);
-        error!("a request met a defect of this program; the panic was written to standard error");
+        error!("request handler panicked; this is a bug, see standard error for details");
         Fault::new(FaultKind::Internal, "panic")
     }
 }

@@ -79,7 +79,7 @@ fn only_what_has_failed_is_told_where_only_errors_are_wanted() {
         assert_eq!(
             lines(&rig, "/dev/keyed").await[2..],
             [
-                "Execution failed: no api key",
+                "Execution failed: the x-api-key header is missing",
                 "Gateway response type: INVALID_API_KEY with status code: 403",
                 "Method completed with status: 403",
             ]

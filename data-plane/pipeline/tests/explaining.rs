@@ -43,7 +43,7 @@ fn a_key_is_told_with_its_plan_and_a_limit_with_what_it_admits() {
         };
         let steps = ask(KEY).await;
         assert_eq!(field(&steps, "authorize", "key", "keyId"), Some("k1"), "{steps:?}");
-        assert_eq!(field(&steps, "admit", "limits", "plan"), Some("0.5 a second, burst 1"), "{steps:?}");
+        assert_eq!(field(&steps, "admit", "limits", "plan"), Some("0.5 per second, burst 1"), "{steps:?}");
         let steps = ask(KEY).await;
         assert_eq!(field(&steps, "admit", "refused", "responseType"), Some("THROTTLED"), "{steps:?}");
         let steps = ask("unknown-key-000000000").await;

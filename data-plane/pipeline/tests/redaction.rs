@@ -274,7 +274,7 @@ fn a_plain_word_that_is_called_a_key_is_not_taken_for_a_secret_elsewhere() {
 fn an_error_that_quotes_a_secret_is_told_without_it() {
     on_a_core(async || {
         let rig = rig(&[]).await;
-        let told = "the function has failed: no {'token': '***'}";
+        let told = "the function failed: no {'token': '***'}";
         send(&rig, post("/function"), "", &[&format!("Execution failed: {told}"), &format!("\"-\" {told}")]).await;
     });
 }

@@ -196,7 +196,12 @@ async fn a_request_is_shown_on_its_way_through_a_method_to_the_backend_and_back(
     assert_eq!(refusal(&tested(&["--key", "alice"])), (json!(201), Value::Null));
     assert_eq!(refusal(&tested(&["--key", "alice"])), (json!(429), json!("admit")));
     let said = cli.text(&client);
-    assert!(said.starts_with("POST /orders/7: refused by authorize: no api key; no backend was called"), "{said}");
+    assert!(
+        said.starts_with(
+            "POST /orders/7: refused by authorize: the x-api-key header is missing; no backend was called"
+        ),
+        "{said}"
+    );
     dev.stop();
 }
 
@@ -230,7 +235,7 @@ async fn a_refused_request_is_told_by_its_id_whichever_data_node_answered_it() {
         let id = answer.headers()["x-amzn-requestid"].to_str().unwrap();
         let story = cli.json(&["logs", "request", id]);
         let told = ["phase", "reason", "apiId", "stageName"].map(|field| story[field].as_str().unwrap_or_default());
-        assert_eq!(told, ["authorize", "unknown api key", &api, "prod"], "{story}");
+        assert_eq!(told, ["authorize", "unknown API key", &api, "prod"], "{story}");
         let whole = story.to_string();
         assert!(!whole.contains("not-to-be-told") && !whole.contains("nobody-has"), "{whole}");
     }

@@ -26,7 +26,7 @@ impl AnswerBody {
     #[cold]
     fn cut_short(&mut self, fault: &Fault) {
         self.completion.0.failed(|| answer_fault(fault.clone()));
-        debug!(request_id = %self.completion.0.id().uuid(), kind = ?fault.kind, error = &*fault.detail, "answer cut short");
+        debug!(request_id = %self.completion.0.id().uuid(), kind = ?fault.kind, error = &*fault.detail, "response body interrupted");
     }
 }
 

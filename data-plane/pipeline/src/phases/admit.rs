@@ -21,8 +21,8 @@ use crate::telemetry::counters::ThrottledBy;
 use crate::telemetry::phase_name;
 
 /// What is said of a request that came too early, not too late.
-const NO_CREDIT: &str = "no request of the usage plan's quota can be given out at the moment: no control node leads, or \
-                         other data nodes hold the last ones";
+const NO_CREDIT: &str = "the usage plan's quota is temporarily unavailable: the control plane has no leader, or \
+                         other data nodes have reserved the remaining requests";
 
 /// The fourth phase.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl<'v> Phase<'v> for Admit {
             limits.give_back(&authorized.guarded.held);
             exchange.throttled(ThrottledBy::Plan);
             let limited = Limited::refused("plan", routed.stage, &**limits, (&demands, id));
-            let fault = Fault::new(FaultKind::Throttled, "a limit of the usage plan is reached");
+            let fault = Fault::new(FaultKind::Throttled, "the usage plan's rate limit was exceeded");
             return Err(fault.telling(limited).into());
         }
         if demands.iter().next().is_some() {
@@ -69,7 +69,7 @@ impl<'v> Phase<'v> for Admit {
             let is_told = routed.stage.rate_limit_headers;
             let limited = is_told.then(|| Limited::by_quota(plan, SystemTime::now(), shortage)).flatten();
             let fault = match shortage {
-                Shortage::UsedUp => Fault::new(FaultKind::QuotaExceeded, "the quota of the usage plan is used up"),
+                Shortage::UsedUp => Fault::new(FaultKind::QuotaExceeded, "the usage plan's quota is exhausted"),
                 Shortage::Passing => Fault::new(FaultKind::Throttled, NO_CREDIT),
             };
             return Err(fault.telling(limited).into());

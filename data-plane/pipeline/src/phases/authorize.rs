@@ -89,7 +89,7 @@ impl<'v> Phase<'v> for Authorize {
         if let Caller::Key { key, plan } = caller {
             exchange.let_in_by(key.id);
             exchange.explain(Self::NAME, "key", || {
-                let because = Because::new(format!("key {} of the usage plan {}", key.id.as_str(), plan.name));
+                let because = Because::new(format!("API key {} in usage plan {}", key.id.as_str(), plan.name));
                 because.with("keyId", key.id.as_str()).with("usagePlanId", &plan.id).with("usagePlan", &plan.name)
             });
         }
@@ -103,24 +103,24 @@ fn holder<'v>(routed: &Routed<'v>, exchange: &Exchange) -> Result<Caller<'v>, &'
         KeySource::Header => only_key(&routed.received.parts.headers)?,
         KeySource::Authorizer => {
             let named = exchange.authorized().and_then(|authorized| authorized.decision.usage_key());
-            named.ok_or("no authorizer has named an api key")?
+            named.ok_or("the API key source is AUTHORIZER, but no authorizer returned a usageIdentifierKey")?
         }
     };
     let view = routed.view;
-    let key = view.snapshot.key(&lookup_hash(&view.lookup_key, value)).ok_or("unknown api key")?;
+    let key = view.snapshot.key(&lookup_hash(&view.lookup_key, value)).ok_or("unknown API key")?;
     if !key.enabled {
-        return Err("the api key is disabled");
+        return Err("the API key is disabled");
     }
-    let plan = view.snapshot.plan_of(key, routed.stage).ok_or("the api key is in no plan of this stage")?;
+    let plan = view.snapshot.plan_of(key, routed.stage).ok_or("the API key is not in a usage plan for this stage")?;
     Ok(Caller::Key { key, plan })
 }
 
 fn only_key(headers: &HeaderMap) -> Result<&str, &'static str> {
     let mut sent = headers.get_all(&API_KEY).iter();
-    let value = sent.next().ok_or("no api key")?;
+    let value = sent.next().ok_or("the x-api-key header is missing")?;
     if sent.next().is_some() {
         // The backend might take another of them for the caller's than the one that was looked at.
-        return Err("more than one api key");
+        return Err("more than one x-api-key header");
     }
-    value.to_str().map_err(|_| "the api key is not text")
+    value.to_str().map_err(|_| "the x-api-key header contains non-ASCII characters")
 }

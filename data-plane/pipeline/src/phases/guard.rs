@@ -46,8 +46,8 @@ impl<'v> Phase<'v> for Guard {
         exchange.explain(Self::NAME, "limits", || met([("account", account), ("stage", routed.route.throttle)], None));
         if let Err(Throttled(id)) = self.core.limits.take(exchange.started(), &held).done().await {
             let (by, policy, detail) = match account.filter(|account| account.id == id) {
-                Some(_) => (ThrottledBy::Account, "account", "the limit of all requests is reached"),
-                None => (ThrottledBy::Method, "stage", "the stage's limit on the method is reached"),
+                Some(_) => (ThrottledBy::Account, "account", "the account-level rate limit was exceeded"),
+                None => (ThrottledBy::Method, "stage", "the stage's rate limit for this method was exceeded"),
             };
             exchange.throttled(by);
             let limited = Limited::refused(policy, routed.stage, &*self.core.limits, (&held, id));
@@ -69,14 +69,14 @@ pub(super) fn met(rates: [(&'static str, Option<Throttle>); 2], plan: Option<&Co
         let limit = throttle?.limit;
         // A rate is kept a little lower than it was set.
         let (each, rate) = match limit.rate_per_s() {
-            rate if rate < 0.1 => ("an hour", rate * 3_600.0),
-            rate => ("a second", rate),
+            rate if rate < 0.1 => ("per hour", rate * 3_600.0),
+            rate => ("per second", rate),
         };
         Some((name, format!("{} {each}, burst {}", (rate * 1_000.0).round() / 1_000.0, limit.burst())))
     });
     let quota = plan.and_then(|plan| plan.quota_at(epoch_ms(SystemTime::now()))).map(|quota| {
         let days = quota.until_day - quota.from_day;
-        ("quota", format!("{} in {}", quota.limit, if days == 1 { "a day".to_owned() } else { format!("{days} days") }))
+        ("quota", format!("{} per {}", quota.limit, if days == 1 { "day".to_owned() } else { format!("{days} days") }))
     });
     let because = rates.chain(quota).fold(Because::default(), |because, (name, limit)| because.line(name, limit));
     if because.text.is_empty() { Because::new("none") } else { because }

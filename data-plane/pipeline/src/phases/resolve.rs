@@ -50,7 +50,9 @@ impl<'v> Phase<'v> for Resolve {
     const REPORTED_NAME: &'static str = phase_name::ROUTE;
 
     async fn run(&self, (received, view): Self::In, exchange: &mut Exchange) -> Flow<Resolved<'v>> {
-        let view = view.ok_or_else(|| Fault::new(FaultKind::NoConfiguration, "nothing is served yet"))?;
+        let view = view.ok_or_else(|| {
+            Fault::new(FaultKind::NoConfiguration, "this data node has not loaded a configuration yet")
+        })?;
         let (stage, path_start) = self.locate(view, &received, exchange)?;
         let variant = stage.variant(|| self.core.ids.percent());
         // A canary has its own endpoint settings, and cannot be more exposed than the stage.
@@ -88,10 +90,15 @@ impl Resolve {
             PathAddresses::Loopback | PathAddresses::Off => PathForms::Ignored,
         };
         let address = address::locate(received.host(), api_id_header(received), received.parts.uri.path(), forms);
-        let address = address.ok_or_else(|| unknown("neither host nor path names an api"))?;
+        let address = address.ok_or_else(|| unknown("neither the host nor the path contains an API ID"))?;
         let unit = view.snapshot.stage(&address.api_id, address.stage);
-        let unit = unit.ok_or_else(|| unknown("no such api or stage"))?;
-        let broken = || Fault::new(FaultKind::ApiBroken, "the stage has never compiled on this node");
+        let unit = unit.ok_or_else(|| unknown("no such API or stage"))?;
+        let broken = || {
+            Fault::new(
+                FaultKind::ApiBroken,
+                "the stage failed to compile on this node, which has no earlier version to serve",
+            )
+        };
         let stage = unit.serving.as_ref().ok_or_else(broken)?;
         Ok((stage, address.rest.start))
     }
@@ -107,10 +114,13 @@ fn api_id_header<'r>(received: &'r Received<'_>) -> Option<&'r str> {
 /// Rejects a request that arrived at an endpoint that the deployment is not served on.
 fn check_endpoint(variant: &CompiledVariant, received: &Received<'_>) -> Result<(), Fault> {
     if variant.api.endpoint == sluice_compile::Endpoint::Disabled {
-        return Err(Fault::new(FaultKind::UnknownApi, "the default endpoint of this api is disabled"));
+        return Err(Fault::new(FaultKind::UnknownApi, "the default endpoint of this API is disabled"));
     }
     if variant.api.exposure == Exposure::Private && received.connection.network.is_none() {
-        return Err(Fault::new(FaultKind::UnknownApi, "this api is private, and the listener is not"));
+        return Err(Fault::new(
+            FaultKind::UnknownApi,
+            "the API is private, but the request arrived on a public listener",
+        ));
     }
     Ok(())
 }

@@ -156,10 +156,10 @@ fn log(fault: &Fault, exchange: &Exchange) {
     let detail = &*fault.detail;
     match fault.origin {
         Origin::Gateway => {
-            warn!(request_id = %id, phase = fault.phase, kind = ?fault.kind, error = detail, "request not answered as configured")
+            warn!(request_id = %id, phase = fault.phase, kind = ?fault.kind, error = detail, "request failed because of a gateway or configuration error")
         }
         Origin::Client | Origin::Integration => {
-            debug!(request_id = %id, phase = fault.phase, kind = ?fault.kind, origin = ?fault.origin, error = detail, "request refused");
+            debug!(request_id = %id, phase = fault.phase, kind = ?fault.kind, origin = ?fault.origin, error = detail, "request rejected");
         }
     }
 }

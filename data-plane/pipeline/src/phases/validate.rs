@@ -55,7 +55,7 @@ impl<'v> Phase<'v> for Validate {
             check_parameters(check, &admitted.authorized, exchange)?;
             // In a box: the journeys of other methods need no room for it.
             Box::pin(self.check_body(check, &mut admitted.authorized, exchange)).await?;
-            exchange.note(Self::NAME, "request", || "it is what the method's validator asks for".into());
+            exchange.note(Self::NAME, "request", || "passed request validation".into());
         }
         Ok(Validated { admitted })
     }
@@ -107,15 +107,13 @@ impl Validate {
                 }
                 let media_type = media_type(&received.parts.headers).into_owned();
                 let mismatch = Some(Mismatch { media_type, errors });
-                Fault::new(FaultKind::BadRequestBody, "the request is not what its method asks for").saying(Said {
-                    message: None,
-                    validation_errors: Some(told),
-                    mismatch,
-                })
+                Fault::new(FaultKind::BadRequestBody, "the request body does not match the method's model")
+                    .saying(Said { message: None, validation_errors: Some(told), mismatch })
             }
-            (Unfit::TooCostly, _) => {
-                Fault::new(FaultKind::ApiConfigurationError, "the body takes too many steps to validate")
-            }
+            (Unfit::TooCostly, _) => Fault::new(
+                FaultKind::ApiConfigurationError,
+                "validating the request body exceeded the limit on evaluation steps",
+            ),
         })
     }
 }

@@ -18,8 +18,10 @@ pub(crate) fn record(
     exchange: &Exchange,
     (status, fault): (StatusCode, Option<&Fault>),
 ) -> Story {
-    let reason = fault
-        .map_or_else(|| "the integration answered so".to_owned(), |fault| reason(parts, &exchange.redacted(), fault));
+    let reason = fault.map_or_else(
+        || "the integration returned this status".to_owned(),
+        |fault| reason(parts, &exchange.redacted(), fault),
+    );
     Story {
         request_id: exchange.id().uuid().to_string(),
         answered: SystemTime::now(),

@@ -45,19 +45,20 @@ impl<'v> Received<'v> {
     ) -> Result<Self, Fault> {
         let malformed = |detail: &'static str| Fault::new(FaultKind::MalformedRequest, detail);
         if header_value_bytes(&parts.headers) > HEADER_VALUE_BYTES_MAX {
-            return Err(Fault::new(FaultKind::HeadersTooLarge, "the header values are larger than 10,240 bytes"));
+            return Err(Fault::new(FaultKind::HeadersTooLarge, "the header values exceed 10,240 bytes in total"));
         }
         if target_bytes(&parts.uri) > TARGET_BYTES_MAX {
-            return Err(Fault::new(FaultKind::TargetTooLong, "path and query are longer than 10,240 bytes"));
+            return Err(Fault::new(FaultKind::TargetTooLong, "the path and query string exceed 10,240 bytes"));
         }
         if parts.method == Method::CONNECT || !parts.uri.path().starts_with('/') {
-            return Err(malformed("the target has no path"));
+            return Err(malformed("the request target has no path"));
         }
         check_host(parts).map_err(malformed)?;
         let meant = overriding_method(&parts.headers).map_err(malformed)?;
-        let body = body.map_err(|_| Fault::new(FaultKind::RequestTooLarge, "the announced body is too large"))?;
+        let body =
+            body.map_err(|_| Fault::new(FaultKind::RequestTooLarge, "Content-Length exceeds the request body limit"))?;
         if body.exact_len().is_none() && !is_chunked_alone(&parts.headers) {
-            return Err(malformed("the transfer coding is not chunked alone"));
+            return Err(malformed("unsupported Transfer-Encoding; only a single chunked coding is accepted"));
         }
         let has_body = body.exact_len() != Some(0);
         let verb = meant.map(|meant| std::mem::replace(&mut parts.method, meant));
@@ -86,21 +87,21 @@ impl<'v> Received<'v> {
 fn check_host(parts: &request::Parts) -> Result<(), &'static str> {
     // RFC 9110, section 4.2.4: who reads it otherwise takes the user for the host.
     if parts.uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-        return Err("the target names a user");
+        return Err("the request target contains user information");
     }
     let mut fields = parts.headers.get_all(header::HOST).iter();
     let Some(first) = fields.next() else {
         let named = parts.version != Version::HTTP_11 || parts.uri.authority().is_some();
-        return if named { Ok(()) } else { Err("no host") };
+        return if named { Ok(()) } else { Err("the Host header is missing") };
     };
     if fields.next().is_some() {
-        return Err("more than one host");
+        return Err("more than one Host header");
     }
     let differs = |authority: &Authority| !first.as_bytes().eq_ignore_ascii_case(authority.as_str().as_bytes());
     if parts.version == Version::HTTP_2 && parts.uri.authority().is_some_and(differs) {
-        return Err("host and authority differ");
+        return Err("the Host header differs from :authority");
     }
-    if is_host(first.as_bytes()) { Ok(()) } else { Err("the host is not valid") }
+    if is_host(first.as_bytes()) { Ok(()) } else { Err("the Host header is invalid") }
 }
 
 fn is_host(bytes: &[u8]) -> bool {
@@ -136,7 +137,7 @@ fn overriding_method(headers: &HeaderMap) -> Result<Option<Method>, &'static str
     let Some(word) = words.next() else { return Ok(None) };
     if words.next().is_some() {
         // The backend might go by another of them than policies do.
-        return Err("more than one X-HTTP-Method-Override");
+        return Err("more than one X-HTTP-Method-Override header");
     }
     let verb = word.to_str().ok().and_then(|word| sluice_compile::Verb::parse(&word.trim().to_ascii_uppercase()));
     Ok(verb.and_then(|verb| Method::from_bytes(verb.as_str().as_bytes()).ok()))

@@ -134,7 +134,7 @@ impl Access<'_> {
         exchange.explain("authorize", "decision", || explain::of_decision(decision, &self.invoking));
         let why = || {
             let ruled = decision.policy().map(|policy| explain::of_policy(policy, &self.invoking.asked()).text);
-            format!("the caller's policy: {}", ruled.unwrap_or_default())
+            format!("the authorizer's policy: {}", ruled.unwrap_or_default())
         };
         let refused = match (of_caller, self.of_api) {
             _ if !is_function => by_api_alone(self.of_api, &self.invoking),
@@ -154,7 +154,7 @@ fn by_api_alone(of_api: Option<(&Policy, Verdict)>, invoking: &Invoking<'_>) -> 
     match of_api {
         None | Some((_, Verdict::Allowed)) => Ok(()),
         Some((policy, verdict)) => {
-            let why = format!("the API's policy: {}", explain::of_policy(policy, &invoking.asked()).text);
+            let why = format!("the resource policy: {}", explain::of_policy(policy, &invoking.asked()).text);
             Err(refused("anonymous", &invoking.asked(), verdict, why))
         }
     }
@@ -180,7 +180,9 @@ fn denied(detail: String, message: String) -> Fault {
 /// Why an authorizer has not decided, as its caller is told.
 fn fault(refusal: Refusal, exchange: &Exchange) -> Fault {
     match refusal {
-        Refusal::Unauthorized => Fault::new(FaultKind::Unauthorized, "the authorizer does not know the caller"),
+        Refusal::Unauthorized => {
+            Fault::new(FaultKind::Unauthorized, "the authorizer rejected the caller as unauthorized")
+        }
         Refusal::Expired => {
             let message = Some("The incoming token has expired".to_owned());
             Fault::new(FaultKind::Unauthorized, "the token has expired").saying(Said { message, ..Said::default() })
@@ -188,7 +190,7 @@ fn fault(refusal: Refusal, exchange: &Exchange) -> Fault {
         Refusal::Undecided(why) => Fault::new(FaultKind::AuthorizerConfigurationError, why.to_string()),
         Refusal::Crowded => {
             exchange.hit(Bound::AuthorizerCalls);
-            Fault::new(FaultKind::AuthorizerFailure, "the authorizer has as many calls as it may at once")
+            Fault::new(FaultKind::AuthorizerFailure, "the authorizer has reached its limit of concurrent invocations")
         }
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn may_invalidate(routed: &Routed<'_>, exchange: &Exchange) -> Result
     if verdicts.contains(&Verdict::Allowed) && !is_denied {
         return Ok(());
     }
-    let why = "no policy lets the caller have a cached answer fetched anew";
+    let why = "the caller is not allowed to invalidate the cache (execute-api:InvalidateCache)";
     Err(match signatory {
         // AWS says so of callers whom nobody knows.
         None => Fault::new(FaultKind::MissingAuthenticationToken, why),

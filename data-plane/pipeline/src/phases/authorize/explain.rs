@@ -42,8 +42,8 @@ pub(super) fn of_authorizer(authorizer: &CompiledAuthorizer, origin: Origin) -> 
         Judge::Issuers(_) => "COGNITO_USER_POOLS",
     };
     let (word, text) = match origin {
-        Origin::Asked => ("asked", "is asked"),
-        Origin::Kept => ("kept", "has decided before, and is not asked again"),
+        Origin::Asked => ("asked", "is invoked"),
+        Origin::Kept => ("kept", "is not invoked: its decision is cached"),
     };
     let because = Because::new(format!("{} ({kind}) {text}", authorizer.name));
     because.with("authorizer", &authorizer.name).with("type", kind).with("decision", word)
@@ -54,7 +54,7 @@ pub(super) fn of_decision(decision: &Decision, invoking: &Invoking<'_>) -> Becau
     let caller = decision.value("principalId").or_else(|| decision.value("claims.sub")).unwrap_or_default();
     let because = match decision.policy() {
         Some(policy) => of_policy(policy, &invoking.asked()),
-        None => Because::new("allowed by a good token").with("verdict", "allowed"),
+        None => Because::new("allowed by a valid token").with("verdict", "allowed"),
     };
     Because { text: format!("the caller is {caller:?}, {}", because.text), ..because }.with("caller", caller)
 }
@@ -66,13 +66,13 @@ pub(super) fn of_signatory(signatory: &Signatory, asked: &Asked<'_>) -> Because 
     let because = match by {
         Some((policy, ruling)) => {
             let because = of_ruling(&ruling, asked);
-            Because { text: format!("{arn} by its policy {policy}: {}", because.text), ..because }
+            Because { text: format!("policy {policy} of {arn} applies: {}", because.text), ..because }
                 .with("policy", policy)
         }
         None if verdict == Verdict::Denied => {
-            Because::new(format!("a policy of {arn} cannot be read, so that it may nothing"))
+            Because::new(format!("a policy of {arn} cannot be parsed, so all its requests are denied"))
         }
-        None => Because::new(format!("no policy of {arn} is about {resource}")),
+        None => Because::new(format!("no policy of {arn} applies to {resource}")),
     };
     because.with("caller", arn)
 }
@@ -80,16 +80,16 @@ pub(super) fn of_signatory(signatory: &Signatory, asked: &Asked<'_>) -> Because 
 /// What is wrong with a token that was refused.
 pub(super) fn of_token(known: &TokenIssuers, token: &str) -> Because {
     let Some(token) = Token::read(token) else {
-        return Because::new("the token is no JSON Web Token that is signed with RS256");
+        return Because::new("the token is not a JSON Web Token signed with RS256");
     };
-    let of_claim = |name, text: &str| Because::new(format!("the token's claim {name} {text}")).with("claim", name);
+    let of_claim = |name, text: &str| Because::new(format!("the token's {name} claim {text}")).with("claim", name);
     if issuer_of(known, &token).is_none() {
         let urls: Vec<&str> = known.issuers.iter().map(|issuer| &*issuer.url).collect();
         return of_claim("iss", &format!("is not {}", urls.join(" or ")));
     }
     match token.time_left(SystemTime::now(), |found| is_audience(known, found)) {
-        Err(Flaw::Claim(name)) => of_claim(name, "is missing, or is not what it has to be"),
-        Ok(_) | Err(Flaw::Expired) => Because::new("no key that its issuer publishes has signed the token"),
+        Err(Flaw::Claim(name)) => of_claim(name, "is missing or invalid"),
+        Ok(_) | Err(Flaw::Expired) => Because::new("the token is not signed by any key that its issuer publishes"),
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) fn of_missing(source: &ValueSource) -> Cow<'static, str> {
     match source {
         ValueSource::MultiHeader(name) => format!("the header {name}, an identity source, is missing or empty").into(),
         ValueSource::MultiQuery(name) => {
-            format!("the parameter {name}, an identity source, is missing or empty").into()
+            format!("the query parameter {name}, an identity source, is missing or empty").into()
         }
         _ => "an identity source is missing or empty".into(),
     }

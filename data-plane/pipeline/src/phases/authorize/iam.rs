@@ -80,7 +80,7 @@ fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Res
         (Verdict::Allowed, _) | (_, Some(Verdict::Allowed)) => return Ok(()),
         (Verdict::Silent, _) => Verdict::Silent,
     };
-    let of_policy = policy.map(|policy| format!("; the API's policy: {}", explain::of_policy(policy, &asked).text));
+    let of_policy = policy.map(|policy| format!("; the resource policy: {}", explain::of_policy(policy, &asked).text));
     let why = explain::of_signatory(signatory, &asked).text + &of_policy.unwrap_or_default();
     Err(refused(&signatory.arn(), &asked, verdict, why))
 }
@@ -90,7 +90,7 @@ pub(crate) fn no_method(headers: &HeaderMap) -> Fault {
     let request = Request { verb: "", path: "", query: "", host: "", headers };
     match Signature::read(&request, now()) {
         Err(incomplete @ Unverified::Incomplete(_)) => unverified(incomplete),
-        _ => Fault::new(FaultKind::MissingAuthenticationToken, "no method has this path and verb"),
+        _ => Fault::new(FaultKind::MissingAuthenticationToken, "no method matches this path and HTTP method"),
     }
 }
 
@@ -101,7 +101,10 @@ fn now() -> i64 {
 fn unverified(why: Unverified) -> Fault {
     let kind = match why {
         Unverified::Unsigned => {
-            return Fault::new(FaultKind::MissingAuthenticationToken, "nobody has signed the request");
+            return Fault::new(
+                FaultKind::MissingAuthenticationToken,
+                "the method requires AWS_IAM authorization, but the request is not signed",
+            );
         }
         Unverified::Incomplete(_) => FaultKind::IncompleteSignature,
         Unverified::Invalid(_) => FaultKind::InvalidSignature,

@@ -39,13 +39,13 @@ pub(super) fn identify(authorizer: &CompiledAuthorizer, values: &RequestValues<'
         }
         if is_token && count > 1 {
             // The backend might take another of them for the caller's than the one that was looked at.
-            return Err(unauthorized("more than one token".into()));
+            return Err(unauthorized("the request has more than one token".into()));
         }
     }
     if let Judge::Function(Shown::Token(Some(expression)), _) = &authorizer.judge
         && !expression.is_match(&identity.token())
     {
-        return Err(unauthorized("the token does not match the authorizer's expression".into()));
+        return Err(unauthorized("the token does not match the authorizer's identityValidationExpression".into()));
     }
     Ok(identity)
 }

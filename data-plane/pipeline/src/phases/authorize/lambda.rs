@@ -110,9 +110,9 @@ impl Asking {
         let Self { core, authorizer, client, request, headers, api_id } = &self;
         let undecided = |why: String| Refusal::Undecided(why.into());
         let Judge::Function(_, invocation) = &authorizer.judge else {
-            return Err(undecided("the authorizer is no function".to_owned()));
+            return Err(undecided("the authorizer is not a Lambda authorizer".to_owned()));
         };
-        let failed = |fault: sluice_integrate::Fault| undecided(format!("the authorizer cannot be asked: {fault}"));
+        let failed = |fault: sluice_integrate::Fault| undecided(format!("the authorizer cannot be invoked: {fault}"));
         let call = Call {
             method: &Method::POST,
             headers,
@@ -131,7 +131,7 @@ impl Asking {
         match function::error_of(&answer) {
             Ok(None) => {}
             Ok(Some(message)) if message == UNAUTHORIZED => return Err(Refusal::Unauthorized),
-            Ok(Some(message)) => return Err(undecided(format!("the authorizer has failed: {message}"))),
+            Ok(Some(message)) => return Err(undecided(format!("the authorizer failed: {message}"))),
             Err(fault) => return Err(undecided(fault.detail.into_owned())),
         }
         let decision = Decision::read(function::held(&answer)).map_err(|why| undecided(why.to_string()))?;

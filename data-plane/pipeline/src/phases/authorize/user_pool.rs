@@ -41,11 +41,11 @@ pub(super) async fn verify(
 pub(super) fn suits(decision: &Decision, scopes: &[Box<str>], exchange: &Exchange) -> Result<(), Fault> {
     let wanted = if scopes.is_empty() { "id" } else { "access" };
     if decision.value("claims.token_use").is_some_and(|found| found != wanted) {
-        let text = format!("the token's claim token_use is not {wanted}, which the method wants");
+        let text = format!("the token's token_use claim is not {wanted}, which the method requires");
         return Err(refused(Because::new(text).with("claim", "token_use"), exchange));
     }
     if !scopes.is_empty() && !decision.has_scope(scopes) {
-        let text = format!("the token's claim scope has none of {}", scopes.join(", "));
+        let text = format!("the token's scope claim contains none of the method's scopes: {}", scopes.join(", "));
         return Err(refused(Because::new(text).with("claim", "scope"), exchange));
     }
     Ok(())
@@ -75,16 +75,17 @@ async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>) -> Fetched {
         issuer: String,
         jwks_uri: String,
     }
-    let unknown = |why: String| Rc::<str>::from(format!("the keys of {} are not known: {why}", issuer.url));
+    let unknown =
+        |why: String| Rc::<str>::from(format!("the signing keys of issuer {} cannot be fetched: {why}", issuer.url));
     let found = get(&core, &issuer.discovery).await.map_err(unknown)?;
     let found: Discovery = serde_json::from_slice(&found).map_err(|error| unknown(error.to_string()))?;
     // OpenID Connect Discovery 1.0, section 4.3.
     if !issuer.is_named(&found.issuer) {
-        return Err(unknown(format!("it says to be {}", found.issuer)));
+        return Err(unknown(format!("its discovery document names a different issuer, {}", found.issuer)));
     }
     let keys = HttpProxy::get(&found.jwks_uri, issuer.discovery.timeout).map_err(unknown)?;
     let keys = get(&core, &keys).await.map_err(unknown)?;
-    Keys::read(&keys).map(Rc::new).ok_or_else(|| unknown("it answers no key set".to_owned()))
+    Keys::read(&keys).map(Rc::new).ok_or_else(|| unknown("the response is not a JSON Web Key Set".to_owned()))
 }
 
 async fn get(core: &Core, resource: &HttpProxy) -> Result<bytes::Bytes, String> {
@@ -104,9 +105,9 @@ async fn get(core: &Core, resource: &HttpProxy) -> Result<bytes::Bytes, String> 
     };
     let answer = core.upstreams.call(resource, call).await.map_err(|failed| failed.to_string())?;
     if !answer.status.is_success() {
-        return Err(format!("it answers {}", answer.status.as_u16()));
+        return Err(format!("it responded with status {}", answer.status.as_u16()));
     }
     let left = resource.timeout.saturating_sub(began.elapsed());
     let body = core.upstreams.whole(answer.body, limits::ISSUER_BYTES_MAX, left).await;
-    body.map_err(|failed| failed.to_string())?.ok_or_else(|| "its answer is too large".to_owned())
+    body.map_err(|failed| failed.to_string())?.ok_or_else(|| "the response is too large".to_owned())
 }

@@ -83,7 +83,7 @@ pub(crate) async fn look_up(
     let epoch = mapped.routed.stage.cache_epoch;
     let Some(key) = key(mapped, reverse_proxy, exchange) else {
         exchange.looked_up(CacheResult::Miss);
-        let why = "miss: its backend may read something else from it than the key has";
+        let why = "miss: not cacheable, because the backend may read values that the cache key does not cover";
         exchange.explain(LOOKING, "cache", || Because::new(why.to_owned()).with("result", CacheResult::Miss.as_str()));
         return Ok((None, cached));
     };
@@ -116,7 +116,7 @@ pub(crate) async fn look_up(
 /// Asks the cache, for no longer than the integration may take.
 async fn ask(answers: &dyn Answers, question: Question, mapped: &Mapped<'_>) -> Result<Asked, Fault> {
     timeout(mapped.target.timeout(), answers.ask(question, Instant::now())).await.map_err(|_| {
-        let detail = "another request waits for the same answer, and has none within the integration's time";
+        let detail = "timed out waiting for a concurrent request to fetch the same cache entry";
         Fault::new(FaultKind::IntegrationTimeout, detail)
     })
 }
@@ -132,12 +132,16 @@ fn why(asked: &Asked, freshness: Freshness) -> String {
     match asked {
         Asked::Hit(entry) => {
             let (age, ttl) = (entry.age(Instant::now()).as_secs(), entry.ttl.as_secs());
-            format!("hit: it was fetched {age} s ago, and is kept for {ttl} s")
+            format!("hit: fetched {age} s ago, TTL {ttl} s")
         }
-        Asked::Fetch(_) if freshness == Freshness::New => "miss: one that is kept will not do".to_owned(),
-        Asked::Fetch(_) => "miss: there is none for these parameters".to_owned(),
-        Asked::Pass(Unkept::One) => "miss: the one that others waited for was not kept".to_owned(),
-        Asked::Pass(Unkept::All) => "miss: those of these parameters are too large or too slow to be kept".to_owned(),
+        Asked::Fetch(_) if freshness == Freshness::New => {
+            "miss: the client requested a fresh response, or the cached one is stale or a different variant".to_owned()
+        }
+        Asked::Fetch(_) => "miss: no entry for this cache key".to_owned(),
+        Asked::Pass(Unkept::One) => {
+            "miss: the response to a concurrent request with this cache key was not cacheable".to_owned()
+        }
+        Asked::Pass(Unkept::All) => "miss: responses for this cache key are too large or too slow to cache".to_owned(),
     }
 }
 
@@ -176,7 +180,7 @@ impl Cached {
         if fault.kind != sluice_integrate::FaultKind::Timeout
             && let Some(fetching) = self.fetching.take()
         {
-            fetching.pass((Unkept::One, "its integration has failed"), (exchange, LOOKING));
+            fetching.pass((Unkept::One, "the integration failed"), (exchange, LOOKING));
         }
     }
 
@@ -215,11 +219,11 @@ impl Cached {
                 Ok(Answer { status, headers, body: Body::of(bytes) })
             }
             Ok(Err(body)) => {
-                fetching.pass((Unkept::All, "it is too large, or too slow"), (exchange, LOOKING));
+                fetching.pass((Unkept::All, "the response is too large or too slow"), (exchange, LOOKING));
                 Ok(Answer { status, headers, body })
             }
             Err(fault) => {
-                fetching.pass((Unkept::One, "it has broken off"), (exchange, LOOKING));
+                fetching.pass((Unkept::One, "the response was interrupted"), (exchange, LOOKING));
                 Err(answer_fault(fault))
             }
         }
@@ -229,10 +233,10 @@ impl Cached {
     pub(crate) fn end(self, reply: &mut Flow<Reply>, exchange: &Exchange) {
         if let Some(fetching) = self.fetching {
             let unfit = match reply {
-                Ok(reply) if !is_for_everyone(reply.status()) => Some("of its status"),
-                Ok(reply) if reply.headers().contains_key(header::SET_COOKIE) => Some("it sets a cookie"),
+                Ok(reply) if !is_for_everyone(reply.status()) => Some("the status code is not cacheable"),
+                Ok(reply) if reply.headers().contains_key(header::SET_COOKIE) => Some("the response sets a cookie"),
                 Ok(_) => None,
-                Err(_) => Some("it cannot be mapped"),
+                Err(_) => Some("the response mapping failed"),
             };
             match unfit {
                 Some(why) => fetching.pass((Unkept::One, why), (exchange, KEEPING)),
@@ -250,12 +254,12 @@ impl Cached {
 impl Fetching {
     fn keep(self, exchange: &Exchange) {
         let Some(entry) = self.entry else { return };
-        exchange.explain(KEEPING, "cache", || Because::new(format!("kept for {} s", self.ttl.as_secs())));
+        exchange.explain(KEEPING, "cache", || Because::new(format!("cached for {} s", self.ttl.as_secs())));
         self.lease.keep(entry);
     }
 
     fn pass(self, (unkept, why): (Unkept, &str), (exchange, phase): (&Exchange, &'static str)) {
-        exchange.explain(phase, "cache", || Because::new(format!("not kept: {why}")));
+        exchange.explain(phase, "cache", || Because::new(format!("not cached: {why}")));
         self.lease.pass(unkept, Instant::now());
     }
 }

@@ -37,7 +37,8 @@ pub(crate) async fn undo(core: &Core, routed: &mut Routed<'_>) -> Result<(), Fau
     if name.is_empty() || name.eq_ignore_ascii_case("identity") {
         return Ok(());
     }
-    let unknown = || Fault::new(FaultKind::UnsupportedMediaType, "the request's content coding is not gzip or deflate");
+    let unknown =
+        || Fault::new(FaultKind::UnsupportedMediaType, "the request's Content-Encoding is not gzip or deflate");
     let coding = Coding::parse(name).filter(|_| values.next().is_none()).ok_or_else(unknown)?;
     let mut coded = std::mem::replace(&mut routed.received.body, RequestBody::empty());
     if length.is_some_and(|length| length <= HELD_BYTES_MAX) {

@@ -123,7 +123,7 @@ async fn answered(
     let mut answer = upstreams.call(backend, call).await?;
     let left = backend.timeout.saturating_sub(began.elapsed());
     let body = upstreams.whole(answer.body, HELD_BODY_BYTES_MAX, left).await?;
-    let too_large = || sluice_integrate::Fault::new(Failed::BadResponse, "the function's answer is too large");
+    let too_large = || sluice_integrate::Fault::new(Failed::BadResponse, "the function's response is too large");
     // Whatever the endpoint says: the emulators differ.
     answer.headers.insert(header::CONTENT_TYPE, JSON);
     Ok(Answer { body: Body::of(body.ok_or_else(too_large)?), ..answer })

@@ -127,11 +127,14 @@ impl TemplateState {
 /// AWS answers all of these as an internal server error.
 fn fault(stopped: &Stopped) -> Fault {
     let detail = match stopped {
-        Stopped::Steps => "a template takes too many steps".into(),
-        Stopped::Bytes => "a template makes too much text".into(),
-        Stopped::Depth => "a template is nested too deep".into(),
+        Stopped::Steps => "the mapping template exceeded the limit on evaluation steps".into(),
+        Stopped::Bytes => "the mapping template exceeded the limit on output size".into(),
+        Stopped::Depth => "the mapping template exceeded the limit on nesting depth".into(),
         Stopped::Failed(mistake) => {
-            format!("a template failed in line {}, column {}: {}", mistake.line, mistake.column, mistake.message)
+            format!(
+                "the mapping template failed at line {}, column {}: {}",
+                mistake.line, mistake.column, mistake.message
+            )
         }
     };
     // It depends on what was sent: a client must not fill the log of warnings.
@@ -140,6 +143,9 @@ fn fault(stopped: &Stopped) -> Fault {
 
 /// A body that cannot be held.
 pub(crate) fn too_large() -> Fault {
-    let detail = format!("the backend's body has more than {} bytes, and a mapping reads it", HELD_BODY_BYTES_MAX);
+    let detail = format!(
+        "the integration response body exceeds {} bytes, the limit for a body that a mapping reads",
+        HELD_BODY_BYTES_MAX
+    );
     Fault { origin: Origin::Integration, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
 }

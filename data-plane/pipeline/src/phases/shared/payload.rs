@@ -49,7 +49,7 @@ pub(crate) fn of_request(routed: &Routed<'_>) -> Option<Conversion> {
 /// Refuses a binary request that a template would read: AWS is "unable to transform" it, also where there is no body.
 pub(crate) fn check_transformable(routed: &Routed<'_>) -> Result<(), Fault> {
     if routed.route.method.content_handling != Some(ContentHandling::ToText) && is_binary(routed) {
-        let detail = "a template reads the request, which is binary: contentHandling is not CONVERT_TO_TEXT";
+        let detail = "a mapping template cannot read a binary request; set contentHandling to CONVERT_TO_TEXT";
         return Err(Fault::new(FaultKind::ApiConfigurationError, detail));
     }
     Ok(())
@@ -134,7 +134,7 @@ pub(crate) fn converted(bytes: &[u8], conversion: Conversion) -> Result<Bytes, F
     // Encoders of mail break lines.
     let text: Vec<u8> = bytes.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n')).collect();
     LENIENT.decode(text).map(Bytes::from).map_err(|_| {
-        let detail = "a text that is to become binary is not Base64";
+        let detail = "cannot convert the body to binary: it is not valid Base64";
         // It depends on what was sent: a client must not fill the log of warnings.
         Fault { origin: Origin::Client, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
     })

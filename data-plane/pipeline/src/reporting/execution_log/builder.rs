@@ -133,7 +133,7 @@ impl<'e> Told<'e> {
             at,
             &match status {
                 Some(status) => format!("Method completed with status: {status}"),
-                None => "The client has hung up".to_owned(),
+                None => "Client closed the connection".to_owned(),
             },
         );
     }

@@ -10,13 +10,13 @@ use crate::phases::shared::function::FUNCTION_ERROR;
 /// Why an answer is not kept, as far as its head shows it.
 pub(super) fn of_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (Unkept, &'static str)> {
     if !is_for_everyone(status) {
-        Err((Unkept::One, "of its status"))
+        Err((Unkept::One, "the status code is not cacheable"))
     } else if headers.contains_key(&FUNCTION_ERROR) {
-        Err((Unkept::One, "the function has failed"))
+        Err((Unkept::One, "the function failed"))
     } else if varied(headers).any(|name| name == "*") {
-        Err((Unkept::One, "its backend chose it by more than the request says"))
+        Err((Unkept::One, "the response has Vary: *"))
     } else if media_type(headers) == "text/event-stream" {
-        Err((Unkept::All, "it is a stream of events"))
+        Err((Unkept::All, "the response is an event stream"))
     } else {
         Ok(())
     }

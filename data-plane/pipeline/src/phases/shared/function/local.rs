@@ -56,7 +56,7 @@ pub(super) async fn invoke(
     };
     let running = functions.invoke(function, event);
     let left = backend.timeout.saturating_sub(call.began.elapsed());
-    let late = |_| Fault::new(FaultKind::Timeout, "the function has not answered within the integration's time");
+    let late = |_| Fault::new(FaultKind::Timeout, "the function did not respond within the integration timeout");
     Ok(match timeout(left, running).await.map_err(late)? {
         Outcome::Returned(payload) => answer(StatusCode::OK, core.upstreams.keep(payload)?),
         Outcome::Failed(error) => failed(error),

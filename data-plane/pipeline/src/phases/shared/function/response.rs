@@ -54,16 +54,16 @@ pub(crate) fn reply(
 ) -> Result<Reply, Fault> {
     if answer.status != StatusCode::OK || answer.headers.contains_key(&FUNCTION_ERROR) {
         let said = error_of(answer)?.unwrap_or_else(|| format!("status {}", answer.status.as_u16()));
-        return Err(failed(format!("the function has failed: {said}")));
+        return Err(failed(format!("the function failed: {said}")));
     }
     let output: Output = serde_json::from_slice(held(answer))
-        .map_err(|error| malformed(&format!("expected an object of AWS's fields: {error}")))?;
+        .map_err(|error| malformed(&format!("expected a Lambda proxy response object: {error}")))?;
     let mut headers = headers(&output)?;
     headers.entry(header::CONTENT_TYPE).or_insert(JSON);
     if let Some(trace_id) = invoked.headers.get(&TRACE_ID) {
         headers.insert(TRACE_ID, trace_id.clone());
     }
-    let text = text_of(&output.body).ok_or_else(|| malformed("the body is no text"))?;
+    let text = text_of(&output.body).ok_or_else(|| malformed("body is not a string"))?;
     let is_base64 = output.is_base64().ok_or_else(|| malformed("isBase64Encoded is neither true nor false"))?;
     let is_decoded = is_base64 && form.asks_for_binary();
     let body = match text {
@@ -72,7 +72,8 @@ pub(crate) fn reply(
         None => Bytes::new(),
     };
     let mut reply = Response::new(Body::of(upstreams.keep(body).map_err(answer_fault)?));
-    *reply.status_mut() = status(&output.status_code).ok_or_else(|| malformed("the statusCode is none"))?;
+    *reply.status_mut() =
+        status(&output.status_code).ok_or_else(|| malformed("statusCode is not an integer from 200 to 599"))?;
     *reply.headers_mut() = headers;
     Ok(reply)
 }
@@ -117,7 +118,7 @@ fn failed(detail: String) -> Fault {
 }
 
 fn malformed(why: &str) -> Fault {
-    failed(format!("the function's answer is malformed: {why}"))
+    failed(format!("the function's response is malformed: {why}"))
 }
 
 /// A number, or a text that is one; without it 200.
@@ -140,7 +141,7 @@ fn headers(output: &Output) -> Result<HeaderMap, Fault> {
     });
     let mut headers = HeaderMap::new();
     for (name, value) in several.chain(output.headers.iter().flatten()) {
-        let wrong = || malformed(&format!("the header {name:?} cannot be sent"));
+        let wrong = || malformed(&format!("the header {name:?} has an invalid name or value"));
         let Some(text) = text_of(value).ok_or_else(wrong)? else { continue };
         let value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| wrong())?;
         let Some(name) = answered_as(&HeaderName::from_bytes(name.as_bytes()).map_err(|_| wrong())?) else { continue };

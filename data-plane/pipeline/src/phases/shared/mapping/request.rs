@@ -33,7 +33,10 @@ pub(crate) async fn map_request<'v>(
 ) -> Result<Prepared<'v>, Fault> {
     let chosen = mapping.template(&media_type(&routed.received.parts.headers));
     if matches!(chosen, Err(Passthrough::Refuse)) {
-        return Err(Fault::new(FaultKind::UnsupportedMediaType, "no template for the request's media type"));
+        return Err(Fault::new(
+            FaultKind::UnsupportedMediaType,
+            "no mapping template matches the request's Content-Type, and passthroughBehavior rejects the request",
+        ));
     }
     let conversion = payload::of_request(routed);
     let mut state = TemplateState::new(trace_id(core, &routed.received.parts.headers, exchange, "integrate"));
@@ -110,7 +113,12 @@ async fn transformed(
 fn mock_status(text: Option<&[u8]>) -> Result<StatusCode, Fault> {
     let status = text.and_then(|text| status_code(std::str::from_utf8(text).ok()?));
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
-    status.ok_or_else(|| Fault::new(FaultKind::ApiConfigurationError, "the template names no status"))
+    status.ok_or_else(|| {
+        Fault::new(
+            FaultKind::ApiConfigurationError,
+            "the request template of the mock integration produced no valid statusCode",
+        )
+    })
 }
 
 /// The call of a backend that sees nothing of the client's request but `headers` and what is mapped.

@@ -100,7 +100,9 @@ fn select<'v>(mapped: &Mapped<'_>, prepared: &Prepared<'v>, answer: &Answer) -> 
     } else {
         mapping.response_to_function(function::error_of(answer)?.as_deref())
     };
-    response.ok_or_else(|| Fault::new(FaultKind::ApiConfigurationError, "no integration response fits the answer"))
+    response.ok_or_else(|| {
+        Fault::new(FaultKind::ApiConfigurationError, "no integration response matches the result of the integration")
+    })
 }
 
 /// Headers that need no mapping.
