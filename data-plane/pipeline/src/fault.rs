@@ -1,7 +1,7 @@
-//! Why a request cannot go on, for its caller.
+//! The reasons why a request is rejected or fails.
 //!
-//! Promise: one table holds what AWS answers for each kind (type of gateway response, status, message, error type), and
-//! it is the only place that knows them. Absent: bytes. `respond` makes them, with what the API customises.
+//! One table holds AWS's gateway response type, status, message and error type for each kind. `respond` builds the
+//! response from it and applies the API's customizations.
 
 pub(crate) mod integration;
 
@@ -9,47 +9,47 @@ use std::borrow::Cow;
 
 use http::StatusCode;
 
-use crate::limits::headers::Limited;
+use crate::limits::headers::RateLimitStatus;
 
-/// A request that cannot go on.
+/// The reason why a request is rejected or fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
     /// What went wrong, as AWS names it.
     pub(crate) kind: FaultKind,
-    /// Whose fault it is.
+    /// The party that caused it.
     pub(crate) origin: Origin,
     /// Whether the same request may succeed.
     pub(crate) retry: Retry,
-    /// The phase in which it arose; [`OUTSIDE`] of what is none's.
+    /// The phase in which it arose, or [`OUTSIDE`].
     pub(crate) phase: &'static str,
     /// For logs; never sent to the caller.
     pub(crate) detail: Cow<'static, str>,
-    /// The limit that refused the request, where its caller is to know it.
-    pub(crate) limited: Option<Limited>,
-    /// What its caller is told beside the kind's own words.
-    pub(crate) said: Option<Box<Said>>,
+    /// The rate limit headers of the response, if the stage sends them.
+    pub(crate) limited: Option<RateLimitStatus>,
+    /// Details for the client, in addition to the kind's default message.
+    pub(crate) said: Option<Box<ErrorDetails>>,
 }
 
-/// The place of what is looked at before the first phase, and of defects.
+/// The phase name of faults before the first phase, and of panics.
 const OUTSIDE: &str = "gateway";
 
-/// What the caller of one request is told.
+/// The request-specific details of a fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Said {
-    /// The message in the place of the kind's own.
+pub(crate) struct ErrorDetails {
+    /// Replaces the kind's default message.
     pub(crate) message: Option<String>,
     /// `$context.error.validationErrorString`.
     pub(crate) validation_errors: Option<String>,
-    /// The same of a body, for logs.
+    /// The redacted validation errors of a body, for logs.
     pub(crate) mismatch: Option<Mismatch>,
 }
 
-/// How a body is not what its model says.
+/// The differences between a body and its model.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Mismatch {
-    /// By which its model was found.
+    /// The media type that selected the model.
     pub(crate) media_type: String,
-    /// What is wrong, without the values that are not to be shown.
+    /// The validation errors, with secrets redacted.
     pub(crate) errors: String,
 }
 
@@ -72,27 +72,27 @@ impl Fault {
         Self { kind, origin, retry, phase: OUTSIDE, detail: detail.into(), limited: None, said: None }
     }
 
-    /// The same, of which the caller is told when to come again.
-    pub(crate) fn telling(self, limited: Option<Limited>) -> Self {
+    /// Adds rate limit headers.
+    pub(crate) fn with_rate_limit(self, limited: Option<RateLimitStatus>) -> Self {
         Self { limited, ..self }
     }
 
-    /// The same, of which the caller is told more than the kind says.
-    pub(crate) fn saying(self, said: Said) -> Self {
+    /// Adds request-specific details.
+    pub(crate) fn with_details(self, said: ErrorDetails) -> Self {
         Self { said: Some(Box::new(said)), ..self }
     }
 
-    /// What the caller is told; `None` where AWS says null.
+    /// The message for the client; `None` where AWS sends null.
     pub(crate) fn message(&self) -> Option<&str> {
         let own = self.said.as_ref().and_then(|said| said.message.as_deref());
-        own.or(self.kind.answered().message)
+        own.or(self.kind.default_response().message)
     }
 }
 
-/// Whose fault a fault is.
+/// The party that caused a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// The caller asked for what cannot be had.
+    /// The client.
     Client,
     /// This program, or its configuration.
     Gateway,
@@ -103,9 +103,9 @@ pub(crate) enum Origin {
 /// Whether the same request may succeed when it is sent again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Retry {
-    /// It will not.
+    /// A retry will fail too.
     Never,
-    /// It may, after a while.
+    /// A later retry may succeed.
     Later,
 }
 
@@ -118,65 +118,65 @@ pub(crate) enum FaultKind {
     NoConfiguration,
     /// The stage has never compiled on this node.
     ApiBroken,
-    /// No method has this path and verb.
+    /// No method matches the request, or the request lacks a required signature.
     MissingAuthenticationToken,
-    /// What the caller shows for a signature is none, or lacks something.
+    /// The signature is malformed or incomplete.
     IncompleteSignature,
-    /// The signature is not that of the request, or not of now.
+    /// The signature does not match the request, or its time is out of range.
     InvalidSignature,
-    /// Nobody has the access key that the request is signed with.
+    /// The access key is unknown.
     UnrecognizedClient,
-    /// The temporary access key that the request is signed with is not valid any more.
+    /// The temporary access key has expired.
     ExpiredToken,
     /// The API key is missing, wrong, disabled or in no plan of this stage.
     InvalidApiKey,
-    /// The authorizer does not know the caller.
+    /// The authorizer rejected the caller.
     Unauthorized,
     /// The caller may not call this method.
     AccessDenied,
-    /// The authorizer has as many calls as it may.
+    /// The authorizer has reached its concurrency limit.
     AuthorizerFailure,
-    /// The authorizer cannot be asked, has failed, or its answer is no decision.
+    /// The authorizer is unreachable, has failed, or returned an invalid response.
     AuthorizerConfigurationError,
     /// A rate limit was reached.
     Throttled,
     /// The quota of a usage plan is used up.
     QuotaExceeded,
-    /// The body is larger than a gateway takes.
+    /// The body exceeds its limit.
     RequestTooLarge,
-    /// The node holds as many bodies as it may.
+    /// The node's memory budget for buffered bodies is exhausted.
     NoRoom,
-    /// The head is larger than a gateway takes.
+    /// The headers exceed their limit.
     HeadersTooLarge,
-    /// Path and query are longer than a gateway takes.
+    /// The path and query string exceed their limit.
     TargetTooLong,
     /// Not a valid HTTP request: host, target or framing.
     MalformedRequest,
-    /// The client has hung up while it sent its body: nobody reads the answer.
+    /// The client disconnected while sending its body.
     ClientGone,
     /// Required parameters are missing.
     BadRequestParameters,
-    /// The body is not what its model says.
+    /// The body does not match its model.
     BadRequestBody,
     /// No template for the request's media type, and passing through is off.
     UnsupportedMediaType,
     /// The backend cannot be reached or does not speak HTTP.
     IntegrationFailure,
-    /// The backend did not answer in time.
+    /// The backend did not respond in time.
     IntegrationTimeout,
     /// A function is unreachable, has failed, or returned a malformed response.
     FunctionFailed,
     /// The Invoke API rejected the call, so the function did not run.
     FunctionRejected,
-    /// The API is configured so that no answer can be made.
+    /// The API's configuration cannot produce a response.
     ApiConfigurationError,
-    /// A defect of this program.
+    /// A bug in the gateway.
     Internal,
 }
 
-/// How AWS answers a kind of fault.
+/// AWS's default response to a kind of fault.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Answered {
+pub(crate) struct DefaultResponse {
     /// The type of gateway response that an API may customise; `None` for what AWS does not let customise.
     pub(crate) response_type: Option<&'static str>,
     /// The status unless customised.
@@ -190,12 +190,12 @@ pub(crate) struct Answered {
 }
 
 /// One row of the table: the body is AWS's default template over the message.
-macro_rules! answered {
+macro_rules! response {
     ($response_type:expr, $status:ident, $message:literal, $error_type:literal) => {
-        answered!($response_type, $status, $message, $error_type, concat!("{\"message\":\"", $message, "\"}"))
+        response!($response_type, $status, $message, $error_type, concat!("{\"message\":\"", $message, "\"}"))
     };
     ($response_type:expr, $status:ident, $message:literal, $error_type:literal, $body:expr) => {
-        Answered {
+        DefaultResponse {
             response_type: $response_type,
             status: StatusCode::$status,
             message: Some($message),
@@ -208,9 +208,9 @@ macro_rules! answered {
 /// AWS writes this one with a space where the error comes from an integration.
 const INTEGRATION_ERROR: &str = r#"{"message": "Internal server error"}"#;
 
-/// What AWS says of an authorizer that has no decision.
-const fn undecided(response_type: &'static str, error_type: &'static str) -> Answered {
-    Answered {
+/// AWS's response when an authorizer produces no decision.
+const fn undecided(response_type: &'static str, error_type: &'static str) -> DefaultResponse {
+    DefaultResponse {
         response_type: Some(response_type),
         status: StatusCode::INTERNAL_SERVER_ERROR,
         message: None,
@@ -220,57 +220,57 @@ const fn undecided(response_type: &'static str, error_type: &'static str) -> Ans
 }
 
 impl FaultKind {
-    /// What AWS answers (developer guide, "Gateway response types").
-    pub(crate) const fn answered(self) -> Answered {
+    /// AWS's default response (developer guide, "Gateway response types").
+    pub(crate) const fn default_response(self) -> DefaultResponse {
         match self {
-            Self::UnknownApi => answered!(None, FORBIDDEN, "Forbidden", "ForbiddenException"),
-            // RFC 9110, section 15.6.4: an overload that passes. Not 413, after which a client would never try again what is no
-            // larger than AWS allows.
+            Self::UnknownApi => response!(None, FORBIDDEN, "Forbidden", "ForbiddenException"),
+            // RFC 9110, section 15.6.4: a temporary overload. After a 413, a client would never retry a request that is
+            // within AWS's limits.
             Self::NoConfiguration | Self::NoRoom => {
-                answered!(None, SERVICE_UNAVAILABLE, "Service Unavailable", "ServiceUnavailableException")
+                response!(None, SERVICE_UNAVAILABLE, "Service Unavailable", "ServiceUnavailableException")
             }
-            Self::ApiBroken => answered!(
+            Self::ApiBroken => response!(
                 None,
                 INTERNAL_SERVER_ERROR,
                 "Internal server error",
                 "InternalServerErrorException",
                 r#"{"message": "Internal server error", "code": "api-broken"}"#
             ),
-            Self::MissingAuthenticationToken => answered!(
+            Self::MissingAuthenticationToken => response!(
                 Some("MISSING_AUTHENTICATION_TOKEN"),
                 FORBIDDEN,
                 "Missing Authentication Token",
                 "MissingAuthenticationTokenException"
             ),
-            Self::IncompleteSignature => answered!(
+            Self::IncompleteSignature => response!(
                 Some("INVALID_SIGNATURE"),
                 FORBIDDEN,
                 "The request signature does not conform to AWS standards",
                 "IncompleteSignatureException"
             ),
-            Self::InvalidSignature => answered!(
+            Self::InvalidSignature => response!(
                 Some("INVALID_SIGNATURE"),
                 FORBIDDEN,
                 "The request signature we calculated does not match the signature you provided",
                 "InvalidSignatureException"
             ),
-            Self::UnrecognizedClient => answered!(
+            Self::UnrecognizedClient => response!(
                 Some("INVALID_SIGNATURE"),
                 FORBIDDEN,
                 "The security token included in the request is invalid.",
                 "UnrecognizedClientException"
             ),
-            Self::ExpiredToken => answered!(
+            Self::ExpiredToken => response!(
                 Some("EXPIRED_TOKEN"),
                 FORBIDDEN,
                 "The security token included in the request is expired",
                 "ExpiredTokenException"
             ),
-            Self::InvalidApiKey => answered!(Some("INVALID_API_KEY"), FORBIDDEN, "Forbidden", "ForbiddenException"),
+            Self::InvalidApiKey => response!(Some("INVALID_API_KEY"), FORBIDDEN, "Forbidden", "ForbiddenException"),
             Self::Unauthorized => {
-                answered!(Some("UNAUTHORIZED"), UNAUTHORIZED, "Unauthorized", "UnauthorizedException")
+                response!(Some("UNAUTHORIZED"), UNAUTHORIZED, "Unauthorized", "UnauthorizedException")
             }
-            Self::AccessDenied => answered!(
+            Self::AccessDenied => response!(
                 Some("ACCESS_DENIED"),
                 FORBIDDEN,
                 "User is not authorized to access this resource",
@@ -282,73 +282,73 @@ impl FaultKind {
                 undecided("AUTHORIZER_CONFIGURATION_ERROR", "AuthorizerConfigurationException")
             }
             Self::Throttled => {
-                answered!(Some("THROTTLED"), TOO_MANY_REQUESTS, "Too Many Requests", "TooManyRequestsException")
+                response!(Some("THROTTLED"), TOO_MANY_REQUESTS, "Too Many Requests", "TooManyRequestsException")
             }
             Self::QuotaExceeded => {
-                answered!(Some("QUOTA_EXCEEDED"), TOO_MANY_REQUESTS, "Limit Exceeded", "LimitExceededException")
+                response!(Some("QUOTA_EXCEEDED"), TOO_MANY_REQUESTS, "Limit Exceeded", "LimitExceededException")
             }
             Self::RequestTooLarge => {
-                answered!(None, PAYLOAD_TOO_LARGE, "Request Too Long", "RequestTooLargeException")
+                response!(None, PAYLOAD_TOO_LARGE, "Request Too Long", "RequestTooLargeException")
             }
-            Self::HeadersTooLarge => answered!(
+            Self::HeadersTooLarge => response!(
                 None,
                 REQUEST_HEADER_FIELDS_TOO_LARGE,
                 "Request Header Fields Too Large",
                 "RequestHeaderFieldsTooLargeException"
             ),
-            Self::TargetTooLong => answered!(None, URI_TOO_LONG, "Request URI too long", "RequestUriTooLongException"),
+            Self::TargetTooLong => response!(None, URI_TOO_LONG, "Request URI too long", "RequestUriTooLongException"),
             Self::MalformedRequest | Self::ClientGone => {
-                answered!(None, BAD_REQUEST, "Bad Request", "BadRequestException")
+                response!(None, BAD_REQUEST, "Bad Request", "BadRequestException")
             }
-            Self::BadRequestParameters => answered!(
+            Self::BadRequestParameters => response!(
                 Some("BAD_REQUEST_PARAMETERS"),
                 BAD_REQUEST,
                 "Missing required request parameters",
                 "BadRequestException",
                 r#"{"message": "Missing required request parameters"}"#
             ),
-            Self::BadRequestBody => answered!(
+            Self::BadRequestBody => response!(
                 Some("BAD_REQUEST_BODY"),
                 BAD_REQUEST,
                 "Invalid request body",
                 "BadRequestException",
                 r#"{"message": "Invalid request body"}"#
             ),
-            Self::UnsupportedMediaType => answered!(
+            Self::UnsupportedMediaType => response!(
                 Some("UNSUPPORTED_MEDIA_TYPE"),
                 UNSUPPORTED_MEDIA_TYPE,
                 "Unsupported Media Type",
                 "BadRequestException"
             ),
-            Self::IntegrationFailure => answered!(
+            Self::IntegrationFailure => response!(
                 Some("INTEGRATION_FAILURE"),
                 GATEWAY_TIMEOUT,
                 "Network error communicating with endpoint",
                 "InternalServerErrorException",
                 r#"{"message": "Network error communicating with endpoint"}"#
             ),
-            Self::IntegrationTimeout => answered!(
+            Self::IntegrationTimeout => response!(
                 Some("INTEGRATION_TIMEOUT"),
                 GATEWAY_TIMEOUT,
                 "Endpoint request timed out",
                 "InternalServerErrorException",
                 r#"{"message": "Endpoint request timed out"}"#
             ),
-            Self::FunctionFailed => answered!(
+            Self::FunctionFailed => response!(
                 Some("INTEGRATION_FAILURE"),
                 BAD_GATEWAY,
                 "Internal server error",
                 "InternalServerErrorException",
                 INTEGRATION_ERROR
             ),
-            Self::ApiConfigurationError | Self::FunctionRejected => answered!(
+            Self::ApiConfigurationError | Self::FunctionRejected => response!(
                 Some("API_CONFIGURATION_ERROR"),
                 INTERNAL_SERVER_ERROR,
                 "Internal server error",
                 "InternalServerErrorException",
                 INTEGRATION_ERROR
             ),
-            Self::Internal => answered!(
+            Self::Internal => response!(
                 None,
                 INTERNAL_SERVER_ERROR,
                 "Internal server error",
@@ -359,8 +359,8 @@ impl FaultKind {
     }
 }
 
-impl Answered {
-    /// The type that stands in for all of this class.
+impl DefaultResponse {
+    /// The fallback response type for this status class.
     pub(crate) fn default_type(&self) -> &'static str {
         if self.status.is_client_error() { "DEFAULT_4XX" } else { "DEFAULT_5XX" }
     }

@@ -1,7 +1,7 @@
-//! The gateway of one core: a request in, a response out, whatever happens.
+//! The entry point of one core: turns a request into a response.
 //!
-//! Promise: every request is answered, also when this program has a defect: a panic costs one 500, is counted and logged.
-//! Absent: sockets and HTTP framing; the server owns them.
+//! Every request gets a response. A panic becomes a 500, and is counted and logged. The server owns sockets and HTTP
+//! framing.
 
 pub(crate) mod response_body;
 
@@ -24,13 +24,13 @@ use tracing::error;
 use crate::context::exchange::Exchange;
 use crate::context::local_functions::LocalFunctions;
 use crate::context::per_core::{Core, GatewaySettings};
-use crate::context::snapshot::{Pin, SnapshotSource, View};
+use crate::context::snapshot::{SnapshotPin, SnapshotSource, SnapshotView};
 use crate::fault::{Fault, FaultKind};
 use crate::gateway::response_body::AnswerBody;
 use crate::limits::Limits;
 use crate::limits::address_rate::client_network;
 use crate::phases::phase::{Flow, Halt, Reply};
-use crate::phases::pipeline::Journey;
+use crate::phases::pipeline::Pipeline;
 use crate::phases::respond::{conform, identify, respond};
 use crate::reporting::completion::CompletionGuard;
 use crate::reporting::failed_request;
@@ -46,31 +46,31 @@ use crate::telemetry::spans::SpanSink;
 use crate::telemetry::step_recorder::{Trace, message};
 use crate::util::time::Clock;
 
-/// What a core's gateway is made of.
+/// The dependencies of one core's gateway.
 pub struct Parts {
-    /// How clients are read.
+    /// The gateway's settings.
     pub settings: GatewaySettings,
-    /// Where the configuration is.
+    /// The source of the configuration.
     pub source: Arc<dyn SnapshotSource>,
-    /// Who decides on rates.
+    /// The rate limiter.
     pub limits: Box<dyn Limits>,
-    /// What runs functions on this node; `None` where nothing does.
+    /// The runtime for local functions, if this node has one.
     pub functions: Option<Arc<dyn LocalFunctions>>,
-    /// The way to backends.
+    /// The backend client.
     pub upstreams: Upstreams,
-    /// Who has the answers that stages keep; `None`: nothing is kept.
+    /// The stage cache; `None` disables caching.
     pub answers: Option<Arc<dyn Answers>>,
-    /// What this core counts.
+    /// This core's counters.
     pub tally: Arc<CoreTally>,
-    /// Where it remembers requests that were refused or have failed.
+    /// The store for rejected and failed requests.
     pub stories: Arc<Stories>,
-    /// Who counts its requests beside `tally`; `None`: nobody.
+    /// The sink for request events, if any.
     pub events: Option<Arc<dyn EventSink>>,
-    /// Where the lines of its access logs go, and of its execution logs, each to all of them; none: there are no lines.
+    /// The sinks for access and execution logs. Each receives every line; an empty list disables both logs.
     pub access_logs: Vec<Arc<dyn LineSink>>,
-    /// Where the spans of recorded requests go; `None`: none is recorded.
+    /// The sink for spans; `None` disables recording.
     pub spans: Option<Arc<dyn SpanSink>>,
-    /// Where request ids begin; differs by core.
+    /// The seed for request IDs; it must differ between cores.
     pub seed: u64,
 }
 
@@ -84,7 +84,7 @@ impl std::fmt::Debug for Parts {
 #[derive(Debug)]
 pub struct Gateway {
     core: Rc<Core>,
-    journey: Journey,
+    pipeline: Pipeline,
 }
 
 impl Gateway {
@@ -94,7 +94,7 @@ impl Gateway {
         let buffer = |log| has_sinks.then(|| LineBuffer::new(log, parts.access_logs.clone()));
         let core = Rc::new(Core {
             settings: parts.settings,
-            pin: Pin::new(parts.source),
+            pin: SnapshotPin::new(parts.source),
             limits: parts.limits,
             functions: parts.functions,
             upstreams: parts.upstreams,
@@ -111,12 +111,12 @@ impl Gateway {
             execution_log: buffer(Log::Execution),
             spans: parts.spans,
         });
-        let journey = Journey::new(&core);
-        Self { core, journey }
+        let pipeline = Pipeline::new(&core);
+        Self { core, pipeline }
     }
 
-    /// Answers one request; `receiving` is dropped when its body is wanted no longer, which may be before or after the
-    /// answer. Dropping the future counts it as hung up.
+    /// Serves one request. `receiving` is dropped when the body is no longer needed, which may be before or after the
+    /// response. Dropping the future counts as a client disconnect.
     pub fn serve<'a>(
         &'a self,
         parts: &'a mut request::Parts,
@@ -132,7 +132,7 @@ impl Gateway {
         self.answer(parts, body, connection)
     }
 
-    /// Answers one request whose body is already one that integrations take. Its method becomes the one that it means.
+    /// Serves a request whose body is already a `RequestBody`. `X-HTTP-Method-Override` is applied to `parts`.
     pub fn answer(
         &self,
         parts: &mut request::Parts,
@@ -142,7 +142,7 @@ impl Gateway {
         self.run(parts, body, connection, None)
     }
 
-    /// The same of one that is watched: what each phase saw and made is in `trace`.
+    /// Serves a test request and records the steps of each phase in `trace`.
     pub fn test(
         &self,
         parts: &mut request::Parts,
@@ -177,13 +177,13 @@ impl Gateway {
         let received = Received::read(parts, body, connection);
         let outcome = match received {
             Ok(received) => {
-                // Pinned where it is made: it has some 4 KiB, which `catch_unwind` and `await` would move.
-                let journey = AssertUnwindSafe(pin!(self.journey.run(received, view.as_deref(), exchange)));
-                journey.catch_unwind().await.unwrap_or_else(|_| Err(self.panicked().into()))
+                // Pinned in place: the future has about 4 KiB, which `catch_unwind` and `await` would move.
+                let pipeline = AssertUnwindSafe(pin!(self.pipeline.run(received, view.as_deref(), exchange)));
+                pipeline.catch_unwind().await.unwrap_or_else(|_| Err(self.panicked().into()))
             }
             Err(fault) => {
                 if fault.kind == FaultKind::RequestTooLarge {
-                    self.place(parts, connection, view.as_deref(), exchange);
+                    self.attribute(parts, connection, view.as_deref(), exchange);
                 }
                 Err(fault.into())
             }
@@ -194,11 +194,11 @@ impl Gateway {
         };
         let mut reply = match outcome {
             Ok(reply) if !reply.status().is_server_error() => reply,
-            outcome => self.told(outcome, parts, exchange, view.as_deref()),
+            outcome => self.failure_reply(outcome, parts, exchange, view.as_deref()),
         };
         conform(&mut reply, &asked);
         if in_doubt {
-            // RFC 9112, section 9.6: who will close says so. HTTP/2's engine leaves it out.
+            // RFC 9112, section 9.6: announce the close. The HTTP/2 engine drops this header.
             reply.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         identify(&mut reply, exchange, &self.core.ids);
@@ -212,22 +212,28 @@ impl Gateway {
         reply.map(|body| AnswerBody::new(body, completion))
     }
 
-    /// Finds out where a request was going whose body is refused.
+    /// Attributes a request with an oversized body to its stage and method.
     #[cold]
-    fn place(&self, parts: &mut request::Parts, connection: &Connection, view: Option<&View>, exchange: &mut Exchange) {
+    fn attribute(
+        &self,
+        parts: &mut request::Parts,
+        connection: &Connection,
+        view: Option<&SnapshotView>,
+        exchange: &mut Exchange,
+    ) {
         if let Ok(received) = Received::read(parts, Ok(RequestBody::empty()), connection) {
-            self.journey.place(received, view, exchange);
+            self.pipeline.attribute(received, view, exchange);
         }
     }
 
-    /// The reply to a request that was refused or has failed, whose story is kept.
+    /// Builds the reply to a rejected or failed request, and records the failure.
     #[cold]
-    fn told(
+    fn failure_reply(
         &self,
         outcome: Flow<Reply>,
         parts: &request::Parts,
         exchange: &mut Exchange,
-        view: Option<&View>,
+        view: Option<&SnapshotView>,
     ) -> Reply {
         let (reply, fault) = match outcome {
             Ok(reply) => (reply, None),
@@ -242,8 +248,8 @@ impl Gateway {
         reply
     }
 
-    /// Hands over what was noted of requests that have ended: events, and lines of the access log. To be called several times a second:
-    /// if the process is killed, what was not handed over is lost.
+    /// Flushes buffered events and log lines. Call it several times a second: unflushed data is lost if the process is
+    /// killed.
     pub fn hand_over(&self) {
         if let Some(events) = &self.core.events {
             events.hand_over();
@@ -253,8 +259,8 @@ impl Gateway {
         }
     }
 
-    /// Lets go of a snapshot that has been replaced, and of limits that nobody meets, though no request came, and counts what targets of
-    /// VPC links were sent; to be called every second or so.
+    /// Releases replaced snapshots and idle rate limits, and publishes the backend and VPC link counters. Call it about
+    /// once a second, so that this also happens without traffic.
     pub fn refresh(&self) {
         let _ = self.core.pin.view();
         self.core.clock.adjust();
@@ -278,7 +284,7 @@ impl Gateway {
         }
     }
 
-    /// What this core counts.
+    /// This core's counters.
     pub fn tally(&self) -> &CoreTally {
         &self.core.tally
     }
@@ -290,7 +296,8 @@ impl Gateway {
     }
 }
 
-/// Whether where the next request begins is in doubt (RFC 9112, section 11.2), or lies behind what nobody will read.
+/// Whether the connection must close, because the start of the next request is uncertain (RFC 9112, section 11.2) or
+/// follows an unread body.
 fn leaves_in_doubt(kind: FaultKind) -> bool {
     matches!(kind, FaultKind::MalformedRequest | FaultKind::ClientGone | FaultKind::RequestTooLarge | FaultKind::NoRoom)
 }

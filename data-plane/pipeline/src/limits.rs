@@ -1,8 +1,8 @@
-//! Limits: which buckets a request needs, who decides, and buckets for a node by itself.
+//! Rate limits: the interface that the phases use, and its token bucket implementation for a standalone node.
 //!
-//! Promise: a request takes from all of its buckets or from none. Buckets belong to the node, not to a snapshot or a core:
-//! a new configuration finds them as they were, and all cores spend from the same one. A core keeps the handles it has
-//! used, so that the usual request takes no lock. Absent: other nodes; who follows a cluster has another [`Limits`].
+//! A request takes tokens from all of its buckets or from none. Buckets belong to the node, so they survive
+//! configuration changes and all cores share them. Each core caches its bucket handles, so most requests take no lock.
+//! A node in a cluster uses another implementation of [`Limits`].
 
 pub(crate) mod address_connections;
 pub(crate) mod address_rate;
@@ -18,16 +18,16 @@ use ahash::AHashMap;
 use sluice_compile::{KeyUsage, Throttle, ThrottleId};
 use sluice_limit::{Limit, Manner, Shortage, TokenBucket};
 
-/// Buckets that one node keeps; ids come from configuration, so that this bounds keys times plans, not callers.
+/// The bucket limit of one node. Bucket IDs come from the configuration, so this limits keys times plans, not callers.
 pub const BUCKETS_MAX: usize = 4 * 1024 * 1024;
-/// Parts of the node's map of buckets; a power of two.
+/// The number of shards in the bucket map; a power of two.
 const SHARDS: usize = 64;
-/// Nanoseconds between two searches of a full part for buckets that may be forgotten.
+/// The minimum interval between sweeps of a full shard.
 const SWEEP_EVERY_NS: u64 = 1_000_000_000;
-/// Handles that one core keeps; when there are more, it begins anew.
+/// The size limit of a core's handle cache, which is cleared when full.
 const HANDLES_MAX: usize = 64 * 1024;
 
-/// What a request needs one token each of, at most two: of all and of a method, or of a method and of a whole plan.
+/// The buckets from which a request needs one token each: account and method, or a plan's method and overall limits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Demands([Option<Throttle>; 2]);
 
@@ -51,8 +51,7 @@ pub trait Limits {
     /// Gives back what `take` took, because something else refused the request.
     fn give_back(&self, demands: &Demands);
 
-    /// How many more requests a bucket has room for, as far as this node has seen; `None` where it has not looked. To be asked once
-    /// for each request that was let in.
+    /// The tokens left in a bucket as far as this node knows; `None` if unknown. Call it once per admitted request.
     fn left(&self, _now: Instant, _demand: &Throttle) -> Option<u64> {
         None
     }
@@ -62,18 +61,18 @@ pub trait Limits {
         None
     }
 
-    /// Counts a request of a key for its plan, where its quota has room for one more. Nothing takes that back.
+    /// Counts a request against its key's quota, if any remains. This cannot be undone.
     fn count(&self, now: Instant, usage: &KeyUsage<'_>) -> Taking<'_, Shortage>;
 
-    /// Lets go of what is not in use; to be called every second or so.
+    /// Releases idle state. Call it about once a second.
     fn forget_quiet(&self) {}
 }
 
-/// What comes of taking tokens, or else `Refusal`.
+/// The result of taking tokens, which may be pending.
 pub enum Taking<'l, Refusal = Throttled> {
-    /// The outcome, as nearly always.
+    /// An immediate result; the usual case.
     Done(Result<(), Refusal>),
-    /// Another machine is asked.
+    /// The result depends on another node.
     Waits(Pin<Box<dyn Future<Output = Result<(), Refusal>> + 'l>>),
 }
 
@@ -113,20 +112,20 @@ pub struct Buckets {
 
 #[derive(Debug, Default)]
 struct Shard {
-    kept: AHashMap<ThrottleId, Kept>,
-    /// A shard that is full of busy buckets is not searched again before.
+    kept: AHashMap<ThrottleId, BucketEntry>,
+    /// The earliest time of the next sweep.
     next_sweep_ns: u64,
 }
 
-/// A bucket and the limit it was last asked with, which says whether it may be forgotten.
+/// A bucket and its most recent limit, which determines whether it can be evicted.
 #[derive(Debug)]
-struct Kept {
+struct BucketEntry {
     bucket: Arc<TokenBucket>,
     limit: Limit,
 }
 
 impl Buckets {
-    /// No bucket yet; `epoch` is the beginning of their time.
+    /// Creates an empty set; `epoch` is the origin of the buckets' clock.
     pub fn new(epoch: Instant) -> Self {
         Self { shards: std::array::from_fn(|_| Mutex::default()), epoch, full: AtomicU64::new(0) }
     }
@@ -144,7 +143,7 @@ impl Buckets {
             return None;
         }
         let bucket = Arc::new(TokenBucket::new());
-        shard.kept.insert(id, Kept { bucket: Arc::clone(&bucket), limit });
+        shard.kept.insert(id, BucketEntry { bucket: Arc::clone(&bucket), limit });
         Some(bucket)
     }
 
@@ -160,7 +159,7 @@ impl Buckets {
 }
 
 impl Shard {
-    /// Forgets buckets that are full and held by no core, which are the same as new ones; says whether there were any.
+    /// Evicts full buckets that no core holds, which are equivalent to new ones. Returns whether any was evicted.
     fn make_room(&mut self, now_ns: u64) -> bool {
         if now_ns < self.next_sweep_ns {
             return false;
@@ -172,7 +171,7 @@ impl Shard {
     }
 }
 
-/// One core's way to the node's buckets.
+/// One core's access to the node's buckets.
 #[derive(Debug)]
 pub struct CoreLimits {
     buckets: Arc<Buckets>,
@@ -180,7 +179,7 @@ pub struct CoreLimits {
 }
 
 impl CoreLimits {
-    /// A core's way to `buckets`.
+    /// Creates a core's handle to `buckets`.
     pub fn new(buckets: Arc<Buckets>) -> Self {
         Self { buckets, handles: RefCell::default() }
     }
@@ -220,7 +219,7 @@ impl Limits for CoreLimits {
     fn give_back(&self, demands: &Demands) {
         let handles = self.handles.borrow();
         for demand in demands.iter() {
-            // A handle that is gone was dropped with all others within this request; its token is lost, never doubled.
+            // The handle cache may have been cleared during this request. The token is then lost, never doubled.
             if let Some(bucket) = handles.get(&demand.id) {
                 bucket.give_back(&demand.limit);
             }
@@ -237,7 +236,7 @@ impl Limits for CoreLimits {
         handles.get(&demand.id).and_then(|bucket| bucket.next_in(self.now_ns(now), &demand.limit))
     }
 
-    /// A quota is a bucket that is not refilled: whoever follows no cluster is not there for as long as a day.
+    /// A quota is a bucket that never refills: a standalone node does not run for as long as a day.
     fn count(&self, now: Instant, usage: &KeyUsage<'_>) -> Taking<'_, Shortage> {
         let Some(quota) = usage.quota else { return Taking::Done(Ok(())) };
         let limit = Limit::new(0.0, u32::try_from(quota).unwrap_or(u32::MAX));

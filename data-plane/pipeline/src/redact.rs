@@ -20,7 +20,7 @@ use self::layer::Layer;
 use self::name::why;
 
 pub(crate) use self::elements::texts_of_element;
-pub(crate) use self::name::{Why, is_hidden, why_of_value};
+pub(crate) use self::name::{RedactionReason, is_hidden, why_of_value};
 pub(crate) use self::parameters::values_of_cookies;
 pub(crate) use self::secrets::{HALF_BYTES_MAX, Secrets};
 
@@ -37,7 +37,7 @@ pub(crate) struct Hidden {
     pub(crate) at: Range<usize>,
     /// What it says: a text without its quotes, anything else as JSON.
     pub(crate) value: String,
-    pub(crate) why: Why,
+    pub(crate) why: RedactionReason,
 }
 
 /// A text without the values that are not to be shown, and without `secrets`, however they are encoded.
@@ -77,7 +77,7 @@ impl Search<'_> {
         found.extend(others);
         let known = self.secrets.map(|secrets| secrets.find(text)).unwrap_or_default();
         let known = known.into_iter().chain(shape::tokens(text)).chain(shape::users(text));
-        let known = known.map(|at| Hidden { value: text[at.clone()].to_owned(), at, why: Why::Credential });
+        let known = known.map(|at| Hidden { value: text[at.clone()].to_owned(), at, why: RedactionReason::Credential });
         let before = found.len();
         found.extend(known);
         if is_markup || found.len() > before {
@@ -157,7 +157,7 @@ impl Search<'_> {
 impl Hidden {
     /// All of a text, of which nobody can say what is in it, or where.
     fn whole(text: &str) -> Self {
-        Self { at: 0..text.len(), value: text.to_owned(), why: Why::Credential }
+        Self { at: 0..text.len(), value: text.to_owned(), why: RedactionReason::Credential }
     }
 
     fn moved(self, place: impl Fn(usize) -> usize) -> Self {
@@ -177,7 +177,7 @@ fn quote(text: &str, from: usize) -> Option<usize> {
 }
 
 /// The value that begins there, and where to look on; `None` where one of its kind is shown.
-fn value_at(text: &str, from: usize, why: Why) -> Option<(Hidden, usize)> {
+fn value_at(text: &str, from: usize, why: RedactionReason) -> Option<(Hidden, usize)> {
     let rest = &text[from..];
     if rest.starts_with('"') {
         // One that was cut has no end, and goes on to that of the text.
@@ -187,12 +187,17 @@ fn value_at(text: &str, from: usize, why: Why) -> Option<(Hidden, usize)> {
         return why.hides(&value).then(|| (Hidden { at: from + 1..end, value, why }, (end + 1).min(text.len())));
     }
     let is_hidden = match why {
-        Why::Named => true,
+        RedactionReason::Named => true,
         // Several headers of a name are a list. An object has names of its own, and no secret is true or null.
-        Why::Credential | Why::Likely | Why::Count => match rest.strip_prefix('[') {
-            Some(first) => !first.trim_start().starts_with('{'),
-            None => why != Why::Count && rest.starts_with(|first: char| first == '-' || first.is_ascii_digit()),
-        },
+        RedactionReason::Credential | RedactionReason::Likely | RedactionReason::Count => {
+            match rest.strip_prefix('[') {
+                Some(first) => !first.trim_start().starts_with('{'),
+                None => {
+                    why != RedactionReason::Count
+                        && rest.starts_with(|first: char| first == '-' || first.is_ascii_digit())
+                }
+            }
+        }
     };
     let end = is_hidden.then(|| end_of_value(text, from))?;
     Some((Hidden { at: from..end, value: text[from..end].trim_end().to_owned(), why }, end))

@@ -1,7 +1,6 @@
-//! One request from its arrival to the last byte of its response, and what is counted about it.
+//! The state of one request, from its arrival to the last byte of its response.
 //!
-//! Promise: it is counted exactly once, and has its line in the access log, when it is dropped: after the last byte, or when the client
-//! has hung up.
+//! The phases record their results here. `reporting` reads them when the request ends.
 
 mod redaction;
 
@@ -17,86 +16,86 @@ use sluice_integrate::Upstreams;
 
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
-use crate::context::request_span::Traced;
-use crate::context::snapshot::StageSeat;
-use crate::context::values::{Facts, Variant};
+use crate::context::request_span::RequestSpan;
+use crate::context::snapshot::StageState;
+use crate::context::values::{RetainedRequest, Variant};
 use crate::fault::Fault;
-use crate::limits::headers::Limited;
+use crate::limits::headers::RateLimitStatus;
 use crate::request::id::RequestId;
 use crate::telemetry::counters::{CacheResult, Ending, ThrottledBy};
-use crate::telemetry::events::{Event, MethodSeat, Reached};
+use crate::telemetry::events::{Event, MethodState, Reached};
 use crate::telemetry::log_buffer::{LineBuffer, LineOrigin};
 use crate::telemetry::resource_limit::Bound;
-use crate::telemetry::step_recorder::{Because, Depth, Trace, for_execution_log};
+use crate::telemetry::step_recorder::{Depth, Explanation, Trace, for_execution_log};
 
-/// One request on its way.
+/// The state of one request.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     id: RequestId,
     started: Instant,
     client: IpAddr,
     core: Rc<Core>,
-    seat: Option<Rc<StageSeat>>,
+    seat: Option<Rc<StageState>>,
     variant: Variant,
-    /// The method that it has reached; only for who counts events, as is the key.
-    method: Option<Rc<MethodSeat>>,
-    /// The key by which it may call.
+    /// The matched method. Set only if events are collected.
+    method: Option<Rc<MethodState>>,
+    /// The API key that admitted the request.
     key_id: Option<KeyId>,
     status: Option<StatusCode>,
-    /// Bytes of the answer's body so far.
+    /// Response body bytes sent so far.
     sent: u64,
     integration_status: Option<IntegrationStatus>,
     integrated: Option<Duration>,
     throttled: Option<ThrottledBy>,
-    /// Only of methods whose answers are kept.
+    /// Set only for methods with caching.
     looked_up: Option<CacheResult>,
-    /// What an authorizer says of the caller.
-    authorized: Option<Authorized>,
-    /// Only of stages with tracing.
-    traced: Option<Box<Traced>>,
-    aside: Option<Box<Aside>>,
+    /// The authorizer's result.
+    authorized: Option<AuthorizerResult>,
+    /// Set only for stages with tracing.
+    traced: Option<Box<RequestSpan>>,
+    extras: Option<Box<Extras>>,
 }
 
-/// What few requests keep for their answer.
+/// State that few requests need; allocated on first use.
 #[derive(Debug, Default)]
-struct Aside {
-    /// What customised gateway responses and the access log may name; only kept for stages that have some, or one.
-    facts: Option<Facts>,
-    /// What is left of a limit; only for stages that say so.
-    limited: Option<Limited>,
-    /// Who has signed it.
-    signed: Option<Signed>,
-    /// What a test is shown, or the execution log.
+struct Extras {
+    /// Set only if the stage has custom gateway responses or an access log.
+    facts: Option<RetainedRequest>,
+    /// Set only if the stage sends rate limit headers.
+    limited: Option<RateLimitStatus>,
+    /// The IAM caller.
+    signed: Option<Signer>,
+    /// The steps recorded for a test or the execution log.
     trace: Option<Trace>,
-    /// What is logged of how it is answered.
+    /// The method's execution log settings.
     execution_log: Option<ExecutionLog>,
-    /// Variables of its path that logs do not show, with the slash before them.
+    /// Values of path variables that logs redact, each with its leading slash.
     in_path: Vec<String>,
-    /// Why it has no answer of its integration's, or not a whole one; only for logs.
+    /// The reason why the request or its response body failed; for logs only.
     fault: Option<Box<Fault>>,
 }
 
-/// The status that an integration answered with.
+/// The status that an integration returned.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum IntegrationStatus {
-    /// That of the answer.
+    /// The status of a backend's response.
     Answer(StatusCode),
-    /// That of a function's invocation; its code returns another, which the client is sent.
+    /// The status of a Lambda invocation. The client gets the status that the function's code returns.
     Invocation(StatusCode),
 }
 
-/// Who has signed a request, and with which access key.
+/// The IAM identity and access key that signed a request.
 #[derive(Debug)]
-pub(crate) struct Signed {
+pub(crate) struct Signer {
     pub(crate) access_key_id: Box<str>,
     pub(crate) signatory: Signatory,
 }
 
-/// The decision by which a caller may call, or may not.
+/// An authorizer's decision, which may allow or deny the request.
 #[derive(Debug)]
-pub(crate) struct Authorized {
+pub(crate) struct AuthorizerResult {
     pub(crate) decision: Rc<Decision>,
-    /// How long the authorizer took for it; nothing where it was not asked.
+    /// The authorizer's latency; zero for a cached decision.
     pub(crate) within: Duration,
 }
 
@@ -119,7 +118,7 @@ impl Exchange {
             looked_up: None,
             authorized: None,
             traced: None,
-            aside: None,
+            extras: None,
         }
     }
 
@@ -127,28 +126,28 @@ impl Exchange {
         &self.id
     }
 
-    /// The core's way to backends, and where bodies are held.
+    /// The core's backend client, which also buffers bodies.
     pub(crate) fn upstreams(&self) -> &Upstreams {
         &self.core.upstreams
     }
 
-    /// When its head had arrived.
+    /// The arrival time of the request head.
     pub(crate) fn started(&self) -> Instant {
         self.started
     }
 
-    /// The same as access logs have it.
+    /// The arrival time in Common Log Format.
     pub(crate) fn arrived_as_apache_writes(&self) -> [u8; 26] {
         self.core.clock.apache(self.started)
     }
 
-    /// Who sent it.
+    /// The client's address.
     pub(crate) fn client(&self) -> IpAddr {
         self.client
     }
 
-    /// It has reached a stage.
-    pub(crate) fn reached(&mut self, seat: Rc<StageSeat>) {
+    /// Records the stage.
+    pub(crate) fn reached(&mut self, seat: Rc<StageState>) {
         self.seat = Some(seat);
     }
 
@@ -157,64 +156,62 @@ impl Exchange {
         self.variant = variant;
     }
 
-    /// It has reached a method of that stage.
+    /// Records the matched method.
     pub(crate) fn reached_method(&mut self, method: &Arc<CompiledMethod>) {
         if self.core.events.is_some() {
             self.method = self.seat.as_ref().map(|seat| seat.method(method));
         }
     }
 
-    /// The API and the stage that it has reached.
+    /// The API ID and the stage name.
     pub(crate) fn stage(&self) -> Option<&(Arc<str>, Arc<str>)> {
         self.seat.as_ref().map(|seat| seat.name())
     }
 
-    /// What its stage wants to be logged of it, if this node keeps a log.
+    /// The stage's access log settings, if this node writes logs.
     pub(crate) fn logged(&self) -> Option<&LoggedStage> {
         self.seat.as_ref()?.logged()
     }
 
-    /// Keeps what a gateway response or the access log may name.
-    pub(crate) fn keep(&mut self, facts: Facts) {
-        self.aside.get_or_insert_default().facts = Some(facts);
+    /// Retains the parts of the request that a gateway response or the access log can use.
+    pub(crate) fn keep(&mut self, facts: RetainedRequest) {
+        self.extras.get_or_insert_default().facts = Some(facts);
     }
 
-    pub(crate) fn facts(&self) -> Option<&Facts> {
-        self.aside.as_ref()?.facts.as_ref()
+    pub(crate) fn facts(&self) -> Option<&RetainedRequest> {
+        self.extras.as_ref()?.facts.as_ref()
     }
 
-    pub(crate) fn facts_mut(&mut self) -> Option<&mut Facts> {
-        self.aside.as_mut()?.facts.as_mut()
+    pub(crate) fn facts_mut(&mut self) -> Option<&mut RetainedRequest> {
+        self.extras.as_mut()?.facts.as_mut()
     }
 
-    /// Its answer says what is left of a limit.
-    pub(crate) fn tell(&mut self, limited: Limited) {
-        self.aside.get_or_insert_default().limited = Some(limited);
+    /// Sets the rate limit headers of the response.
+    pub(crate) fn set_rate_limit(&mut self, limited: RateLimitStatus) {
+        self.extras.get_or_insert_default().limited = Some(limited);
     }
 
-    pub(crate) fn limited(&self) -> Option<&Limited> {
-        self.aside.as_ref()?.limited.as_ref()
+    pub(crate) fn limited(&self) -> Option<&RateLimitStatus> {
+        self.extras.as_ref()?.limited.as_ref()
     }
 
-    /// An authorizer has decided.
-    pub(crate) fn authorized_by(&mut self, authorized: Authorized) {
+    pub(crate) fn authorized_by(&mut self, authorized: AuthorizerResult) {
         self.authorized = Some(authorized);
     }
 
-    pub(crate) fn authorized(&self) -> Option<&Authorized> {
+    pub(crate) fn authorized(&self) -> Option<&AuthorizerResult> {
         self.authorized.as_ref()
     }
 
-    /// It is known who has signed it.
-    pub(crate) fn signed_by(&mut self, signed: Signed) {
-        self.aside.get_or_insert_default().signed = Some(signed);
+    pub(crate) fn signed_by(&mut self, signed: Signer) {
+        self.extras.get_or_insert_default().signed = Some(signed);
     }
 
-    pub(crate) fn signed(&self) -> Option<&Signed> {
-        self.aside.as_ref()?.signed.as_ref()
+    pub(crate) fn signed(&self) -> Option<&Signer> {
+        self.extras.as_ref()?.signed.as_ref()
     }
 
-    /// An API key lets it in.
+    /// Records the API key that admitted the request.
     pub(crate) fn let_in_by(&mut self, key_id: KeyId) {
         self.key_id = Some(key_id);
     }
@@ -223,105 +220,108 @@ impl Exchange {
         self.key_id.as_ref().map(KeyId::as_str)
     }
 
-    /// It cannot go on, or its answer cannot.
+    /// Records a fault, if a log or a span needs it.
     pub(crate) fn failed(&mut self, fault: impl FnOnce() -> Fault) {
-        if self.logged().is_some() || self.execution_log().is_some() || self.traced().is_some_and(Traced::is_recorded) {
-            self.aside.get_or_insert_default().fault = Some(Box::new(fault()));
+        if self.logged().is_some()
+            || self.execution_log().is_some()
+            || self.traced().is_some_and(RequestSpan::is_recorded)
+        {
+            self.extras.get_or_insert_default().fault = Some(Box::new(fault()));
         }
     }
 
     pub(crate) fn fault(&self) -> Option<&Fault> {
-        self.aside.as_ref()?.fault.as_deref()
+        self.extras.as_ref()?.fault.as_deref()
     }
 
-    /// Has what phases note kept.
+    /// Starts recording steps.
     pub(crate) fn watch(&mut self, trace: Trace) {
-        self.aside.get_or_insert_default().trace = Some(trace);
+        self.extras.get_or_insert_default().trace = Some(trace);
     }
 
-    /// Whether somebody watches who is shown so much.
+    /// Whether steps are recorded at this depth.
     pub(crate) fn shows(&self, depth: Depth) -> bool {
         self.trace().is_some_and(|trace| trace.shows(depth))
     }
 
-    /// Notes what a phase saw or made, if somebody is shown it.
+    /// Records a phase's input or output, if data is recorded.
     pub(crate) fn note(&self, phase: &'static str, what: &'static str, text: impl FnOnce() -> String) {
         if self.shows(Depth::Data) {
-            self.explain(phase, what, || Because::new(text()));
+            self.explain(phase, what, || Explanation::new(text()));
         }
     }
 
-    /// Notes what a phase decided, and why, if somebody watches.
-    pub(crate) fn explain(&self, phase: &'static str, what: &'static str, because: impl FnOnce() -> Because) {
+    /// Records a phase's decision, if steps are recorded.
+    pub(crate) fn explain(&self, phase: &'static str, what: &'static str, explanation: impl FnOnce() -> Explanation) {
         if let Some(trace) = self.trace() {
-            trace.note(phase, what, because(), self.started.elapsed());
+            trace.note(phase, what, explanation(), self.started.elapsed());
         }
     }
 
     pub(crate) fn trace(&self) -> Option<&Trace> {
-        self.aside.as_ref()?.trace.as_ref()
+        self.extras.as_ref()?.trace.as_ref()
     }
 
-    /// Its stage has tracing.
-    pub(crate) fn trace_as(&mut self, traced: Traced) {
+    /// Starts tracing.
+    pub(crate) fn trace_as(&mut self, traced: RequestSpan) {
         self.traced = Some(Box::new(traced));
     }
 
-    pub(crate) fn traced(&self) -> Option<&Traced> {
+    pub(crate) fn traced(&self) -> Option<&RequestSpan> {
         self.traced.as_deref()
     }
 
-    pub(crate) fn traced_mut(&mut self) -> Option<&mut Traced> {
+    pub(crate) fn traced_mut(&mut self) -> Option<&mut RequestSpan> {
         self.traced.as_deref_mut()
     }
 
-    /// It goes on to a phase.
+    /// Starts the span of a phase.
     pub(crate) fn enter(&mut self, phase: &'static str) {
         if let Some(traced) = &mut self.traced {
             traced.enter(phase, || self.started.elapsed());
         }
     }
 
-    /// How it is answered is to be logged, if this node keeps a log.
+    /// Enables the execution log for this request, if this node writes logs.
     pub(crate) fn log_execution(&mut self, log: ExecutionLog, parts: &request::Parts) {
         if self.core.execution_log.is_some() {
             let trace = for_execution_log(log, parts, &self.redacted());
-            let aside = self.aside.get_or_insert_default();
-            aside.trace = trace;
-            aside.execution_log = Some(log);
+            let extras = self.extras.get_or_insert_default();
+            extras.trace = trace;
+            extras.execution_log = Some(log);
         }
     }
 
-    /// Where its lines of the execution log go, and of which stage they are.
-    pub(crate) fn execution_lines(&self) -> Option<(&LineBuffer, &StageSeat)> {
+    /// The execution log's buffer and the request's stage.
+    pub(crate) fn execution_lines(&self) -> Option<(&LineBuffer, &StageState)> {
         self.core.execution_log.as_ref().zip(self.seat.as_deref())
     }
 
     pub(crate) fn execution_log(&self) -> Option<ExecutionLog> {
-        self.aside.as_ref()?.execution_log
+        self.extras.as_ref()?.execution_log
     }
 
-    /// A limit refused it.
+    /// Records which limit rejected the request.
     pub(crate) fn throttled(&mut self, by: ThrottledBy) {
         self.throttled = Some(by);
     }
 
-    /// Its answer was looked for among those that are kept.
+    /// Records the result of the cache lookup.
     pub(crate) fn looked_up(&mut self, result: CacheResult) {
         self.looked_up = Some(result);
     }
 
-    /// Its integration answered, or failed, `time` after it was asked.
+    /// Records the latency of the integration call, whether or not it succeeded.
     pub(crate) fn integrated(&mut self, time: Duration) {
         self.integrated = Some(time);
     }
 
-    /// How long its integration took, if that was asked.
+    /// The integration latency, if the integration was called.
     pub(crate) fn integrated_within(&self) -> Option<Duration> {
         self.integrated
     }
 
-    /// Its integration has answered.
+    /// Records the integration's status.
     pub(crate) fn integration_answered(&mut self, status: IntegrationStatus) {
         self.integration_status = Some(status);
     }
@@ -330,12 +330,12 @@ impl Exchange {
         self.integration_status
     }
 
-    /// It met a bound of the node.
+    /// Counts a hit of a resource limit.
     pub(crate) fn hit(&self, bound: Bound) {
         self.core.tally.hit(bound);
     }
 
-    /// Its response begins.
+    /// Records the start of the response.
     pub(crate) fn answered(&mut self, status: StatusCode) {
         self.status = Some(status);
         if let Some(traced) = &mut self.traced {
@@ -343,12 +343,12 @@ impl Exchange {
         }
     }
 
-    /// The status of its response, once that has begun.
+    /// The response status, once the response has started.
     pub(crate) fn status(&self) -> Option<&StatusCode> {
         self.status.as_ref()
     }
 
-    /// More of the response's body is on its way.
+    /// Records a chunk of the response body.
     pub(crate) fn passed(&mut self, data: &[u8]) {
         self.sent += data.len() as u64;
         if let Some(trace) = self.trace() {
@@ -356,14 +356,14 @@ impl Exchange {
         }
     }
 
-    /// Bytes of the response's body so far.
+    /// Response body bytes sent so far.
     pub(crate) fn sent(&self) -> u64 {
         self.sent
     }
 
     /// Identifies the request in a log line; `seat` is its stage.
     #[inline]
-    pub(crate) fn line_origin<'a>(&self, seat: &'a StageSeat) -> LineOrigin<'a> {
+    pub(crate) fn line_origin<'a>(&self, seat: &'a StageState) -> LineOrigin<'a> {
         let request_id = self.id.uuid().as_u128();
         LineOrigin { request_id, status: self.status, stage: seat.name(), stage_indexes: &seat.in_lines }
     }
@@ -373,8 +373,8 @@ impl Exchange {
         &self.core
     }
 
-    /// Where its access log line goes, and the stage that it belongs to.
-    pub(crate) fn access_lines(&self) -> Option<(&LineBuffer, &StageSeat)> {
+    /// The access log's buffer and the request's stage.
+    pub(crate) fn access_lines(&self) -> Option<(&LineBuffer, &StageState)> {
         self.core.access_log.as_ref().zip(self.seat.as_deref())
     }
 

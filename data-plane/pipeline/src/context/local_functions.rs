@@ -13,26 +13,26 @@ use crate::telemetry::counters::StageName;
 pub struct LocalEvent {
     /// The event, which is JSON.
     pub payload: Bytes,
-    /// That of the request it comes from.
+    /// The ID of the request that caused the event.
     pub request_id: String,
-    /// What the request is traced by; empty for nothing.
+    /// The request's trace ID; empty if it has none.
     pub trace_id: String,
-    /// The stage that the request has reached; `None`: what is written for it is not kept.
+    /// The request's stage; `None` discards the function's log output.
     pub stage: Option<StageName>,
 }
 
-/// What came of an event.
+/// The result of an invocation.
 #[derive(Debug)]
 pub enum Outcome {
-    /// What the function has returned.
+    /// The function's return value.
     Returned(Bytes),
-    /// The error that it has ended with, as Lambda describes errors.
+    /// The function's error, in Lambda's format.
     Failed(Bytes),
-    /// There are too many calls.
+    /// The concurrency limit was reached.
     Throttled,
 }
 
-/// A function at work. Whoever drops it takes an event back that no process has yet; one that has it ends its work all the same.
+/// An invocation in flight. Dropping it cancels an event that is still queued; one that has started runs to completion.
 pub type Running = Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// The reason why an asynchronous event was not accepted.
@@ -46,7 +46,7 @@ pub enum NotQueued {
 
 /// Runs functions on this node.
 pub trait LocalFunctions: Send + Sync {
-    /// Hands an event to a function, at once and not when the outcome is asked for.
+    /// Starts an invocation immediately, before the future is polled.
     fn invoke(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Running;
 
     /// Queues an asynchronous event. The implementation runs it, retries it and reports its loss.

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use http::HeaderMap;
 use sluice_compile::{AccessLogFormat, CompiledStage, Variables};
 
-use crate::context::values::{Facts, StageView, Variant};
+use crate::context::values::{RetainedRequest, StageView, Variant};
 
-/// What is logged of a stage's requests. It is kept while they are on their way, as their snapshot is not.
+/// Requests hold these settings until they end, which may be after their snapshot is released.
 #[derive(Debug)]
 pub(crate) struct LoggedStage {
     pub(crate) format: Arc<AccessLogFormat>,
     account_id: Box<str>,
     deployment_id: Box<str>,
     canary_id: Option<Box<str>>,
-    /// None: no format can name them.
+    /// Always empty: a log format cannot use stage variables.
     variables: Variables,
 }
 
@@ -30,7 +30,7 @@ impl LoggedStage {
         })
     }
 
-    /// Those of a request's headers that its line may name.
+    /// Copies the request headers that the log format uses.
     pub(crate) fn headers(&self, sent: &HeaderMap) -> HeaderMap {
         if self.format.headers.is_empty() {
             return HeaderMap::new();
@@ -39,7 +39,7 @@ impl LoggedStage {
         named.filter_map(|name| Some((name.clone(), sent.get_all(name).iter().next_back()?.clone()))).collect()
     }
 
-    pub(crate) fn view<'a>(&'a self, facts: &'a Facts) -> StageView<'a> {
+    pub(crate) fn view<'a>(&'a self, facts: &'a RetainedRequest) -> StageView<'a> {
         let canary_id = self.canary_id.as_deref().filter(|_| facts.variant == Variant::Canary);
         StageView {
             account_id: &self.account_id,

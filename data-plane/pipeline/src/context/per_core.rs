@@ -1,4 +1,4 @@
-//! What one traffic core has for its requests: shared by its phases, never with another core.
+//! The settings and state of one traffic core. Its phases share them; other cores do not.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use sluice_cache::Answers;
 use sluice_integrate::Upstreams;
 
 use crate::context::local_functions::LocalFunctions;
-use crate::context::snapshot::Pin;
+use crate::context::snapshot::SnapshotPin;
 use crate::limits::Limits;
 use crate::request::address::PathAddresses;
 use crate::request::id::RequestIds;
@@ -20,16 +20,16 @@ use crate::telemetry::log_buffer::LineBuffer;
 use crate::telemetry::spans::SpanSink;
 use crate::util::time::Clock;
 
-/// How a gateway reads its clients.
+/// The settings of a gateway.
 #[derive(Debug, Clone)]
 pub struct GatewaySettings {
-    /// Who may address an API by path.
+    /// The clients that may address an API by path.
     pub path_addresses: PathAddresses,
-    /// Whose `X-Forwarded-For` is believed.
+    /// The proxies whose `X-Forwarded-For` is trusted.
     pub trusted_proxies: TrustedProxies,
-    /// Bytes of a request's body.
+    /// The request body limit in bytes.
     pub body_bytes_max: u64,
-    /// Of the requests of stages with tracing, those that are recorded where their clients do not decide: 0 to 1.
+    /// The sampling rate, from 0 to 1, for traced requests without a sampling decision from the client.
     pub trace_sampling: f64,
 }
 
@@ -44,10 +44,10 @@ impl Default for GatewaySettings {
     }
 }
 
-/// One core's things.
+/// The state of one traffic core.
 pub(crate) struct Core {
     pub(crate) settings: GatewaySettings,
-    pub(crate) pin: Pin,
+    pub(crate) pin: SnapshotPin,
     pub(crate) limits: Box<dyn Limits>,
     pub(crate) functions: Option<Arc<dyn LocalFunctions>>,
     pub(crate) upstreams: Upstreams,

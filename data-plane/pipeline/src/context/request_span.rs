@@ -1,8 +1,8 @@
-//! Requests of stages with tracing: whether one is recorded, what its integration is told, and its spans.
+//! Distributed tracing of one request: the sampling decision, the headers for the integration, and the spans.
 //!
-//! Promise: a request of another stage pays a comparison for each phase. A client's decision is followed; without one, chance decides, and
-//! every node decides the same of a trace. What is recorded has no query, no header but `User-Agent`, no body, and of a backend's URL no value that
-//! came from a mapping. Absent: sending spans, which is behind [`SpanSink`].
+//! Without tracing, a request pays one comparison per phase. The client's sampling decision is followed; otherwise the
+//! trace ID decides, so all nodes agree. Spans contain no query string, no body, no header except `User-Agent`, and no
+//! mapped value of a backend URL. A [`SpanSink`] exports them.
 
 use std::num::NonZeroU128;
 use std::time::{Duration, SystemTime};
@@ -21,25 +21,25 @@ use crate::util::text::{beginning, lossy};
 use crate::util::time::epoch_ms;
 
 const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
-/// Bytes of it that are recorded; W3C has everybody pass on so many.
+/// The longest `tracestate` that is recorded; W3C requires propagating at least this much.
 const TRACESTATE_BYTES_MAX: usize = 512;
 
-/// Bytes of a text of a client's that are recorded: its spans are sent with those of hundreds of others.
+/// The limit on each client-supplied attribute, because spans are exported in batches of hundreds.
 const TEXT_BYTES_MAX: usize = 1_024;
 
-/// A request on its way through a stage with tracing.
+/// The tracing state of one request.
 #[derive(Debug)]
-pub(crate) struct Traced {
-    /// Its own span, or the client's where it is not recorded: a span that nobody knows is no parent.
+pub(crate) struct RequestSpan {
+    /// The request's span, or the client's if the request is not recorded: an unexported span must not be a parent.
     span: SpanContext,
-    /// What a backend is told; `X-Amzn-Trace-Id` is made where it is sent.
+    /// The header for the backend. `X-Amzn-Trace-Id` is built when it is sent.
     traceparent: Traceparent,
     /// `None` where the request is not recorded.
     record: Option<Box<TracedRequest>>,
 }
 
-impl Traced {
-    /// Decides on a request that has reached a stage with tracing.
+impl RequestSpan {
+    /// Makes the sampling decision for a request to a stage with tracing.
     pub(crate) fn begin(core: &Core, received: &Received<'_>, exchange: &Exchange) -> Self {
         let (id, now) = (exchange.id(), SystemTime::now());
         let incoming = Incoming::read(&received.parts.headers);
@@ -54,12 +54,12 @@ impl Traced {
         Self { span, traceparent: Traceparent { value: told.traceparent(), keeps_state }, record }
     }
 
-    /// What a backend is told.
+    /// The `traceparent` header for the backend.
     pub(crate) fn traceparent(&self) -> &Traceparent {
         &self.traceparent
     }
 
-    /// The id of its trace as X-Ray writes it.
+    /// The trace ID in X-Ray's format.
     pub(crate) fn xray_id(&self) -> String {
         String::from_utf8(root_text(self.span.trace_id).to_vec()).expect("digits are ASCII")
     }
@@ -68,14 +68,14 @@ impl Traced {
         self.record.is_some()
     }
 
-    /// It has found its method.
+    /// Records the matched resource path.
     pub(crate) fn found(&mut self, route: &str) {
         if let Some(record) = &mut self.record {
             record.route = Some(route.into());
         }
     }
 
-    /// It goes on to a phase, `at` so long after its arrival.
+    /// Starts the span of a phase; `at` is the time since arrival.
     pub(crate) fn enter(&mut self, phase: &'static str, at: impl FnOnce() -> Duration) {
         // `resolve` and `route` share one span.
         if let Some(record) = &mut self.record
@@ -85,21 +85,21 @@ impl Traced {
         }
     }
 
-    /// Its answer begins, `at` so long after its arrival.
+    /// Records the start of the response; `at` is the time since arrival.
     pub(crate) fn answer(&mut self, at: impl FnOnce() -> Duration) {
         if let Some(record) = &mut self.record {
             record.answered = Some(at());
         }
     }
 
-    /// Its integration calls somebody.
+    /// Records the target of the integration call.
     pub(crate) fn call(&mut self, callee: impl FnOnce() -> Option<Callee>) {
         if let Some(record) = &mut self.record {
             record.callee = callee();
         }
     }
 
-    /// Hands over what was recorded of a request that has ended.
+    /// Exports the spans of a finished request.
     pub(crate) fn finish(self, sink: &dyn SpanSink, exchange: &Exchange) {
         let Some(mut record) = self.record else { return };
         record.lasted = exchange.started().elapsed();
@@ -110,7 +110,7 @@ impl Traced {
             });
         }
         if let Some(fault) = exchange.fault() {
-            let answered = fault.kind.answered();
+            let answered = fault.kind.default_response();
             record.error = Some(answered.response_type.unwrap_or(answered.error_type));
             if let Some(phase) = record.phases.iter_mut().find(|phase| phase.name == fault.phase) {
                 phase.error = record.error;
@@ -121,9 +121,10 @@ impl Traced {
 }
 
 impl SpanContext {
-    /// The span of a phase of the request whose span this is.
+    /// Derives the span of a phase from the request's span.
     fn of_phase(self, phase: &str) -> Self {
-        let place = phase_name::ALL.iter().position(|known| *known == phase).expect("it is one of the journey's");
+        let place =
+            phase_name::ALL.iter().position(|known| *known == phase).expect("every reported phase is in the list");
         Self { span_id: self.span_id | (place as u64 + 1), ..self }
     }
 
@@ -132,10 +133,11 @@ impl SpanContext {
     }
 }
 
-/// `X-Amzn-Trace-Id` for who is called in `phase`: by a stage with tracing that of the request's trace, else the client's own, or a new one.
+/// The `X-Amzn-Trace-Id` for a call made in `phase`. With tracing it identifies the request's trace; otherwise it is
+/// the client's header or a new ID.
 pub(crate) fn trace_id(core: &Core, sent: &HeaderMap, exchange: &Exchange, phase: &str) -> HeaderValue {
     match exchange.traced() {
-        Some(Traced { span, record: Some(_), .. }) => span.of_phase(phase).trace_id_header(),
+        Some(RequestSpan { span, record: Some(_), .. }) => span.of_phase(phase).trace_id_header(),
         Some(traced) => traced.span.trace_id_header(),
         None => sent.get(&TRACE_ID).cloned().unwrap_or_else(|| {
             let epoch_s = epoch_ms(SystemTime::now()) / 1_000;
@@ -144,14 +146,15 @@ pub(crate) fn trace_id(core: &Core, sent: &HeaderMap, exchange: &Exchange, phase
     }
 }
 
-/// Whether chance has a trace recorded: its last 56 bits are random (W3C, "Trace Context", level 2, "random trace id flag").
+/// Samples by the last 56 bits of the trace ID, which are random (W3C, "Trace Context", level 2, "random trace id
+/// flag").
 fn is_sampled(trace_id: NonZeroU128, rate: f64) -> bool {
     const ALL: u64 = 1 << 56;
     let drawn = trace_id.get() as u64 % ALL;
     (drawn as f64) < rate * ALL as f64
 }
 
-/// What is known when it begins.
+/// Creates the record of a sampled request.
 fn begun(
     span: SpanContext,
     incoming: &Incoming,
@@ -180,18 +183,18 @@ fn begun(
         client: exchange.client(),
         status: None,
         error: None,
-        // It is in the first phase that its stage is found.
+        // Tracing starts within the first phase, once the stage is known.
         phases: vec![span.phase(phase_name::ROUTE, Duration::ZERO)],
         callee: None,
     })
 }
 
-/// What a client says it is.
+/// Truncates a `User-Agent`.
 fn agent(value: &HeaderValue) -> String {
     beginning(&lossy(value.as_bytes()), TEXT_BYTES_MAX).to_owned()
 }
 
-/// What a client says of the trace to others than this gateway; nothing where that is no text, or too long.
+/// Returns the client's `tracestate`; empty if it is not ASCII or is too long.
 fn trace_state(headers: &HeaderMap) -> String {
     let states = headers.get_all(TRACESTATE).iter().map(HeaderValue::to_str).collect::<Result<Vec<_>, _>>();
     let state = states.map(|states| states.join(",")).unwrap_or_default();

@@ -1,7 +1,7 @@
-//! The configuration as one core sees it: a pinned snapshot, with the core's own things beside each stage.
+//! One core's view of the configuration: a pinned snapshot, plus the core's own state for each stage.
 //!
-//! Promise: a request pins one view for its life, and pinning costs one load and one count that no other core touches;
-//! the snapshot's own count is touched once per change and core. Absent: where snapshots come from.
+//! A request uses one view from start to end. Pinning costs one atomic load and one core-local reference count. The
+//! snapshot's shared count changes once per core and configuration change.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -12,91 +12,92 @@ use sluice_compile::{CompiledMethod, CompiledStage, RedactedNames, Snapshot};
 
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
-use crate::telemetry::batch_index::Place;
+use crate::telemetry::batch_index::BatchIndex;
 use crate::telemetry::counters::{StageName, StageTally};
-use crate::telemetry::events::MethodSeat;
+use crate::telemetry::events::MethodState;
 
-/// What is served at one moment.
+/// The configuration that a node serves.
 #[derive(Debug, Clone)]
 pub struct Served {
     /// The configuration.
     pub snapshot: Arc<Snapshot>,
-    /// Under what API keys are hashed to be found.
+    /// The key of the hash by which API keys are looked up.
     pub lookup_key: [u8; 32],
 }
 
-/// Where a core finds the configuration that counts now.
+/// Supplies the current configuration to a core.
 pub trait SnapshotSource: Send + Sync {
-    /// A number that differs whenever `load` would answer otherwise. Asked once per request: one load.
+    /// A number that changes whenever the result of `load` does. Called once per request, so it must be one atomic
+    /// load.
     fn version(&self) -> u64;
 
-    /// What is served; `None` before there is anything.
+    /// The current configuration; `None` until there is one.
     fn load(&self) -> Option<Served>;
 }
 
 /// A pinned configuration.
 #[derive(Debug)]
-pub(crate) struct View {
+pub(crate) struct SnapshotView {
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) lookup_key: [u8; 32],
-    /// By address of the stage, which stays what it is while the snapshot is held.
-    seats: RefCell<AHashMap<usize, Rc<StageSeat>>>,
+    /// Keyed by the stage's address, which is stable while the snapshot is held.
+    seats: RefCell<AHashMap<usize, Rc<StageState>>>,
 }
 
-/// A core's own things of one stage.
+/// One core's state for one stage.
 #[derive(Debug)]
-pub(crate) struct StageSeat {
+pub(crate) struct StageState {
     tally: Arc<StageTally>,
     name: StageName,
     logged: Option<LoggedStage>,
-    /// What the execution log does not show of its requests.
+    /// The field names that the execution log redacts.
     pub(crate) redacted: RedactedNames,
-    /// In batches of events; of requests that reached no method.
-    pub(crate) in_events: Place,
-    /// In batches of lines, by log.
-    pub(crate) in_lines: [Place; 2],
-    /// By address of the method, which stays what it is while it is held here.
-    methods: RefCell<AHashMap<usize, Rc<MethodSeat>>>,
+    /// The stage's index in the event batch, for requests that matched no method.
+    pub(crate) in_events: BatchIndex,
+    /// The stage's index in the line batch of each log.
+    pub(crate) in_lines: [BatchIndex; 2],
+    /// Keyed by the method's address, which is stable while the entry holds it.
+    methods: RefCell<AHashMap<usize, Rc<MethodState>>>,
 }
 
-impl StageSeat {
-    /// The id of its API, and its name.
+impl StageState {
+    /// The API ID and the stage name.
     pub(crate) fn name(&self) -> &StageName {
         &self.name
     }
 
-    /// The core's things of `method`, which is one of this stage.
-    pub(crate) fn method(&self, method: &Arc<CompiledMethod>) -> Rc<MethodSeat> {
+    /// Returns the core's state for `method`, which must belong to this stage.
+    pub(crate) fn method(&self, method: &Arc<CompiledMethod>) -> Rc<MethodState> {
         let mut methods = self.methods.borrow_mut();
-        Rc::clone(methods.entry(Arc::as_ptr(method).addr()).or_insert_with(|| Rc::new(MethodSeat::new(method))))
+        Rc::clone(methods.entry(Arc::as_ptr(method).addr()).or_insert_with(|| Rc::new(MethodState::new(method))))
     }
 
     pub(crate) fn tally(&self) -> &StageTally {
         &self.tally
     }
 
-    /// What is logged of its requests; `None` where this node keeps no log, too.
+    /// The access log settings; `None` if the stage has none or this node writes no logs.
     pub(crate) fn logged(&self) -> Option<&LoggedStage> {
         self.logged.as_ref()
     }
 }
 
-impl View {
+impl SnapshotView {
     fn new(served: Served) -> Self {
         Self { snapshot: served.snapshot, lookup_key: served.lookup_key, seats: RefCell::default() }
     }
 
-    /// The core's things of `stage`, which is a stage of this snapshot.
-    pub(crate) fn seat(&self, stage: &Arc<CompiledStage>, core: &Core) -> Rc<StageSeat> {
+    /// Returns the core's state for `stage`, which must belong to this snapshot.
+    pub(crate) fn seat(&self, stage: &Arc<CompiledStage>, core: &Core) -> Rc<StageState> {
         let seat = || {
             let name = (Arc::clone(&stage.api_id), Arc::clone(&stage.name));
             let logged = core.access_log.as_ref().and_then(|_| LoggedStage::of(stage));
-            Rc::new(StageSeat {
+            Rc::new(StageState {
                 tally: core.tally.stage(&name),
                 name,
                 logged,
                 redacted: self.snapshot.redacted_names.with(&stage.redacted_names),
-                in_events: Place::default(),
+                in_events: BatchIndex::default(),
                 in_lines: Default::default(),
                 methods: RefCell::default(),
             })
@@ -105,31 +106,31 @@ impl View {
     }
 }
 
-/// The view that a core uses now, renewed when the source has another version.
-pub(crate) struct Pin {
+/// A core's current view, which is replaced when the source's version changes.
+pub(crate) struct SnapshotPin {
     source: Arc<dyn SnapshotSource>,
     version: Cell<Option<u64>>,
-    view: RefCell<Option<Rc<View>>>,
+    view: RefCell<Option<Rc<SnapshotView>>>,
 }
 
-impl Pin {
+impl SnapshotPin {
     pub(crate) fn new(source: Arc<dyn SnapshotSource>) -> Self {
         Self { source, version: Cell::new(None), view: RefCell::new(None) }
     }
 
-    /// The newest view; also lets go of the one before.
-    pub(crate) fn view(&self) -> Option<Rc<View>> {
+    /// Returns the newest view and releases the previous one.
+    pub(crate) fn view(&self) -> Option<Rc<SnapshotView>> {
         // The version is read first: if the snapshot changes in between, the next request looks again.
         let version = self.source.version();
         if self.version.get() != Some(version) {
-            *self.view.borrow_mut() = self.source.load().map(|served| Rc::new(View::new(served)));
+            *self.view.borrow_mut() = self.source.load().map(|served| Rc::new(SnapshotView::new(served)));
             self.version.set(Some(version));
         }
         self.view.borrow().clone()
     }
 }
 
-impl std::fmt::Debug for Pin {
+impl std::fmt::Debug for SnapshotPin {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Pin").field("version", &self.version).finish_non_exhaustive()
     }

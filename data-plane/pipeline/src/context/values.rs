@@ -1,6 +1,6 @@
-//! What a mapping expression is worth for one request: `method.request.header.X`, `context.requestId`, and the rest.
+//! Evaluates mapping expressions such as `method.request.header.X` and `context.requestId` for one request.
 //!
-//! Promise: a value is borrowed from the request wherever it stands there as it is.
+//! Values are borrowed from the request where possible.
 
 mod headers;
 mod log_variables;
@@ -22,7 +22,7 @@ use sluice_compile::{
 use sluice_template::{Value, json};
 
 use self::log_variables::ending;
-use crate::context::exchange::{Authorized, Exchange, Signed};
+use crate::context::exchange::{AuthorizerResult, Exchange, Signer};
 use crate::fault::Fault;
 use crate::request::headers::sent_key;
 use crate::request::id::RequestId;
@@ -38,18 +38,18 @@ pub(crate) struct RequestValues<'a> {
     pub(crate) request: RequestView<'a>,
     pub(crate) stage: Option<StageView<'a>>,
     pub(crate) route: Option<RouteView<'a>>,
-    /// The id of the API key that it was admitted by.
+    /// The ID of the API key that admitted the request.
     pub(crate) key_id: Option<&'a str>,
-    /// Its body, where something is mapped from it.
-    pub(crate) body: Option<&'a HeldBody>,
+    /// The body, if parameters are mapped from it.
+    pub(crate) body: Option<&'a BufferedBody>,
     pub(crate) error: Option<ErrorView<'a>>,
-    /// What an authorizer says of its caller.
-    pub(crate) authorized: Option<&'a Authorized>,
-    /// Who has signed it.
-    pub(crate) signed: Option<&'a Signed>,
+    /// The authorizer's result.
+    pub(crate) authorized: Option<&'a AuthorizerResult>,
+    /// The IAM caller.
+    pub(crate) signed: Option<&'a Signer>,
     pub(crate) id: &'a RequestId,
     pub(crate) client: IpAddr,
-    /// How it ended, for the access log.
+    /// The finished request, for the access log.
     pub(crate) ended: Option<&'a Exchange>,
     /// The request while it is in flight, for mappings that name a variable of the access log.
     pub(crate) in_flight: Option<&'a Exchange>,
@@ -57,13 +57,13 @@ pub(crate) struct RequestValues<'a> {
 
 /// A request's body, from which parameters are mapped.
 #[derive(Debug)]
-pub(crate) struct HeldBody {
+pub(crate) struct BufferedBody {
     bytes: Bytes,
-    /// Parsed when the first path asks; `None`: it is no JSON.
+    /// Parsed on first use; `None` if the body is not JSON.
     document: OnceCell<Option<Value>>,
 }
 
-/// The stage it reached.
+/// The request's stage.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StageView<'a> {
     pub(crate) account_id: &'a str,
@@ -71,11 +71,11 @@ pub(crate) struct StageView<'a> {
     pub(crate) name: &'a str,
     pub(crate) deployment_id: &'a str,
     pub(crate) variables: &'a Variables,
-    /// Which deployment serves it; none where the stage has no canary.
+    /// The deployment that serves the request; `None` if the stage has no canary.
     pub(crate) variant: Option<Variant>,
 }
 
-/// The method it reached.
+/// The request's method.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RouteView<'a> {
     pub(crate) resource_id: &'a str,
@@ -89,21 +89,21 @@ pub(crate) struct RouteView<'a> {
 /// The values of the path's variables, percent-encoded as sent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Captured<'a> {
-    /// Where they lie in the path below the stage.
+    /// Ranges in the path below the stage.
     InPath(&'a sluice_compile::Captures, &'a str),
-    /// Kept beside it.
-    Kept(&'a [Box<str>]),
+    /// Owned copies.
+    Retained(&'a [Box<str>]),
 }
 
-/// The error that is being answered.
+/// The fault that a gateway response or log line describes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ErrorView<'a> {
     pub(crate) fault: &'a Fault,
 }
 
-/// What a customised gateway response may name, kept while the request itself is on its way to a backend.
+/// The parts of a request that a gateway response or the access log can use after the request itself is consumed.
 #[derive(Debug)]
-pub(crate) struct Facts {
+pub(crate) struct RetainedRequest {
     pub(crate) method: Method,
     pub(crate) uri: Uri,
     pub(crate) headers: HeaderMap,
@@ -112,7 +112,7 @@ pub(crate) struct Facts {
     pub(crate) api_id: Arc<str>,
     pub(crate) stage: Arc<str>,
     pub(crate) variant: Variant,
-    pub(crate) route: Option<KeptRoute>,
+    pub(crate) route: Option<RetainedRoute>,
 }
 
 /// Which deployment of a stage serves a request.
@@ -122,9 +122,9 @@ pub(crate) enum Variant {
     Canary,
 }
 
-/// The method a kept request reached.
+/// The matched method of a retained request.
 #[derive(Debug)]
-pub(crate) struct KeptRoute {
+pub(crate) struct RetainedRoute {
     pub(crate) method: Arc<CompiledMethod>,
     pub(crate) captured: Vec<Box<str>>,
 }
@@ -174,7 +174,7 @@ impl<'a> RouteView<'a> {
     }
 }
 
-impl Facts {
+impl RetainedRequest {
     pub(crate) fn request(&self) -> RequestView<'_> {
         RequestView {
             method: &self.method,
@@ -187,11 +187,11 @@ impl Facts {
     }
 
     pub(crate) fn route(&self) -> Option<RouteView<'_>> {
-        self.route.as_ref().map(|route| RouteView::of(&route.method, Captured::Kept(&route.captured)))
+        self.route.as_ref().map(|route| RouteView::of(&route.method, Captured::Retained(&route.captured)))
     }
 }
 
-impl HeldBody {
+impl BufferedBody {
     pub(crate) fn new(bytes: Bytes) -> Self {
         Self { bytes, document: OnceCell::new() }
     }
@@ -200,7 +200,7 @@ impl HeldBody {
         lossy(&self.bytes)
     }
 
-    /// What a path leads to, as a text.
+    /// Evaluates a JSON path and returns the result as text.
     fn at(&self, path: &BodyPath) -> Option<String> {
         let document = self.document.get_or_init(|| json::parse(&self.text())).as_ref()?;
         Some(text_of(&path.path.read(document)?).into_owned())
@@ -220,7 +220,7 @@ impl<'a> RequestValues<'a> {
             ValueSource::Context(variable) => self.context(*variable),
             ValueSource::Authorizer(name) => self.authorizer(name),
             ValueSource::StageVariable(name) => self.stage.as_ref()?.variables.get(name).map(Cow::Borrowed),
-            ValueSource::Body => self.body.map(HeldBody::text),
+            ValueSource::Body => self.body.map(BufferedBody::text),
             ValueSource::BodyPath(path) => self.body?.at(path).map(Cow::Owned),
             ValueSource::PathName(name) => self.route.as_ref()?.variable(name).map(Cow::Borrowed),
             ValueSource::Parameter(name) => self.parameter(name),
@@ -239,7 +239,7 @@ impl<'a> RequestValues<'a> {
         in_path.or_else(|| self.request.query(name).last())
     }
 
-    /// What `$context.authorizer` says under one name.
+    /// Returns a member of `$context.authorizer`.
     pub(crate) fn authorizer(&self, name: &str) -> Option<Cow<'a, str>> {
         match name {
             "integrationLatency" => Some(self.authorized?.within.as_millis().to_string().into()),
@@ -247,7 +247,7 @@ impl<'a> RequestValues<'a> {
         }
     }
 
-    /// A text with its values put in; an absent value is an empty text.
+    /// Substitutes the values into a text; an absent value is empty.
     pub(crate) fn render(&self, pieces: &[Piece]) -> String {
         pieces
             .iter()
@@ -258,7 +258,7 @@ impl<'a> RequestValues<'a> {
             .collect()
     }
 
-    /// What `$context` says under one name.
+    /// Returns a `$context` variable.
     pub(crate) fn context(&self, variable: ContextVariable) -> Option<Cow<'a, str>> {
         let domain = || {
             let host = self.request.host();
@@ -287,7 +287,7 @@ impl<'a> RequestValues<'a> {
             }
             ContextVariable::ApiKeyId => self.key_id?,
             ContextVariable::ErrorMessage => self.error.as_ref()?.fault.message()?,
-            ContextVariable::ErrorResponseType => self.error.as_ref()?.fault.kind.answered().response_type?,
+            ContextVariable::ErrorResponseType => self.error.as_ref()?.fault.kind.default_response().response_type?,
             ContextVariable::UserAgent => return self.request.header(&header::USER_AGENT).next_back(),
             ContextVariable::Path => return Some(format!("/{}{}", stage?.name, self.request.sent_path()).into()),
             ContextVariable::ErrorMessageString => {
@@ -319,7 +319,7 @@ impl<'a> RequestValues<'a> {
         Some(Cow::Borrowed(borrowed))
     }
 
-    /// When it came; until it has ended, that is taken for now.
+    /// The arrival time. While the request is in flight, the current time approximates it.
     fn arrived(&self) -> SystemTime {
         let now = SystemTime::now();
         self.ended.and_then(|exchange| now.checked_sub(exchange.started().elapsed())).unwrap_or(now)
@@ -349,7 +349,7 @@ impl<'a> Captured<'a> {
     pub(crate) fn get(&self, index: usize) -> Option<&'a str> {
         match *self {
             Self::InPath(captures, path) => captures.text(index, path),
-            Self::Kept(values) => values.get(index).map(|value| &**value),
+            Self::Retained(values) => values.get(index).map(|value| &**value),
         }
     }
 }

@@ -4,7 +4,7 @@ use sluice_integrate::FaultKind as Failed;
 
 use crate::fault::{Fault, FaultKind, Origin, Retry};
 
-/// What a failed call is for the caller of the API.
+/// Converts the error of a backend call.
 pub(crate) fn call_fault(failed: sluice_integrate::Fault) -> Fault {
     let kind = match failed.kind {
         Failed::Timeout => FaultKind::IntegrationTimeout,
@@ -35,9 +35,9 @@ pub(crate) fn call_fault(failed: sluice_integrate::Fault) -> Fault {
     Fault { origin, retry, ..Fault::new(kind, failed.detail) }
 }
 
-/// The same of what fails behind the backend's answer, where the request has been served: no caller may be told to send it
-/// again, as a 503 for want of room does.
-pub(crate) fn answer_fault(failed: sluice_integrate::Fault) -> Fault {
+/// Converts an error that occurs after the backend has responded. The request has had its effect, so the client must
+/// not get the 503 that invites a retry.
+pub(crate) fn response_fault(failed: sluice_integrate::Fault) -> Fault {
     match call_fault(failed) {
         Fault { kind: FaultKind::NoRoom, detail, .. } => {
             Fault { retry: Retry::Never, ..Fault::new(FaultKind::IntegrationFailure, detail) }

@@ -1,4 +1,4 @@
-//! The body of a response, which carries its exchange to the last byte.
+//! The response body, which keeps the request's state alive until the last byte is sent.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -8,10 +8,10 @@ use http_body::{Frame, SizeHint};
 use sluice_integrate::{Body, Fault};
 use tracing::debug;
 
-use crate::fault::integration::answer_fault;
+use crate::fault::integration::response_fault;
 use crate::reporting::completion::CompletionGuard;
 
-/// A response's body. Dropping it ends the exchange, which is then counted.
+/// A response body. Dropping it ends the request, which is then counted and logged.
 #[derive(Debug)]
 pub struct AnswerBody {
     body: Body,
@@ -25,7 +25,7 @@ impl AnswerBody {
 
     #[cold]
     fn cut_short(&mut self, fault: &Fault) {
-        self.completion.0.failed(|| answer_fault(fault.clone()));
+        self.completion.0.failed(|| response_fault(fault.clone()));
         debug!(request_id = %self.completion.0.id().uuid(), kind = ?fault.kind, error = &*fault.detail, "response body interrupted");
     }
 }

@@ -1,7 +1,6 @@
-//! How many connections one address has open at once, on all cores of a node.
+//! Limits the concurrent connections of one client address, across all cores of a node.
 //!
-//! Promise: exact, and no memory of an address without connections, so that this is as bounded as connections are.
-//! Absent: what an address asks for on them.
+//! The count is exact. An address without connections has no entry, so the connection limit also bounds the memory.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -9,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits::address_rate::client_network;
 
-/// Parts with a lock each, so that cores seldom meet.
+/// The number of shards; each has its own lock to reduce contention.
 const PARTS: usize = 64;
 
 /// Open connections by address.
@@ -19,7 +18,7 @@ pub struct AddressConnections {
     parts: [Mutex<HashMap<u128, u32>>; PARTS],
 }
 
-/// One connection of an address, until it is dropped.
+/// A permit for one connection, released on drop.
 #[derive(Debug)]
 pub struct AddressSeat {
     all: Arc<AddressConnections>,
@@ -27,17 +26,17 @@ pub struct AddressSeat {
 }
 
 impl AddressConnections {
-    /// At most `most` of an address at once.
+    /// Allows `most` concurrent connections per address.
     pub fn new(most: u32) -> Self {
         Self { most, parts: std::array::from_fn(|_| Mutex::default()) }
     }
 
-    /// Counts one more connection of `address`; `None` when it has as many as it may.
+    /// Acquires a permit; `None` if `address` is at its limit.
     pub fn seat(self: &Arc<Self>, address: IpAddr) -> Option<AddressSeat> {
         let address = client_network(address);
         let mut part = self.part(address);
         let open = part.entry(address).or_default();
-        // What is not counted below leaves no entry: it would have been at zero, and `most` is at least one.
+        // This leaves no empty entry behind, because `most` is at least one.
         if *open >= self.most {
             return None;
         }
@@ -47,7 +46,7 @@ impl AddressConnections {
     }
 
     fn part(&self, address: u128) -> MutexGuard<'_, HashMap<u128, u32>> {
-        // Neighbours in a network differ below, networks above.
+        // Hosts differ in the low bits, networks in the high bits.
         let folded = (address >> 64) as u64 ^ address as u64;
         let at = (folded.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 58) as usize;
         self.parts[at].lock().unwrap_or_else(PoisonError::into_inner)

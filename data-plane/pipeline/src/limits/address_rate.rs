@@ -1,7 +1,7 @@
-//! How often one address may open a connection: protection that is local by nature, kept with `governor`.
+//! Limits the rate of new connections from one client address on one node.
 //!
-//! Promise: the memory of addresses is bounded; when it is full, addresses that are not remembered are let in, for this
-//! protects a node from one client, not from many. Absent: limits of APIs; those are in `limits`.
+//! The table of addresses has a size limit. When it is full, connections are admitted unchecked: this protects a node
+//! from one client, not from many.
 
 use std::net::IpAddr;
 use std::num::NonZeroU32;
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 
-/// Addresses remembered by a node.
+/// The most addresses that a node tracks.
 pub const ADDRESSES_MAX: usize = 256 * 1024;
 /// Bits of an IPv6 address that name one client's network.
 const IPV6_CLIENT_BITS: u32 = 64;
@@ -37,12 +37,12 @@ impl AddressRate {
         self.addresses.check_key(&client_network(address)).is_ok()
     }
 
-    /// Connections that were let in unseen, because too many addresses are remembered.
+    /// Connections admitted unchecked because the address table was full.
     pub fn unlimited(&self) -> u64 {
         self.unlimited.load(Ordering::Relaxed)
     }
 
-    /// Forgets addresses that have been quiet; to be called every few seconds.
+    /// Evicts idle addresses. Call it every few seconds.
     pub fn forget_quiet(&self) {
         self.addresses.retain_recent();
         if self.addresses.len() < ADDRESSES_MAX / 4 {
@@ -51,7 +51,7 @@ impl AddressRate {
     }
 }
 
-/// What counts as one client: an IPv4 address, or the network that an IPv6 host chooses its addresses from.
+/// Identifies a client: by its IPv4 address, or by its IPv6 network.
 pub(crate) fn client_network(address: IpAddr) -> u128 {
     match address.to_canonical() {
         IpAddr::V4(address) => u128::from(u32::from(address)),

@@ -1,8 +1,8 @@
-//! Admit: whether the caller's usage plan lets this request in.
+//! Admit: applies the rate limits and the quota of the caller's usage plan.
 //!
-//! AWS: a plan's limit of the method goes before the plan's own; both count per key, the latter over all stages of the
-//! plan. The quota comes last, so that a throttled request costs none of it. Promise: a request refused here leaves every bucket as
-//! it was, the stage's included.
+//! As on AWS, the plan's per-method limit is checked before its overall limit. Both count per key, the latter across
+//! all stages of the plan. The quota comes last, so a throttled request does not consume it. A rejected request returns
+//! all of its tokens, including the stage's.
 
 use std::rc::Rc;
 use std::time::SystemTime;
@@ -12,19 +12,19 @@ use sluice_limit::Shortage;
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::fault::{Fault, FaultKind};
-use crate::limits::headers::Limited;
+use crate::limits::headers::RateLimitStatus;
 use crate::limits::{Demands, Throttled};
 use crate::phases::authorize::{Authorized, Caller};
-use crate::phases::guard::{Guarded, met};
+use crate::phases::guard::{Guarded, explain_limits};
 use crate::phases::phase::{Flow, Phase};
 use crate::telemetry::counters::ThrottledBy;
 use crate::telemetry::phase_name;
 
-/// What is said of a request that came too early, not too late.
+/// The detail of a quota rejection that is only temporary.
 const NO_CREDIT: &str = "the usage plan's quota is temporarily unavailable: the control plane has no leader, or \
                          other data nodes have reserved the remaining requests";
 
-/// The fourth phase.
+/// The phase that applies the usage plan.
 #[derive(Debug)]
 pub(crate) struct Admit {
     pub(crate) core: Rc<Core>,
@@ -43,20 +43,21 @@ impl<'v> Phase<'v> for Admit {
 
     async fn run(&self, authorized: Authorized<'v>, exchange: &mut Exchange) -> Flow<Admitted<'v>> {
         let Caller::Key { key, plan } = authorized.caller else {
-            self.tell(&authorized, &Demands::default(), exchange);
+            self.set_rate_limit(&authorized, &Demands::default(), exchange);
             return Ok(Admitted { authorized });
         };
         let routed = &authorized.guarded.routed;
         let (of_method, of_plan) = (plan.method_throttle(routed.stage, &routed.route, key), plan.throttle(key));
-        exchange.explain(Self::NAME, "limits", || met([("method", of_method), ("plan", of_plan)], Some(plan)));
+        exchange
+            .explain(Self::NAME, "limits", || explain_limits([("method", of_method), ("plan", of_plan)], Some(plan)));
         let demands = Demands::new(of_method, of_plan);
         let limits = &self.core.limits;
         if let Err(Throttled(id)) = limits.take(exchange.started(), &demands).done().await {
             limits.give_back(&authorized.guarded.held);
             exchange.throttled(ThrottledBy::Plan);
-            let limited = Limited::refused("plan", routed.stage, &**limits, (&demands, id));
+            let limited = RateLimitStatus::refused("plan", routed.stage, &**limits, (&demands, id));
             let fault = Fault::new(FaultKind::Throttled, "the usage plan's rate limit was exceeded");
-            return Err(fault.telling(limited).into());
+            return Err(fault.with_rate_limit(limited).into());
         }
         if demands.iter().next().is_some() {
             self.core.tally.let_in(ThrottledBy::Plan);
@@ -67,34 +68,34 @@ impl<'v> Phase<'v> for Admit {
             limits.give_back(&authorized.guarded.held);
             exchange.throttled(ThrottledBy::Quota);
             let is_told = routed.stage.rate_limit_headers;
-            let limited = is_told.then(|| Limited::by_quota(plan, SystemTime::now(), shortage)).flatten();
+            let limited = is_told.then(|| RateLimitStatus::by_quota(plan, SystemTime::now(), shortage)).flatten();
             let fault = match shortage {
                 Shortage::UsedUp => Fault::new(FaultKind::QuotaExceeded, "the usage plan's quota is exhausted"),
                 Shortage::Passing => Fault::new(FaultKind::Throttled, NO_CREDIT),
             };
-            return Err(fault.telling(limited).into());
+            return Err(fault.with_rate_limit(limited).into());
         }
         if usage.quota.is_some() {
             self.core.tally.let_in(ThrottledBy::Quota);
         }
-        self.tell(&authorized, &demands, exchange);
+        self.set_rate_limit(&authorized, &demands, exchange);
         Ok(Admitted { authorized })
     }
 }
 
 impl Admit {
-    /// Has the answer say what is left of the rate that has the least, if the stage says so.
-    fn tell(&self, authorized: &Authorized<'_>, of_plan: &Demands, exchange: &mut Exchange) {
+    /// Reports the limit with the fewest tokens left, if the stage sends rate limit headers.
+    fn set_rate_limit(&self, authorized: &Authorized<'_>, of_plan: &Demands, exchange: &mut Exchange) {
         let Guarded { routed, held } = &authorized.guarded;
         if !routed.stage.rate_limit_headers {
             return;
         }
         let account = routed.view.snapshot.account.map(|account| account.id);
         let of_all = held.iter().map(|rate| (if account == Some(rate.id) { "account" } else { "stage" }, rate));
-        let met = of_all.chain(of_plan.iter().map(|rate| ("plan", rate)));
-        let met = met.map(|(policy, rate)| (policy, rate, self.core.limits.left(exchange.started(), rate)));
-        if let Some((policy, rate, left)) = met.min_by_key(|(_, _, left)| left.unwrap_or(u64::MAX)) {
-            exchange.tell(Limited::within(policy, rate, left));
+        let limits = of_all.chain(of_plan.iter().map(|rate| ("plan", rate)));
+        let limits = limits.map(|(policy, rate)| (policy, rate, self.core.limits.left(exchange.started(), rate)));
+        if let Some((policy, rate, left)) = limits.min_by_key(|(_, _, left)| left.unwrap_or(u64::MAX)) {
+            exchange.set_rate_limit(RateLimitStatus::within(policy, rate, left));
         }
     }
 }

@@ -1,9 +1,8 @@
-//! Authorize: whether the caller may call at all: what the API's policy and an authorizer say, and the API key, through the usage
-//! plans of the stage.
+//! Authorize: checks the resource policy, the IAM signature or the authorizer, and the API key.
 //!
-//! AWS: the policy goes first, then the authorizer, which may name the key. A method with `apiKeyRequired` needs a key that is enabled and in a usage plan of this API and stage; anything
-//! else is 403 Forbidden, whichever it is. A key on a method that does not need one is not looked at.
-//! Promise: only this file can make an `Authorized`.
+//! As on AWS, the policy comes first, then the authorizer, which may supply the key. A method with `apiKeyRequired`
+//! needs an enabled key in a usage plan of this stage; any other case is 403 Forbidden. Other methods ignore the key.
+//! Only this module can construct an `Authorized`.
 
 mod access;
 mod cache_invalidation;
@@ -28,12 +27,12 @@ use crate::phases::phase::{Flow, Phase};
 use crate::phases::route::Routed;
 use crate::request::headers::API_KEY;
 use crate::telemetry::phase_name;
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 
 pub(crate) use cache_invalidation::may_invalidate;
 pub(crate) use iam::no_method;
 
-/// The third phase.
+/// The phase that authorizes the caller.
 #[derive(Debug)]
 pub(crate) struct Authorize {
     pub(crate) core: Rc<Core>,
@@ -44,17 +43,17 @@ pub(crate) struct Authorize {
 pub(crate) struct Authorized<'v> {
     pub(crate) guarded: Guarded<'v>,
     pub(crate) caller: Caller<'v>,
-    /// Nobody else makes one.
+    /// Prevents construction outside this module.
     _proof: Proof,
 }
 
 #[derive(Debug)]
 struct Proof;
 
-/// Who calls.
+/// The caller, as identified by an API key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Caller<'v> {
-    /// Whoever it is.
+    /// The method requires no key.
     Anyone,
     /// The holder of a key, under a plan of this stage.
     Key {
@@ -73,7 +72,7 @@ impl<'v> Phase<'v> for Authorize {
     async fn run(&self, mut guarded: Guarded<'v>, exchange: &mut Exchange) -> Flow<Authorized<'v>> {
         let routed = &mut guarded.routed;
         if routed.route.method.signature == SignatureNeed::Required {
-            // In a box: the journeys of other methods need no room for it.
+            // Boxed, to keep the future small for other methods.
             Box::pin(iam::check(&self.core, routed, exchange)).await?;
         } else if (routed.route.method.judged.is_some() || routed.variant.api.policy.is_some())
             && let Some(asking) = access::check(&self.core, routed, exchange)?
@@ -89,15 +88,15 @@ impl<'v> Phase<'v> for Authorize {
         if let Caller::Key { key, plan } = caller {
             exchange.let_in_by(key.id);
             exchange.explain(Self::NAME, "key", || {
-                let because = Because::new(format!("API key {} in usage plan {}", key.id.as_str(), plan.name));
-                because.with("keyId", key.id.as_str()).with("usagePlanId", &plan.id).with("usagePlan", &plan.name)
+                let explanation = Explanation::new(format!("API key {} in usage plan {}", key.id.as_str(), plan.name));
+                explanation.with("keyId", key.id.as_str()).with("usagePlanId", &plan.id).with("usagePlan", &plan.name)
             });
         }
         Ok(Authorized { guarded, caller, _proof: Proof })
     }
 }
 
-/// Finds the key of a request and the plan that admits it; the reason of a refusal is for logs only.
+/// Finds the request's API key and its usage plan. The error is for logs only.
 fn holder<'v>(routed: &Routed<'v>, exchange: &Exchange) -> Result<Caller<'v>, &'static str> {
     let value = match routed.variant.api.key_source {
         KeySource::Header => only_key(&routed.received.parts.headers)?,
@@ -119,7 +118,7 @@ fn only_key(headers: &HeaderMap) -> Result<&str, &'static str> {
     let mut sent = headers.get_all(&API_KEY).iter();
     let value = sent.next().ok_or("the x-api-key header is missing")?;
     if sent.next().is_some() {
-        // The backend might take another of them for the caller's than the one that was looked at.
+        // The backend might use a different value than the one that was checked.
         return Err("more than one x-api-key header");
     }
     value.to_str().map_err(|_| "the x-api-key header contains non-ASCII characters")

@@ -1,8 +1,7 @@
-//! Guard: what protects the cluster and a stage from all callers together: the account's limit, and the stage's on the method.
+//! Guard: applies the rate limits that all callers share: the account's, and the stage's limit for the method.
 //!
-//! Promise: a `Guarded` request holds its tokens of these buckets; it gets them back when another limit refuses it.
-//! One that is refused for its key has spent them: guessing keys is held to the stage's limit too.
-//! Absent: connection rates, which are kept where connections are accepted, and resource policies.
+//! The tokens are returned if a later limit rejects the request. They are not returned for an invalid API key, so the
+//! stage's limit also slows down key guessing. Connection rates are limited where connections are accepted.
 
 use std::rc::Rc;
 use std::time::SystemTime;
@@ -12,16 +11,16 @@ use sluice_compile::{CompiledPlan, Throttle};
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::fault::{Fault, FaultKind};
-use crate::limits::headers::Limited;
+use crate::limits::headers::RateLimitStatus;
 use crate::limits::{Demands, Throttled};
 use crate::phases::phase::{Flow, Phase};
 use crate::phases::route::Routed;
 use crate::telemetry::counters::ThrottledBy;
 use crate::telemetry::phase_name;
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 use crate::util::time::epoch_ms;
 
-/// The second phase.
+/// The phase that applies the account and stage limits.
 #[derive(Debug)]
 pub(crate) struct Guard {
     pub(crate) core: Rc<Core>,
@@ -31,7 +30,7 @@ pub(crate) struct Guard {
 #[derive(Debug)]
 pub(crate) struct Guarded<'v> {
     pub(crate) routed: Box<Routed<'v>>,
-    /// What it took; given back when another limit refuses it.
+    /// The tokens taken; returned if a later limit rejects the request.
     pub(crate) held: Demands,
 }
 
@@ -43,15 +42,17 @@ impl<'v> Phase<'v> for Guard {
     async fn run(&self, routed: Box<Routed<'v>>, exchange: &mut Exchange) -> Flow<Guarded<'v>> {
         let account = routed.view.snapshot.account;
         let held = Demands::new(account, routed.route.throttle);
-        exchange.explain(Self::NAME, "limits", || met([("account", account), ("stage", routed.route.throttle)], None));
+        exchange.explain(Self::NAME, "limits", || {
+            explain_limits([("account", account), ("stage", routed.route.throttle)], None)
+        });
         if let Err(Throttled(id)) = self.core.limits.take(exchange.started(), &held).done().await {
             let (by, policy, detail) = match account.filter(|account| account.id == id) {
                 Some(_) => (ThrottledBy::Account, "account", "the account-level rate limit was exceeded"),
                 None => (ThrottledBy::Method, "stage", "the stage's rate limit for this method was exceeded"),
             };
             exchange.throttled(by);
-            let limited = Limited::refused(policy, routed.stage, &*self.core.limits, (&held, id));
-            return Err(Fault::new(FaultKind::Throttled, detail).telling(limited).into());
+            let limited = RateLimitStatus::refused(policy, routed.stage, &*self.core.limits, (&held, id));
+            return Err(Fault::new(FaultKind::Throttled, detail).with_rate_limit(limited).into());
         }
         if account.is_some() {
             self.core.tally.let_in(ThrottledBy::Account);
@@ -63,11 +64,11 @@ impl<'v> Phase<'v> for Guard {
     }
 }
 
-/// The limits that a request meets, for who tests it.
-pub(super) fn met(rates: [(&'static str, Option<Throttle>); 2], plan: Option<&CompiledPlan>) -> Because {
+/// Describes the limits that apply to a request, for `route test`.
+pub(super) fn explain_limits(rates: [(&'static str, Option<Throttle>); 2], plan: Option<&CompiledPlan>) -> Explanation {
     let rates = rates.into_iter().filter_map(|(name, throttle)| {
         let limit = throttle?.limit;
-        // A rate is kept a little lower than it was set.
+        // A rate is stored slightly lower than configured, so it is rounded below.
         let (each, rate) = match limit.rate_per_s() {
             rate if rate < 0.1 => ("per hour", rate * 3_600.0),
             rate => ("per second", rate),
@@ -78,6 +79,7 @@ pub(super) fn met(rates: [(&'static str, Option<Throttle>); 2], plan: Option<&Co
         let days = quota.until_day - quota.from_day;
         ("quota", format!("{} per {}", quota.limit, if days == 1 { "day".to_owned() } else { format!("{days} days") }))
     });
-    let because = rates.chain(quota).fold(Because::default(), |because, (name, limit)| because.line(name, limit));
-    if because.text.is_empty() { Because::new("none") } else { because }
+    let explanation =
+        rates.chain(quota).fold(Explanation::default(), |explanation, (name, limit)| explanation.line(name, limit));
+    if explanation.text.is_empty() { Explanation::new("none") } else { explanation }
 }

@@ -1,7 +1,6 @@
-//! Integrate: calls what answers the method, within its time, unless its stage keeps an answer.
+//! Integrate: calls the integration within its timeout, unless the stage cache has the response.
 //!
-//! Promise: one answer or one fault; dropping it closes the connection to the backend. Absent: the client itself, which
-//! is `sluice-integrate`.
+//! Dropping the future closes the backend connection. The HTTP client is in `sluice-integrate`.
 
 mod reverse_proxy;
 
@@ -16,36 +15,36 @@ use sluice_integrate::{Answer, Body, Call, Passed, RequestBody, answer_mock};
 use self::reverse_proxy::rewrite_location;
 use crate::context::exchange::{Exchange, IntegrationStatus};
 use crate::context::per_core::Core;
-use crate::context::request_span::Traced;
+use crate::context::request_span::RequestSpan;
 use crate::fault::Fault;
-use crate::fault::integration::{answer_fault, call_fault};
+use crate::fault::integration::{call_fault, response_fault};
 use crate::phases::map_request::{Mapped, Target};
 use crate::phases::phase::{Flow, Phase};
 use crate::phases::shared::cache::cacheability::without_conditions;
-use crate::phases::shared::cache::{Cached, look_up};
+use crate::phases::shared::cache::{CacheContext, look_up};
 use crate::phases::shared::mapping::{Next, call_with};
 use crate::phases::shared::{function, mapping};
-use crate::redact::Why;
+use crate::redact::RedactionReason;
 use crate::telemetry::phase_name;
 use crate::telemetry::step_recorder::{Depth, message, texts, with_body, without_constants, without_credentials};
 use crate::util::text::lossy;
 
 pub(crate) use self::reverse_proxy::ReverseProxy;
 
-/// The seventh phase.
+/// The phase that calls the integration.
 #[derive(Debug)]
 pub(crate) struct Integrate {
     pub(crate) core: Rc<Core>,
 }
 
-/// A request that was answered.
+/// The integration's response to a request.
 #[derive(Debug)]
 pub(crate) struct Integrated<'v> {
     pub(crate) answer: Answer,
-    /// The request, where the answer has mappings of its own, or the API has a say in its bytes.
+    /// The request, if the response needs mapping, conversion or compression.
     pub(crate) mapped: Option<Box<Mapped<'v>>>,
-    /// Only of methods whose answers are kept.
-    pub(crate) cached: Option<Box<Cached>>,
+    /// Set only for methods with caching.
+    pub(crate) cached: Option<Box<CacheContext>>,
 }
 
 impl<'v> Phase<'v> for Integrate {
@@ -58,7 +57,7 @@ impl<'v> Phase<'v> for Integrate {
         let reverse_proxy = ReverseProxy::new(&self.core, &mapped, exchange);
         let reverse_proxy = reverse_proxy.as_deref();
         if let Some(caching) = mapped.routed.route.caching {
-            // In a box: the journeys of other requests need no room for it.
+            // Boxed, to keep the future small for other requests.
             match Box::pin(look_up(&self.core, &mapped, reverse_proxy, caching, exchange)).await? {
                 (Some(answer), found) => return Ok(from_cache(answer, mapped, found, reverse_proxy)),
                 (None, looked_up) => cached = Some(looked_up),
@@ -79,7 +78,7 @@ impl<'v> Phase<'v> for Integrate {
                 let unconditional = is_for_all.then(|| without_conditions(values.request.headers)).flatten();
                 let headers = unconditional.as_ref().unwrap_or(values.request.headers);
                 let query = values.request.uri.query().unwrap_or_default();
-                let traceparent = exchange.traced().map(Traced::traceparent);
+                let traceparent = exchange.traced().map(RequestSpan::traceparent);
                 let call = call_with(headers, body, &mapped.routed, &values);
                 let mut call = Call { query, trace_id: trace_id.as_ref(), traceparent, ..call };
                 note_call(exchange, proxy, &mut call);
@@ -93,7 +92,7 @@ impl<'v> Phase<'v> for Integrate {
                         Ok(Answer { status: *status, headers: HeaderMap::new(), body: Body::Empty })
                     }
                     Next::Call(proxy, trace_id) => {
-                        let traceparent = exchange.traced().map(Traced::traceparent);
+                        let traceparent = exchange.traced().map(RequestSpan::traceparent);
                         let mut call = Call { traceparent, ..call(trace_id) };
                         note_call(exchange, proxy, &mut call);
                         self.core.upstreams.call(proxy, call).await
@@ -101,7 +100,7 @@ impl<'v> Phase<'v> for Integrate {
                     Next::Invoke(proxy, trace_id, invocation) => {
                         let mut call = call(trace_id);
                         function::note(exchange, invocation, proxy, &mut call);
-                        // In a box: the journeys of other requests need no room for it.
+                        // Boxed, to keep the future small for other requests.
                         Box::pin(function::invoke(&self.core, invocation, proxy, call)).await
                     }
                 }
@@ -120,17 +119,17 @@ impl<'v> Phase<'v> for Integrate {
         let of_target = if mapped.target.is_function() { function::fault } else { call_fault };
         let mut answer = outcome.map_err(of_target)?;
         exchange.integration_answered(status_of(&mapped.target, &answer));
-        if !mapped.is_answered_as_is() && exchange.shows(Depth::Everything) {
+        if !mapped.is_passthrough() && exchange.shows(Depth::Everything) {
             answer = Box::pin(shown(answer, exchange, mapped.target.timeout())).await?;
         } else {
-            note_answer(exchange, &answer, &mapped);
+            note_response(exchange, &answer, &mapped);
         }
         if let Some(cached) = &mut cached {
             answer = Box::pin(cached.take(answer, &mapped, exchange)).await?;
         }
         rewrite_location(reverse_proxy, &mut answer.headers);
-        // Not by a function: what most requests let go of here is large, and would be copied for it.
-        let mapped = (!mapped.is_answered_as_is()).then(|| Box::new(mapped));
+        // Inline: a helper function would copy this large value, which most requests drop here.
+        let mapped = (!mapped.is_passthrough()).then(|| Box::new(mapped));
         Ok(Integrated { answer, mapped, cached })
     }
 }
@@ -139,11 +138,11 @@ impl<'v> Phase<'v> for Integrate {
 fn from_cache<'v>(
     mut answer: Answer,
     mapped: Mapped<'v>,
-    found: Box<Cached>,
+    found: Box<CacheContext>,
     reverse_proxy: Option<&ReverseProxy>,
 ) -> Integrated<'v> {
     rewrite_location(reverse_proxy, &mut answer.headers);
-    let mapped = (!mapped.is_answered_as_is()).then(|| Box::new(mapped));
+    let mapped = (!mapped.is_passthrough()).then(|| Box::new(mapped));
     Integrated { answer, mapped, cached: Some(found) }
 }
 
@@ -155,28 +154,28 @@ fn status_of(target: &Target<'_>, answer: &Answer) -> IntegrationStatus {
     }
 }
 
-/// Does not show the session token that a call was signed with: its backend was sent it, and may repeat it.
+/// Redacts the session token that signed the call, because the backend may echo it.
 async fn hide_session_token(mapped: &Mapped<'_>, exchange: &Exchange) {
     if let Some(signing) = mapped.target.signing()
         && let Some(token) = exchange.upstreams().session_token(signing).await
     {
-        exchange.hide(&token, Why::Credential);
+        exchange.hide(&token, RedactionReason::Credential);
     }
 }
 
-/// Notes what a backend has answered, as far as it is there. A body that is the client's, or not in memory, may be streamed.
-fn note_answer(exchange: &Exchange, answer: &Answer, mapped: &Mapped<'_>) {
+/// Records the integration's response. The body is included only if it is already buffered and will be mapped.
+fn note_response(exchange: &Exchange, answer: &Answer, mapped: &Mapped<'_>) {
     exchange.hide_by_name(texts(&answer.headers));
     exchange.note(Integrate::NAME, "answer", || {
         let held = match &answer.body {
-            Body::Full(body) if !mapped.is_answered_as_is() => body.clone(),
+            Body::Full(body) if !mapped.is_passthrough() => body.clone(),
             _ => Bytes::new(),
         };
         message(answer.status.as_str(), &answer.headers, &held)
     });
 }
 
-/// Notes what a backend is sent, which may repeat it.
+/// Records the integration request and registers its secrets, because the backend may echo them.
 pub(crate) fn note_call(exchange: &Exchange, proxy: &HttpProxy, call: &mut Call<'_>) {
     exchange.note(Integrate::NAME, "request", || {
         let origin = &proxy.uri.origin;
@@ -194,10 +193,10 @@ pub(crate) fn note_call(exchange: &Exchange, proxy: &HttpProxy, call: &mut Call<
     });
 }
 
-/// Notes what a backend has answered, whole: a test waits for the end of its body.
+/// Buffers and records the whole integration response; for tests only.
 async fn shown(answer: Answer, exchange: &Exchange, within: Duration) -> Result<Answer, Fault> {
-    let body = exchange.upstreams().whole(answer.body, mapping::HELD_BODY_BYTES_MAX, within).await;
-    let body = body.map_err(answer_fault)?.ok_or_else(mapping::too_large)?;
+    let body = exchange.upstreams().whole(answer.body, mapping::BUFFERED_BODY_BYTES_MAX, within).await;
+    let body = body.map_err(response_fault)?.ok_or_else(mapping::too_large)?;
     exchange.note(Integrate::NAME, "answer", || message(answer.status.as_str(), &answer.headers, &body));
     Ok(Answer { body: Body::of(body), ..answer })
 }

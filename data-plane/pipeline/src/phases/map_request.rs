@@ -1,8 +1,8 @@
-//! Map the request: from the client's request to what the integration is called with.
+//! Map the request: prepares the integration call from the client's request.
 //!
-//! Promise: `Mapped` names the integration that will answer and holds all that its mappings may name. The values
-//! themselves are written into the outgoing head where they belong, once, while it is made: see [`Mapped::values`].
-//! Absent: templates, which `mapping` runs for integrations that are no proxies; any other body passes through.
+//! `Mapped` identifies the integration and holds the values that its mappings can use. They are written once, directly
+//! into the outgoing head: see [`Mapped::values`]. `mapping` runs the templates of non-proxy integrations; other bodies
+//! pass through.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use sluice_integrate::RequestBody;
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::context::request_span::trace_id;
-use crate::context::values::{Captured, HeldBody, RequestValues, RouteView, StageView};
+use crate::context::values::{BufferedBody, Captured, RequestValues, RouteView, StageView};
 use crate::fault::integration::call_fault;
 use crate::fault::{Fault, FaultKind};
 use crate::phases::authorize::Caller;
@@ -28,7 +28,7 @@ use crate::request::headers::TRACE_ID;
 use crate::telemetry::phase_name;
 use crate::telemetry::spans::Callee as TracedCallee;
 
-/// The sixth phase.
+/// The phase that prepares the integration call.
 #[derive(Debug)]
 pub(crate) struct MapRequest {
     pub(crate) core: Rc<Core>,
@@ -42,21 +42,21 @@ pub(crate) struct Mapped<'v> {
     pub(crate) target: Target<'v>,
 }
 
-/// What will answer.
+/// The integration that will respond.
 #[derive(Debug)]
 pub(crate) enum Target<'v> {
     /// A backend.
     HttpProxy {
-        /// Where and how.
+        /// The backend and its mappings.
         proxy: &'v HttpProxy,
         /// For a request that came without one, or whose stage has tracing.
         trace_id: Option<HeaderValue>,
     },
     /// The gateway itself.
     Mock(&'v Mock),
-    /// A function that is sent the request.
+    /// A Lambda proxy integration.
     Function(Box<Invoked<'v>>),
-    /// Any of them, of a request that went through mappings.
+    /// A non-proxy integration of any kind, after its request mapping.
     Prepared(Box<Prepared<'v>>),
 }
 
@@ -70,10 +70,10 @@ impl<'v> Phase<'v> for MapRequest {
         let (mut routed, caller) = (authorized.guarded.routed, authorized.caller);
         if routed.route.method.maps_body {
             let held =
-                Box::pin(self.core.upstreams.hold(&mut routed.received.body, mapping::HELD_BODY_BYTES_MAX)).await;
+                Box::pin(self.core.upstreams.hold(&mut routed.received.body, mapping::BUFFERED_BODY_BYTES_MAX)).await;
             let held = held.map_err(call_fault)?;
             exchange.note_body(Self::NAME, &held);
-            routed.held = Some(Box::new(HeldBody::new(held)));
+            routed.held = Some(Box::new(BufferedBody::new(held)));
         }
         let target = match routed.route.integration {
             CompiledIntegration::HttpProxy(proxy) => {
@@ -92,7 +92,7 @@ impl<'v> Phase<'v> for MapRequest {
             }
             CompiledIntegration::Http(mapping, proxy) => {
                 let mapping = (&**mapping, Callee::Http(proxy));
-                // In a box: the journeys of other requests need no room for it.
+                // Boxed, to keep the future small for other requests.
                 let prepared = Box::pin(mapping::map_request(&self.core, &mut routed, &caller, exchange, mapping));
                 Target::Prepared(Box::new(prepared.await?))
             }
@@ -119,7 +119,7 @@ impl<'v> Phase<'v> for MapRequest {
 }
 
 impl Target<'_> {
-    /// Whether a function answers.
+    /// Whether the integration is a function.
     pub(crate) fn is_function(&self) -> bool {
         match self {
             Self::HttpProxy { .. } | Self::Mock(_) => false,
@@ -128,7 +128,7 @@ impl Target<'_> {
         }
     }
 
-    /// The backend that is called, of a function too; `None` for the gateway itself.
+    /// The backend or Invoke endpoint; `None` for a mock.
     fn backend(&self) -> Option<&HttpProxy> {
         match self {
             Self::HttpProxy { proxy, .. } => Some(proxy),
@@ -138,17 +138,17 @@ impl Target<'_> {
         }
     }
 
-    /// With whose access key the call is signed.
+    /// The credentials that sign the call.
     pub(crate) fn signing(&self) -> Option<&Signing> {
         self.backend()?.signing.as_deref()
     }
 
-    /// How long a backend may take; nothing for the gateway itself.
+    /// The integration timeout; zero for a mock.
     pub(crate) fn timeout(&self) -> Duration {
         self.backend().map_or(Duration::ZERO, |backend| backend.timeout)
     }
 
-    /// Who is called, as spans say it; `asked` is the client's verb.
+    /// The target as spans describe it; `asked` is the client's HTTP method.
     pub(crate) fn callee(&self, asked: &Method) -> Option<TracedCallee> {
         let invocation = match self {
             Self::Function(invoked) => Some(invoked.invocation),
@@ -163,20 +163,20 @@ impl Target<'_> {
 }
 
 impl Mapped<'_> {
-    /// Whether the client is sent what the integration answers: it has no mappings, and the API has no say in its bytes.
-    pub(crate) fn is_answered_as_is(&self) -> bool {
+    /// Whether the response needs no mapping, conversion or compression.
+    pub(crate) fn is_passthrough(&self) -> bool {
         let is_mapped = matches!(self.target, Target::Prepared(_) | Target::Function(_));
         !is_mapped && self.routed.variant.api.payloads.is_none()
     }
 
-    /// What the integration's mappings may name.
+    /// The values that the integration's mappings can use.
     pub(crate) fn values<'a>(&'a self, exchange: &'a Exchange) -> RequestValues<'a> {
         self.routed.values(&self.caller, exchange)
     }
 }
 
 impl Routed<'_> {
-    /// What expressions may name of a request that `caller` sent.
+    /// The values that expressions can use for a request from `caller`.
     pub(crate) fn values<'a>(&'a self, caller: &'a Caller<'_>, exchange: &'a Exchange) -> RequestValues<'a> {
         let Self { received, stage, variant, route, captures, path_start, held, .. } = self;
         let request = received.as_view(*path_start);

@@ -1,7 +1,7 @@
-//! Map the response: from the integration's answer to what the client sees.
+//! Map the response: builds the client's response from the integration's.
 //!
-//! AWS: proxies, and mocks whose templates are static, answer as they are; a body without a type is `application/json`. Absent:
-//! response templates and parameters, which `mapping` runs, and what becomes of the bytes, which `payload` and `coding` say.
+//! As on AWS, the responses of proxies and static mocks pass through, and a body without a type is `application/json`.
+//! `mapping` runs response templates and parameters; `payload` and `content_coding` convert the body.
 
 use http::{HeaderValue, Response, header};
 use http_body::Body as _;
@@ -12,11 +12,11 @@ use crate::fault::Fault;
 use crate::phases::integrate::Integrated;
 use crate::phases::map_request::{Mapped, Target};
 use crate::phases::phase::{Flow, Halt, Phase, Reply};
-use crate::phases::shared::payload::AnswerForm;
+use crate::phases::shared::payload::ResponseFormat;
 use crate::phases::shared::{content_coding, function, mapping, payload};
 use crate::telemetry::phase_name;
 
-/// The eighth phase.
+/// The phase that builds the client's response.
 #[derive(Debug)]
 pub(crate) struct MapResponse;
 
@@ -29,7 +29,7 @@ impl<'v> Phase<'v> for MapResponse {
         let Integrated { answer, mapped, cached } = integrated;
         let mut reply = match mapped {
             None => Ok(passed(answer)),
-            // In a box: the journeys of other requests need no room for it.
+            // Boxed, to keep the future small for other requests.
             Some(mapped) => Box::pin(finished(&mapped, answer, exchange)).await.map_err(Halt::from),
         };
         if let Some(cached) = cached {
@@ -50,23 +50,23 @@ fn passed(answer: Answer) -> Reply {
     reply
 }
 
-/// An answer that has mappings, or whose bytes the API has a say in.
+/// Maps, converts and compresses a response.
 async fn finished(mapped: &Mapped<'_>, mut answer: Answer, exchange: &Exchange) -> Result<Reply, Fault> {
     let payloads = mapped.routed.variant.api.payloads.as_deref();
     let asked = &mapped.routed.received.parts.headers;
     let mut reply = match &mapped.target {
-        Target::Prepared(prepared) => mapping::map_answer(mapped, prepared, answer, exchange).await?,
+        Target::Prepared(prepared) => mapping::map_response(mapped, prepared, answer, exchange).await?,
         Target::Function(invoked) => {
-            let form = AnswerForm { payloads, handling: None, asked };
+            let form = ResponseFormat { payloads, handling: None, asked };
             function::reply(invoked, &answer, form, exchange.upstreams())?
         }
         Target::HttpProxy { .. } | Target::Mock(_) => {
-            let form = AnswerForm { payloads, handling: None, asked };
+            let form = ResponseFormat { payloads, handling: None, asked };
             if let Some(conversion) = form.conversion(&media_type(&answer.headers)) {
                 let within = mapped.target.timeout();
-                // That of an answer to HEAD, which GET would not have.
+                // In a response to HEAD, this is the length before conversion.
                 answer.headers.remove(header::CONTENT_LENGTH);
-                answer.body = payload::convert_answer(exchange.upstreams(), answer.body, conversion, within).await?;
+                answer.body = payload::convert_response(exchange.upstreams(), answer.body, conversion, within).await?;
             }
             passed(answer)
         }

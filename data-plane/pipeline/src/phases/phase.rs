@@ -1,4 +1,4 @@
-//! What a phase is: it takes the previous one's proof by value and returns its own, or a reason to stop.
+//! The `Phase` trait: a phase consumes the result of the previous one, and returns its own or a reason to stop.
 
 use futures_util::FutureExt as _;
 use http::Response;
@@ -11,16 +11,16 @@ use crate::fault::Fault;
 /// What a phase returns.
 pub(crate) type Flow<T> = Result<T, Halt>;
 
-/// The answer to a request, before the gateway's own headers.
+/// A response, before the gateway adds its own headers.
 pub(crate) type Reply = Response<Body>;
 
-/// Why the journey ends before its last phase.
+/// The reason why the pipeline ends early.
 #[derive(Debug)]
 pub(crate) enum Halt {
-    /// An answer on purpose.
-    #[expect(dead_code, reason = "preflights come with a phase of their own; the journey already carries them")]
+    /// The phase produced the response itself.
+    #[expect(dead_code, reason = "preflights come with a phase of their own; the pipeline already carries them")]
     Reply(Box<Reply>),
-    /// It cannot go on.
+    /// The request is rejected or has failed.
     Fault(Fault),
 }
 
@@ -30,22 +30,22 @@ impl From<Fault> for Halt {
     }
 }
 
-/// One step of the journey of a request that lives on a view for `'v`.
+/// One phase of the pipeline; `'v` is the lifetime of the request's snapshot view.
 pub(crate) trait Phase<'v> {
-    /// The proof of the previous phase.
+    /// The result of the previous phase.
     type In;
-    /// The proof that only this phase can make.
+    /// The result that only this phase produces.
     type Out;
-    /// The phase's verb, for logs.
+    /// The phase's name, for logs.
     const NAME: &'static str;
     /// The name in faults and spans; one of `phase_name::ALL`.
     const REPORTED_NAME: &'static str = Self::NAME;
 
-    /// Takes the step.
+    /// Runs the phase.
     async fn run(&self, input: Self::In, exchange: &mut Exchange) -> Flow<Self::Out>;
 }
 
-/// Runs one phase, and says of a fault that it arose there.
+/// Runs one phase and attributes any fault to it.
 pub(crate) fn step<'v, P: Phase<'v>>(
     phase: &P,
     input: P::In,
@@ -53,7 +53,7 @@ pub(crate) fn step<'v, P: Phase<'v>>(
 ) -> impl Future<Output = Flow<P::Out>> {
     let id = *exchange.id();
     exchange.enter(P::REPORTED_NAME);
-    // Not an async function: that would hold what it is given twice, and move it once more.
+    // Not an async function, which would store its input twice and move it once more.
     phase.run(input, exchange).map(move |mut outcome| {
         if let Err(Halt::Fault(fault)) = &mut outcome {
             fault.phase = P::REPORTED_NAME;

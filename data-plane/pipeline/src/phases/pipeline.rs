@@ -1,4 +1,4 @@
-//! The journey of a request: eight phases, each the only one that can make what the next one takes.
+//! Runs the phases in order. The input type of each phase is the output type of the previous one.
 
 use std::rc::Rc;
 
@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
-use crate::context::snapshot::View;
+use crate::context::snapshot::SnapshotView;
 use crate::phases::admit::Admit;
 use crate::phases::authorize::Authorize;
 use crate::phases::guard::Guard;
@@ -21,7 +21,7 @@ use crate::request::received::Received;
 
 /// The phases of one core.
 #[derive(Debug)]
-pub(crate) struct Journey {
+pub(crate) struct Pipeline {
     resolve: Resolve,
     route: Route,
     guard: Guard,
@@ -33,7 +33,7 @@ pub(crate) struct Journey {
     map_response: MapResponse,
 }
 
-impl Journey {
+impl Pipeline {
     pub(crate) fn new(core: &Rc<Core>) -> Self {
         let core = || Rc::clone(core);
         Self {
@@ -53,7 +53,7 @@ impl Journey {
     pub(crate) async fn run(
         &self,
         received: Received<'_>,
-        view: Option<&View>,
+        view: Option<&SnapshotView>,
         exchange: &mut Exchange,
     ) -> Flow<Reply> {
         let resolved = step(&self.resolve, (received, view), exchange).await?;
@@ -67,9 +67,10 @@ impl Journey {
         step(&self.map_response, integrated, exchange).await
     }
 
-    /// Finds out where a request was going that is refused before it begins: it is counted and logged there.
+    /// Resolves and routes a request that was rejected before the pipeline, so that its stage and method count and log
+    /// it.
     #[cold]
-    pub(crate) fn place(&self, received: Received<'_>, view: Option<&View>, exchange: &mut Exchange) {
+    pub(crate) fn attribute(&self, received: Received<'_>, view: Option<&SnapshotView>, exchange: &mut Exchange) {
         // Neither phase waits, and the request is rejected whatever they return.
         if let Some(Ok(resolved)) = step(&self.resolve, (received, view), exchange).now_or_never() {
             drop(step(&self.route, resolved, exchange).now_or_never());

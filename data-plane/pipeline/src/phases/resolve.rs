@@ -11,9 +11,9 @@ use sluice_compile::{CompiledStage, CompiledVariant, Exposure};
 
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
-use crate::context::request_span::Traced;
-use crate::context::snapshot::View;
-use crate::context::values::{Facts, Variant};
+use crate::context::request_span::RequestSpan;
+use crate::context::snapshot::SnapshotView;
+use crate::context::values::{RetainedRequest, Variant};
 use crate::fault::{Fault, FaultKind};
 use crate::phases::phase::{Flow, Phase};
 use crate::request::address;
@@ -34,7 +34,7 @@ pub(crate) struct Resolve {
 #[derive(Debug)]
 pub(crate) struct Resolved<'v> {
     pub(crate) received: Received<'v>,
-    pub(crate) view: &'v View,
+    pub(crate) view: &'v SnapshotView,
     pub(crate) stage: &'v CompiledStage,
     /// The main deployment or the canary.
     pub(crate) variant: &'v CompiledVariant,
@@ -44,7 +44,7 @@ pub(crate) struct Resolved<'v> {
 
 impl<'v> Phase<'v> for Resolve {
     /// The view is `None` until the node has a configuration.
-    type In = (Received<'v>, Option<&'v View>);
+    type In = (Received<'v>, Option<&'v SnapshotView>);
     type Out = Resolved<'v>;
     const NAME: &'static str = "resolve";
     const REPORTED_NAME: &'static str = phase_name::ROUTE;
@@ -60,7 +60,7 @@ impl<'v> Phase<'v> for Resolve {
         check_endpoint(variant, &received)?;
         exchange.reached(view.seat(stage, &self.core));
         if stage.tracing {
-            exchange.trace_as(Traced::begin(&self.core, &received, exchange));
+            exchange.trace_as(RequestSpan::begin(&self.core, &received, exchange));
         }
         exchange.set_variant(Variant::of(stage, variant));
         let sent = &received.parts.headers;
@@ -79,7 +79,7 @@ impl Resolve {
     /// Finds the stage that the request addresses, and the length of its base path.
     fn locate<'v>(
         &self,
-        view: &'v View,
+        view: &'v SnapshotView,
         received: &Received<'_>,
         exchange: &Exchange,
     ) -> Result<(&'v Arc<CompiledStage>, usize), Fault> {
@@ -125,14 +125,14 @@ fn check_endpoint(variant: &CompiledVariant, received: &Received<'_>) -> Result<
     Ok(())
 }
 
-/// Keeps what gateway responses and the access log may name while the request itself travels on.
+/// Copies the parts of the request that gateway responses and the access log can use.
 fn facts(
     received: &Received<'_>,
     path_start: usize,
     headers: HeaderMap,
     (stage, variant): (&CompiledStage, &CompiledVariant),
-) -> Facts {
-    Facts {
+) -> RetainedRequest {
+    RetainedRequest {
         method: received.parts.method.clone(),
         uri: received.parts.uri.clone(),
         headers,

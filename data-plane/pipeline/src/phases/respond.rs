@@ -1,8 +1,8 @@
-//! Respond: the only place where a fault becomes bytes, and where every response gets the gateway's own headers.
+//! Turns a fault into a response, and adds the gateway's headers to every response.
 //!
-//! AWS: an API's gateway response of the fault's type, else of its class (DEFAULT_4XX, DEFAULT_5XX), else the built-in
-//! one, whose body is `{"message":$context.error.messageString}`. Promise: a response of the gateway's own always has a
-//! request id, an error type and a content type.
+//! As on AWS, the API's gateway response for the fault's type applies, then the one for its class (DEFAULT_4XX,
+//! DEFAULT_5XX), then the built-in body `{"message":$context.error.messageString}`. A gateway response always has a
+//! request ID, an error type and a content type.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
@@ -12,13 +12,13 @@ use sluice_integrate::{Body, frames_or_connects};
 use tracing::{debug, warn};
 
 use crate::context::exchange::Exchange;
-use crate::context::snapshot::View;
-use crate::context::values::{ErrorView, Facts, RequestValues, StageView, Variant};
-use crate::fault::{Answered, Fault, FaultKind, Origin};
+use crate::context::snapshot::SnapshotView;
+use crate::context::values::{ErrorView, RequestValues, RetainedRequest, StageView, Variant};
+use crate::fault::{DefaultResponse, Fault, FaultKind, Origin};
 use crate::phases::phase::Reply;
 use crate::request::id::RequestIds;
 use crate::telemetry::resource_limit::Bound;
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 use crate::util::text::escaped;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
@@ -27,24 +27,24 @@ const EXTENDED_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-apigw-id"
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Turns a fault into the response that its API wants.
-pub(crate) fn respond(fault: &Fault, exchange: &Exchange, view: Option<&View>) -> Reply {
-    let answered = fault.kind.answered();
+/// Builds the API's gateway response for a fault.
+pub(crate) fn respond(fault: &Fault, exchange: &Exchange, view: Option<&SnapshotView>) -> Reply {
+    let default_response = fault.kind.default_response();
     log(fault, exchange);
     if let Some(bound) = bound(fault.kind) {
         exchange.hit(bound);
     }
     let facts = exchange.facts().zip(view);
     let own = facts.and_then(|(facts, view)| customised(fault, facts, view, exchange));
-    let mut reply = own.unwrap_or_else(|| built_in(fault, answered.status));
+    let mut reply = own.unwrap_or_else(|| built_in(fault, default_response.status));
     if let Some(limited) = &fault.limited {
-        limited.tell(reply.headers_mut());
+        limited.add_to(reply.headers_mut());
     }
     exchange.explain(fault.phase, "refused", || {
-        let because = Because::new(&*fault.detail).with("status", reply.status().as_u16());
-        match answered.response_type {
-            Some(kind) => because.with("responseType", kind),
-            None => because,
+        let explanation = Explanation::new(&*fault.detail).with("status", reply.status().as_u16());
+        match default_response.response_type {
+            Some(kind) => explanation.with("responseType", kind),
+            None => explanation,
         }
     });
     reply
@@ -59,13 +59,13 @@ pub(crate) fn identify(reply: &mut Reply, exchange: &Exchange, ids: &RequestIds)
     }
     headers.insert(EXTENDED_REQUEST_ID, extended);
     if let Some(limited) = exchange.limited() {
-        limited.tell(headers);
+        limited.add_to(headers);
     }
 }
 
-/// Takes away the body that a response to `asked`, the client's own verb, must not have: one to HEAD, whatever the
-/// integration was called with (RFC 9110, section 9.3.2), and one of 204 or 304 (sections 15.3.5 and 15.4.5). The HTTP/2
-/// engine sends what it is given, and clients take that for a broken stream.
+/// Removes a body that the response must not have: if the client's method `asked` is HEAD, whatever method the
+/// integration got (RFC 9110, section 9.3.2), or if the status is 204 or 304 (sections 15.3.5 and 15.4.5). The HTTP/2
+/// engine would send it, and clients treat that as a stream error.
 pub(crate) fn conform(reply: &mut Reply, asked: &Method) {
     let bodiless = matches!(reply.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     let empty = reply.body().is_end_stream();
@@ -75,7 +75,7 @@ pub(crate) fn conform(reply: &mut Reply, asked: &Method) {
             reply.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(length));
         }
     } else if empty {
-        // What an integration called with HEAD told is not the length of this response.
+        // An integration that was called with HEAD reports the length of a different response.
         reply.headers_mut().remove(header::CONTENT_LENGTH);
     }
     if !empty && (bodiless || *asked == Method::HEAD) {
@@ -84,27 +84,27 @@ pub(crate) fn conform(reply: &mut Reply, asked: &Method) {
 }
 
 fn built_in(fault: &Fault, status: StatusCode) -> Reply {
-    let answered = fault.kind.answered();
+    let default_response = fault.kind.default_response();
     let own = fault.said.as_ref().and_then(|said| said.message.as_deref());
-    let body = match own.zip(answered.message) {
-        Some((own, usual)) => answered.body.replace(usual, &escaped(own)).into(),
-        None => Bytes::from_static(answered.body.as_bytes()),
+    let body = match own.zip(default_response.message) {
+        Some((own, usual)) => default_response.body.replace(usual, &escaped(own)).into(),
+        None => Bytes::from_static(default_response.body.as_bytes()),
     };
     let mut reply = Response::new(Body::Full(body));
     *reply.status_mut() = status;
     reply.headers_mut().insert(header::CONTENT_TYPE, JSON);
-    reply.headers_mut().insert(ERROR_TYPE, HeaderValue::from_static(answered.error_type));
+    reply.headers_mut().insert(ERROR_TYPE, HeaderValue::from_static(default_response.error_type));
     reply
 }
 
 /// The API's own response; `None` when it has none of this type or class.
-fn customised(fault: &Fault, facts: &Facts, view: &View, exchange: &Exchange) -> Option<Reply> {
+fn customised(fault: &Fault, facts: &RetainedRequest, view: &SnapshotView, exchange: &Exchange) -> Option<Reply> {
     let stage = view.snapshot.stage(&facts.api_id, &facts.stage)?.serving.as_ref()?;
     let variant = match facts.variant {
         Variant::Main => &stage.main,
         Variant::Canary => &stage.canary.as_ref()?.variant,
     };
-    let (wanted, status) = wanted(&fault.kind.answered(), variant)?;
+    let (wanted, status) = wanted(&fault.kind.default_response(), variant)?;
     let values = RequestValues {
         request: facts.request(),
         stage: Some(StageView::of(stage, variant)),
@@ -125,7 +125,7 @@ fn customised(fault: &Fault, facts: &Facts, view: &View, exchange: &Exchange) ->
         reply.headers_mut().insert(header::CONTENT_TYPE, body.content_type.clone());
     }
     for (name, source) in wanted.headers.iter().filter(|(name, _)| !frames_or_connects(name.as_str())) {
-        // A value that cannot stand in a header is left out, as an absent one is.
+        // An invalid header value is omitted, like an absent one.
         let value = values.value(source).and_then(|value| HeaderValue::from_str(&value).ok());
         if let Some(value) = value {
             reply.headers_mut().insert(name.clone(), value);
@@ -134,15 +134,18 @@ fn customised(fault: &Fault, facts: &Facts, view: &View, exchange: &Exchange) ->
     Some(reply)
 }
 
-/// The gateway response that counts, and the status: the type's own setting, else the class's, else AWS's.
-fn wanted<'a>(answered: &Answered, variant: &'a CompiledVariant) -> Option<(&'a CompiledGatewayResponse, StatusCode)> {
-    let (own, class) = (answered.response_type?, answered.default_type());
+/// Selects the gateway response and its status: the type's setting, then the class's, then AWS's default.
+fn wanted<'a>(
+    default_response: &DefaultResponse,
+    variant: &'a CompiledVariant,
+) -> Option<(&'a CompiledGatewayResponse, StatusCode)> {
+    let (own, class) = (default_response.response_type?, default_response.default_type());
     let wanted = variant.api.gateway_response(own, class)?;
     let of_class = || variant.api.gateway_response(class, class)?.status;
-    Some((wanted, wanted.status.or_else(of_class).unwrap_or(answered.status)))
+    Some((wanted, wanted.status.or_else(of_class).unwrap_or(default_response.status)))
 }
 
-/// The bound that the fault is about.
+/// The resource limit that a fault indicates.
 fn bound(kind: FaultKind) -> Option<Bound> {
     match kind {
         FaultKind::HeadersTooLarge | FaultKind::TargetTooLong => Some(Bound::HeadBytes),

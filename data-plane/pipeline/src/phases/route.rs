@@ -1,20 +1,18 @@
-//! Route: which API, stage and method a request is for.
-//!
-//! Promise: `Routed` is the proof that a method was found in a deployment that is served.
+//! Route: finds the resource and the method in the deployment that `resolve` selected.
 
 use std::sync::Arc;
 
 use sluice_compile::{Captures, CompiledStage, CompiledVariant, Verb};
 
 use crate::context::exchange::Exchange;
-use crate::context::snapshot::View;
-use crate::context::values::{HeldBody, KeptRoute};
+use crate::context::snapshot::SnapshotView;
+use crate::context::values::{BufferedBody, RetainedRoute};
 use crate::phases::authorize::no_method;
 use crate::phases::phase::{Flow, Phase};
 use crate::phases::resolve::Resolved;
 use crate::request::received::Received;
 use crate::telemetry::phase_name;
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 
 /// The phase that finds the method.
 #[derive(Debug)]
@@ -24,7 +22,7 @@ pub(crate) struct Route;
 #[derive(Debug)]
 pub(crate) struct Routed<'v> {
     pub(crate) received: Received<'v>,
-    pub(crate) view: &'v View,
+    pub(crate) view: &'v SnapshotView,
     pub(crate) stage: &'v CompiledStage,
     pub(crate) variant: &'v CompiledVariant,
     pub(crate) route: sluice_compile::Route<'v>,
@@ -32,12 +30,12 @@ pub(crate) struct Routed<'v> {
     /// Where the path below the stage begins.
     pub(crate) path_start: usize,
     /// The body, where parameters are mapped from it.
-    pub(crate) held: Option<Box<HeldBody>>,
+    pub(crate) held: Option<Box<BufferedBody>>,
 }
 
 impl<'v> Phase<'v> for Route {
     type In = Resolved<'v>;
-    /// In a box: every phase passes it on by value, and it is large.
+    /// Boxed, because it is large and every later phase moves it.
     type Out = Box<Routed<'v>>;
     const NAME: &'static str = phase_name::ROUTE;
 
@@ -60,13 +58,13 @@ impl<'v> Phase<'v> for Route {
             let variables =
                 variables.map(|(at, name)| format!("\n{name} = {}", captures.text(at, path).unwrap_or_default()));
             let text = format!("{} {}{}", verb.as_str(), route.method.resource.path, variables.collect::<String>());
-            Because::new(text).with("verb", verb).with("path", path)
+            Explanation::new(text).with("verb", verb).with("path", path)
         });
         if let Some(traced) = exchange.traced_mut() {
             traced.found(&route.method.resource.path);
         }
         if let Some(facts) = exchange.facts_mut() {
-            facts.route = Some(KeptRoute {
+            facts.route = Some(RetainedRoute {
                 method: Arc::clone(route.method),
                 captured: (0..captures.len()).filter_map(|at| captures.text(at, path)).map(Box::from).collect(),
             });

@@ -1,9 +1,8 @@
-//! Validate: whether the request is what the method's validator asks for, once its body has lost its content coding.
+//! Validate: decompresses the body and applies the method's request validator.
 //!
-//! AWS, "Request validation for REST APIs": first the required parameters, all missing ones at once; then the body, against the
-//! model of its content type. Promise: a method without such a validator costs one comparison, and its body streams; the body
-//! of another one is held within [`limits::VALIDATED_BODY_BYTES_MAX`], and passed on byte for byte. Absent: models that are
-//! wrong, which do not compile.
+//! AWS, "Request validation for REST APIs": required parameters come first, and all missing ones are reported together;
+//! then the body is checked against the model for its content type. Without a validator this costs one comparison and
+//! the body streams. A validated body is buffered, up to [`limits::VALIDATED_BODY_BYTES_MAX`], and forwarded unchanged.
 
 use std::rc::Rc;
 
@@ -16,19 +15,19 @@ use sluice_model::limits;
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::fault::integration::call_fault;
-use crate::fault::{Fault, FaultKind, Mismatch, Said};
+use crate::fault::{ErrorDetails, Fault, FaultKind, Mismatch};
 use crate::phases::admit::Admitted;
 use crate::phases::authorize::Authorized;
 use crate::phases::phase::{Flow, Phase};
 use crate::phases::shared::content_coding;
-use crate::redact::{Secrets, Why, is_hidden, without_hidden};
+use crate::redact::{RedactionReason, Secrets, is_hidden, without_hidden};
 use crate::telemetry::phase_name;
 
-/// Bytes of a body that is judged where it arrives, in some hundred microseconds; larger ones would hold up the core's other
-/// requests, and are judged on a thread of their own.
-const JUDGED_HERE_BYTES_MAX: usize = 32 * 1024;
+/// The largest body that is validated on the traffic thread, in a few hundred microseconds. Larger ones would delay
+/// other requests, and run as a blocking task.
+const INLINE_BYTES_MAX: usize = 32 * 1024;
 
-/// The fifth phase.
+/// The phase that validates the request.
 #[derive(Debug)]
 pub(crate) struct Validate {
     pub(crate) core: Rc<Core>,
@@ -53,7 +52,7 @@ impl<'v> Phase<'v> for Validate {
         let method: &'v _ = admitted.authorized.guarded.routed.route.method;
         if let Some(check) = &method.check {
             check_parameters(check, &admitted.authorized, exchange)?;
-            // In a box: the journeys of other methods need no room for it.
+            // Boxed, to keep the future small for other methods.
             Box::pin(self.check_body(check, &mut admitted.authorized, exchange)).await?;
             exchange.note(Self::NAME, "request", || "passed request validation".into());
         }
@@ -76,7 +75,11 @@ fn check_parameters(check: &RequestCheck, authorized: &Authorized<'_>, exchange:
     let errors = format!("[{}]", in_java_order(missing).join(", "));
     let message = format!("Missing required request parameters: {errors}");
     let fault = Fault::new(FaultKind::BadRequestParameters, message.clone());
-    Err(fault.saying(Said { message: Some(message), validation_errors: Some(errors), ..Said::default() }))
+    Err(fault.with_details(ErrorDetails {
+        message: Some(message),
+        validation_errors: Some(errors),
+        ..ErrorDetails::default()
+    }))
 }
 
 impl Validate {
@@ -91,24 +94,24 @@ impl Validate {
         let body = self.core.upstreams.hold(&mut received.body, limits::VALIDATED_BODY_BYTES_MAX).await;
         let body = body.map_err(call_fault)?;
         exchange.note_body(Self::NAME, &body);
-        let judged = if body.len() <= JUDGED_HERE_BYTES_MAX {
+        let judged = if body.len() <= INLINE_BYTES_MAX {
             judge(model, &format, &body, || exchange.redacted())
         } else {
             let (model, redacted) = (model.clone(), exchange.redacted());
             let judged = tokio::task::spawn_blocking(move || judge(&model, &format, &body, || redacted)).await;
-            // A defect of this program costs its request, as one on this thread does.
+            // Propagate a panic, so that it fails this request like any other.
             judged.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
         };
         judged.map_err(|unfit| match unfit {
             (Unfit::Invalid(told), errors) => {
                 if told != errors {
-                    // The API may answer with them.
-                    exchange.hide(&told, Why::Named);
+                    // A gateway response may include the unredacted errors.
+                    exchange.hide(&told, RedactionReason::Named);
                 }
                 let media_type = media_type(&received.parts.headers).into_owned();
                 let mismatch = Some(Mismatch { media_type, errors });
                 Fault::new(FaultKind::BadRequestBody, "the request body does not match the method's model")
-                    .saying(Said { message: None, validation_errors: Some(told), mismatch })
+                    .with_details(ErrorDetails { message: None, validation_errors: Some(told), mismatch })
             }
             (Unfit::TooCostly, _) => Fault::new(
                 FaultKind::ApiConfigurationError,
@@ -140,7 +143,7 @@ fn judge(
             Unfit::Invalid(_) => model.redacted_errors(format, body, &|name| is_hidden(name, &redacted)),
             Unfit::TooCostly => String::new(),
         };
-        // Errors quote whole objects and texts, which have names of their own in them.
+        // Errors quote whole objects and strings, which may contain secret fields.
         let errors = without_hidden(&errors, &redacted, &Secrets::default()).into_owned();
         (unfit, errors)
     })

@@ -6,7 +6,7 @@
 use sluice_compile::RedactedNames;
 
 use super::name::why;
-use super::{Hidden, Why};
+use super::{Hidden, RedactionReason};
 
 /// What tags have around them, and the same where XML is a text in XML.
 const BRACKETS: [(&str, &str); 2] = [("<", ">"), ("&lt;", "&gt;")];
@@ -59,14 +59,14 @@ impl Markup<'_> {
             let Some(why) = why_of_element(name, redacted) else { continue };
             let tag_ends = self.text[from..].find(self.close).map_or(self.text.len(), |at| from + at);
             let attributes = self.text[from..tag_ends].trim_end_matches('/').trim_end();
-            if why == Why::Named && !attributes.is_empty() {
+            if why == RedactionReason::Named && !attributes.is_empty() {
                 let begins = from + attributes.len() - attributes.trim_start().len();
                 found.push(self.value(begins, from + attributes.len(), why));
             }
             let is_empty = self.text[..tag_ends].ends_with('/');
             from = (tag_ends + self.close.len()).min(self.text.len());
             // As an object of JSON has: names of its own.
-            let has_elements = why != Why::Named && self.begins_with_element(from);
+            let has_elements = why != RedactionReason::Named && self.begins_with_element(from);
             if is_empty || has_elements {
                 continue;
             }
@@ -74,7 +74,7 @@ impl Markup<'_> {
             from = content.end;
             let value = self.value(content.start, content.end, why);
             // No secret is a truth.
-            let is_truth = why != Why::Named && matches!(value.value.trim(), "true" | "false");
+            let is_truth = why != RedactionReason::Named && matches!(value.value.trim(), "true" | "false");
             if !value.value.trim().is_empty() && !is_truth && why.hides(&value.value) {
                 found.push(value);
             }
@@ -119,7 +119,7 @@ impl Markup<'_> {
         self.text.len() - self.text[from..].trim_start().len()
     }
 
-    fn value(&self, begins: usize, ends: usize, why: Why) -> Hidden {
+    fn value(&self, begins: usize, ends: usize, why: RedactionReason) -> Hidden {
         let text = &self.text[begins..ends];
         let verbatim = text.trim().strip_prefix(VERBATIM.0).and_then(|text| text.strip_suffix(VERBATIM.1));
         Hidden { at: begins..ends, value: verbatim.map_or_else(|| unescaped(text), str::to_owned), why }
@@ -154,9 +154,9 @@ impl Markup<'_> {
 }
 
 /// With a prefix, as `soap:password`, or without, as an operator names it.
-fn why_of_element(name: &str, redacted: &RedactedNames) -> Option<Why> {
+fn why_of_element(name: &str, redacted: &RedactedNames) -> Option<RedactionReason> {
     let local = name.rsplit(':').next().unwrap_or(name);
-    why(local, redacted).or_else(|| redacted.has(name).then_some(Why::Named))
+    why(local, redacted).or_else(|| redacted.has(name).then_some(RedactionReason::Named))
 }
 
 fn name_at(text: &str, from: usize) -> &str {

@@ -38,7 +38,7 @@ static WORDS: LazyLock<AhoCorasick> = LazyLock::new(|| {
 
 /// Why a value is not shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Why {
+pub(crate) enum RedactionReason {
     /// It is called like a credential.
     Credential,
     /// The same, but its name may be one of something else.
@@ -49,7 +49,7 @@ pub(crate) enum Why {
     Named,
 }
 
-impl Why {
+impl RedactionReason {
     /// Whether this value is not shown.
     pub(super) fn hides(self, value: &str) -> bool {
         self != Self::Count || value.is_empty() || !value.bytes().all(|byte| byte.is_ascii_digit())
@@ -57,25 +57,25 @@ impl Why {
 }
 
 /// Why what has this name and this value is not shown; `None`: it is.
-pub(crate) fn why_of_value(name: &str, value: &str, redacted: &RedactedNames) -> Option<Why> {
+pub(crate) fn why_of_value(name: &str, value: &str, redacted: &RedactedNames) -> Option<RedactionReason> {
     why(name, redacted).filter(|why| why.hides(value))
 }
 
 /// Why what has this name is not shown; `None`: it is.
-pub(super) fn why(name: &str, redacted: &RedactedNames) -> Option<Why> {
+pub(super) fn why(name: &str, redacted: &RedactedNames) -> Option<RedactionReason> {
     if redacted.has(name) {
-        return Some(Why::Named);
+        return Some(RedactionReason::Named);
     }
     if name.eq_ignore_ascii_case("sig") {
-        return Some(Why::Credential);
+        return Some(RedactionReason::Credential);
     }
     let found: Vec<_> = WORDS.find_overlapping_iter(name).map(|word| &name[word.range()]).collect();
     let are_all = |known: &[&str]| found.iter().all(|word| known.iter().any(|known| known.eq_ignore_ascii_case(word)));
     match found[..] {
         [] => None,
-        _ if are_all(&["token"]) && is_count(name) => Some(Why::Count),
-        _ if are_all(&AMBIGUOUS) => Some(Why::Likely),
-        _ => Some(Why::Credential),
+        _ if are_all(&["token"]) && is_count(name) => Some(RedactionReason::Count),
+        _ if are_all(&AMBIGUOUS) => Some(RedactionReason::Likely),
+        _ => Some(RedactionReason::Credential),
     }
 }
 
@@ -96,9 +96,9 @@ fn words(name: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The same as [`why`] of a parameter, which may name the objects that its value is in: `owner[iban]`, `owner.iban`.
-pub(super) fn why_of_parameter(name: &str, redacted: &RedactedNames) -> Option<Why> {
+pub(super) fn why_of_parameter(name: &str, redacted: &RedactedNames) -> Option<RedactionReason> {
     let is_within = || name.split(['[', ']', '.']).any(|part| redacted.has(part));
-    if !redacted.is_empty() && is_within() { Some(Why::Named) } else { why(name, redacted) }
+    if !redacted.is_empty() && is_within() { Some(RedactionReason::Named) } else { why(name, redacted) }
 }
 
 /// Whether what has this name is not shown.

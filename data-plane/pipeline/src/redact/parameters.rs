@@ -3,7 +3,7 @@
 use super::elements::quote_of;
 use super::layer::{Layer, of_base64};
 use super::name::why_of_parameter;
-use super::{Hidden, Search, Why, quote};
+use super::{Hidden, RedactionReason, Search, quote};
 
 /// What the parts of a form are called that has files.
 const FORM_DATA: &[u8] = b"form-data";
@@ -99,7 +99,7 @@ impl Search<'_> {
     }
 
     /// Where the name begins that a text ends with, and why its value is not shown.
-    pub(super) fn why_of_word(self, text: &str) -> Option<(usize, Why)> {
+    pub(super) fn why_of_word(self, text: &str) -> Option<(usize, RedactionReason)> {
         let text = text.strip_suffix('\'').unwrap_or(text);
         let begins = text.len() - text.bytes().rev().take_while(|byte| is_of_name(*byte)).count();
         let name = &text[begins..];

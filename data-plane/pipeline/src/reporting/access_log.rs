@@ -1,7 +1,7 @@
-//! The access log: a line for each request that has reached a stage with a format for it.
+//! The access log: one line for each request to a stage that has a log format.
 //!
-//! AWS: "Set up CloudWatch logging for REST APIs". Promise: a request has its line when it ends, however it does, and no value in it can
-//! begin another ([`line`]). Absent: where they go.
+//! AWS, "Set up CloudWatch logging for REST APIs". The line is written however the request ends, and no value can start
+//! a new line ([`escape`]).
 
 mod escape;
 mod fast_path;
@@ -11,14 +11,14 @@ use std::cell::LazyCell;
 use sluice_compile::LogPiece;
 
 use crate::context::exchange::Exchange;
-use crate::context::snapshot::StageSeat;
+use crate::context::snapshot::StageState;
 use crate::context::values::{ErrorView, RequestValues};
 use crate::telemetry::log_buffer::LineBuffer;
 
-/// Writes the line of a request that has ended at this time, if its stage wants one.
-pub(crate) fn write(lines: &LineBuffer, exchange: &Exchange, seat: &StageSeat, time_ms: u64) {
+/// Writes the line of a request that ended at `time_ms`, if its stage has an access log.
+pub(crate) fn write(lines: &LineBuffer, exchange: &Exchange, seat: &StageState, time_ms: u64) {
     let Some((stage, facts)) = exchange.logged().zip(exchange.facts()) else { return };
-    // Most lines have none of those that are looked for there.
+    // Most lines need only the fast path.
     let values = LazyCell::new(|| RequestValues {
         request: facts.request(),
         stage: Some(stage.view(facts)),

@@ -12,7 +12,7 @@ use crate::request::headers::host;
 use crate::telemetry::failed_requests::Story;
 use crate::telemetry::step_recorder::Trace;
 
-/// The story of a request that is being answered; `None` as fault: its backend has failed, or a function that answers for one.
+/// Builds the record. Without a fault, the backend or function itself returned the error status.
 pub(crate) fn record(
     parts: &request::Parts,
     exchange: &Exchange,
@@ -39,11 +39,11 @@ pub(crate) fn record(
     }
 }
 
-/// Why a request was refused or has failed, without its credentials, and what the operator has named.
+/// Returns the fault's detail, with credentials and configured fields redacted.
 pub(crate) fn reason(parts: &request::Parts, redacted: &RedactedNames, fault: &Fault) -> String {
     match &fault.detail {
         Cow::Borrowed(reason) => (*reason).to_owned(),
-        // What was made for this request may repeat what it sent.
+        // A formatted detail may quote the request.
         Cow::Owned(reason) => {
             let trace = Trace::default();
             trace.hide_those_of(parts, redacted);

@@ -1,7 +1,7 @@
-//! Which API and stage a request addresses: forms 2 to 4 of a deployed API's addresses.
+//! Extracts the API ID and the stage name from the host or the path.
 //!
-//! Promise: reads borrowed text only and allocates nothing, but for a host written with capital letters.
-//! Absent: custom domains (form 1) and whether the API exists; `route` asks the snapshot.
+//! This allocates only for a host with capital letters. `resolve` checks whether the API exists. Custom domains are not
+//! handled here.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -10,13 +10,13 @@ use std::ops::Range;
 const EXECUTE_API: &str = "execute-api";
 /// How the id of a VPC endpoint begins.
 const VPC_ENDPOINT: &str = "vpce-";
-/// The path form for tests and laptops.
+/// The path prefix for tests and local development.
 const PATH_FORM: &str = "/_aws/execute-api/";
-/// The path form that other emulators made known.
+/// The path prefix that other emulators use.
 const USER_REQUEST_FORM: &str = "/restapis/";
 const USER_REQUEST: &str = "_user_request_";
 
-/// Who may address an API by path instead of by host.
+/// The clients that may address an API by path instead of by host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PathAddresses {
     /// Every client.
@@ -28,7 +28,7 @@ pub enum PathAddresses {
     Off,
 }
 
-/// Whether the path forms count for this client.
+/// Whether this client may use the path forms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PathForms {
     /// The path may name API and stage.
@@ -122,7 +122,7 @@ fn segment(path: &str, from: usize) -> (Range<usize>, Range<usize>) {
     (from..end, end..path.len())
 }
 
-/// Where an ASCII letter is first: a few letters on, which `str::find` takes 100 instructions to find out.
+/// Finds an ASCII byte. It is usually near the start, where `str::find` costs 100 instructions.
 fn place_of(letter: u8, text: &str) -> Option<usize> {
     text.bytes().position(|byte| byte == letter)
 }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// What a client speaks under HTTP.
+/// The scheme of a client connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scheme {
     /// Plaintext.
@@ -13,7 +13,7 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// As in a URL.
+    /// The scheme as it appears in a URL.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -22,26 +22,26 @@ impl Scheme {
     }
 }
 
-/// A client's connection, as its requests need it. Made once per connection.
+/// The properties of a client connection, computed once for all of its requests.
 #[derive(Debug)]
 pub struct Connection {
     /// The peer, which may be a proxy.
     pub(crate) peer: IpAddr,
-    /// The same as text.
+    /// `peer` as text.
     pub(crate) address: Box<str>,
     /// The port that the client called.
     pub(crate) port: Box<str>,
     pub(crate) scheme: Scheme,
-    /// Where it comes from, if it came by a private listener.
+    /// Set if the connection arrived on a private listener.
     pub(crate) network: Option<Arc<PrivateNetwork>>,
 }
 
-/// The operator's own network, whose callers reach private APIs. Of AWS it is a VPC with an endpoint.
+/// The network whose clients can reach private APIs; the equivalent of a VPC with an endpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PrivateNetwork {
-    /// What policies know as `aws:SourceVpc`.
+    /// The value of `aws:SourceVpc`.
     pub vpc: Option<String>,
-    /// What policies know as `aws:SourceVpce`.
+    /// The value of `aws:SourceVpce`.
     pub vpc_endpoint: Option<String>,
 }
 
@@ -52,7 +52,7 @@ impl Connection {
         Self { peer, address: peer.to_string().into(), port: port.to_string().into(), scheme, network: None }
     }
 
-    /// The same by a private listener, which stands for `network`.
+    /// Marks the connection as accepted by a private listener for `network`.
     #[must_use]
     pub fn within(self, network: Arc<PrivateNetwork>) -> Self {
         Self { network: Some(network), ..self }

@@ -2,10 +2,10 @@
 
 use http::{HeaderMap, HeaderName, Uri, header};
 
-/// What a request is traced by.
+/// The X-Ray trace header.
 pub(crate) const TRACE_ID: HeaderName = HeaderName::from_static("x-amzn-trace-id");
 
-/// Where callers put their key (`apiKeySource: HEADER`).
+/// The API key header (`apiKeySource: HEADER`).
 pub(crate) const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 
 /// The value of the key as the client sent it.
@@ -13,7 +13,7 @@ pub(crate) fn sent_key(headers: &HeaderMap) -> Option<&str> {
     headers.get(&API_KEY)?.to_str().ok()
 }
 
-/// RFC 9112, section 3.2.2: the authority of an absolute target goes before the field.
+/// The requested host. The authority of an absolute target takes precedence over `Host` (RFC 9112, section 3.2.2).
 pub(crate) fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> &'a str {
     match uri.authority() {
         Some(authority) => authority.as_str(),

@@ -1,8 +1,8 @@
-//! Request ids: a UUID that begins with its time, and AWS's extended id, from a generator per core.
+//! Request IDs: a UUIDv7 and AWS's extended ID, from one generator per core.
 //!
-//! Promise: ids are in the order of their milliseconds, so that what is kept of a request is found by its id alone (RFC 9562, section 5.7);
-//! drawing one costs two dozen instructions and no allocation; it is rendered only when a response needs it.
-//! Absent: secrecy. Ids are unique, not unguessable (the generator is seeded from the system once per core).
+//! IDs sort by millisecond, so the ID alone locates a request's logs (RFC 9562, section 5.7). Generating one takes
+//! about two dozen instructions and no allocation; it is formatted only when needed. IDs are unique but predictable:
+//! each generator is seeded once.
 
 use std::cell::RefCell;
 use std::num::{NonZeroU64, NonZeroU128};
@@ -46,7 +46,7 @@ impl RequestId {
         NonZeroU128::new(id).expect("a UUID says its variant in these bits")
     }
 
-    /// The id of its span, which ends with 0: there is room for those of its phases.
+    /// The request's span ID. Its low four bits are zero, which leaves room for the span IDs of the phases.
     pub(crate) fn span_id(&self) -> NonZeroU64 {
         let random = u64::from_le_bytes(*self.extended.first_chunk().expect("it has 11 bytes"));
         // One bit is always set, since no span has the id 0.
@@ -54,7 +54,7 @@ impl RequestId {
     }
 }
 
-/// Draws and renders ids; one per core.
+/// Generates and formats IDs; one per core.
 #[derive(Debug)]
 pub(crate) struct RequestIds {
     random: RefCell<SmallRng>,
@@ -67,7 +67,7 @@ impl RequestIds {
         Self { random: RefCell::new(SmallRng::seed_from_u64(seed)), chunk: RefCell::default() }
     }
 
-    /// The next id, of a request that came at this time, in milliseconds since the epoch.
+    /// Generates the ID of a request that arrived at `epoch_ms`.
     pub(crate) fn draw(&self, epoch_ms: u64) -> RequestId {
         let mut random = self.random.borrow_mut();
         let (head, tail, more) = (random.next_u64(), random.next_u64(), random.next_u64());

@@ -1,7 +1,7 @@
-//! A request as it arrived, once it is known to be one that a gateway takes.
+//! Validates a request head before any API is known.
 //!
-//! Promise: who has a `Received` has a request with one valid host, a target with a path, a head within AWS's limits, and
-//! a body that ends with an error where it passes its limit. Absent: anything of an API.
+//! A `Received` has one valid host, a target with a path, a head within AWS's limits, and a body that fails when it
+//! exceeds its limit.
 
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, Version, header, request};
@@ -12,26 +12,26 @@ use crate::request::connection::Connection;
 use crate::request::headers::host;
 use crate::request::view::RequestView;
 
-/// Bytes of all header values together. AWS, "Quotas for configuring and running a REST API": 10,240. The request line is
-/// not of them, as it is for AWS's HTTP APIs; it has a bound of its own.
+/// The limit on all header values together. AWS, "Quotas for configuring and running a REST API": 10,240. Unlike for
+/// AWS's HTTP APIs, the request line does not count; it has its own limit.
 pub const HEADER_VALUE_BYTES_MAX: usize = 10_240;
 /// Bytes of path and query. AWS, the same table: the URL of a regional API has at most 10,240 characters.
 pub const TARGET_BYTES_MAX: usize = 10_240;
-/// Bytes of a request's body unless settings say else. AWS: 10 MB.
+/// The default request body limit. AWS: 10 MB.
 pub const BODY_BYTES_MAX: u64 = 10 * 1024 * 1024;
 
 /// AWS honours it whatever the request's own method.
 pub(crate) const METHOD_OVERRIDE: HeaderName = HeaderName::from_static("x-http-method-override");
 
-/// A request that may begin its journey.
+/// A request with a valid head.
 #[derive(Debug)]
 pub(crate) struct Received<'v> {
-    /// Borrowed of whoever answers: phases pass their proofs on by value, and the head is most of a request's size.
+    /// Borrowed, because the phases move their results and the head is large.
     pub(crate) parts: &'v request::Parts,
     pub(crate) body: RequestBody,
-    /// Whether the client has sent a body; the one above may be replaced.
+    /// Whether the client sent a body; `body` may have been replaced.
     pub(crate) has_body: bool,
-    /// The verb as it was sent, where the client means another.
+    /// The original HTTP method, if the client overrode it.
     pub(crate) verb: Option<Method>,
     pub(crate) connection: &'v Connection,
 }
@@ -85,7 +85,7 @@ impl<'v> Received<'v> {
 /// RFC 9112, section 3.2: a request of HTTP/1.1 has exactly one Host, and a valid one. RFC 9113, section 8.3.1: over HTTP/2
 /// it names what `:authority` does.
 fn check_host(parts: &request::Parts) -> Result<(), &'static str> {
-    // RFC 9110, section 4.2.4: who reads it otherwise takes the user for the host.
+    // RFC 9110, section 4.2.4: another parser might take the user for the host.
     if parts.uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
         return Err("the request target contains user information");
     }
@@ -115,8 +115,8 @@ fn is_host(bytes: &[u8]) -> bool {
     }
 }
 
-/// Whether the body is framed by what the HTTP engine undoes: it reads `gzip, chunked`, and chunked that was applied twice,
-/// as if the outer coding were all (RFC 9112, section 6.1, wants both refused). HTTP/2 has no codings.
+/// Whether the only transfer coding is one `chunked`. The HTTP engine decodes only the outer coding of `gzip, chunked`
+/// or of repeated `chunked`; RFC 9112, section 6.1, says to reject both. HTTP/2 has no transfer codings.
 fn is_chunked_alone(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
     let chunked = |coding: &HeaderValue| coding.as_bytes().eq_ignore_ascii_case(b"chunked");
@@ -131,12 +131,12 @@ fn target_bytes(uri: &Uri) -> usize {
     uri.path_and_query().map_or(0, |target| target.as_str().len())
 }
 
-/// The verb that the client really means; words that are no verb of an API are ignored.
+/// The method in `X-HTTP-Method-Override`; an unknown one is ignored.
 fn overriding_method(headers: &HeaderMap) -> Result<Option<Method>, &'static str> {
     let mut words = headers.get_all(&METHOD_OVERRIDE).iter();
     let Some(word) = words.next() else { return Ok(None) };
     if words.next().is_some() {
-        // The backend might go by another of them than policies do.
+        // The backend might use a different value than the policies do.
         return Err("more than one X-HTTP-Method-Override header");
     }
     let verb = word.to_str().ok().and_then(|word| sluice_compile::Verb::parse(&word.trim().to_ascii_uppercase()));

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use crate::request::connection::{Connection, Scheme};
 use crate::request::headers::host;
 
-/// Where proxies name whom they speak for.
+/// The header in which proxies list client addresses.
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// The networks whose `X-Forwarded-*` headers are trusted.
@@ -39,7 +39,7 @@ impl TrustedProxies {
 
     /// The client behind `peer`: the right-most entry of `X-Forwarded-For` that is not itself a trusted proxy.
     ///
-    /// An entry that is no address ends the walk: what is left of it cannot be believed either.
+    /// An invalid entry ends the search, because the entries before it cannot be trusted either.
     pub fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let peer = peer.to_canonical();
         if self.0.is_empty() || !self.trusts(peer) {

@@ -8,7 +8,7 @@ use sluice_integrate::query;
 use crate::request::headers::host;
 use crate::util::text::lossy;
 
-/// The request itself.
+/// A borrowed request head.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestView<'a> {
     pub(crate) method: &'a Method,

@@ -1,19 +1,17 @@
-//! Where a name stands in the batch that a core fills.
-//!
-//! Promise: a name is put into a batch once, however often it is met, and found there again by one comparison.
+//! Deduplicates names within a batch: a name is added once, and found again with one comparison.
 
 use std::cell::Cell;
 
-/// The place of one name in the newest batch that has it.
+/// The index of one name in the newest batch that contains it.
 #[derive(Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct BatchIndex {
     /// The number of that batch; the first is 1.
     batch: Cell<u64>,
     at: Cell<u32>,
 }
 
-impl Place {
-    /// The place among the `names` of the batch with this number, to which it is added if it is not there yet.
+impl BatchIndex {
+    /// Returns the index in `names` for this batch number, and adds the name if it is missing.
     pub(crate) fn within<T>(&self, batch: u64, names: &mut Vec<T>, name: impl FnOnce() -> T) -> u32 {
         if self.batch.get() != batch {
             self.batch.set(batch);
@@ -30,7 +28,7 @@ mod tests {
 
     #[test]
     fn a_name_is_in_each_batch_once() {
-        let (a, b) = (Place::default(), Place::default());
+        let (a, b) = (BatchIndex::default(), BatchIndex::default());
         for number in 1..4 {
             let mut names = Vec::new();
             let found = [&b, &a, &b].map(|place| place.within(number, &mut names, || number));

@@ -1,7 +1,7 @@
-//! What a node counts about its requests: per core, per API and stage, read when someone scrapes.
+//! Request counters and histograms per core and stage, which the metrics endpoint reads.
 //!
-//! Promise: counting is a load, an add and a store on memory that only this core writes; nothing on a request's way is
-//! shared or locked. Absent: rates and percentiles; whoever scrapes works them out.
+//! An update is a load, an add and a store on memory that only this core writes, so requests take no lock. The scraper
+//! computes rates and percentiles.
 
 mod targets;
 
@@ -16,7 +16,7 @@ use crate::telemetry::resource_limit::{BOUNDS, Bound};
 
 pub use self::targets::{TARGETS_TALLIED_MAX, TargetName, TargetTally, summarise_targets};
 
-/// Stages that a core counts by name; what comes later is counted as unrouted.
+/// The most stages that a core counts separately; further ones count as unrouted.
 pub const STAGES_TALLIED_MAX: usize = 20_000;
 
 /// Upper bounds of the latency histograms' buckets, seconds.
@@ -34,7 +34,7 @@ const BOUNDS_NS: [u64; 17] = {
     bounds
 };
 
-/// A number that one thread raises and others read.
+/// A counter with one writer and any number of readers.
 #[derive(Debug, Default)]
 pub struct Count(AtomicU64);
 
@@ -44,12 +44,12 @@ impl Count {
         self.0.store(self.0.load(Ordering::Relaxed).wrapping_add(n), Ordering::Relaxed);
     }
 
-    /// Moves to a total that was counted elsewhere on the same core.
+    /// Sets a total that was counted elsewhere on the same core.
     pub fn set(&self, total: u64) {
         self.0.store(total, Ordering::Relaxed);
     }
 
-    /// What was counted so far.
+    /// The current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -60,7 +60,7 @@ impl Count {
 pub enum Ending {
     /// A response was sent, or begun, with this status.
     Answered(http::StatusCode),
-    /// The client was gone before there was one.
+    /// The client disconnected before the response.
     HungUp,
 }
 
@@ -76,7 +76,7 @@ impl Ending {
     }
 }
 
-/// Times by bucket.
+/// A latency histogram.
 #[derive(Debug, Default)]
 pub struct Histogram {
     buckets: [Count; BOUNDS_NS.len() + 1],
@@ -84,7 +84,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Counts one time.
+    /// Records one duration.
     pub fn record(&self, time: Duration) {
         let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.buckets[BOUNDS_NS.partition_point(|bound| *bound < ns)].add(1);
@@ -92,10 +92,10 @@ impl Histogram {
     }
 }
 
-/// What came of looking for an answer among those that a stage keeps.
+/// The result of a stage cache lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CacheResult {
-    /// There was one.
+    /// The response came from the cache.
     Hit,
     /// Its integration was called.
     Miss,
@@ -111,7 +111,7 @@ impl CacheResult {
     }
 }
 
-/// What one core counts for one stage.
+/// One core's counters for one stage.
 #[derive(Debug, Default)]
 pub struct StageTally {
     endings: [Count; CLASSES.len()],
@@ -127,12 +127,12 @@ impl StageTally {
         self.latency.record(time);
     }
 
-    /// Counts a request whose answer was looked for among those that are kept.
+    /// Counts a cache lookup.
     pub fn looked_up(&self, result: CacheResult) {
         self.looked_up[result as usize].add(1);
     }
 
-    /// Counts the time from the call of an integration until its answer began.
+    /// Records an integration latency, up to the response head.
     pub fn integrated(&self, time: Duration) {
         self.integration.record(time);
     }
@@ -149,7 +149,7 @@ pub enum ThrottledBy {
     Connection,
     /// The quota of a usage plan.
     Quota,
-    /// The limit of all requests together.
+    /// The account-level rate limit.
     Account,
 }
 
@@ -159,7 +159,7 @@ pub const THROTTLED_BY: [&str; 5] = ["plan", "method", "connection", "quota", "a
 /// Names a stage: API id, stage name.
 pub type StageName = (Arc<str>, Arc<str>);
 
-/// What one core counts.
+/// One core's counters.
 #[derive(Debug, Default)]
 pub struct CoreTally {
     /// Requests that reached no stage.
@@ -170,15 +170,15 @@ pub struct CoreTally {
     pub accepted: Count,
     /// Connections closed.
     pub closed: Count,
-    /// Times that an idle connection was laid to rest.
+    /// Times that an idle connection was parked.
     pub rests: Count,
-    /// Times that one was woken, or ended.
+    /// Times that a parked connection was resumed or closed.
     pub wakes: Count,
-    /// Connections refused by a bound of this node.
+    /// Connections rejected by a resource limit.
     pub refused: Count,
     /// Connections accepted here and handed to another core.
     pub handed: Count,
-    /// TLS handshakes that were done.
+    /// Completed TLS handshakes.
     pub handshakes: Count,
     /// TLS handshakes that failed.
     pub handshakes_failed: Count,
@@ -186,9 +186,9 @@ pub struct CoreTally {
     pub proxy_headers_failed: Count,
     /// Connections made to backends.
     pub upstream_opened: Count,
-    /// Calls of backends sent again because a kept connection had died.
+    /// Backend calls retried because a pooled connection was closed.
     pub upstream_retried: Count,
-    /// Targets of VPC links that were looked for, and whose names did not resolve.
+    /// Failed name resolutions of VPC link targets.
     pub targets_unresolved: Count,
     throttled: [Count; THROTTLED_BY.len()],
     let_in: [Count; THROTTLED_BY.len()],
@@ -209,32 +209,32 @@ impl CoreTally {
         std::array::from_fn(|by| self.throttled[by].get())
     }
 
-    /// Counts a request that a limit has let in.
+    /// Counts a request that a limit admitted.
     pub fn let_in(&self, by: ThrottledBy) {
         self.let_in[by as usize].add(1);
     }
 
-    /// Requests let in so far, in the order of [`THROTTLED_BY`]; connections are not counted.
+    /// Admitted requests, in the order of [`THROTTLED_BY`]; connections are not counted.
     pub fn let_in_counts(&self) -> [u64; THROTTLED_BY.len()] {
         std::array::from_fn(|by| self.let_in[by].get())
     }
 
-    /// Counts that a bound was hit.
+    /// Counts a hit of a resource limit.
     pub fn hit(&self, bound: Bound) {
         self.bounds[bound as usize].add(1);
     }
 
-    /// Moves to how often a bound was hit, as it was counted elsewhere on the same core.
+    /// Sets a hit count that was counted elsewhere on the same core.
     pub fn set_hits(&self, bound: Bound, total: u64) {
         self.bounds[bound as usize].set(total);
     }
 
-    /// Bounds hit so far, in the order of [`BOUNDS`].
+    /// Resource limit hits, in the order of [`BOUNDS`].
     pub fn bound_counts(&self) -> [u64; BOUNDS.len()] {
         std::array::from_fn(|bound| self.bounds[bound].get())
     }
 
-    /// Moves to how often calls of integrations failed so, as it was counted elsewhere on the same core.
+    /// Sets a count of failed integration calls that was counted elsewhere on the same core.
     pub fn set_faults(&self, kind: FaultKind, total: u64) {
         self.faults[kind as usize].set(total);
     }
@@ -244,7 +244,7 @@ impl CoreTally {
         std::array::from_fn(|kind| self.faults[kind].get())
     }
 
-    /// The counts of a stage; made when first asked for. Takes a lock: hold on to the answer.
+    /// Returns a stage's counters, and creates them on first use. This takes a lock, so cache the result.
     pub fn stage(&self, name: &StageName) -> Arc<StageTally> {
         let mut stages = self.stages.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = stages.get(name) {
@@ -263,15 +263,15 @@ impl CoreTally {
 pub struct Summary {
     /// Requests by [`CLASSES`].
     pub endings: [u64; CLASSES.len()],
-    /// Times of whole requests.
+    /// Request latencies.
     pub latency: Times,
-    /// Times of integrations, from the call to the head of the answer.
+    /// Integration latencies, up to the response head.
     pub integration: Times,
-    /// Requests whose answer was looked for among those that are kept, by [`CACHE_RESULTS`].
+    /// Cache lookups, by [`CACHE_RESULTS`].
     pub looked_up: [u64; CACHE_RESULTS.len()],
 }
 
-/// A histogram as it is read.
+/// A snapshot of a histogram.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct Times {
     /// Requests by bucket of [`LATENCY_BOUNDS_S`], not cumulative; the last is for all above.
@@ -307,7 +307,7 @@ impl Summary {
     }
 }
 
-/// Sums up all cores, stage by stage; `None` holds what reached no stage.
+/// Sums the counters of all cores by stage; the key `None` holds unrouted requests.
 pub fn summarise<'a>(cores: impl IntoIterator<Item = &'a Arc<CoreTally>>) -> BTreeMap<Option<StageName>, Summary> {
     let mut sums = BTreeMap::<_, Summary>::new();
     for core in cores {

@@ -1,7 +1,7 @@
-//! What is counted of requests elsewhere than on their core: an event for each that has ended.
+//! One event per finished request, for the metrics that `sluice-report` aggregates.
 //!
-//! Promise: an event costs a few dozen instructions, no lock and no allocation. A core fills a buffer of its own, in which each series
-//! is named once, hands whole batches over, and waits for nobody. Absent: sums (`sluice-report`), and what Prometheus reads (`tally`).
+//! An event costs a few dozen instructions, no lock and no allocation. Each core fills its own batch, in which each
+//! series appears once, and flushes it without waiting. Prometheus reads `counters` instead.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -11,34 +11,34 @@ use http::StatusCode;
 use sluice_compile::{CompiledMethod, KeyId};
 use sluice_integrate::TargetCalls;
 
-use crate::telemetry::batch_index::Place;
+use crate::telemetry::batch_index::BatchIndex;
 use crate::telemetry::counters::{CacheResult, StageName, ThrottledBy};
 
-/// Events of a batch that is handed over before its time.
+/// A batch is flushed early when it has this many events.
 const BATCH_EVENTS: usize = 512;
 
 /// A request that has ended.
 #[derive(Debug, Clone, Copy)]
 pub struct Event {
-    /// The place of its series in [`Events::series`].
+    /// An index into [`Events::series`].
     pub series: u32,
     /// Whether the canary of its stage served it.
     pub is_canary: bool,
-    /// Of its answer; `None`: its client was gone before there was one.
+    /// The response status; `None` if the client disconnected first.
     pub status: Option<StatusCode>,
     /// Which limit refused it.
     pub throttled: Option<ThrottledBy>,
-    /// Whether it was answered from the cache of its stage; `None`: that has no answers of its method.
+    /// The result of the cache lookup; `None` if the method has no caching.
     pub looked_up: Option<CacheResult>,
-    /// The API key that let it in.
+    /// The API key that admitted it.
     pub key_id: Option<KeyId>,
-    /// From the arrival of its head to the last byte of its answer.
+    /// From the arrival of the request head to the last byte of the response.
     pub latency: Duration,
-    /// From the call of its integration to the head of that one's answer.
+    /// From the integration call to its response head.
     pub integration_latency: Option<Duration>,
 }
 
-/// What a request has reached.
+/// The stage and method of a request.
 #[derive(Debug, Clone, Default)]
 pub struct Series {
     /// `None`: no stage.
@@ -52,54 +52,54 @@ pub struct Series {
 pub struct Events {
     /// In the order in which they have ended.
     pub events: Vec<Event>,
-    /// What they have reached.
+    /// The series that the events refer to.
     pub series: Vec<Series>,
-    /// What was seen of the targets of VPC links meanwhile, each once a second.
+    /// Observations of VPC link targets, one per target and second.
     pub targets: Vec<TargetCalls>,
 }
 
-/// Where the events of all cores go.
+/// Receives the events of all cores.
 pub trait EventSink: Send + Sync {
     /// Takes a batch, or counts it as lost. It is called on traffic cores, and must not wait.
     fn take(&self, events: Events);
 }
 
-/// A method of a stage, as a core counts it.
+/// One core's state for one method of a stage.
 #[derive(Debug)]
-pub(crate) struct MethodSeat {
+pub(crate) struct MethodState {
     method: Arc<CompiledMethod>,
-    place: Place,
+    place: BatchIndex,
 }
 
-impl MethodSeat {
+impl MethodState {
     pub(crate) fn new(method: &Arc<CompiledMethod>) -> Self {
-        Self { method: Arc::clone(method), place: Place::default() }
+        Self { method: Arc::clone(method), place: BatchIndex::default() }
     }
 }
 
-/// What a request has reached, by whose place its series is found.
+/// How far a request was routed, with the index of its series.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Reached<'a> {
     Nothing,
-    Stage(&'a StageName, &'a Place),
-    Method(&'a StageName, &'a MethodSeat),
+    Stage(&'a StageName, &'a BatchIndex),
+    Method(&'a StageName, &'a MethodState),
 }
 
 /// The events of one core.
 pub(crate) struct EventLog {
     sink: Arc<dyn EventSink>,
-    /// From 1 on.
+    /// The current batch number, starting at 1.
     number: Cell<u64>,
     batch: RefCell<Events>,
-    nothing: Place,
+    nothing: BatchIndex,
 }
 
 impl EventLog {
     pub(crate) fn new(sink: Arc<dyn EventSink>) -> Self {
-        Self { sink, number: Cell::new(1), batch: RefCell::default(), nothing: Place::default() }
+        Self { sink, number: Cell::new(1), batch: RefCell::default(), nothing: BatchIndex::default() }
     }
 
-    /// Notes a request that has ended; its series is put in.
+    /// Adds the event of a finished request and sets its series.
     pub(crate) fn note(&self, reached: Reached<'_>, event: Event) {
         let mut batch = self.batch.borrow_mut();
         let Events { events, series, .. } = &mut *batch;
@@ -126,12 +126,12 @@ impl EventLog {
         }
     }
 
-    /// Notes what was seen of the targets of VPC links.
+    /// Adds observations of VPC link targets.
     pub(crate) fn note_targets(&self, targets: Vec<TargetCalls>) {
         self.batch.borrow_mut().targets.extend(targets);
     }
 
-    /// Hands over what there is.
+    /// Flushes the batch.
     pub(crate) fn hand_over(&self) {
         let batch = self.batch.take();
         if !batch.events.is_empty() || !batch.targets.is_empty() {

@@ -1,41 +1,41 @@
-//! Stories of requests that were refused or have failed, for who asks by their ids.
+//! Recent rejected or failed requests, which `sluice logs request` looks up by ID.
 //!
-//! Promise: a request that is answered as its API wants pays one comparison; the others lock what only who asks locks too. What is
-//! kept has a bound in bytes, and the oldest go first. No story has a query, a header, a body or a credential. Absent: asking.
+//! A successful request pays one comparison. A failed one takes a lock that only lookups share. The store has a byte
+//! limit and evicts the oldest records first. A record contains no query string, header, body or credential.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// What became of one request.
+/// The record of a rejected or failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Story {
-    /// What its answer has as `x-amzn-RequestId`.
+    /// The response's `x-amzn-RequestId`.
     pub request_id: String,
-    /// When it was answered.
+    /// The time of the response.
     pub answered: SystemTime,
-    /// Who sent it.
+    /// The client's address.
     pub client: IpAddr,
-    /// Its verb.
+    /// The HTTP method.
     pub method: String,
-    /// The host that it asked for.
+    /// The requested host.
     pub host: String,
-    /// Its path as it was sent, without the query, and without variables that the operator has named.
+    /// The path, without the query string and with configured variables redacted.
     pub path: String,
-    /// The id of the API and the name of the stage that it reached.
+    /// The API ID and the stage name.
     pub stage: Option<(Arc<str>, Arc<str>)>,
-    /// The status of its answer; `None`: its client has hung up before there was one.
+    /// The response status; `None` if the client disconnected first.
     pub status: Option<u16>,
     /// The phase that decided.
     pub phase: &'static str,
-    /// Why.
+    /// The reason for the failure.
     pub reason: String,
-    /// From its arrival to its answer.
+    /// The time from arrival to response.
     pub within: Duration,
-    /// How long it took to have an authorizer's decision, if one was made.
+    /// The authorizer's latency, if it made a decision.
     pub authorized_within: Option<Duration>,
-    /// How long its integration took, if that was called.
+    /// The integration latency, if it was called.
     pub integrated_within: Option<Duration>,
 }
 
@@ -46,32 +46,32 @@ impl Story {
     }
 }
 
-/// The stories that one core remembers.
+/// One core's recent failure records.
 #[derive(Debug, Default)]
 pub struct Stories {
     bytes_max: usize,
-    kept: Mutex<Kept>,
+    kept: Mutex<Records>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Records {
     /// The oldest first.
     stories: VecDeque<Story>,
     bytes: usize,
 }
 
 impl Stories {
-    /// Room for so many bytes of them; 0 remembers none.
+    /// Creates a store of at most `bytes_max` bytes; 0 disables it.
     pub fn new(bytes_max: usize) -> Self {
         Self { bytes_max, kept: Mutex::default() }
     }
 
-    /// Returns the story of the request with this id.
+    /// Returns the record of the request with this ID.
     pub fn find(&self, request_id: &str) -> Option<Story> {
         self.lock().stories.iter().rev().find(|story| story.request_id == request_id).cloned()
     }
 
-    /// Remembers a story in the place of the oldest ones.
+    /// Adds a record and evicts the oldest ones if necessary.
     pub(crate) fn keep(&self, story: impl FnOnce() -> Story) {
         if self.bytes_max == 0 {
             return;
@@ -87,7 +87,7 @@ impl Stories {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, Records> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

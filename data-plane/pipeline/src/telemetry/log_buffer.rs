@@ -1,55 +1,53 @@
-//! Lines of logs that a core has written, on their way to who keeps them.
-//!
-//! Promise: a core fills a buffer of its own for each log, hands whole batches over, and waits for nobody. Absent: what lines say.
+//! Buffers log lines per core and flushes them to the sinks in batches, without waiting.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use http::StatusCode;
 
-use crate::telemetry::batch_index::Place;
+use crate::telemetry::batch_index::BatchIndex;
 use crate::telemetry::counters::StageName;
 
-/// Bytes of a batch that is handed over before its time.
+/// A batch is flushed early when it reaches this size.
 const BATCH_BYTES: usize = 32 * 1024;
-/// Room for the line that fills it.
+/// Extra capacity for the line that fills a batch.
 const LINE_BYTES: usize = 2 * 1024;
 
-/// What lines are of.
+/// The kind of a log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Log {
-    /// Requests that have ended, in the format of their stage.
+    /// The access log.
     #[default]
     Access,
-    /// What their phases did.
+    /// The execution log.
     Execution,
 }
 
 /// Whole lines of one log.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// Which.
+    /// The log that the lines belong to.
     pub log: Log,
-    /// Each with its line break.
+    /// The lines, each with its line break.
     pub text: Vec<u8>,
-    /// What each is found by.
+    /// The metadata of each line.
     pub heads: Vec<LineHead>,
-    /// The stages that they are of.
+    /// The stages that the lines refer to.
     pub stages: Vec<StageName>,
 }
 
-/// What a line is found by, without having to be read.
+/// The metadata by which a line is found without parsing it.
 #[derive(Debug, Clone, Copy)]
 pub struct LineHead {
-    /// When its request had ended or, in the execution log, had come so far; milliseconds since the epoch.
+    /// The end of the request or, in the execution log, the time of the step; milliseconds since the epoch.
     pub time_ms: u64,
     /// The id of its request.
     pub request_id: u128,
-    /// Of the answer; `None`: there was none.
+    /// The response status, if there was a response.
     pub status: Option<StatusCode>,
     /// Bytes of the line, with its break.
     pub bytes: u32,
-    /// The place of its stage in [`Batch::stages`].
+    /// An index into [`Batch::stages`].
     pub stage: u32,
 }
 
@@ -60,7 +58,7 @@ impl Batch {
     }
 }
 
-/// Where the lines of all cores go.
+/// Receives the log lines of all cores.
 pub trait LineSink: Send + Sync {
     /// Takes a batch, which others are given too, or counts it as lost. It is called on traffic cores, and must not wait.
     fn take(&self, batch: Arc<Batch>);
@@ -70,7 +68,7 @@ pub trait LineSink: Send + Sync {
 pub(crate) struct LineBuffer {
     log: Log,
     sinks: Vec<Arc<dyn LineSink>>,
-    /// From 1 on.
+    /// The current batch number, starting at 1.
     number: Cell<u64>,
     batch: RefCell<Batch>,
 }
@@ -80,7 +78,7 @@ impl LineBuffer {
         Self { log, sinks, number: Cell::new(1), batch: RefCell::default() }
     }
 
-    /// Adds the line that `write` writes of a request.
+    /// Adds the line that `write` produces.
     pub(crate) fn add(&self, origin: LineOrigin<'_>, time_ms: u64, write: impl FnOnce(&mut Vec<u8>)) {
         let mut batch = self.batch.borrow_mut();
         let Batch { text, heads, stages, .. } = &mut *batch;
@@ -104,7 +102,7 @@ impl LineBuffer {
         }
     }
 
-    /// Hands over what there is.
+    /// Flushes the batch.
     pub(crate) fn hand_over(&self) {
         let batch = self.batch.take();
         if batch.heads.is_empty() {
@@ -131,5 +129,5 @@ pub(crate) struct LineOrigin<'a> {
     pub(crate) status: Option<StatusCode>,
     pub(crate) stage: &'a StageName,
     /// The index of the stage in the current batch of each [`Log`].
-    pub(crate) stage_indexes: &'a [Place; 2],
+    pub(crate) stage_indexes: &'a [BatchIndex; 2],
 }

@@ -1,51 +1,51 @@
-//! The bounds that a traffic core counts when they are hit.
+//! The resource limits whose hits a traffic core counts.
 //!
-//! Absent: what has a count of its own: limits of requests (`ThrottledBy`), and calls that failed (`FaultKind`).
+//! Rate limits (`ThrottledBy`) and failed integration calls (`FaultKind`) have their own counters.
 
-/// A bound that was hit.
+/// A resource limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bound {
-    /// Connections at once: one more was closed.
+    /// Concurrent connections: a new one was closed.
     Connections,
-    /// The rate of connections of one address: one more was closed.
+    /// The connection rate of one address: a new connection was closed.
     ConnectionRate,
-    /// Connections at once of one address: one more was closed.
+    /// Concurrent connections of one address: a new one was closed.
     AddressConnections,
-    /// Connections at once whose TLS handshake or PROXY header is not done: the oldest of them was ended for a new one.
+    /// Connections with a pending TLS handshake or PROXY header: the oldest was closed.
     Handshakes,
-    /// The time for a TLS handshake and a PROXY header: its connection was ended.
+    /// The timeout for the TLS handshake and PROXY header: the connection was closed.
     HandshakeTime,
-    /// What the system has: a connection could not be accepted, for want of descriptors or memory.
+    /// File descriptors or memory: a connection could not be accepted.
     Descriptors,
-    /// The head of a request: it was refused.
+    /// The size of a request head: the request was rejected.
     HeadBytes,
-    /// The body of a request: it was refused.
+    /// The size of a request body: the request was rejected.
     BodyBytes,
-    /// The time for a head: its connection was ended.
+    /// The timeout for a request head: the connection was closed.
     HeadTime,
-    /// The time between two requests: their connection was ended.
+    /// The idle timeout between requests: the connection was closed.
     IdleTime,
-    /// The time for a client to take more of its response: its connection was ended.
+    /// The timeout for a client to read more of its response: the connection was closed.
     SendTime,
-    /// The time for a client to stop sending after its last response: its connection was ended.
+    /// The timeout for a client to stop sending after its last response: the connection was closed.
     LingerTime,
-    /// Requests that a client of HTTP/2 began and gave up: its connection was ended.
+    /// HTTP/2 streams that the client reset: the connection was closed.
     Resets,
-    /// Frames that began no request: their connection was ended.
+    /// HTTP/2 frames that started no request: the connection was closed.
     IdleFrames,
-    /// Stages that are counted by name: one more is counted with what reached no stage.
+    /// Stages with their own counters: a further one counts as unrouted.
     Stages,
-    /// Targets of VPC links that are counted by address: one more is not counted.
+    /// VPC link targets with counters: a further one is not counted.
     Targets,
-    /// Idle connections to backends: one more was closed rather than kept.
+    /// Idle backend connections: one was closed instead of pooled.
     UpstreamIdle,
-    /// Backends that are remembered: one more was called without its idle connections.
+    /// Backends with a connection pool: a further one was called without pooling.
     UpstreamBackends,
-    /// Names of backends that are remembered: a good one was forgotten for another.
+    /// Cached backend names: a valid entry was evicted.
     UpstreamNames,
-    /// Requests at once that their answers have overtaken: one more was given up with its answer.
+    /// Request bodies still being forwarded after an early response: a further one was abandoned.
     Remainders,
-    /// Calls of one authorizer at once: one more caller was refused.
+    /// Concurrent invocations of one authorizer: a request was rejected.
     AuthorizerCalls,
 }
 

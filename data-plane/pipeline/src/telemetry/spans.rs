@@ -10,13 +10,13 @@ use sluice_compile::{HttpProxy, Piece, Scheme as UriScheme};
 
 use crate::util::text::lossy;
 
-/// Takes the spans of all cores.
+/// Receives the spans of all cores.
 pub trait SpanSink: Send + Sync {
     /// Takes those of one request, or counts them as lost. It is called on traffic cores, and must not wait.
     fn take(&self, request: Box<TracedRequest>);
 }
 
-/// A request that was recorded, when it has ended.
+/// A sampled request that has ended.
 #[derive(Debug, Clone)]
 pub struct TracedRequest {
     /// The trace that it is part of.
@@ -27,69 +27,69 @@ pub struct TracedRequest {
     pub parent_id: Option<NonZeroU64>,
     /// The client's `tracestate`.
     pub trace_state: String,
-    /// When its head had arrived.
+    /// The arrival time of the request head.
     pub arrived: SystemTime,
-    /// From there to where its answer began; `None`: its client was gone before that.
+    /// The time until the response started; `None` if the client disconnected first.
     pub answered: Option<Duration>,
-    /// From its arrival to the last byte of its answer.
+    /// The time until the last byte of the response.
     pub lasted: Duration,
-    /// What its answer has as `x-amzn-RequestId`.
+    /// The response's `x-amzn-RequestId`.
     pub request_id: String,
     /// The id of its API, and the name of its stage.
     pub stage: (Arc<str>, Arc<str>),
     /// The path of its resource, such as `/pets/{id}`; `None` where it has found no method.
     pub route: Option<Box<str>>,
-    /// Its verb.
+    /// The HTTP method.
     pub method: Method,
     /// `http` or `https`.
     pub scheme: &'static str,
-    /// The host that it asked for, with its port.
+    /// The requested host, with its port.
     pub host: String,
     /// Its path as it was sent.
     pub path: String,
-    /// Of HTTP.
+    /// The HTTP version.
     pub version: Version,
-    /// What its client says it is.
+    /// The `User-Agent` header.
     pub user_agent: Option<String>,
-    /// Who sent it.
+    /// The client's address.
     pub client: IpAddr,
-    /// Of its answer; `None`: its client was gone before there was one.
+    /// The response status; `None` if the client disconnected first.
     pub status: Option<StatusCode>,
-    /// Why it has no answer of its integration's, or not a whole one, as AWS names that.
+    /// AWS's name for the fault, if the request or its response body failed.
     pub error: Option<&'static str>,
-    /// Those that took part, in their order: each ends where the next one begins, the last one with the journey.
+    /// The phases that ran, in order. Each ends when the next begins, and the last one with the pipeline.
     pub phases: Vec<TracedPhase>,
-    /// What has answered it, unless that was the gateway.
+    /// The backend or function that was called, if any.
     pub callee: Option<Callee>,
 }
 
-/// A phase of its journey.
+/// The span of one phase.
 #[derive(Debug, Clone)]
 pub struct TracedPhase {
-    /// Its verb.
+    /// The HTTP method.
     pub name: &'static str,
     /// Its span.
     pub span_id: NonZeroU64,
     /// Since the request's arrival.
     pub began: Duration,
-    /// Why the journey ended here before its time.
+    /// The fault that ended the pipeline in this phase.
     pub error: Option<&'static str>,
 }
 
-/// What an integration calls.
+/// The target of an integration call.
 #[derive(Debug, Clone)]
 pub enum Callee {
     /// A backend.
     Backend {
-        /// The verb that it was called with.
+        /// The HTTP method of the call.
         method: Method,
-        /// Where it is, without its query; `REDACTED` stands for values of mappings.
+        /// The URL without its query string; mapped values are replaced by `REDACTED`.
         url: String,
         /// Its host.
         host: String,
         /// Its port.
         port: u16,
-        /// What it answered.
+        /// The response status.
         status: Option<StatusCode>,
     },
     /// A function on this node, by its name.
@@ -97,7 +97,7 @@ pub enum Callee {
 }
 
 impl Callee {
-    /// The backend that `proxy` leads to; `asked` is the client's verb.
+    /// Describes the backend of `proxy`; `asked` is the client's HTTP method.
     pub(crate) fn backend(proxy: &HttpProxy, asked: &Method) -> Self {
         let origin = &proxy.uri.origin;
         let scheme = if origin.scheme == UriScheme::Https { "https" } else { "http" };

@@ -1,7 +1,8 @@
-//! What a test and the execution log show of a request: what each phase saw, made and decided.
+//! Records the input, output and decision of each phase for `route test` and the execution log.
 //!
-//! Promise: a request that nobody watches pays one comparison where something would be noted. No credential of the request is
-//! shown, nor one that its backend is sent, wherever it turns up: some backends answer with what they were sent.
+//! A request that is not recorded pays one comparison per step. Credentials from the client or for the backend are
+//! redacted wherever they appear, because some backends echo what they receive. This is unrelated to distributed
+//! tracing; see `spans`.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -16,90 +17,90 @@ use sluice_compile::{ExecutionLog, HttpProxy, LogLevel, Piece, RedactedNames, Va
 use sluice_integrate::{Copied, RequestBody, Upstreams};
 
 use crate::redact::{
-    HIDDEN, Hidden, Secrets, Why, hidden, texts_of_element, values_of_cookies, why_of_value, without_hidden,
+    HIDDEN, Hidden, RedactionReason, Secrets, hidden, texts_of_element, values_of_cookies, why_of_value, without_hidden,
 };
 use crate::request::received::HEADER_VALUE_BYTES_MAX;
 use crate::util::text::{beginning, lossy};
 
-/// Bytes of a text that are shown.
+/// The limit on the text of one step.
 pub(crate) const TEXT_BYTES_MAX: usize = 64 * 1024;
 
-/// Bytes of an answer that are kept for a line of the execution log: a credential that begins in the line is whole here, and not shown.
-/// The last one says that there may be more.
-const ANSWER_BYTES_MAX: usize = LINE_BYTES_MAX + HEADER_VALUE_BYTES_MAX + 1;
+/// How much of a response body is captured for the execution log: enough to contain any credential that starts within
+/// the line, plus one byte that signals truncation.
+const RESPONSE_BYTES_MAX: usize = LINE_BYTES_MAX + HEADER_VALUE_BYTES_MAX + 1;
 
-/// Shorter ones are words that stand in many texts, and nobody's secret.
+/// Shorter values are common words rather than secrets.
 const CREDENTIAL_BYTES_MIN: usize = 8;
 
-/// The same of what the operator has named, which may be a number.
+/// The minimum for configured fields, whose values may be short numbers.
 const NAMED_BYTES_MIN: usize = 4;
 
-/// Bytes of a body that are looked through for what is not to be shown. It takes some milliseconds, in which the core does nothing else: of
-/// a request with a larger one nothing is shown.
+/// The largest body that is searched for secrets, which blocks the core for some milliseconds. For a larger body, all
+/// of the request's data is redacted.
 const SEARCHED_BYTES_MAX: usize = 256 * 1024;
 
-/// Something that a phase saw, made or decided.
+/// An input, output or decision of a phase.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    /// The phase's verb.
+    /// The name of the phase.
     pub phase: &'static str,
-    /// What it is.
+    /// The kind of step.
     pub what: &'static str,
-    /// The thing itself, or its beginning.
+    /// The content, possibly truncated.
     pub text: String,
-    /// The same of a decision for programs, by name.
+    /// The machine-readable fields of a decision.
     pub fields: Vec<(&'static str, String)>,
     /// Since the request arrived.
     pub at: Duration,
 }
 
-/// How much is noted of a request.
+/// How much of a request is recorded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Depth {
-    /// What its phases decide.
+    /// Only decisions.
     Decisions,
-    /// What is sent and answered too, as far as it is in memory anyway.
+    /// Also headers, and bodies that are buffered anyway.
     Data,
-    /// All of it: a test waits for whole bodies.
+    /// Everything: a test waits for whole bodies.
     #[default]
     Everything,
 }
 
 /// The steps of one request. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Trace(Rc<Noted>);
+pub struct Trace(Rc<Recording>);
 
 #[derive(Debug, Default)]
-struct Noted {
+struct Recording {
     depth: Depth,
     steps: RefCell<Vec<Step>>,
-    /// The beginning of what the client is sent, for the execution log.
+    /// The start of the response body, for the execution log.
     answer: RefCell<Vec<u8>>,
-    /// What has passed from the client to the integration, where nobody has it whole.
+    /// A copy of the request body that streamed to the integration.
     passed: RefCell<Option<Copied>>,
-    /// What is not shown wherever it turns up.
+    /// The values to redact wherever they appear.
     secrets: RefCell<Secrets>,
 }
 
-/// A decision: in words for people, as fields for programs.
+/// A decision, as text for people and as fields for programs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Because {
+pub(crate) struct Explanation {
     pub(crate) text: String,
     pub(crate) fields: Vec<(&'static str, String)>,
 }
 
-impl Because {
+impl Explanation {
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), fields: Vec::new() }
     }
 
-    /// The same with a field.
+    /// Adds a field.
     pub(crate) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         self.fields.push((name, value.to_string()));
         self
     }
 
-    /// The same with a field that is a line of the text too.
+    /// Adds a field, and a line with it to the text.
     pub(crate) fn line(mut self, name: &'static str, value: String) -> Self {
         let between = if self.text.is_empty() { "" } else { "\n" };
         let _ = write!(self.text, "{between}{name}: {value}");
@@ -108,71 +109,71 @@ impl Because {
 }
 
 impl Step {
-    /// The value of a field; nothing where there is none.
+    /// The value of a field; empty if it is missing.
     pub(crate) fn field(&self, name: &str) -> &str {
         self.fields.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
     }
 }
 
 impl Trace {
-    /// One that takes no more than that.
+    /// Creates a recorder with this depth.
     pub(crate) fn of(depth: Depth) -> Self {
-        Self(Rc::new(Noted { depth, ..Noted::default() }))
+        Self(Rc::new(Recording { depth, ..Recording::default() }))
     }
 
     pub(crate) fn shows(&self, depth: Depth) -> bool {
         depth <= self.0.depth
     }
 
-    /// Takes what was noted so far.
+    /// Takes the steps recorded so far.
     pub fn take(&self) -> Vec<Step> {
         self.0.steps.take()
     }
 
-    /// Keeps the beginning of the answer's body, if it is logged.
+    /// Captures the start of the response body, if it is logged.
     pub(crate) fn answer(&self, data: &[u8]) {
         if self.0.depth == Depth::Data {
             let mut answer = self.0.answer.borrow_mut();
-            let room = ANSWER_BYTES_MAX.saturating_sub(answer.len());
+            let room = RESPONSE_BYTES_MAX.saturating_sub(answer.len());
             answer.extend_from_slice(&data[..data.len().min(room)]);
         }
     }
 
-    /// Has a body copied that passes to an integration, which may repeat what is in it.
+    /// Copies a body as it streams to the integration, which may echo its secrets.
     pub(crate) fn copy(&self, upstreams: &Upstreams, body: &mut RequestBody) {
         self.0.passed.replace(upstreams.copy(body, SEARCHED_BYTES_MAX as u64));
     }
 
-    /// Does not show what is not to be shown of the bodies that have passed.
+    /// Registers the secrets in the streamed request and response bodies.
     pub(crate) fn hide_those_passed(&self, redacted: &RedactedNames) {
         match self.0.passed.take().map(|copied| copied.take()) {
             Some(Some(body)) => self.hide_those_in(&lossy(&body), redacted),
-            // Nobody knows what was in it.
+            // The copy is incomplete, so its secrets are unknown.
             Some(None) => self.0.secrets.borrow_mut().give_up(),
             None => {}
         }
         self.hide_those_in(&lossy(&self.0.answer.borrow()), redacted);
     }
 
-    /// Takes what was kept of it, without credentials.
+    /// Takes the captured response body, redacted.
     pub(crate) fn answered(&self) -> String {
         let answer = self.0.answer.take();
-        // All of it may be more.
-        let bytes_max = if answer.len() < ANSWER_BYTES_MAX { answer.len() } else { LINE_BYTES_MAX };
+        // A full buffer may hold a truncated body.
+        let bytes_max = if answer.len() < RESPONSE_BYTES_MAX { answer.len() } else { LINE_BYTES_MAX };
         self.beginning_redacted(&lossy(&answer), bytes_max)
     }
 
-    /// Returns a text, such as the answer to the request, without the credentials that are in it.
+    /// Removes the request's known secrets from a text, such as the response.
     pub fn redacted(&self, text: &str) -> String {
         self.0.secrets.borrow().removed_from(text)
     }
 
-    /// The same for logs: without what is called like a credential or `redacted`, too, however it is encoded.
+    /// Redacts a text for logs: known secrets, credential fields and the `redacted` fields, in any encoding.
     pub(crate) fn logged<'t>(&self, text: &'t str, redacted: &RedactedNames) -> Cow<'t, str> {
         without_hidden(text, redacted, &self.0.secrets.borrow())
     }
 
-    /// The same of the beginning of a text. Where it was cut, what may be the half of a credential is left out.
+    /// Redacts the start of a text, and drops a tail that could hold part of a credential.
     fn beginning_redacted(&self, text: &str, bytes_max: usize) -> String {
         let read = beginning(text, bytes_max + HEADER_VALUE_BYTES_MAX);
         let mut shown = self.redacted(read);
@@ -183,27 +184,27 @@ impl Trace {
         shown
     }
 
-    /// The same of a body. One without credentials stays as it came, text or not.
+    /// Redacts a body. A body without secrets is returned unchanged, even if it is not text.
     pub fn redacted_body(&self, body: Bytes) -> Bytes {
         let text = lossy(&body);
         let redacted = self.redacted(&text);
         if redacted == *text { body.clone() } else { redacted.into() }
     }
 
-    pub(crate) fn note(&self, phase: &'static str, what: &'static str, because: Because, at: Duration) {
-        let text = self.beginning_redacted(&because.text, TEXT_BYTES_MAX);
-        let fields = because.fields.into_iter().map(|(name, value)| (name, self.redacted(&value))).collect();
+    pub(crate) fn note(&self, phase: &'static str, what: &'static str, explanation: Explanation, at: Duration) {
+        let text = self.beginning_redacted(&explanation.text, TEXT_BYTES_MAX);
+        let fields = explanation.fields.into_iter().map(|(name, value)| (name, self.redacted(&value))).collect();
         self.0.steps.borrow_mut().push(Step { phase, what, text, fields, at });
     }
 
-    /// Does not show a value from here on, wherever it turns up, as far as it is long enough to stand in no other text; of a credential nor
-    /// what stands behind the scheme of an `Authorization`.
-    pub(crate) fn hide(&self, value: &str, why: Why) {
-        let behind = value.split_once(' ').filter(|_| why != Why::Named).map(|(_, behind)| behind);
+    /// Registers a secret, unless it is too short to be distinctive. For a credential, this includes the part after an
+    /// `Authorization` scheme.
+    pub(crate) fn hide(&self, value: &str, why: RedactionReason) {
+        let behind = value.split_once(' ').filter(|_| why != RedactionReason::Named).map(|(_, behind)| behind);
         [Some(value), behind].into_iter().flatten().for_each(|text| self.add_secret(text, why));
     }
 
-    /// The same of the values in a body that are not to be shown, as it has them and as its reader does.
+    /// Registers the secret values in a body, both encoded and decoded.
     pub(crate) fn hide_those_in(&self, body: &str, redacted: &RedactedNames) {
         if body.len() > SEARCHED_BYTES_MAX {
             return self.0.secrets.borrow_mut().give_up();
@@ -211,19 +212,20 @@ impl Trace {
         for Hidden { at, value, why } in hidden(body, redacted) {
             match serde_json::from_str(&value) {
                 Ok(parsed @ (Value::Array(_) | Value::Object(_))) => self.hide_parts(&parsed, why),
-                // A plain word may well be none.
-                _ if why == Why::Likely && value.chars().all(|letter| letter.is_alphabetic() || letter == ' ') => {}
+                // A plain word is probably not a secret.
+                _ if why == RedactionReason::Likely
+                    && value.chars().all(|letter| letter.is_alphabetic() || letter == ' ') => {}
                 _ => {
                     [&body[at], &value].into_iter().for_each(|text| self.add_secret(text, why));
-                    let parts = if why == Why::Named { texts_of_element(&value) } else { Vec::new() };
+                    let parts = if why == RedactionReason::Named { texts_of_element(&value) } else { Vec::new() };
                     parts.into_iter().for_each(|text| self.add_secret(text, why));
                 }
             }
         }
     }
 
-    /// A mapping may pass each text and number of a value on by itself.
-    fn hide_parts(&self, value: &Value, why: Why) {
+    /// A mapping can forward each string and number of a value separately.
+    fn hide_parts(&self, value: &Value, why: RedactionReason) {
         match value {
             Value::Array(items) => items.iter().for_each(|item| self.hide_parts(item, why)),
             Value::Object(members) => members.values().for_each(|member| self.hide_parts(member, why)),
@@ -233,21 +235,21 @@ impl Trace {
         }
     }
 
-    fn add_secret(&self, text: &str, why: Why) {
-        let bytes_min = if why == Why::Named { NAMED_BYTES_MIN } else { CREDENTIAL_BYTES_MIN };
+    fn add_secret(&self, text: &str, why: RedactionReason) {
+        let bytes_min = if why == RedactionReason::Named { NAMED_BYTES_MIN } else { CREDENTIAL_BYTES_MIN };
         let text = text.trim();
         if text.len() >= bytes_min {
             self.0.secrets.borrow_mut().add(text);
         }
     }
 
-    /// Does not show the value of a header: backends may repeat a single cookie.
-    fn hide_header(&self, name: &str, value: &str, why: Why) {
+    /// Registers a header value and each cookie in it, because a backend may echo a single cookie.
+    fn hide_header(&self, name: &str, value: &str, why: RedactionReason) {
         self.hide(value, why);
         values_of_cookies(name, value).iter().for_each(|cookie| self.hide(cookie, why));
     }
 
-    /// Does not show the credentials that a client sends, nor what has a name that is `redacted`.
+    /// Registers the credentials and the `redacted` fields in the request head.
     pub(crate) fn hide_those_of(&self, request: &request::Parts, redacted: &RedactedNames) {
         self.hide_by_name(texts(&request.headers), redacted);
         if request.uri.query().is_some() {
@@ -258,7 +260,7 @@ impl Trace {
         }
     }
 
-    /// Does not show those of some values whose names say so.
+    /// Registers the values whose names mark them as secret.
     pub(crate) fn hide_by_name<'v>(
         &self,
         values: impl Iterator<Item = (&'v str, Cow<'v, str>)>,
@@ -272,12 +274,12 @@ impl Trace {
     }
 }
 
-/// Headers by name, as texts.
+/// Iterates over the headers as text.
 pub(crate) fn texts(headers: &HeaderMap) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
     headers.iter().map(|(name, value)| (name.as_str(), lossy(value.as_bytes())))
 }
 
-/// A message as people read it: its first lines, its fields, and its body.
+/// Formats a message: its first lines, headers and body.
 pub(crate) fn message(first: &str, headers: &HeaderMap, body: &Bytes) -> String {
     let mut text = first.to_owned();
     for (name, value) in headers {
@@ -286,8 +288,7 @@ pub(crate) fn message(first: &str, headers: &HeaderMap, body: &Bytes) -> String 
     with_body(text, body)
 }
 
-/// A proxy whose path shows no constant that its method sets there: which of them are credentials, only their names say, and
-/// those are not in a path.
+/// Redacts the static values in a proxy's path. Any of them may be a credential, and a path has no names to tell.
 pub(crate) fn without_constants(proxy: &HttpProxy) -> HttpProxy {
     let mut shown = proxy.clone();
     for piece in &mut shown.uri.path {
@@ -298,9 +299,12 @@ pub(crate) fn without_constants(proxy: &HttpProxy) -> HttpProxy {
     shown
 }
 
-/// The head of a request with one line for each field, without the values in its target and its fields that are not to be shown, which
-/// `hide` is given.
-pub(crate) fn without_credentials(head: &str, redacted: &RedactedNames, hide: impl Fn(&str, Why)) -> String {
+/// Formats a request head with one header per line and its secrets redacted. Each secret is passed to `hide`.
+pub(crate) fn without_credentials(
+    head: &str,
+    redacted: &RedactedNames,
+    hide: impl Fn(&str, RedactionReason),
+) -> String {
     let (first, fields) = head.split_once("\r\n").unwrap_or((head, ""));
     let shown = |text: &str| {
         hidden(text, redacted).iter().for_each(|one| hide(&text[one.at.clone()], one.why));
@@ -321,7 +325,7 @@ pub(crate) fn without_credentials(head: &str, redacted: &RedactedNames, hide: im
     lines
 }
 
-/// A head with the body behind it.
+/// Appends a body to a head.
 pub(crate) fn with_body(mut head: String, body: &[u8]) -> String {
     if !body.is_empty() {
         head.push_str("\n\n");
@@ -330,10 +334,10 @@ pub(crate) fn with_body(mut head: String, body: &[u8]) -> String {
     head
 }
 
-/// Bytes of a line. AWS, "Set up CloudWatch logging for REST APIs": what is longer is cut there.
+/// The limit on an execution log line. AWS, "Set up CloudWatch logging for REST APIs": longer lines are truncated.
 pub(crate) const LINE_BYTES_MAX: usize = 1_024;
 
-/// What is kept of a request for its lines; `None` where its end says it all.
+/// Creates the recorder for the execution log; `None` if only errors are logged, which needs no steps.
 pub(crate) fn for_execution_log(log: ExecutionLog, parts: &request::Parts, redacted: &RedactedNames) -> Option<Trace> {
     let trace = match log {
         ExecutionLog { data_trace: true, .. } => Trace::of(Depth::Data),
@@ -345,7 +349,7 @@ pub(crate) fn for_execution_log(log: ExecutionLog, parts: &request::Parts, redac
         let fields = parts.headers.iter().map(|(name, value)| format!("\r\n{name}: {}", lossy(value.as_bytes())));
         let head = format!("{} {}{}", parts.method, parts.uri, fields.collect::<String>());
         let head = without_credentials(&head, redacted, |value, why| trace.hide(value, why));
-        trace.note("route", "request", Because::new(head), Duration::ZERO);
+        trace.note("route", "request", Explanation::new(head), Duration::ZERO);
     }
     Some(trace)
 }
@@ -373,8 +377,8 @@ mod tests {
         let trace = Trace::default();
         trace.hide_those_of(&request.body(()).unwrap().into_parts().0, &RedactedNames::default());
         let echo = r#"{"auth":"Bearer to\"ken-value","bare":"to\"ken-value","keys":["key-value-1","query-secret"],"page":"12345678"}"#;
-        let because = Because::new(echo).with("key", "key-value-1");
-        trace.note("integrate", "answer", because, Duration::ZERO);
+        let explanation = Explanation::new(echo).with("key", "key-value-1");
+        trace.note("integrate", "answer", explanation, Duration::ZERO);
         let step = trace.take().remove(0);
         assert_eq!(step.text, r#"{"auth":"***","bare":"***","keys":["***","***"],"page":"12345678"}"#);
         assert_eq!(step.fields, [("key", "***".to_owned())]);

@@ -1,7 +1,7 @@
-//! The trace that a request is part of, as clients name it and integrations are told: W3C's `traceparent`, AWS's `X-Amzn-Trace-Id`.
+//! Parses and writes trace headers: W3C's `traceparent` and AWS's `X-Amzn-Trace-Id`.
 //!
-//! "Trace Context", level 1, of W3C; "Tracing header" of AWS X-Ray. Promise: a header that is not valid counts as absent, and what is written is
-//! valid. Absent: `tracestate`, which goes on as it came; who is traced, and what is recorded (`traced`).
+//! W3C, "Trace Context", level 1; AWS X-Ray, "Tracing header". An invalid header counts as absent. `tracestate` is
+//! forwarded unchanged.
 
 use std::num::{NonZeroU64, NonZeroU128};
 
@@ -12,15 +12,15 @@ use crate::request::id::write_hex;
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 
-/// What a client says of the trace that its request is part of.
+/// The trace context that the client sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Incoming {
     pub(crate) trace_id: Option<NonZeroU128>,
     /// The client's own span; only of a trace that has an id.
     pub(crate) parent_id: Option<NonZeroU64>,
-    /// Whether the trace is recorded; `None` where nobody has decided.
+    /// The client's sampling decision, if it made one.
     pub(crate) sampled: Option<bool>,
-    /// By which header it is known.
+    /// The header that supplied the context.
     pub(crate) named_by: NamedBy,
 }
 
@@ -34,7 +34,7 @@ pub(crate) enum NamedBy {
     Other,
 }
 
-/// A span, as those are told who are called within it.
+/// The span context that is propagated to integrations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SpanContext {
     pub(crate) trace_id: NonZeroU128,
@@ -43,7 +43,8 @@ pub(crate) struct SpanContext {
 }
 
 impl Incoming {
-    /// Reads what a client has sent. W3C's header goes first: load balancers add the other one to requests that have a trace.
+    /// Parses the client's headers. `traceparent` takes precedence, because load balancers add the other header even to
+    /// requests that have a trace.
     pub(crate) fn read(headers: &HeaderMap) -> Self {
         let mut parents = headers.get_all(TRACEPARENT).iter();
         let parent = match (parents.next(), parents.next()) {
@@ -85,7 +86,7 @@ impl Incoming {
                 found.sampled = match sampled {
                     b"0" => Some(false),
                     b"1" => Some(true),
-                    // `?` asks whoever is called to decide.
+                    // `?` leaves the decision to the receiver.
                     _ => None,
                 };
             }
@@ -105,7 +106,7 @@ fn span_id(number: u128) -> Option<NonZeroU64> {
     NonZeroU64::new(number.try_into().ok()?)
 }
 
-/// The number that up to 32 digits stand for; both headers have lower case only.
+/// Parses up to 32 hexadecimal digits; both headers allow only lower case.
 fn digits(text: &[u8]) -> Option<u128> {
     text.iter().try_fold(0, |number, digit| {
         let digit = match digit {

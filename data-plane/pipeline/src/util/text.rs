@@ -1,4 +1,4 @@
-//! Texts of requests, as they are shown and escaped.
+//! Converts, escapes and truncates text.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use http::Version;
 use sluice_template::{Value, json};
 
-/// Bytes as a text. Most are one, which is found out many at a time; the library's lossy form looks at one after the other.
+/// Like `String::from_utf8_lossy`, with a SIMD fast path for valid UTF-8.
 pub(crate) fn lossy(bytes: &[u8]) -> Cow<'_, str> {
     simdutf8::basic::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
@@ -22,7 +22,7 @@ pub(crate) fn title_case(name: &str) -> String {
     name.chars().map(letter).collect()
 }
 
-/// A text as it stands between the quotes of JSON; ASCII only, as AWS writes it.
+/// Escapes a text for a JSON string; ASCII only, as on AWS.
 pub(crate) fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 16);
     for letter in text.chars() {
@@ -55,7 +55,7 @@ pub(crate) fn protocol(version: Version) -> &'static str {
     }
 }
 
-/// The first bytes of a text, as many as are whole letters.
+/// Truncates a text to at most `bytes_max` bytes, at a character boundary.
 pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
     let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or_default()]

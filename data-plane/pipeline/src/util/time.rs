@@ -1,4 +1,4 @@
-//! The time of a request: by a core's clock, and as `$context` writes it.
+//! A per-core clock, and the time formats of `$context`.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -8,12 +8,12 @@ const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Au
 /// A time in the form of Apache's logs.
 type ApacheTime = [u8; 26];
 
-/// The time of day as a core knows it: looked at once a second, and counted on from there.
+/// A core's wall clock: read once a second, and extrapolated with the monotonic clock.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    /// When it was looked at, and what it said.
+    /// The last reading: its instant, and milliseconds since the epoch.
     looked: Cell<(Instant, u64)>,
-    /// The second that was written last, and how.
+    /// The most recently formatted second and its text.
     written: Cell<(u64, ApacheTime)>,
 }
 
@@ -22,12 +22,12 @@ impl Clock {
         Self { looked: Cell::new(look()), written: Cell::new((0, apache(0))) }
     }
 
-    /// Looks at the time of day, which may have been set.
+    /// Reads the system time again, since it may have been changed.
     pub(crate) fn adjust(&self) {
         self.looked.set(look());
     }
 
-    /// Milliseconds since the epoch at `then`, which may be before it looked.
+    /// Milliseconds since the epoch at `then`, which may precede the last reading.
     pub(crate) fn epoch_ms(&self, then: Instant) -> u64 {
         let (looked, ms) = self.looked.get();
         let ms_of = |time: Duration| time.as_secs() * 1_000 + u64::from(time.subsec_millis());
@@ -37,7 +37,7 @@ impl Clock {
         }
     }
 
-    /// The time of day at `then` as access logs have it. Most requests have that of the one before.
+    /// Formats `then` for access logs. The result is cached, since most requests share a second.
     pub(crate) fn apache(&self, then: Instant) -> ApacheTime {
         let second = self.epoch_ms(then) / 1_000;
         let (written, text) = self.written.get();

@@ -1,5 +1,5 @@
-//! What logs do not show of a request, nor who watches it sees: values are known by the names under which they come, and hidden from then on
-//! wherever they turn up.
+//! Redaction for one request: a secret is recognized by the name of its field, and is then removed wherever its value
+//! appears.
 
 use std::borrow::Cow;
 
@@ -7,24 +7,25 @@ use sluice_compile::RedactedNames;
 use sluice_integrate::RequestBody;
 
 use super::Exchange;
-use crate::redact::{HIDDEN, Why};
+use crate::redact::{HIDDEN, RedactionReason};
 use crate::telemetry::step_recorder::{Depth, TEXT_BYTES_MAX};
 use crate::util::text::lossy;
 
 impl Exchange {
-    /// What is not shown of it beside credentials; nothing is named for a request that has reached no stage.
+    /// The field names to redact in addition to credentials; empty until the stage is known.
     pub(crate) fn redacted(&self) -> RedactedNames {
         self.seat.as_ref().map(|seat| seat.redacted.clone()).unwrap_or_default()
     }
 
-    /// Does not show what is not to be shown of a body, or of another text with names, wherever it turns up.
+    /// Registers the secrets in a body or other structured text.
     pub(crate) fn hide_fields(&self, body: &[u8]) {
         if let Some(trace) = self.trace().filter(|_| self.execution_log().is_some_and(|log| log.data_trace)) {
             trace.hide_those_in(&lossy(body), &self.redacted());
         }
     }
 
-    /// The same of what an integration is sent. Nobody has a body whole that streams: it is looked through when the request has ended.
+    /// Registers the secrets in the integration's request body. A streamed body is copied and searched when the request
+    /// ends.
     pub(crate) fn hide_sent(&self, body: &mut RequestBody) {
         match (self.trace(), body.as_replayable()) {
             (_, Some(body)) => self.hide_fields(body),
@@ -33,7 +34,8 @@ impl Exchange {
         }
     }
 
-    /// Notes the body of the request for the execution log: `phase` has it whole. What is hidden of it may go on under another name.
+    /// Records the request body, which `phase` has buffered, for the execution log. Its secrets are registered, because
+    /// a mapping can rename them.
     pub(crate) fn note_body(&self, phase: &'static str, body: &[u8]) {
         if self.execution_log().is_some() {
             self.hide_fields(body);
@@ -41,36 +43,36 @@ impl Exchange {
         }
     }
 
-    /// Does not show a value to who watches.
-    pub(crate) fn hide(&self, value: &str, why: Why) {
+    /// Registers a secret, so that recorded steps omit it.
+    pub(crate) fn hide(&self, value: &str, why: RedactionReason) {
         if let Some(trace) = self.trace() {
             trace.hide(value, why);
         }
     }
 
-    /// The same of those of some values whose names say so: a mapping may pass them on under others.
+    /// Registers the values whose names mark them as secret, because a mapping can rename them.
     pub(crate) fn hide_by_name<'v>(&self, values: impl Iterator<Item = (&'v str, Cow<'v, str>)>) {
         if let Some(trace) = self.trace().filter(|trace| trace.shows(Depth::Data)) {
             trace.hide_by_name(values, &self.redacted());
         }
     }
 
-    /// Does not show those of the path's variables that the operator has named.
+    /// Registers the path variables that are configured for redaction.
     pub(crate) fn hide_variables<'v>(&mut self, variables: impl Iterator<Item = (&'v str, &'v str)>) {
-        // Most have none, and a clone would be counted where all cores see it.
+        // Most stages have none, and a clone would update a reference count that all cores share.
         if self.seat.as_ref().is_none_or(|seat| seat.redacted.is_empty()) {
             return;
         }
         let redacted = self.redacted();
         for (_, value) in variables.filter(|(name, _)| redacted.has(name)) {
-            self.hide(value, Why::Named);
-            self.aside.get_or_insert_default().in_path.push(format!("/{value}"));
+            self.hide(value, RedactionReason::Named);
+            self.extras.get_or_insert_default().in_path.push(format!("/{value}"));
         }
     }
 
-    /// A path of the request as logs show it.
+    /// Returns a path with its redacted variables removed.
     pub(crate) fn shown_path(&self, path: &str) -> String {
-        let hidden = self.aside.iter().flat_map(|aside| &aside.in_path);
+        let hidden = self.extras.iter().flat_map(|extras| &extras.in_path);
         hidden.fold(path.to_owned(), |path, hidden| path.replace(hidden, &format!("/{HIDDEN}")))
     }
 }

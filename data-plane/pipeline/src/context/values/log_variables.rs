@@ -1,4 +1,4 @@
-//! What only the access log says of a request: how it ended.
+//! The `$context` variables that describe the outcome of a request: statuses, latencies and errors.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub(crate) fn ending(exchange: &Exchange, variable: LogVariable) -> Option<Cow<'
         },
         LogVariable::IntegrationCodeStatus => match exchange.integration_status()? {
             IntegrationStatus::Answer(of_answer) => status(of_answer),
-            // What a function's code returns is the answer, unless it is none.
+            // The function's own status is the response status, unless the invocation ended in a fault.
             IntegrationStatus::Invocation(_) if exchange.fault().is_some() => None,
             IntegrationStatus::Invocation(_) => exchange.status().map(|status| status.as_str().into()),
         },
@@ -39,11 +39,11 @@ pub(crate) fn ending(exchange: &Exchange, variable: LogVariable) -> Option<Cow<'
         }
         LogVariable::TraceId => exchange.traced().map(|traced| traced.xray_id().into()),
         LogVariable::CheckStatus(check) => match refusal(exchange, check) {
-            Some(fault) => status(fault.kind.answered().status),
+            Some(fault) => status(fault.kind.default_response().status),
             None => has_passed(exchange, check).then_some("200".into()),
         },
         LogVariable::CheckError(check) => refusal(exchange, check).map(|fault| match check {
-            // Its caller is told nothing of most of them.
+            // Most authorizer faults have no client message, so log the detail.
             Check::Authorizer => (&*fault.detail).into(),
             Check::Signature | Check::Policies => fault.message().unwrap_or_default().into(),
         }),
@@ -54,7 +54,7 @@ fn millis(time: Duration) -> Cow<'static, str> {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX).to_string().into()
 }
 
-/// The fault for which this check has not let a caller in.
+/// Returns the fault if this check rejected the request.
 fn refusal(exchange: &Exchange, check: Check) -> Option<&Fault> {
     let of_check = |kind: FaultKind| match kind {
         FaultKind::AccessDenied => Some(Check::Policies),

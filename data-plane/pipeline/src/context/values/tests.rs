@@ -4,7 +4,7 @@ use super::*;
 use crate::request::id::RequestIds;
 
 /// A request for `/pets/{id}` of the stage `dev`, with `a%20b` in its path.
-pub(crate) struct Asked {
+pub(crate) struct TestRequest {
     pub(crate) method: Method,
     pub(crate) target: &'static str,
     pub(crate) headers: &'static [(&'static str, &'static str)],
@@ -15,7 +15,7 @@ pub(crate) struct Asked {
     pub(crate) key_id: Option<&'static str>,
 }
 
-impl Asked {
+impl TestRequest {
     /// Has a look at its values.
     pub(crate) fn values<T>(&self, look: impl FnOnce(&RequestValues<'_>) -> T) -> T {
         let mut headers = HeaderMap::new();
@@ -52,7 +52,7 @@ impl Asked {
                 resource_path: "/pets/{id}",
                 operation_name: None,
                 names: &names,
-                captured: Captured::Kept(&captured),
+                captured: Captured::Retained(&captured),
             }),
             key_id: self.key_id,
             body: None,
@@ -73,7 +73,7 @@ fn check(source: &str, expect: Option<&str>) {
 
 /// The same, of a request that the key `key_id` admitted.
 fn check_with(key_id: Option<&'static str>, source: &str, expect: Option<&str>) {
-    let asked = Asked {
+    let asked = TestRequest {
         method: Method::GET,
         target: "/dev/pets/a%20b?q=1&q=2%2B+3&flag;s=4;s=5",
         headers: &[("x-a", "1"), ("x-a", "2"), ("x-api-key", "secret")],

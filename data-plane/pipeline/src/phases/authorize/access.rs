@@ -1,8 +1,8 @@
-//! Access: whether the API's policy and an authorizer let a caller call a method.
+//! Combines the resource policy with the decision of an authorizer.
 //!
-//! AWS: "How API Gateway resource policies affect authorization workflow". Beside a function an explicit deny of the API comes before it is
-//! asked; then one of the two has to allow the method, and neither to deny it. Beside a user pool the token comes first, and then the API
-//! has to allow the method.
+//! AWS, "How API Gateway resource policies affect authorization workflow". With a Lambda authorizer, an explicit deny
+//! in the resource policy applies before the invocation; after it, one of the two must allow the method and neither may
+//! deny it. With a user pool, the token is checked first, and then the resource policy must allow the method.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -15,39 +15,39 @@ use sluice_policy::{Asked, Policy, Verdict};
 
 use super::explain::Origin as From;
 use super::identity::identify;
-use super::policy_request::Invoking;
+use super::policy_request::PolicyRequest;
 use super::{Caller, explain, holder, lambda, user_pool};
-use crate::context::exchange::{Authorized, Exchange};
+use crate::context::exchange::{AuthorizerResult, Exchange};
 use crate::context::per_core::Core;
-use crate::fault::{Fault, FaultKind, Origin, Said};
+use crate::fault::{ErrorDetails, Fault, FaultKind, Origin};
 use crate::phases::route::Routed;
-use crate::redact::Why;
+use crate::redact::RedactionReason;
 use crate::telemetry::resource_limit::Bound;
 use crate::telemetry::step_recorder::Depth;
 
-/// What AWS adds where a statement denies.
+/// The suffix of AWS's message for an explicit deny.
 const EXPLICITLY: &str = " with an explicit deny";
 
-/// An authorizer that is being asked.
-type Asking<'a> = LocalBoxFuture<'a, Result<(), Fault>>;
+/// An authorizer invocation in flight.
+type PendingDecision<'a> = LocalBoxFuture<'a, Result<(), Fault>>;
 
 /// A call of a method with an authorizer.
 struct Access<'a> {
-    invoking: Invoking<'a>,
+    invoking: PolicyRequest<'a>,
     authorizer: &'a CompiledAuthorizer,
     scopes: &'a [Box<str>],
-    /// The API's policy, and what it says.
+    /// The resource policy and its verdict.
     of_api: Option<(&'a Policy, Verdict)>,
 }
 
-/// Has the API's policy and the method's authorizer judge the caller. Returns what is to be waited for, if the authorizer has to be asked:
-/// the requests of other callers need no room for that.
+/// Evaluates the resource policy and the method's authorizer. Returns a boxed future only if the decision is not
+/// cached, which keeps the common case small.
 pub(super) fn check<'a>(
     core: &'a Rc<Core>,
     routed: &'a Routed<'_>,
     exchange: &'a mut Exchange,
-) -> Result<Option<Asking<'a>>, Fault> {
-    let invoking = Invoking::of(routed, exchange);
+) -> Result<Option<PendingDecision<'a>>, Fault> {
+    let invoking = PolicyRequest::of(routed, exchange);
     let of_api = routed.variant.api.policy.as_deref().map(|policy| (policy, policy.judge(&invoking.asked())));
     if let Some((policy, _)) = of_api {
         invoking.check_path()?;
@@ -73,10 +73,10 @@ pub(super) fn check<'a>(
     }
     let access = Access { invoking, authorizer, scopes, of_api };
     let kept = core.decisions.kept(&identity, exchange.started());
-    let from = if kept.is_some() { From::Kept } else { From::Asked };
+    let from = if kept.is_some() { From::Cached } else { From::Invoked };
     exchange.explain("authorize", "authorizer", || explain::of_authorizer(authorizer, from));
     if let Some(decision) = kept {
-        return access.decide(Authorized { decision, within: Duration::ZERO }, exchange).map(|()| None);
+        return access.decide(AuthorizerResult { decision, within: Duration::ZERO }, exchange).map(|()| None);
     }
     let asking = async move {
         let began = Instant::now();
@@ -95,7 +95,7 @@ pub(super) fn check<'a>(
                 })?
             }
         };
-        access.decide(Authorized { decision, within: began.elapsed() }, exchange)
+        access.decide(AuthorizerResult { decision, within: began.elapsed() }, exchange)
     };
     Ok(Some(Box::pin(asking)))
 }
@@ -108,18 +108,18 @@ fn presented_key<'v>(authorizer: &CompiledAuthorizer, routed: &Routed<'v>, excha
     if is_visible { holder(routed, exchange).unwrap_or(Caller::Anyone) } else { Caller::Anyone }
 }
 
-/// Whoever knows by what a caller is known could be taken for it: that is not shown, whatever it is called.
+/// Redacts the identity sources whatever their names are, because they suffice to impersonate the caller.
 fn hide_identity(authorizer: &CompiledAuthorizer, routed: &Routed<'_>, exchange: &Exchange) {
     let values = routed.values(&Caller::Anyone, exchange);
     let is_sent = |source: &&ValueSource| matches!(source, ValueSource::MultiHeader(_) | ValueSource::MultiQuery(_));
     for source in authorizer.sources.iter().filter(is_sent) {
-        values.each(source, &mut |value| exchange.hide(value, Why::Credential));
+        values.each(source, &mut |value| exchange.hide(value, RedactionReason::Credential));
     }
 }
 
 impl Access<'_> {
-    /// Whether the caller may call the method, now that the authorizer has decided.
-    fn decide(&self, authorized: Authorized, exchange: &mut Exchange) -> Result<(), Fault> {
+    /// Applies the authorizer's decision to this method.
+    fn decide(&self, authorized: AuthorizerResult, exchange: &mut Exchange) -> Result<(), Fault> {
         let decision = &authorized.decision;
         let is_function = matches!(self.authorizer.judge, Judge::Function(..));
         if !is_function {
@@ -127,9 +127,9 @@ impl Access<'_> {
         }
         let of_caller = decision.judge(&self.invoking.asked());
         if exchange.shows(Depth::Data) {
-            // Mappings may pass on what it says of the caller.
+            // Mappings can forward the authorizer's context.
             exchange.hide_fields(&serde_json::to_vec(decision.context()).unwrap_or_default());
-            decision.usage_key().into_iter().for_each(|key| exchange.hide(key, Why::Credential));
+            decision.usage_key().into_iter().for_each(|key| exchange.hide(key, RedactionReason::Credential));
         }
         exchange.explain("authorize", "decision", || explain::of_decision(decision, &self.invoking));
         let why = || {
@@ -149,8 +149,8 @@ impl Access<'_> {
     }
 }
 
-/// What the API's policy says where no other is looked at: its mere presence keeps out whom it does not allow.
-fn by_api_alone(of_api: Option<(&Policy, Verdict)>, invoking: &Invoking<'_>) -> Result<(), Fault> {
+/// Applies the resource policy alone. If there is one, it must allow the request.
+fn by_api_alone(of_api: Option<(&Policy, Verdict)>, invoking: &PolicyRequest<'_>) -> Result<(), Fault> {
     match of_api {
         None | Some((_, Verdict::Allowed)) => Ok(()),
         Some((policy, verdict)) => {
@@ -160,10 +160,10 @@ fn by_api_alone(of_api: Option<(&Policy, Verdict)>, invoking: &Invoking<'_>) -> 
     }
 }
 
-/// What a caller is told whom no policy lets in, or one keeps out; `why` is for operators.
+/// The fault for an implicit or explicit deny; `why` is for logs.
 pub(super) fn refused(caller: &str, asked: &Asked<'_>, verdict: Verdict, why: String) -> Fault {
     let explicitly = if verdict == Verdict::Denied { EXPLICITLY } else { "" };
-    // Of the account AWS shows the end.
+    // AWS shows only the last digits of the account ID.
     let mut parts: Vec<&str> = asked.resource.splitn(6, ':').collect();
     let account = format!("********{}", parts[4].get(8..).unwrap_or_default());
     parts[4] = &account;
@@ -174,10 +174,11 @@ pub(super) fn refused(caller: &str, asked: &Asked<'_>, verdict: Verdict, why: St
 }
 
 fn denied(detail: String, message: String) -> Fault {
-    Fault::new(FaultKind::AccessDenied, detail).saying(Said { message: Some(message), ..Said::default() })
+    Fault::new(FaultKind::AccessDenied, detail)
+        .with_details(ErrorDetails { message: Some(message), ..ErrorDetails::default() })
 }
 
-/// Why an authorizer has not decided, as its caller is told.
+/// Converts an authorizer's error into a fault.
 fn fault(refusal: Refusal, exchange: &Exchange) -> Fault {
     match refusal {
         Refusal::Unauthorized => {
@@ -185,7 +186,8 @@ fn fault(refusal: Refusal, exchange: &Exchange) -> Fault {
         }
         Refusal::Expired => {
             let message = Some("The incoming token has expired".to_owned());
-            Fault::new(FaultKind::Unauthorized, "the token has expired").saying(Said { message, ..Said::default() })
+            Fault::new(FaultKind::Unauthorized, "the token has expired")
+                .with_details(ErrorDetails { message, ..ErrorDetails::default() })
         }
         Refusal::Undecided(why) => Fault::new(FaultKind::AuthorizerConfigurationError, why.to_string()),
         Refusal::Crowded => {

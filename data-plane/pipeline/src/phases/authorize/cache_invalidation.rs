@@ -1,26 +1,26 @@
-//! Callers who want an answer to be fetched anew that their stage keeps.
+//! Authorizes requests that invalidate a cache entry.
 //!
-//! AWS, "Invalidate an API Gateway cache entry": that takes `execute-api:InvalidateCache`. Promise: some policy has to allow it, of who
-//! signed the request, of what an authorizer says of the caller, or of the API; and none may deny it.
+//! AWS, "Invalidate an API Gateway cache entry": this needs `execute-api:InvalidateCache`. The signer's policies, the
+//! authorizer's policy or the resource policy must allow it, and none may deny it.
 
 use sluice_policy::{Asked, Facts, Verdict};
 
 use super::access::refused;
 use super::iam::Caller;
-use super::policy_request::Invoking;
+use super::policy_request::PolicyRequest;
 use crate::context::exchange::Exchange;
 use crate::fault::{Fault, FaultKind};
 use crate::phases::route::Routed;
 
-/// What it takes.
+/// The action that invalidation requires.
 const ACTION: &str = "execute-api:InvalidateCache";
 
-/// Says whether the caller of a method may have its answer fetched anew.
+/// Checks whether the caller may invalidate the method's cache entry.
 ///
 /// # Errors
-/// What a caller is told who is to be refused for asking.
+/// The fault to return if the stage rejects unauthorized invalidations.
 pub(crate) fn may_invalidate(routed: &Routed<'_>, exchange: &Exchange) -> Result<(), Fault> {
-    let invoking = Invoking::of(routed, exchange);
+    let invoking = PolicyRequest::of(routed, exchange);
     let signatory = exchange.signed().map(|signed| &signed.signatory);
     let caller = signatory.map(|signatory| Caller { signatory, invoking: &invoking });
     let facts: &dyn Facts = match &caller {
@@ -39,7 +39,7 @@ pub(crate) fn may_invalidate(routed: &Routed<'_>, exchange: &Exchange) -> Result
     }
     let why = "the caller is not allowed to invalidate the cache (execute-api:InvalidateCache)";
     Err(match signatory {
-        // AWS says so of callers whom nobody knows.
+        // AWS's response to an anonymous caller.
         None => Fault::new(FaultKind::MissingAuthenticationToken, why),
         Some(signatory) => {
             let verdict = if is_denied { Verdict::Denied } else { Verdict::Silent };

@@ -1,6 +1,6 @@
-//! Why a caller is let in or not: for who tests a request, and for logs.
+//! Explains authorization decisions for `route test` and the logs.
 //!
-//! Promise: nothing here runs for a request that is let in while nobody watches. Who adds a kind of caller adds its reasons here.
+//! This code runs only for a request that is rejected or whose steps are recorded.
 
 use std::borrow::Cow;
 use std::time::SystemTime;
@@ -9,91 +9,93 @@ use sluice_authorize::{Decision, Flaw, Token};
 use sluice_compile::{CompiledAuthorizer, Judge, Shown, Signatory, TokenIssuers, ValueSource};
 use sluice_policy::{Asked, Policy, Ruling, Verdict};
 
-use super::policy_request::Invoking;
+use super::policy_request::PolicyRequest;
 use super::user_pool::{is_audience, issuer_of};
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 
 /// Where a decision comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The authorizer was asked for this request.
-    Asked,
-    /// It was asked before.
-    Kept,
+    /// The authorizer was invoked for this request.
+    Invoked,
+    /// The decision cache.
+    Cached,
 }
 
-/// What a policy says of a call, and by which statement.
-pub(super) fn of_policy(policy: &Policy, asked: &Asked<'_>) -> Because {
+/// Explains a policy's verdict and the statement behind it.
+pub(super) fn of_policy(policy: &Policy, asked: &Asked<'_>) -> Explanation {
     of_ruling(&policy.rule(asked), asked)
 }
 
-fn of_ruling(ruling: &Ruling<'_>, asked: &Asked<'_>) -> Because {
-    let because = Because::new(format!("{ruling}: {}", asked.resource));
-    let because = because.with("verdict", ruling.verdict.as_str()).with("resource", asked.resource);
-    let because = ruling.statement().into_iter().fold(because, |because, number| because.with("statement", number));
-    ruling.sid().into_iter().fold(because, |because, sid| because.with("sid", sid))
+fn of_ruling(ruling: &Ruling<'_>, asked: &Asked<'_>) -> Explanation {
+    let explanation = Explanation::new(format!("{ruling}: {}", asked.resource));
+    let explanation = explanation.with("verdict", ruling.verdict.as_str()).with("resource", asked.resource);
+    let explanation =
+        ruling.statement().into_iter().fold(explanation, |explanation, number| explanation.with("statement", number));
+    ruling.sid().into_iter().fold(explanation, |explanation, sid| explanation.with("sid", sid))
 }
 
-/// Who judges a caller.
-pub(super) fn of_authorizer(authorizer: &CompiledAuthorizer, origin: Origin) -> Because {
+/// Describes the authorizer and whether it was invoked.
+pub(super) fn of_authorizer(authorizer: &CompiledAuthorizer, origin: Origin) -> Explanation {
     let kind = match &authorizer.judge {
         Judge::Function(Shown::Token(_), _) => "TOKEN",
         Judge::Function(Shown::Request(_), _) => "REQUEST",
         Judge::Issuers(_) => "COGNITO_USER_POOLS",
     };
     let (word, text) = match origin {
-        Origin::Asked => ("asked", "is invoked"),
-        Origin::Kept => ("kept", "is not invoked: its decision is cached"),
+        Origin::Invoked => ("asked", "is invoked"),
+        Origin::Cached => ("kept", "is not invoked: its decision is cached"),
     };
-    let because = Because::new(format!("{} ({kind}) {text}", authorizer.name));
-    because.with("authorizer", &authorizer.name).with("type", kind).with("decision", word)
+    let explanation = Explanation::new(format!("{} ({kind}) {text}", authorizer.name));
+    explanation.with("authorizer", &authorizer.name).with("type", kind).with("decision", word)
 }
 
-/// What an authorizer says of a caller.
-pub(super) fn of_decision(decision: &Decision, invoking: &Invoking<'_>) -> Because {
+/// Explains an authorizer's decision.
+pub(super) fn of_decision(decision: &Decision, invoking: &PolicyRequest<'_>) -> Explanation {
     let caller = decision.value("principalId").or_else(|| decision.value("claims.sub")).unwrap_or_default();
-    let because = match decision.policy() {
+    let explanation = match decision.policy() {
         Some(policy) => of_policy(policy, &invoking.asked()),
-        None => Because::new("allowed by a valid token").with("verdict", "allowed"),
+        None => Explanation::new("allowed by a valid token").with("verdict", "allowed"),
     };
-    Because { text: format!("the caller is {caller:?}, {}", because.text), ..because }.with("caller", caller)
+    Explanation { text: format!("the caller is {caller:?}, {}", explanation.text), ..explanation }
+        .with("caller", caller)
 }
 
-/// What the policies of who has signed a request say of it.
-pub(super) fn of_signatory(signatory: &Signatory, asked: &Asked<'_>) -> Because {
+/// Explains the verdict of an IAM caller's policies.
+pub(super) fn of_signatory(signatory: &Signatory, asked: &Asked<'_>) -> Explanation {
     let (verdict, by) = signatory.identity.rule(asked);
     let (arn, resource) = (signatory.arn(), asked.resource);
-    let because = match by {
+    let explanation = match by {
         Some((policy, ruling)) => {
-            let because = of_ruling(&ruling, asked);
-            Because { text: format!("policy {policy} of {arn} applies: {}", because.text), ..because }
+            let explanation = of_ruling(&ruling, asked);
+            Explanation { text: format!("policy {policy} of {arn} applies: {}", explanation.text), ..explanation }
                 .with("policy", policy)
         }
         None if verdict == Verdict::Denied => {
-            Because::new(format!("a policy of {arn} cannot be parsed, so all its requests are denied"))
+            Explanation::new(format!("a policy of {arn} cannot be parsed, so all its requests are denied"))
         }
-        None => Because::new(format!("no policy of {arn} applies to {resource}")),
+        None => Explanation::new(format!("no policy of {arn} applies to {resource}")),
     };
-    because.with("caller", arn)
+    explanation.with("caller", arn)
 }
 
-/// What is wrong with a token that was refused.
-pub(super) fn of_token(known: &TokenIssuers, token: &str) -> Because {
+/// Explains why a token was rejected.
+pub(super) fn of_token(known: &TokenIssuers, token: &str) -> Explanation {
     let Some(token) = Token::read(token) else {
-        return Because::new("the token is not a JSON Web Token signed with RS256");
+        return Explanation::new("the token is not a JSON Web Token signed with RS256");
     };
-    let of_claim = |name, text: &str| Because::new(format!("the token's {name} claim {text}")).with("claim", name);
+    let of_claim = |name, text: &str| Explanation::new(format!("the token's {name} claim {text}")).with("claim", name);
     if issuer_of(known, &token).is_none() {
         let urls: Vec<&str> = known.issuers.iter().map(|issuer| &*issuer.url).collect();
         return of_claim("iss", &format!("is not {}", urls.join(" or ")));
     }
     match token.time_left(SystemTime::now(), |found| is_audience(known, found)) {
         Err(Flaw::Claim(name)) => of_claim(name, "is missing or invalid"),
-        Ok(_) | Err(Flaw::Expired) => Because::new("the token is not signed by any key that its issuer publishes"),
+        Ok(_) | Err(Flaw::Expired) => Explanation::new("the token is not signed by any key that its issuer publishes"),
     }
 }
 
-/// That a caller does not say who it is.
+/// Describes a missing identity source.
 pub(super) fn of_missing(source: &ValueSource) -> Cow<'static, str> {
     match source {
         ValueSource::MultiHeader(name) => format!("the header {name}, an identity source, is missing or empty").into(),

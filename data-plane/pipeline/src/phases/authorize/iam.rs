@@ -1,9 +1,9 @@
-//! Callers who sign their requests: methods with `AWS_IAM`.
+//! `AWS_IAM` authorization: verifies the signature and evaluates the caller's policies.
 //!
-//! AWS: "Control access for invoking an API"; "How API Gateway resource policies affect authorization workflow", for callers of the same
-//! account: one of both, the caller's policies or the API's, has to allow the method, and neither to deny it. Promise: a body is taken in
-//! only for a caller whose access key is known, and hashed as it comes; nobody is called before all of it was verified. Absent: bodies
-//! that are not signed (`UNSIGNED-PAYLOAD`), which AWS takes for S3 only.
+//! AWS, "Control access for invoking an API" and "How API Gateway resource policies affect authorization workflow":
+//! within one account, the caller's policies or the resource policy must allow the method, and neither may deny it. The
+//! body is buffered and hashed only if the access key is known, and no backend is called before it is verified.
+//! `UNSIGNED-PAYLOAD` is not supported; AWS accepts it only for S3.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -16,18 +16,18 @@ use sluice_policy::{Asked, Facts, Verdict};
 
 use super::access::refused;
 use super::explain;
-use super::policy_request::Invoking;
-use crate::context::exchange::{Exchange, Signed};
+use super::policy_request::PolicyRequest;
+use crate::context::exchange::{Exchange, Signer};
 use crate::context::per_core::Core;
 use crate::fault::integration::call_fault;
-use crate::fault::{Fault, FaultKind, Said};
+use crate::fault::{ErrorDetails, Fault, FaultKind};
 use crate::phases::route::Routed;
-use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::phases::shared::mapping::BUFFERED_BODY_BYTES_MAX;
 use crate::request::headers::host;
 use crate::request::received::{METHOD_OVERRIDE, Received};
 use crate::util::time::epoch_ms;
 
-/// Finds out who has signed a request, and whether that one may call the method.
+/// Verifies the signature and authorizes the signer.
 pub(super) async fn check(core: &Rc<Core>, routed: &mut Routed<'_>, exchange: &mut Exchange) -> Result<(), Fault> {
     let identities = &routed.view.snapshot.identities;
     let Received { parts, body, verb, .. } = &mut routed.received;
@@ -41,7 +41,7 @@ pub(super) async fn check(core: &Rc<Core>, routed: &mut Routed<'_>, exchange: &m
     let now = now();
     let signature = Signature::read(&request, now).map_err(unverified)?;
     if verb.is_some() && !signature.covers(METHOD_OVERRIDE.as_str()) {
-        // Who changes the verb has to be who signed it.
+        // The override changes the method, so the signature must cover it.
         return Err(unverified(Unverified::uncovered("'X-HTTP-Method-Override'")));
     }
     let (secret, signatory) =
@@ -52,20 +52,20 @@ pub(super) async fn check(core: &Rc<Core>, routed: &mut Routed<'_>, exchange: &m
     let mut hash = BodyHash::default();
     if body.exact_len() != Some(0) {
         core.upstreams
-            .hold_seen(body, HELD_BODY_BYTES_MAX, &mut |piece| hash.update(piece))
+            .hold_seen(body, BUFFERED_BODY_BYTES_MAX, &mut |piece| hash.update(piece))
             .await
             .map_err(call_fault)?;
     }
     core.signing_keys.verify(&signature, &secret, &request, hash).map_err(unverified)?;
     let access_key_id = signature.access_key_id().into();
     let verdict = judge(routed, exchange, &signatory);
-    exchange.signed_by(Signed { access_key_id, signatory });
+    exchange.signed_by(Signer { access_key_id, signatory });
     verdict
 }
 
-/// Whether who signed may call the method.
+/// Evaluates the signer's policies and the resource policy.
 fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Result<(), Fault> {
-    let invoking = Invoking::of(routed, exchange);
+    let invoking = PolicyRequest::of(routed, exchange);
     invoking.check_path()?;
     let asked = Asked { facts: &Caller { signatory, invoking: &invoking }, ..invoking.asked() };
     let of_caller = signatory.identity.judge(&asked);
@@ -85,7 +85,7 @@ fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Res
     Err(refused(&signatory.arn(), &asked, verdict, why))
 }
 
-/// What a caller is told of a path and a verb that no method has. AWS: one who shows what is no signature is told that first.
+/// The fault for a request that matches no method. As on AWS, a malformed signature is reported first.
 pub(crate) fn no_method(headers: &HeaderMap) -> Fault {
     let request = Request { verb: "", path: "", query: "", host: "", headers };
     match Signature::read(&request, now()) {
@@ -112,13 +112,13 @@ fn unverified(why: Unverified) -> Fault {
         Unverified::Expired => FaultKind::ExpiredToken,
     };
     let message = why.to_string();
-    Fault::new(kind, message.clone()).saying(Said { message: Some(message), ..Said::default() })
+    Fault::new(kind, message.clone()).with_details(ErrorDetails { message: Some(message), ..ErrorDetails::default() })
 }
 
-/// The call of a method by a caller who is known.
+/// The condition keys of a signed request.
 pub(super) struct Caller<'a> {
     pub(super) signatory: &'a Signatory,
-    pub(super) invoking: &'a Invoking<'a>,
+    pub(super) invoking: &'a PolicyRequest<'a>,
 }
 
 impl Facts for Caller<'_> {

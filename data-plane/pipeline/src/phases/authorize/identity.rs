@@ -1,6 +1,6 @@
-//! Who calls, as an authorizer is shown it.
+//! Extracts an authorizer's identity sources from a request.
 //!
-//! Promise: who sends no identity, or one that cannot be good, is refused before anybody is asked.
+//! A request with a missing or invalid identity is rejected without invoking the authorizer.
 
 use std::borrow::Cow;
 
@@ -26,19 +26,19 @@ pub(super) fn identify(authorizer: &CompiledAuthorizer, values: &RequestValues<'
             identity.add(value);
         };
         match source {
-            // As it was sent: of a caller who is known nobody asks whether it is text.
+            // Raw bytes: a cache hit needs no UTF-8 check.
             ValueSource::MultiHeader(name) => {
                 values.request.headers.get_all(&**name).iter().for_each(|value| take(value.as_bytes()));
             }
             source => values.each(source, &mut |value| take(value.as_bytes())),
         }
         identity.end_source();
-        // AWS: without a cache a function of the type REQUEST sees for itself what is missing.
+        // As on AWS, a REQUEST authorizer without caching is invoked even if a source is missing.
         if (count == 0 || !is_whole) && (is_token || !authorizer.ttl.is_zero()) {
             return Err(unauthorized(explain::of_missing(source)));
         }
         if is_token && count > 1 {
-            // The backend might take another of them for the caller's than the one that was looked at.
+            // The backend might use a different value than the one that was checked.
             return Err(unauthorized("the request has more than one token".into()));
         }
     }

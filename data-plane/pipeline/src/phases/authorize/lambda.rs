@@ -1,7 +1,7 @@
-//! Asking the function of an authorizer.
+//! Invokes a Lambda authorizer.
 //!
-//! AWS: "Use API Gateway Lambda authorizers". A decision is a policy, which is looked at again for each method that its caller calls
-//! while it is kept.
+//! AWS, "Use API Gateway Lambda authorizers". The result is a policy. While it is cached, it is evaluated again for
+//! each method that the caller invokes.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use sluice_compile::{CompiledAuthorizer, ContextVariable, Judge, KeySource, Show
 use sluice_integrate::{Call, Forwarded, Passed, RequestBody, Values};
 
 use super::Caller;
-use super::policy_request::Invoking;
+use super::policy_request::PolicyRequest;
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::context::request_span::trace_id;
@@ -23,14 +23,14 @@ use crate::phases::shared::function;
 use crate::request::connection::Connection;
 use crate::request::headers::TRACE_ID;
 
-/// What a function says of a caller whom it does not know.
+/// The error message by which an authorizer rejects a caller.
 const UNAUTHORIZED: &str = "Unauthorized";
 
-/// What the function says of a caller, which is kept.
+/// Invokes the authorizer and caches its decision.
 pub(super) async fn ask(
     core: &Rc<Core>,
     (authorizer, shown): (&Arc<CompiledAuthorizer>, &Shown),
-    (identity, invoking): (Identity, &Invoking<'_>),
+    (identity, invoking): (Identity, &PolicyRequest<'_>),
     (routed, caller, exchange): (&Routed<'_>, &Caller<'_>, &Exchange),
 ) -> Outcome {
     let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "authorize");
@@ -41,12 +41,12 @@ pub(super) async fn ask(
             function::request_event(&routed.values(caller, exchange), sent, &invoking.arn)
         }
     };
-    let asking = Asking {
+    let asking = AuthorizerCall {
         core: Rc::clone(core),
         authorizer: Arc::clone(authorizer),
         api_id: Arc::clone(&routed.stage.api_id),
         client: Client::of(routed.received.connection),
-        request: OfRequest { id: exchange.id().uuid().to_string(), stage: Arc::clone(&routed.stage.name) },
+        request: RequestIdentifiers { id: exchange.id().uuid().to_string(), stage: Arc::clone(&routed.stage.name) },
         headers: HeaderMap::from_iter([
             (header::CONTENT_TYPE, HeaderValue::from_static("application/json")),
             (TRACE_ID, trace_id),
@@ -56,17 +56,17 @@ pub(super) async fn ask(
     core.decisions.ask(identity, client, authorizer.ttl, asking.run(event)).await
 }
 
-/// The call of an authorizer's function. It borrows nothing: others may wait for it when the request that began it has gone.
-struct Asking {
+/// An authorizer invocation. It owns its data, because other requests may wait for it after the first one has ended.
+struct AuthorizerCall {
     core: Rc<Core>,
     authorizer: Arc<CompiledAuthorizer>,
     api_id: Arc<str>,
     client: Client,
-    request: OfRequest,
+    request: RequestIdentifiers,
     headers: HeaderMap,
 }
 
-/// How the client came who is asked about first.
+/// The connection of the request that started the invocation.
 struct Client {
     address: Box<str>,
     port: Box<str>,
@@ -80,14 +80,14 @@ impl Client {
     }
 }
 
-/// What a call of an authorizer has of the request that it is for: its function's log is found by that.
+/// The request ID and stage under which the function's output is logged.
 #[derive(Debug)]
-struct OfRequest {
+struct RequestIdentifiers {
     id: String,
     stage: Arc<str>,
 }
 
-impl Values for OfRequest {
+impl Values for RequestIdentifiers {
     fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str)) {
         match source {
             ValueSource::Context(ContextVariable::RequestId) => take(&self.id),
@@ -97,15 +97,15 @@ impl Values for OfRequest {
     }
 }
 
-/// A call of an issuer has no mappings.
+/// Calls to an issuer have no mappings.
 #[derive(Debug)]
-pub(super) struct Nothing;
+pub(super) struct NoValues;
 
-impl Values for Nothing {
+impl Values for NoValues {
     fn each(&self, _source: &ValueSource, _take: &mut dyn FnMut(&str)) {}
 }
 
-impl Asking {
+impl AuthorizerCall {
     async fn run(self, event: String) -> Outcome {
         let Self { core, authorizer, client, request, headers, api_id } = &self;
         let undecided = |why: String| Refusal::Undecided(why.into());

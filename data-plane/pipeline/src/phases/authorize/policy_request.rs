@@ -1,7 +1,7 @@
-//! The call of a method, as policies see it.
+//! The method ARN and the condition keys that policies are evaluated against.
 //!
-//! AWS: "Statement reference of execution policies", "AWS condition keys that can be used in resource policies". Promise: a method has
-//! one name here, however its path is spelled, so that no spelling goes around a statement.
+//! AWS, "Statement reference of execution policies" and "AWS condition keys that can be used in resource policies". The
+//! path in the ARN is canonical, so no alternative spelling bypasses a statement.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -21,24 +21,24 @@ use crate::request::connection::{PrivateNetwork, Scheme};
 use crate::util::text::lossy;
 use crate::util::time::epoch_ms;
 
-/// What it takes to call a method.
+/// The action that invoking a method requires.
 const ACTION: &str = "execute-api:Invoke";
 
-/// Somebody calls a method.
+/// A method invocation as policies see it.
 #[derive(Debug)]
-pub(super) struct Invoking<'a> {
-    /// What is called.
+pub(super) struct PolicyRequest<'a> {
+    /// The method ARN.
     pub(super) arn: String,
     /// Whether the router and a policy would read the path differently.
     is_ambiguous: bool,
     headers: &'a HeaderMap,
     client: IpAddr,
     scheme: Scheme,
-    /// Where callers of a private API come from. Those of others have no such keys, whatever listener they come by.
+    /// Set only for private APIs. Other APIs have no VPC condition keys, whichever listener received the request.
     network: Option<&'a PrivateNetwork>,
 }
 
-impl<'a> Invoking<'a> {
+impl<'a> PolicyRequest<'a> {
     pub(super) fn of(routed: &Routed<'a>, exchange: &Exchange) -> Self {
         let received = &routed.received;
         let sent = received.as_view(routed.path_start).path();
@@ -74,7 +74,7 @@ impl<'a> Invoking<'a> {
     }
 }
 
-impl Facts for Invoking<'_> {
+impl Facts for PolicyRequest<'_> {
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
         let header = |name| self.headers.get(name).map(|value| lossy(value.as_bytes()));
         match key {
@@ -105,9 +105,9 @@ fn is_ambiguous(routed: &Routed<'_>, sent: &str, canonical: &str) -> bool {
         || (sent.contains("//") && !has_same_route())
 }
 
-/// A path by the one name that all its spellings have. Routes compare what a path says, not how it is encoded, and backends take `//` for
-/// `/` and follow dots: a name that kept any of this would let a caller go around a statement. Encoded is only what no path can hold as it
-/// is (RFC 3986, section 3.3), and a slash within a segment.
+/// Returns the canonical form of a path. The router compares decoded segments, and backends collapse `//` and resolve
+/// dot segments, so preserving any of these would let a caller bypass a statement. The result encodes only the bytes
+/// that a path cannot contain (RFC 3986, section 3.3) and slashes within a segment.
 fn canonical(path: &str) -> Cow<'_, str> {
     if path == "/" || is_canonical(path.as_bytes()) {
         return path.into();
@@ -123,7 +123,7 @@ fn canonical(path: &str) -> Cow<'_, str> {
     format!("/{}", segments.join("/")).into()
 }
 
-/// Whether a path surely has its name: each request of a method with a policy is looked at.
+/// A fast, conservative check, because it runs for every request to a method with a policy.
 fn is_canonical(path: &[u8]) -> bool {
     let mut before = 0;
     for byte in path {
@@ -164,7 +164,7 @@ const IS_PATH_CHAR: [bool; 256] = {
     table
 };
 
-/// The same, and the slash between segments.
+/// `IS_PATH_CHAR` plus the slash.
 const IS_PLAIN: [bool; 256] = {
     let mut table = IS_PATH_CHAR;
     table[b'/' as usize] = true;

@@ -1,7 +1,8 @@
-//! Callers with the token of a user pool.
+//! Verifies the bearer tokens of Cognito user pools and other OpenID Connect issuers.
 //!
-//! AWS: "Control access to REST APIs using Amazon Cognito user pools as an authorizer": without scopes a method wants the caller's identity
-//! token, with scopes an access token that has one of them. Tokens of other issuers do not say which of the two they are.
+//! AWS, "Control access to REST APIs using Amazon Cognito user pools as an authorizer": a method without scopes needs
+//! an ID token, and a method with scopes needs an access token with one of them. Tokens of other issuers do not state
+//! their type.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,14 +15,14 @@ use sluice_compile::{CompiledAuthorizer, HttpProxy, Issuer, TokenIssuers};
 use sluice_integrate::{Call, Forwarded, Passed, RequestBody};
 use sluice_model::limits;
 
-use super::lambda::Nothing;
+use super::lambda::NoValues;
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::fault::{Fault, FaultKind};
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 
-/// What the token of a caller says, which is kept. Any number may be verified at once: they wait for nothing but the keys of their issuer, and
-/// together.
+/// Verifies a token and caches the decision. There is no concurrency limit: verifications wait only for the issuer's
+/// keys, and share that fetch.
 pub(super) async fn verify(
     core: &Rc<Core>,
     (authorizer, known): (&CompiledAuthorizer, &TokenIssuers),
@@ -37,38 +38,38 @@ pub(super) async fn verify(
     Ok(decision)
 }
 
-/// Whether a token is one for a method that wants one of these scopes.
+/// Checks the token's type and scopes against the method's.
 pub(super) fn suits(decision: &Decision, scopes: &[Box<str>], exchange: &Exchange) -> Result<(), Fault> {
     let wanted = if scopes.is_empty() { "id" } else { "access" };
     if decision.value("claims.token_use").is_some_and(|found| found != wanted) {
         let text = format!("the token's token_use claim is not {wanted}, which the method requires");
-        return Err(refused(Because::new(text).with("claim", "token_use"), exchange));
+        return Err(refused(Explanation::new(text).with("claim", "token_use"), exchange));
     }
     if !scopes.is_empty() && !decision.has_scope(scopes) {
         let text = format!("the token's scope claim contains none of the method's scopes: {}", scopes.join(", "));
-        return Err(refused(Because::new(text).with("claim", "scope"), exchange));
+        return Err(refused(Explanation::new(text).with("claim", "scope"), exchange));
     }
     Ok(())
 }
 
-/// A token that is not good for the method.
-pub(super) fn refused(because: Because, exchange: &Exchange) -> Fault {
-    exchange.explain("authorize", "token", || because.clone());
-    Fault::new(FaultKind::Unauthorized, because.text)
+/// The fault for a rejected token.
+pub(super) fn refused(explanation: Explanation, exchange: &Exchange) -> Fault {
+    exchange.explain("authorize", "token", || explanation.clone());
+    Fault::new(FaultKind::Unauthorized, explanation.text)
 }
 
-/// The issuer of the authorizer's pools that a token says to be from.
+/// Finds the configured issuer that the token's `iss` claim names.
 pub(super) fn issuer_of<'i>(known: &'i TokenIssuers, token: &Token) -> Option<&'i Arc<Issuer>> {
     let claimed = token.issuer().unwrap_or_default();
     known.issuers.iter().find(|issuer| issuer.is_named(claimed))
 }
 
-/// Whether tokens for this client are taken.
+/// Whether the authorizer accepts this audience.
 pub(super) fn is_audience(known: &TokenIssuers, found: &str) -> bool {
     known.audience.as_ref().is_none_or(|expression| expression.is_match(found))
 }
 
-/// Asks an issuer where its keys are, and for them.
+/// Fetches an issuer's discovery document and then its key set.
 async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>) -> Fetched {
     #[derive(Deserialize)]
     struct Discovery {
@@ -96,7 +97,7 @@ async fn get(core: &Core, resource: &HttpProxy) -> Result<bytes::Bytes, String> 
         query: "",
         passed: Passed::All,
         body: RequestBody::empty(),
-        values: &Nothing,
+        values: &NoValues,
         api_id: "",
         trace_id: None,
         traceparent: None,

@@ -1,12 +1,12 @@
-//! Answers that a stage keeps: whether a request is answered by one, and whether the answer to it becomes one.
+//! The stage cache: looks up responses and stores them.
 //!
-//! AWS, "Cache settings for REST APIs in API Gateway", and what was observed there: kept is what the integration has answered, before
-//! its mappings. A request that finds an answer has been authorized, admitted and validated, its parameters were mapped, and the answer
-//! is mapped for it, so that `$context.requestId` is its own; only the integration is not called, and no time of it is counted.
+//! AWS, "Cache settings for REST APIs in API Gateway", and behaviour recorded there: the cache holds the integration's
+//! response before mapping. A hit skips only the integration call and its latency metric. The request is still
+//! authorized, admitted and validated, and both mappings run, so `$context.requestId` is its own.
 //!
-//! Promise: of the requests that want one answer at once, one has its integration called. What is not kept goes on as it would without
-//! a cache. Only what is the same for everyone is kept ([`fitness`]): AWS keeps every answer, a 429 or the 401 of one caller for every other
-//! too. Absent: `Cache-Control` of backends, which AWS does not look at either; the store, which is `sluice-cache`.
+//! Concurrent misses for one key share one integration call. Only responses that are the same for all callers are
+//! cached ([`cacheability`]); AWS also caches one caller's 401 or 429. As on AWS, the backend's `Cache-Control` is
+//! ignored. The store is in `sluice-cache`.
 
 pub(crate) mod cacheability;
 mod key;
@@ -25,7 +25,7 @@ use self::cacheability::is_for_everyone;
 use self::key::{key, variant};
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
-use crate::fault::integration::answer_fault;
+use crate::fault::integration::response_fault;
 use crate::fault::{Fault, FaultKind};
 use crate::phases::authorize::may_invalidate;
 use crate::phases::integrate::ReverseProxy;
@@ -33,58 +33,60 @@ use crate::phases::map_request::{Mapped, Target};
 use crate::phases::phase::{Flow, Reply};
 use crate::phases::shared::function;
 use crate::telemetry::counters::CacheResult;
-use crate::telemetry::step_recorder::Because;
+use crate::telemetry::step_recorder::Explanation;
 
-/// Where an answer is looked for, and taken in.
-const LOOKING: &str = "integrate";
-/// Where it is known what the client sees of it.
-const KEEPING: &str = "map_response";
+/// The phase that looks up and buffers a response.
+const LOOKUP_PHASE: &str = "integrate";
+/// The phase that knows the client's response, and so decides whether to store it.
+const STORE_PHASE: &str = "map_response";
 
-/// What AWS says beside an answer whose caller may not have it fetched anew.
+/// AWS's warning for an unauthorized invalidation.
 const IGNORED: HeaderValue =
     HeaderValue::from_static("199 Cache-control headers were ignored because the caller was unauthorized.");
 
-/// What a kept answer has in this header is what its request had of those by which the backend chose it. No client sees it.
+/// An internal header of a cache entry: a hash of the request headers that its `Vary` names. Clients never see it.
 const VARIANT: HeaderName = HeaderName::from_static("x-sluice-variant");
 
-/// For the rest of an answer to come that is to be kept; its client waits for it. Later, it streams on.
-const WHOLE_WITHIN: Duration = Duration::from_secs(3);
+/// How long the client waits while a cacheable body is buffered. After that, it streams uncached.
+const BUFFERING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the cache of its stage has to do with the answer to a request.
+/// The cache's state for one request.
 #[derive(Debug)]
-pub(crate) struct Cached {
+pub(crate) struct CacheContext {
     fetching: Option<Fetching>,
-    /// Whether the client is told that it was not heeded.
+    /// Whether to warn the client that its invalidation was ignored.
     is_ignored: bool,
 }
 
-/// An answer that is fetched for all who want it.
+/// A fetch that concurrent requests for the same key wait for.
 #[derive(Debug)]
 struct Fetching {
     lease: Lease,
-    /// What was seen before the fetch began.
+    /// The cache epoch when the fetch began.
     epoch: u64,
     ttl: Duration,
-    /// The answer, once it is there.
+    /// The response, once it is buffered.
     entry: Option<Entry>,
 }
 
-/// Looks for the answer to a request of a method whose answers are kept; waits while another request fetches it.
+/// Looks up the response, and waits if another request is already fetching it.
 pub(crate) async fn look_up(
     core: &Core,
     mapped: &Mapped<'_>,
     reverse_proxy: Option<&ReverseProxy>,
     caching: &Caching,
     exchange: &mut Exchange,
-) -> Result<(Option<Answer>, Box<Cached>), Fault> {
+) -> Result<(Option<Answer>, Box<CacheContext>), Fault> {
     let (freshness, is_ignored) = wanted(mapped, caching, exchange)?;
-    let mut cached = Box::new(Cached { fetching: None, is_ignored });
+    let mut cached = Box::new(CacheContext { fetching: None, is_ignored });
     let Some(answers) = &core.answers else { return Ok((None, cached)) };
     let epoch = mapped.routed.stage.cache_epoch;
     let Some(key) = key(mapped, reverse_proxy, exchange) else {
         exchange.looked_up(CacheResult::Miss);
         let why = "miss: not cacheable, because the backend may read values that the cache key does not cover";
-        exchange.explain(LOOKING, "cache", || Because::new(why.to_owned()).with("result", CacheResult::Miss.as_str()));
+        exchange.explain(LOOKUP_PHASE, "cache", || {
+            Explanation::new(why.to_owned()).with("result", CacheResult::Miss.as_str())
+        });
         return Ok((None, cached));
     };
     let mut question = Question { key, epoch, freshness };
@@ -97,8 +99,9 @@ pub(crate) async fn look_up(
     }
     let result = if let Asked::Hit(_) = asked { CacheResult::Hit } else { CacheResult::Miss };
     exchange.looked_up(result);
-    exchange
-        .explain(LOOKING, "cache", || Because::new(why(&asked, question.freshness)).with("result", result.as_str()));
+    exchange.explain(LOOKUP_PHASE, "cache", || {
+        Explanation::new(why(&asked, question.freshness)).with("result", result.as_str())
+    });
     match asked {
         Asked::Hit(entry) => {
             let mut headers = entry.headers.clone();
@@ -113,7 +116,7 @@ pub(crate) async fn look_up(
     }
 }
 
-/// Asks the cache, for no longer than the integration may take.
+/// Queries the cache, for at most the integration timeout.
 async fn ask(answers: &dyn Answers, question: Question, mapped: &Mapped<'_>) -> Result<Asked, Fault> {
     timeout(mapped.target.timeout(), answers.ask(question, Instant::now())).await.map_err(|_| {
         let detail = "timed out waiting for a concurrent request to fetch the same cache entry";
@@ -121,13 +124,13 @@ async fn ask(answers: &dyn Answers, question: Question, mapped: &Mapped<'_>) -> 
     })
 }
 
-/// Whether a kept answer is for this request: its backend would choose it, and it is young enough by what its stage says now.
+/// Whether an entry has this request's variant and is within the stage's current TTL.
 fn is_for(entry: &Entry, mapped: &Mapped<'_>, caching: &Caching) -> bool {
     let chosen = variant(&entry.headers, &mapped.routed.received.parts.headers);
     entry.age(Instant::now()) < caching.ttl && chosen.as_ref() == entry.headers.get(VARIANT)
 }
 
-/// Why a request is answered from the cache, or is not.
+/// Explains a hit or a miss.
 fn why(asked: &Asked, freshness: Freshness) -> String {
     match asked {
         Asked::Hit(entry) => {
@@ -145,7 +148,7 @@ fn why(asked: &Asked, freshness: Freshness) -> String {
     }
 }
 
-/// Whether an answer that is kept will do, and whether a client that said it would not is told that it was not heeded.
+/// Returns the required freshness, and whether to warn that an invalidation was ignored.
 fn wanted(mapped: &Mapped<'_>, caching: &Caching, exchange: &Exchange) -> Result<(Freshness, bool), Fault> {
     if !wants_new(&mapped.routed.received.parts.headers) {
         return Ok((Freshness::Kept, false));
@@ -159,7 +162,7 @@ fn wanted(mapped: &Mapped<'_>, caching: &Caching, exchange: &Exchange) -> Result
     }
 }
 
-/// Whether a client wants an answer that nobody has kept (RFC 9111, sections 5.2.1.1 and 5.2.1.4).
+/// Whether the client asks to bypass the cache (RFC 9111, sections 5.2.1.1 and 5.2.1.4).
 fn wants_new(asked: &HeaderMap) -> bool {
     let fields = asked.get_all(header::CACHE_CONTROL).iter().filter_map(|value| value.to_str().ok());
     let mut directives = fields.flat_map(|value| value.split(',')).map(str::trim);
@@ -169,23 +172,22 @@ fn wants_new(asked: &HeaderMap) -> bool {
     })
 }
 
-impl Cached {
-    /// Whether the answer may be kept for others.
+impl CacheContext {
+    /// Whether this request's response may be cached.
     pub(crate) fn is_fetching(&self) -> bool {
         self.fetching.is_some()
     }
 
-    /// The integration has failed: others try for themselves, all at once. Where it has taken all of its time, so have they.
+    /// Releases the waiting requests to call the integration themselves. After a timeout they have timed out too.
     pub(crate) fn failed(&mut self, fault: &sluice_integrate::Fault, exchange: &Exchange) {
         if fault.kind != sluice_integrate::FaultKind::Timeout
             && let Some(fetching) = self.fetching.take()
         {
-            fetching.pass((Unkept::One, "the integration failed"), (exchange, LOOKING));
+            fetching.pass((Unkept::One, "the integration failed"), (exchange, LOOKUP_PHASE));
         }
     }
 
-    /// Takes in what the integration has answered, if it may be kept. Where the rest of the answer is too large, or does not come soon, it
-    /// streams on.
+    /// Buffers the integration's response if it is cacheable. A body that is too large or too slow streams instead.
     pub(crate) async fn take(
         &mut self,
         answer: Answer,
@@ -195,20 +197,20 @@ impl Cached {
         let Some(mut fetching) = self.fetching.take() else { return Ok(answer) };
         let said = if let Target::Function(_) = mapped.target { function::said(&answer) } else { HeaderMap::new() };
         let Answer { status, mut headers, body } = answer;
-        // By what a function chose its answer stands in that, and not beside it.
+        // A function returns these headers in its payload.
         for name in [header::VARY, header::CONTENT_ENCODING] {
             for value in said.get_all(&name) {
                 headers.append(&name, value.clone());
             }
         }
         if let Err(unfit) = cacheability::of_head(status, &headers) {
-            fetching.pass(unfit, (exchange, LOOKING));
+            fetching.pass(unfit, (exchange, LOOKUP_PHASE));
             return Ok(Answer { status, headers, body });
         }
         let most = limits::CACHED_ANSWER_BYTES_MAX;
-        match exchange.upstreams().whole_or_streaming(body, most, WHOLE_WITHIN).await {
+        match exchange.upstreams().whole_or_streaming(body, most, BUFFERING_TIMEOUT).await {
             Ok(Ok(bytes)) => {
-                // Copies: the bytes that came are a part of what was read.
+                // Copy, because the received bytes are slices of a larger read buffer.
                 let (mut kept, body) = (copied(&headers), Bytes::copy_from_slice(&bytes));
                 if let Some(variant) = variant(&headers, &mapped.routed.received.parts.headers) {
                     kept.insert(VARIANT, variant);
@@ -219,17 +221,17 @@ impl Cached {
                 Ok(Answer { status, headers, body: Body::of(bytes) })
             }
             Ok(Err(body)) => {
-                fetching.pass((Unkept::All, "the response is too large or too slow"), (exchange, LOOKING));
+                fetching.pass((Unkept::All, "the response is too large or too slow"), (exchange, LOOKUP_PHASE));
                 Ok(Answer { status, headers, body })
             }
             Err(fault) => {
-                fetching.pass((Unkept::One, "the response was interrupted"), (exchange, LOOKING));
-                Err(answer_fault(fault))
+                fetching.pass((Unkept::One, "the response was interrupted"), (exchange, LOOKUP_PHASE));
+                Err(response_fault(fault))
             }
         }
     }
 
-    /// Keeps the answer, if the client is sent what everyone may see.
+    /// Stores the response if the client's version of it is safe to share.
     pub(crate) fn end(self, reply: &mut Flow<Reply>, exchange: &Exchange) {
         if let Some(fetching) = self.fetching {
             let unfit = match reply {
@@ -239,7 +241,7 @@ impl Cached {
                 Err(_) => Some("the response mapping failed"),
             };
             match unfit {
-                Some(why) => fetching.pass((Unkept::One, why), (exchange, KEEPING)),
+                Some(why) => fetching.pass((Unkept::One, why), (exchange, STORE_PHASE)),
                 None => fetching.keep(exchange),
             }
         }
@@ -254,17 +256,17 @@ impl Cached {
 impl Fetching {
     fn keep(self, exchange: &Exchange) {
         let Some(entry) = self.entry else { return };
-        exchange.explain(KEEPING, "cache", || Because::new(format!("cached for {} s", self.ttl.as_secs())));
+        exchange.explain(STORE_PHASE, "cache", || Explanation::new(format!("cached for {} s", self.ttl.as_secs())));
         self.lease.keep(entry);
     }
 
     fn pass(self, (unkept, why): (Unkept, &str), (exchange, phase): (&Exchange, &'static str)) {
-        exchange.explain(phase, "cache", || Because::new(format!("not cached: {why}")));
+        exchange.explain(phase, "cache", || Explanation::new(format!("not cached: {why}")));
         self.lease.pass(unkept, Instant::now());
     }
 }
 
-/// The headers in memory of their own, without what is said of the connection and to the client that they came for.
+/// Copies the headers into their own memory, without `Connection` and `Set-Cookie`.
 fn copied(headers: &HeaderMap) -> HeaderMap {
     let mut copies = HeaderMap::with_capacity(headers.len());
     for (name, value) in headers.iter().filter(|(name, _)| **name != header::CONNECTION && **name != header::SET_COOKIE)

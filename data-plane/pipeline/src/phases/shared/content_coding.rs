@@ -1,8 +1,8 @@
-//! Content codings: requests lose theirs before anything reads them, answers get the one that the client prefers.
+//! Content codings: decompresses requests before anything reads them, and compresses responses.
 //!
-//! AWS: "Enable payload compression for an API" and the two pages behind it. Every API undoes gzip and deflate of requests;
-//! answers are compressed from the API's `minimumCompressionSize` on. Promise: a request without a coding costs a look at its
-//! headers, and one without a body not even that. Absent: other codings, which are refused in requests.
+//! AWS, "Enable payload compression for an API" and its two subpages. Every API decompresses gzip and deflate requests;
+//! other codings are rejected. Responses are compressed from the API's `minimumCompressionSize`. An uncompressed
+//! request costs one header lookup, and none if it has no body.
 
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body::Body as _;
@@ -14,21 +14,21 @@ use crate::fault::{Fault, FaultKind};
 use crate::phases::phase::Reply;
 use crate::phases::route::Routed;
 
-/// Bytes of a coded body that is taken in before its coding is undone, so that a backend is told the length of what is short
-/// without it too, as on AWS. All others go on streaming, in chunks.
-const HELD_BYTES_MAX: u64 = 32 * 1024;
+/// A compressed body up to this size is buffered, so that a short one reaches the backend with `Content-Length`, as on
+/// AWS. Larger ones are sent chunked.
+const BUFFERED_BYTES_MAX: u64 = 32 * 1024;
 
-/// Says whether a request's body has a coding.
+/// Whether the request body has a content coding.
 pub(crate) fn is_coded(routed: &Routed<'_>) -> bool {
     routed.received.body.exact_len() != Some(0) && routed.received.parts.headers.contains_key(header::CONTENT_ENCODING)
 }
 
-/// Undoes the coding of a request's body.
+/// Decompresses the request body.
 pub(crate) async fn undo(core: &Core, routed: &mut Routed<'_>) -> Result<(), Fault> {
     let length = routed.received.body.exact_len();
     let mut values = routed.received.parts.headers.get_all(header::CONTENT_ENCODING).iter();
     let Some(value) = values.next() else { return Ok(()) };
-    // AWS: neither way for a body below the minimum.
+    // As on AWS, a body below the minimum size is not decompressed either.
     let least = routed.variant.api.payloads.as_ref().and_then(|payloads| payloads.compressed_from);
     if length.zip(least).is_some_and(|(length, least)| length < least) {
         return Ok(());
@@ -41,19 +41,19 @@ pub(crate) async fn undo(core: &Core, routed: &mut Routed<'_>) -> Result<(), Fau
         || Fault::new(FaultKind::UnsupportedMediaType, "the request's Content-Encoding is not gzip or deflate");
     let coding = Coding::parse(name).filter(|_| values.next().is_none()).ok_or_else(unknown)?;
     let mut coded = std::mem::replace(&mut routed.received.body, RequestBody::empty());
-    if length.is_some_and(|length| length <= HELD_BYTES_MAX) {
-        core.upstreams.hold(&mut coded, HELD_BYTES_MAX).await.map_err(call_fault)?;
+    if length.is_some_and(|length| length <= BUFFERED_BYTES_MAX) {
+        core.upstreams.hold(&mut coded, BUFFERED_BYTES_MAX).await.map_err(call_fault)?;
     }
     routed.received.body = coded.undone(coding, core.settings.body_bytes_max).map_err(call_fault)?;
     Ok(())
 }
 
-/// Compresses an answer as the client prefers, where it has at least `least` bytes.
+/// Compresses a response of at least `least` bytes with the client's preferred coding.
 ///
-/// One that streams without a length counts as large: to wait for so many bytes would hold up those that are there.
+/// A stream of unknown length counts as large, because buffering it would delay the bytes that have arrived.
 pub(crate) fn compress(reply: &mut Reply, least: u64, asked: &HeaderMap) {
     if reply.body().is_end_stream() {
-        // An answer to HEAD may tell it (RFC 9110, section 8.6), and GET would have another one.
+        // A response to HEAD may have a length (RFC 9110, section 8.6), but it would differ from that of GET.
         reply.headers_mut().remove(header::CONTENT_LENGTH);
         return;
     }
@@ -61,14 +61,14 @@ pub(crate) fn compress(reply: &mut Reply, least: u64, asked: &HeaderMap) {
     if is_small || !may_be_coded(reply) {
         return;
     }
-    // RFC 9110, section 12.5.5: also of the answers that are not compressed, for who keeps them.
+    // RFC 9110, section 12.5.5: caches need this on uncompressed responses too.
     reply.headers_mut().append(header::VARY, HeaderValue::from_static("accept-encoding"));
     let Some(coding) = preferred(asked) else { return };
     let body = std::mem::replace(reply.body_mut(), Body::Empty);
     *reply.body_mut() = body.compressed(coding);
     let headers = reply.headers_mut();
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(coding.as_str()));
-    // RFC 9110, section 8.8.3.3: these are other bytes than those that the tag was made for.
+    // RFC 9110, section 8.8.3.3: a strong tag does not apply to the compressed bytes.
     let strong = headers.get(header::ETAG).filter(|tag| tag.as_bytes().starts_with(b"\""));
     let weak = strong.and_then(|tag| HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()).ok());
     if let Some(weak) = weak {
@@ -76,19 +76,19 @@ pub(crate) fn compress(reply: &mut Reply, least: u64, asked: &HeaderMap) {
     }
 }
 
-/// Says whether a client takes bodies with a coding (RFC 9110, section 12.5.3).
+/// Whether the client accepts a coding (RFC 9110, section 12.5.3).
 pub(crate) fn accepts(asked: &HeaderMap, coding: &str) -> bool {
     let fields = asked.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
     let items: Vec<_> =
         fields.flat_map(|value| value.split(',')).map(|item| item.split_once(';').unwrap_or((item, ""))).collect();
     let named = |wanted: &str| items.iter().find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted));
-    // An asterisk stands for those that are not named.
+    // `*` matches the codings that are not listed.
     named(coding).or_else(|| named("*")).is_some_and(|(_, weight)| {
         weight.trim().strip_prefix("q=").and_then(|weight| weight.parse::<f32>().ok()) != Some(0.0)
     })
 }
 
-/// Whether an answer has no coding, and its bytes may be changed (RFC 9111, section 5.2.2.6; RFC 9110, section 14.4).
+/// Whether a response is uncompressed and may be transformed (RFC 9111, section 5.2.2.6; RFC 9110, section 14.4).
 fn may_be_coded(reply: &Reply) -> bool {
     let headers = reply.headers();
     let mut controls = headers.get_all(header::CACHE_CONTROL).iter().filter_map(|value| value.to_str().ok());

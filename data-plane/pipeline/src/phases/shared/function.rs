@@ -1,8 +1,8 @@
-//! Functions: how requests come to them, and their answers back.
+//! Invokes Lambda functions.
 //!
-//! AWS: "Set up Lambda integrations in API Gateway". A function is invoked through Lambda's Invoke API. Promise: its answer is
-//! held, within [`HELD_BODY_BYTES_MAX`], and there whole within its time. Absent: signatures of calls; what is mapped for a
-//! function that is sent no event, which `mapping` does; running functions, which is behind [`LocalFunctions`].
+//! AWS, "Set up Lambda integrations in API Gateway". A remote function is called through the Invoke API. Its response
+//! is buffered, up to [`BUFFERED_BODY_BYTES_MAX`], and must be complete within the timeout. `mapping` builds the
+//! payload of a non-proxy integration, and `LocalFunctions` runs local functions.
 
 mod event;
 mod local;
@@ -21,12 +21,12 @@ use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::context::request_span::trace_id;
 use crate::context::values::RequestValues;
-use crate::fault::integration::{answer_fault, call_fault};
+use crate::fault::integration::{call_fault, response_fault};
 use crate::fault::{Fault, FaultKind};
 use crate::phases::authorize::Caller;
 use crate::phases::integrate::note_call;
 use crate::phases::route::Routed;
-use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::phases::shared::mapping::BUFFERED_BODY_BYTES_MAX;
 use crate::phases::shared::{mapping, payload};
 use crate::request::headers::TRACE_ID;
 use crate::telemetry::step_recorder::{TEXT_BYTES_MAX, with_body};
@@ -35,7 +35,7 @@ use crate::util::text::beginning;
 pub(crate) use event::{request_event, token_event};
 pub(crate) use response::{error_of, held, reply, said};
 
-/// What the Invoke API says beside the answer of a function that has failed.
+/// The header by which the Invoke API reports a function error.
 pub(crate) const FUNCTION_ERROR: HeaderName = HeaderName::from_static("x-amz-function-error");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -43,11 +43,11 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json");
 #[derive(Debug)]
 pub(crate) struct Invoked<'v> {
     pub(crate) invocation: &'v Invocation,
-    /// What the endpoint is sent beside the event.
+    /// The headers of the Invoke call.
     headers: HeaderMap,
 }
 
-/// Makes the event. The body of `routed` is then what the function is sent.
+/// Builds the event and makes it the body of `routed`.
 pub(crate) async fn prepare<'v>(
     core: &Core,
     routed: &mut Routed<'v>,
@@ -56,7 +56,7 @@ pub(crate) async fn prepare<'v>(
     invocation: &'v Invocation,
 ) -> Result<Invoked<'v>, Fault> {
     let mut body = std::mem::replace(&mut routed.received.body, RequestBody::empty());
-    let held = core.upstreams.hold(&mut body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+    let held = core.upstreams.hold(&mut body, BUFFERED_BODY_BYTES_MAX).await.map_err(call_fault)?;
     exchange.note_body("map_request", &held);
     let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "integrate");
     let sent = Sent {
@@ -73,7 +73,7 @@ pub(crate) async fn prepare<'v>(
     Ok(Invoked { invocation, headers })
 }
 
-/// Has the function answer; `event` is what it is sent.
+/// Invokes the function with `event`.
 pub(crate) async fn call(
     core: &Core,
     Invoked { invocation, headers }: &Invoked<'_>,
@@ -85,7 +85,7 @@ pub(crate) async fn call(
     invoke(core, invocation, &invocation.backend, call).await
 }
 
-/// Notes what a function is sent.
+/// Records a function's input.
 pub(crate) fn note(exchange: &Exchange, invocation: &Invocation, backend: &HttpProxy, call: &mut Call<'_>) {
     let Some(function) = &invocation.local else { return note_call(exchange, backend, call) };
     exchange.note("integrate", "request", || {
@@ -95,7 +95,7 @@ pub(crate) fn note(exchange: &Exchange, invocation: &Invocation, backend: &HttpP
     });
 }
 
-/// Invokes a function, wherever it runs; `backend` is that of `invocation`, with what a template has set.
+/// Invokes a local or remote function; `backend` is that of `invocation` with the template's overrides.
 pub(crate) async fn invoke(
     core: &Core,
     invocation: &Invocation,
@@ -113,7 +113,7 @@ pub(crate) async fn invoke(
     }
 }
 
-/// The whole answer.
+/// Calls the Invoke API and buffers the response.
 async fn answered(
     upstreams: &Upstreams,
     backend: &HttpProxy,
@@ -122,14 +122,14 @@ async fn answered(
     let began = call.began;
     let mut answer = upstreams.call(backend, call).await?;
     let left = backend.timeout.saturating_sub(began.elapsed());
-    let body = upstreams.whole(answer.body, HELD_BODY_BYTES_MAX, left).await?;
+    let body = upstreams.whole(answer.body, BUFFERED_BODY_BYTES_MAX, left).await?;
     let too_large = || sluice_integrate::Fault::new(Failed::BadResponse, "the function's response is too large");
-    // Whatever the endpoint says: the emulators differ.
+    // Emulators differ in the type that they send.
     answer.headers.insert(header::CONTENT_TYPE, JSON);
     Ok(Answer { body: Body::of(body.ok_or_else(too_large)?), ..answer })
 }
 
-/// What Lambda answers for a function whose time is over.
+/// Lambda's response to a function timeout.
 fn timed_out(timeout: Duration) -> Answer {
     let seconds = timeout.as_secs_f64();
     let error =
@@ -137,17 +137,17 @@ fn timed_out(timeout: Duration) -> Answer {
     failed(error.into())
 }
 
-/// What Lambda answers for a function that has failed with this `error`.
+/// Lambda's response to a function that failed with `error`.
 fn failed(error: Bytes) -> Answer {
     let failed = (FUNCTION_ERROR, HeaderValue::from_static("Unhandled"));
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, JSON), failed]);
     Answer { status: StatusCode::OK, headers, body: Body::of(error) }
 }
 
-/// What a failed call of a function is for the caller of the API.
+/// Converts the error of an invocation into a fault.
 pub(crate) fn fault(failed: sluice_integrate::Fault) -> Fault {
     if failed.origin() == FaultOrigin::Integration && failed.kind != Failed::Timeout {
         return Fault::new(FaultKind::FunctionFailed, format!("the function cannot be invoked: {failed}"));
     }
-    answer_fault(failed)
+    response_fault(failed)
 }

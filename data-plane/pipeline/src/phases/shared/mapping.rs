@@ -1,8 +1,8 @@
-//! Mappings of integrations that are no proxies: requests and answers on their way through templates and parameters.
+//! Templates and parameter mappings of non-proxy integrations.
 //!
-//! AWS: "Data transformations for REST APIs". Promise: a body is held only where a template or a parameter reads it, within
-//! [`HELD_BODY_BYTES_MAX`]; any other streams. What a template does not finish is a 500, told in the log of debug with
-//! line and column. Absent: proxies, whose mappings are written with the head of the request.
+//! AWS, "Data transformations for REST APIs". A body is buffered, up to [`BUFFERED_BODY_BYTES_MAX`], only if a template
+//! or parameter reads it; otherwise it streams. A failed template is a 500, logged at debug level with line and column.
+//! The mappings of proxies are applied when the request head is written.
 
 mod context;
 mod overrides;
@@ -25,12 +25,12 @@ use crate::telemetry::step_recorder::Depth;
 use crate::util::text::lossy;
 
 pub(crate) use request::{call_with, map_request};
-pub(crate) use response::map_answer;
+pub(crate) use response::map_response;
 
-/// Bytes of a body, of a request or of a backend's answer, that is held because a mapping reads it: as many as for a validator.
-pub(crate) const HELD_BODY_BYTES_MAX: u64 = limits::VALIDATED_BODY_BYTES_MAX;
+/// The limit on a request or response body that a mapping reads; the same as for a validator.
+pub(crate) const BUFFERED_BODY_BYTES_MAX: u64 = limits::VALIDATED_BODY_BYTES_MAX;
 
-/// What answers a request that is mapped.
+/// The target of a non-proxy integration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Callee<'v> {
     /// A backend.
@@ -58,14 +58,14 @@ struct TemplateState {
     trace_id: HeaderValue,
 }
 
-/// What comes next.
+/// The call that follows the request mapping.
 #[derive(Debug)]
 pub(crate) enum Next<'v> {
-    /// A call of a backend, traced by this id.
+    /// A backend call, with its trace ID.
     Call(Cow<'v, HttpProxy>, HeaderValue),
-    /// The same of a function.
+    /// A function invocation, with its trace ID.
     Invoke(Cow<'v, HttpProxy>, HeaderValue, &'v Invocation),
-    /// The status that a MOCK's template has named.
+    /// The status that a mock's template returned.
     Status(StatusCode),
 }
 
@@ -80,7 +80,7 @@ impl Prepared<'_> {
         self.invocation().is_some()
     }
 
-    /// The backend that is called, of a function too; `None` for the gateway itself.
+    /// The backend or Invoke endpoint; `None` for a mock.
     pub(crate) fn backend(&self) -> Option<&HttpProxy> {
         match &self.next {
             Next::Call(proxy, _) | Next::Invoke(proxy, ..) => Some(proxy),
@@ -88,7 +88,7 @@ impl Prepared<'_> {
         }
     }
 
-    /// How long the backend may take; nothing for the gateway itself.
+    /// The integration timeout; zero for a mock.
     pub(crate) fn timeout(&self) -> Duration {
         self.backend().map_or(Duration::ZERO, |backend| backend.timeout)
     }
@@ -124,7 +124,7 @@ impl TemplateState {
     }
 }
 
-/// AWS answers all of these as an internal server error.
+/// AWS reports every template error as an internal server error.
 fn fault(stopped: &Stopped) -> Fault {
     let detail = match stopped {
         Stopped::Steps => "the mapping template exceeded the limit on evaluation steps".into(),
@@ -137,15 +137,15 @@ fn fault(stopped: &Stopped) -> Fault {
             )
         }
     };
-    // It depends on what was sent: a client must not fill the log of warnings.
+    // The input can cause this, and a client must not be able to flood the log with warnings.
     Fault { origin: Origin::Client, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
 }
 
-/// A body that cannot be held.
+/// The fault for a response body that is too large to buffer.
 pub(crate) fn too_large() -> Fault {
     let detail = format!(
         "the integration response body exceeds {} bytes, the limit for a body that a mapping reads",
-        HELD_BODY_BYTES_MAX
+        BUFFERED_BODY_BYTES_MAX
     );
     Fault { origin: Origin::Integration, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
 }

@@ -1,9 +1,8 @@
-//! Binary bodies and their text form: which of the two an integration is sent, and which a client.
+//! Converts bodies between binary and Base64 text.
 //!
-//! AWS: "Content type conversions in API Gateway". A body is binary where its content type is one of the API's
-//! `binaryMediaTypes`; its text form is Base64. It is made before a template reads it, and undone behind the template.
-//! Promise: a body is held, within [`HELD_BODY_BYTES_MAX`], only where it is converted.
-//! Absent: AWS replaces what is no UTF-8 in bodies that count as text; here they pass as they are.
+//! AWS, "Content type conversions in API Gateway". A body is binary if its content type is in the API's
+//! `binaryMediaTypes`. It is encoded before a template reads it, and decoded after. Only a body that is converted is
+//! buffered, up to [`BUFFERED_BODY_BYTES_MAX`]. AWS replaces invalid UTF-8 in text bodies; here it passes through.
 
 use std::time::Duration;
 
@@ -17,10 +16,10 @@ use sluice_compile::{ContentHandling, Payloads};
 use sluice_integrate::{Body, RequestBody, Upstreams, media_type, media_type_of};
 
 use crate::context::per_core::Core;
-use crate::fault::integration::{answer_fault, call_fault};
+use crate::fault::integration::{call_fault, response_fault};
 use crate::fault::{Fault, FaultKind, Origin};
 use crate::phases::route::Routed;
-use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::phases::shared::mapping::BUFFERED_BODY_BYTES_MAX;
 
 /// Reads Base64 with and without its padding.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
@@ -28,16 +27,16 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// What becomes of a body.
+/// A conversion of a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Conversion {
-    /// Bytes become their Base64 form.
+    /// Encode as Base64.
     ToText,
-    /// A text becomes the bytes whose Base64 form it is.
+    /// Decode from Base64.
     ToBinary,
 }
 
-/// What becomes of a request's body: AWS's first table.
+/// The conversion of a request body: AWS's first table.
 pub(crate) fn of_request(routed: &Routed<'_>) -> Option<Conversion> {
     match (routed.route.method.content_handling?, is_binary(routed)) {
         (ContentHandling::ToText, true) => Some(Conversion::ToText),
@@ -46,7 +45,7 @@ pub(crate) fn of_request(routed: &Routed<'_>) -> Option<Conversion> {
     }
 }
 
-/// Refuses a binary request that a template would read: AWS is "unable to transform" it, also where there is no body.
+/// Rejects a binary request that a template would read. AWS is "unable to transform" it, even without a body.
 pub(crate) fn check_transformable(routed: &Routed<'_>) -> Result<(), Fault> {
     if routed.route.method.content_handling != Some(ContentHandling::ToText) && is_binary(routed) {
         let detail = "a mapping template cannot read a binary request; set contentHandling to CONVERT_TO_TEXT";
@@ -55,7 +54,7 @@ pub(crate) fn check_transformable(routed: &Routed<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Says whether a request is binary.
+/// Whether the request has a binary media type.
 pub(crate) fn is_binary(routed: &Routed<'_>) -> bool {
     let payloads = routed.variant.api.payloads.as_deref();
     payloads.is_some_and(|payloads| payloads.is_binary(&media_type(&routed.received.parts.headers)))
@@ -63,21 +62,21 @@ pub(crate) fn is_binary(routed: &Routed<'_>) -> bool {
 
 /// Converts a request's body.
 pub(crate) async fn convert(core: &Core, mut body: RequestBody, conversion: Conversion) -> Result<RequestBody, Fault> {
-    let held = core.upstreams.hold(&mut body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+    let held = core.upstreams.hold(&mut body, BUFFERED_BODY_BYTES_MAX).await.map_err(call_fault)?;
     Ok(body.replaced(core.upstreams.keep(converted(&held, conversion)?).map_err(call_fault)?))
 }
 
-/// What decides on the form in which a client sees an answer: AWS's second table.
+/// The inputs that decide the conversion of a response: AWS's second table.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct AnswerForm<'a> {
+pub(crate) struct ResponseFormat<'a> {
     pub(crate) payloads: Option<&'a Payloads>,
     pub(crate) handling: Option<ContentHandling>,
     /// The client's headers.
     pub(crate) asked: &'a HeaderMap,
 }
 
-impl AnswerForm<'_> {
-    /// What becomes of a body of `media_type` (lower case, without parameters).
+impl ResponseFormat<'_> {
+    /// The conversion of a body of `media_type` (lower case, without parameters).
     pub(crate) fn conversion(&self, media_type: &str) -> Option<Conversion> {
         let is_binary = self.payloads.is_some_and(|payloads| payloads.is_binary(media_type));
         let wants_binary = match self.handling {
@@ -91,12 +90,12 @@ impl AnswerForm<'_> {
         }
     }
 
-    /// Says whether the client asks for something binary.
+    /// Whether the client accepts a binary media type.
     pub(crate) fn asks_for_binary(&self) -> bool {
         self.payloads.is_some_and(|payloads| payloads.is_binary(&accepted(self.asked)))
     }
 
-    /// Says whether what a template has made, a text whatever its `media_type`, becomes binary.
+    /// Whether a template's output, which is text whatever its `media_type`, is decoded to binary.
     pub(crate) fn converts_text(&self, media_type: &str) -> bool {
         match self.handling {
             Some(handling) => handling == ContentHandling::ToBinary,
@@ -111,31 +110,31 @@ pub(crate) fn accepted(asked: &HeaderMap) -> std::borrow::Cow<'_, str> {
     media_type_of(accept.split(',').next().unwrap_or_default())
 }
 
-/// Converts an answer's body, whose end comes `within` this time.
-pub(crate) async fn convert_answer(
+/// Buffers and converts a response body; `within` is the timeout.
+pub(crate) async fn convert_response(
     upstreams: &Upstreams,
     body: Body,
     conversion: Conversion,
     within: Duration,
 ) -> Result<Body, Fault> {
-    let held = upstreams.whole(body, HELD_BODY_BYTES_MAX, within).await.map_err(answer_fault)?;
+    let held = upstreams.whole(body, BUFFERED_BODY_BYTES_MAX, within).await.map_err(response_fault)?;
     let held = held.ok_or_else(crate::phases::shared::mapping::too_large)?;
-    Ok(Body::of(upstreams.keep(converted(&held, conversion)?).map_err(answer_fault)?))
+    Ok(Body::of(upstreams.keep(converted(&held, conversion)?).map_err(response_fault)?))
 }
 
-/// Converts bytes that are there.
+/// Converts buffered bytes.
 ///
 /// # Errors
-/// What is to become binary and is not Base64. AWS: a 500, an error of the API's configuration.
+/// The text to decode is not Base64. As on AWS, this is a 500 configuration error.
 pub(crate) fn converted(bytes: &[u8], conversion: Conversion) -> Result<Bytes, Fault> {
     if conversion == Conversion::ToText {
         return Ok(STANDARD.encode(bytes).into());
     }
-    // Encoders of mail break lines.
+    // MIME encoders insert line breaks.
     let text: Vec<u8> = bytes.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n')).collect();
     LENIENT.decode(text).map(Bytes::from).map_err(|_| {
         let detail = "cannot convert the body to binary: it is not valid Base64";
-        // It depends on what was sent: a client must not fill the log of warnings.
+        // The input can cause this, and a client must not be able to flood the log with warnings.
         Fault { origin: Origin::Client, ..Fault::new(FaultKind::ApiConfigurationError, detail) }
     })
 }

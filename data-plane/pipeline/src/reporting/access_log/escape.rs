@@ -1,7 +1,7 @@
-//! Values in a line of the access log.
+//! Escapes values in access log lines.
 //!
-//! AWS puts them in as they are, so that a client's `User-Agent` can end a text, or a line. Promise: here a line stays one, and what
-//! stands in quotes stays there; JSON, XML, CSV and CLF stay what they are, and their readers find what was sent.
+//! AWS inserts values unescaped, so a `User-Agent` can end a string or a line. Here a line stays valid JSON, XML, CSV
+//! or CLF, and a parser recovers the value that was sent.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -10,10 +10,10 @@ use sluice_compile::Place;
 
 use crate::util::text::escaped;
 
-/// AWS's word for a value that a request does not have.
+/// AWS's placeholder for a missing value.
 pub(super) const ABSENT: &str = "-";
 
-/// Writes a value at its place.
+/// Writes a value, escaped for its position in the format.
 pub(super) fn put(value: Option<&str>, place: Place, line: &mut Vec<u8>) {
     let text = value.unwrap_or(ABSENT);
     match place {
@@ -24,7 +24,7 @@ pub(super) fn put(value: Option<&str>, place: Place, line: &mut Vec<u8>) {
         Place::Quoted | Place::Escaped => line.extend_from_slice(text.as_bytes()),
         Place::Xml => put_in_xml(text, line),
         Place::ClfText => put_in_clf(text, b"", line),
-        // Nothing is no word.
+        // An empty field would shift the columns.
         Place::ClfWord if text.is_empty() => line.extend_from_slice(ABSENT.as_bytes()),
         Place::ClfWord => put_in_clf(text, b" ,", line),
         Place::CsvText => put_in_csv(text, line),
@@ -45,7 +45,7 @@ fn put_quoted(text: &str, line: &mut Vec<u8>) {
 
 fn put_escaped(text: &str, line: &mut Vec<u8>) {
     let is_plain = |letter: u8| matches!(letter, b' '..=b'~') && letter != b'"' && letter != b'\\';
-    // No end at the first that is not: so many are looked at at a time.
+    // No early exit, so that the loop is vectorized.
     if text.bytes().fold(true, |all, letter| all & is_plain(letter)) {
         line.extend_from_slice(text.as_bytes());
     } else {
@@ -53,7 +53,7 @@ fn put_escaped(text: &str, line: &mut Vec<u8>) {
     }
 }
 
-/// Whether a text is a number or a truth as it stands.
+/// Whether the text is a JSON integer or boolean.
 fn is_json(text: &str) -> bool {
     let is_number = text.bytes().all(|digit| digit.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
     (is_number && !text.is_empty()) || matches!(text, "true" | "false")
@@ -69,7 +69,7 @@ fn put_in_xml(text: &str, line: &mut Vec<u8>) {
             '"' => out.push_str("&quot;"),
             '\'' => out.push_str("&apos;"),
             ' '..='~' => out.push(letter),
-            // XML has no way to say most of them, and none for these two (XML 1.0, section 2.2).
+            // XML cannot represent most control characters, nor these two (XML 1.0, section 2.2).
             letter if letter.is_control() || matches!(letter, '\u{fffe}' | '\u{ffff}') => out.push(' '),
             // Writing to a String cannot fail.
             letter => drop(write!(out, "&#{};", u32::from(letter))),
@@ -78,7 +78,7 @@ fn put_in_xml(text: &str, line: &mut Vec<u8>) {
     line.extend_from_slice(out.as_bytes());
 }
 
-/// As Apache writes a header in its log, and the letters in `apart` as it writes those that it cannot print.
+/// Escapes as Apache does; the bytes in `apart` are escaped like unprintable ones.
 fn put_in_clf(text: &str, apart: &[u8], line: &mut Vec<u8>) {
     for letter in text.bytes() {
         match letter {
@@ -93,13 +93,13 @@ fn put_in_clf(text: &str, apart: &[u8], line: &mut Vec<u8>) {
     }
 }
 
-/// Whether a column has this text without quotes.
+/// Whether the text needs no quotes in CSV.
 fn fits_csv(text: &str) -> bool {
     let is_plain = |letter: u8| matches!(letter, b' '..=b'~') && letter != b'"' && letter != b',';
     text.bytes().fold(true, |all, letter| all & is_plain(letter)) && text.trim_matches(' ').len() == text.len()
 }
 
-/// CSV has no escapes but for quotes. What would end a line for one reader or another is written as in JSON.
+/// CSV escapes only quotes. Characters that some parsers treat as line breaks are escaped as in JSON.
 fn put_in_csv(text: &str, line: &mut Vec<u8>) {
     for letter in text.chars() {
         match letter {

@@ -1,6 +1,6 @@
-//! Values of which most lines are made, written without a text of their own.
+//! Writes the most common access log values without allocating.
 //!
-//! Promise: what stands in the line is what the value would be as a text, escaped where it may have to be.
+//! The output is the same as that of the general path.
 
 use std::net::IpAddr;
 
@@ -10,19 +10,19 @@ use uuid::fmt::Hyphenated;
 use super::escape;
 use super::escape::ABSENT;
 use crate::context::exchange::Exchange;
-use crate::context::values::Facts;
+use crate::context::values::RetainedRequest;
 use crate::util::text::protocol;
 
-/// Writes a value that is one of these, and says whether it was.
+/// Writes the value if it has a fast path, and returns whether it did.
 #[inline] // Called ten times a line, each for a few instructions.
 pub(super) fn put(
     source: &ValueSource,
     place: Place,
-    (exchange, facts): (&Exchange, &Facts),
+    (exchange, facts): (&Exchange, &RetainedRequest),
     line: &mut Vec<u8>,
 ) -> bool {
     let ValueSource::Context(variable) = source else { return false };
-    // The others have rules for what is no text.
+    // The other positions have their own rules for non-string values.
     if !matches!(place, Place::Text | Place::ClfText | Place::ClfWord | Place::CsvText | Place::CsvColumn) {
         return false;
     }
@@ -31,7 +31,7 @@ pub(super) fn put(
             let id = exchange.id().uuid().hyphenated();
             line.extend_from_slice(id.encode_lower(&mut [0; Hyphenated::LENGTH]).as_bytes());
         }
-        // No letter of a token is a quote, a backslash, a comma or a blank (RFC 9110, section 5.6.2).
+        // A token contains no quote, backslash, comma or space (RFC 9110, section 5.6.2).
         ContextVariable::HttpMethod => line.extend_from_slice(facts.method.as_str().as_bytes()),
         ContextVariable::ResourcePath => {
             let Some(route) = &facts.route else { return false };

@@ -1,4 +1,4 @@
-//! Steps of a request in AWS's words, and in its order.
+//! Converts recorded steps into log lines, in AWS's wording and order.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -12,35 +12,35 @@ use crate::redact::{HALF_BYTES_MAX, HIDDEN, Secrets, why_of_value, without_hidde
 use crate::telemetry::step_recorder::{LINE_BYTES_MAX, Step, Trace};
 use crate::util::text::beginning;
 
-/// Behind what was cut.
+/// The suffix of a truncated line.
 const CUT: &str = "[TRUNCATED]";
 
-/// Bytes of a text that are looked through for a line: what is hidden in it takes no room there.
+/// How much of a text is searched for one line. Redaction shortens the text, so this exceeds the line limit.
 const READ_BYTES_MAX: usize = 16 * 1024;
 
-/// The lines so far.
-pub(super) struct Told<'e> {
+/// Builds the lines of one request.
+pub(super) struct LineBuilder<'e> {
     exchange: &'e Exchange,
     trace: Option<&'e Trace>,
-    /// What is not shown beside credentials.
+    /// The field names to redact in addition to credentials.
     redacted: RedactedNames,
     id: String,
-    /// The query and the headers of the request, until its method has its line.
+    /// The query string and headers, held until the method's line is written.
     asked: Option<[String; 2]>,
-    /// Whether its body has one.
+    /// Whether the request body has been logged.
     is_received: bool,
-    /// What a template has made for the integration, until that is sent it.
+    /// The mapped request body, held until the integration is called.
     made: Option<String>,
-    /// Whether that the integration has answered has a line.
+    /// Whether the integration's status has been logged.
     is_answered: bool,
-    /// The headers of the answer, until its body has its line.
+    /// The response headers, held until the body's line is written.
     answer_fields: Option<String>,
     pub(super) lines: Vec<(Duration, String)>,
 }
 
-impl<'e> Told<'e> {
+impl<'e> LineBuilder<'e> {
     pub(super) fn new(exchange: &'e Exchange) -> Self {
-        let mut told = Self {
+        let mut builder = Self {
             exchange,
             trace: exchange.trace(),
             redacted: exchange.redacted(),
@@ -52,19 +52,19 @@ impl<'e> Told<'e> {
             answer_fields: None,
             lines: Vec::new(),
         };
-        told.say(Duration::ZERO, &format!("Extended Request Id: {}", exchange.id().extended()));
-        told
+        builder.push_line(Duration::ZERO, &format!("Extended Request Id: {}", exchange.id().extended()));
+        builder
     }
 
     pub(super) fn begin(&mut self) {
-        self.say(Duration::ZERO, &format!("Starting execution for request: {}", self.id));
+        self.push_line(Duration::ZERO, &format!("Starting execution for request: {}", self.id));
     }
 
     pub(super) fn step(&mut self, step: &Step) {
         let Step { phase, what, text, at, .. } = step;
         let at = *at;
         match (*phase, *what) {
-            // The end says which of them has refused it.
+            // The final lines report the rejection.
             (_, "limits" | "refused") => {}
             ("route", "request") => {
                 let message = self.message(text);
@@ -73,17 +73,23 @@ impl<'e> Told<'e> {
             }
             ("route", "method") => self.method(step),
             ("authorize", "authorizer") => {
-                self.say(at, &format!("Starting authorizer: {} for request: {}", step.field("authorizer"), self.id));
+                self.push_line(
+                    at,
+                    &format!("Starting authorizer: {} for request: {}", step.field("authorizer"), self.id),
+                );
             }
-            ("authorize", "decision") => self.tell(at, "Successfully completed authorizer execution", text),
+            ("authorize", "decision") => self.push_redacted(at, "Successfully completed authorizer execution", text),
             ("authorize", "key") => {
                 let (api_id, stage) = self.exchange.stage().map_or(("", ""), |(api_id, stage)| (api_id, stage));
                 let key = step.field("keyId");
-                self.say(at, &format!("Usage Plan check succeeded for API Key {key} and API Stage {api_id}/{stage}"));
+                self.push_line(
+                    at,
+                    &format!("Usage Plan check succeeded for API Key {key} and API Stage {api_id}/{stage}"),
+                );
             }
             (_, "body") => {
                 if !std::mem::replace(&mut self.is_received, true) {
-                    self.tell(at, "Method request body before transformations", text);
+                    self.push_redacted(at, "Method request body before transformations", text);
                 }
             }
             ("map_request", "template" | "event") => self.made = Some(text.clone()),
@@ -91,45 +97,45 @@ impl<'e> Told<'e> {
             ("integrate", "answer") => {
                 self.answered(at);
                 let message = self.message(text);
-                self.say(at, &format!("Endpoint response headers: {}", message.fields));
-                self.tell_some(at, "Endpoint response body before transformations", message.body);
+                self.push_line(at, &format!("Endpoint response headers: {}", message.fields));
+                self.push_unless_empty(at, "Endpoint response body before transformations", message.body);
             }
             ("map_response", "answer") => {
                 self.answered(at);
                 self.answer_fields = Some(self.message(text).fields);
             }
-            (_, what) => self.tell(at, &format!("{}{}", what[..1].to_uppercase(), &what[1..]), text),
+            (_, what) => self.push_redacted(at, &format!("{}{}", what[..1].to_uppercase(), &what[1..]), text),
         }
     }
 
-    /// How it ended.
+    /// Logs the outcome.
     pub(super) fn end(&mut self) {
         let (exchange, at) = (self.exchange, self.exchange.started().elapsed());
         self.answered(at);
         let mismatch = exchange.fault().and_then(|fault| fault.said.as_ref()?.mismatch.as_ref());
         if let Some(mismatch) = mismatch {
             let words = format!("Request body does not match model schema for content type {}", mismatch.media_type);
-            self.tell(at, &words, &mismatch.errors);
+            self.push_redacted(at, &words, &mismatch.errors);
         }
         let body = self.trace.map(Trace::answered).unwrap_or_default();
-        self.tell_some(at, "Method response body after transformations", &body);
+        self.push_unless_empty(at, "Method response body after transformations", &body);
         if let Some(fields) = self.answer_fields.take() {
-            self.say(at, &format!("Method response headers: {fields}"));
+            self.push_line(at, &format!("Method response headers: {fields}"));
         }
         let status = exchange.status().map(|status| status.as_str());
         match exchange.fault() {
             Some(fault) => {
                 if mismatch.is_none() {
-                    self.tell(at, &format!("Execution failed{}", cause(fault)), &fault.detail);
+                    self.push_redacted(at, &format!("Execution failed{}", cause(fault)), &fault.detail);
                 }
-                if let Some((kind, status)) = fault.kind.answered().response_type.zip(status) {
-                    self.say(at, &format!("Gateway response type: {kind} with status code: {status}"));
+                if let Some((kind, status)) = fault.kind.default_response().response_type.zip(status) {
+                    self.push_line(at, &format!("Gateway response type: {kind} with status code: {status}"));
                 }
             }
-            None if status.is_some() => self.say(at, "Successfully completed execution"),
+            None if status.is_some() => self.push_line(at, "Successfully completed execution"),
             None => {}
         }
-        self.say(
+        self.push_line(
             at,
             &match status {
                 Some(status) => format!("Method completed with status: {status}"),
@@ -138,11 +144,11 @@ impl<'e> Told<'e> {
         );
     }
 
-    /// Which method it has reached, and with what.
+    /// Logs the method and its parameters.
     fn method(&mut self, step: &Step) {
         let (verb, at) = (step.field("verb"), step.at);
         let path = self.exchange.shown_path(step.field("path"));
-        self.tell(at, &format!("HTTP Method: {verb}, Resource Path"), &path);
+        self.push_redacted(at, &format!("HTTP Method: {verb}, Resource Path"), &path);
         let Some([query, headers]) = self.asked.take() else { return };
         let variable = |line: &str| {
             let (name, value) = line.split_once(" = ")?;
@@ -150,35 +156,35 @@ impl<'e> Told<'e> {
             Some(format!("{name}={}", if is_named { HIDDEN.into() } else { self.shown(value) }))
         };
         let variables: Vec<String> = step.text.lines().skip(1).filter_map(variable).collect();
-        self.say(at, &format!("Method request path: {{{}}}", variables.join(", ")));
-        self.say(at, &format!("Method request query string: {{{query}}}"));
-        self.say(at, &format!("Method request headers: {headers}"));
+        self.push_line(at, &format!("Method request path: {{{}}}", variables.join(", ")));
+        self.push_line(at, &format!("Method request query string: {{{query}}}"));
+        self.push_line(at, &format!("Method request headers: {headers}"));
     }
 
-    /// What the integration is called with.
+    /// Logs the integration request.
     fn call(&mut self, at: Duration, text: &str) {
         let message = self.message(text);
         let (origin, how) = message.first.split_once(", ").unwrap_or((message.first, ""));
         let uri = format!("{origin}{}", message.target.as_deref().unwrap_or_default());
         if message.target.is_some() {
-            self.say(at, &format!("Endpoint request URI: {}", uri.trim_start_matches("to ")));
-            self.say(at, &format!("Endpoint request headers: {}", message.fields));
+            self.push_line(at, &format!("Endpoint request URI: {}", uri.trim_start_matches("to ")));
+            self.push_line(at, &format!("Endpoint request headers: {}", message.fields));
         }
         if !message.body.is_empty() {
             self.made = Some(message.body.to_owned());
         }
         self.sent(at);
         let between = if how.is_empty() { "" } else { ", " };
-        self.say(at, &format!("Sending request {uri}{between}{how}"));
+        self.push_line(at, &format!("Sending request {uri}{between}{how}"));
     }
 
-    /// What the integration is sent, unless that was said.
+    /// Logs the integration request body, once.
     fn sent(&mut self, at: Duration) {
         let made = self.made.take().unwrap_or_default();
-        self.tell_some(at, "Endpoint request body after transformations", &made);
+        self.push_unless_empty(at, "Endpoint request body after transformations", &made);
     }
 
-    /// That the integration has answered, if it has, unless that was said.
+    /// Logs the integration's status, once, if it has responded.
     fn answered(&mut self, at: Duration) {
         self.sent(at);
         let Some((status, within)) = self.exchange.integration_status().zip(self.exchange.integrated_within()) else {
@@ -187,7 +193,7 @@ impl<'e> Told<'e> {
         let (IntegrationStatus::Answer(status) | IntegrationStatus::Invocation(status)) = status;
         if !std::mem::replace(&mut self.is_answered, true) {
             let (status, ms) = (status.as_str(), within.as_millis());
-            self.say(at, &format!("Received response. Status: {status}, Integration latency: {ms} ms"));
+            self.push_line(at, &format!("Received response. Status: {status}, Integration latency: {ms} ms"));
         }
     }
 
@@ -195,7 +201,7 @@ impl<'e> Told<'e> {
         Message::of(text, |text| self.shown(text), |name, value| why_of_value(name, value, &self.redacted).is_some())
     }
 
-    /// A text of the request's without what is not to be shown.
+    /// Redacts text from the request.
     fn shown<'t>(&self, text: &'t str) -> Cow<'t, str> {
         match self.trace {
             Some(trace) => trace.logged(text, &self.redacted),
@@ -203,27 +209,27 @@ impl<'e> Told<'e> {
         }
     }
 
-    /// Writes a line with a text of the request's behind words of the gateway's, if there is one.
-    fn tell_some(&mut self, at: Duration, words: &str, text: &str) {
+    /// Like `push_redacted`, but skips an empty text.
+    fn push_unless_empty(&mut self, at: Duration, words: &str, text: &str) {
         if !text.is_empty() {
-            self.tell(at, words, text);
+            self.push_redacted(at, words, text);
         }
     }
 
-    /// The same in any case.
-    fn tell(&mut self, at: Duration, words: &str, text: &str) {
+    /// Adds a line with a label and redacted text from the request.
+    fn push_redacted(&mut self, at: Duration, words: &str, text: &str) {
         let read = beginning(text, READ_BYTES_MAX);
         let mut shown = self.shown(read);
         if read.len() < text.len() {
-            // What is last may be the half of a secret.
+            // The cut may have split a secret.
             let whole = shown.len().saturating_sub(HALF_BYTES_MAX);
             shown = beginning(&shown, whole).to_owned().into();
         }
-        self.say(at, &format!("{words}: {shown}"));
+        self.push_line(at, &format!("{words}: {shown}"));
     }
 
-    /// Writes a line as it is, but that it stays one.
-    fn say(&mut self, at: Duration, text: &str) {
+    /// Adds a line, with control characters escaped and its length limited.
+    fn push_line(&mut self, at: Duration, text: &str) {
         let mut line = format!("({}) ", self.id);
         for letter in text.chars() {
             if letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}') {
@@ -238,13 +244,13 @@ impl<'e> Told<'e> {
                 break;
             }
         }
-        // Who reads lines by their times has them in this order.
+        // Times never decrease, so sorting by time preserves the order.
         let at = self.lines.last().map_or(at, |(before, _)| at.max(*before));
         self.lines.push((at, line));
     }
 }
 
-/// AWS's word for whose fault it is.
+/// AWS's wording for the cause.
 fn cause(fault: &Fault) -> &'static str {
     match fault.kind {
         FaultKind::ApiConfigurationError | FaultKind::AuthorizerConfigurationError => " due to configuration error",

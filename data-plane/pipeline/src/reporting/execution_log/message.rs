@@ -1,25 +1,25 @@
-//! Messages as phases note them: a first line, fields, a body.
+//! Parses a recorded HTTP message: a start line, headers and a body.
 
 use std::borrow::Cow;
 
 use crate::redact::HIDDEN;
 
-/// How the line of a request ends that a backend is sent.
+/// The end of an integration's request line.
 const VERSION: &str = " HTTP/1.1";
 
-/// A message as lines tell it.
+/// A message, split into the parts that are logged.
 pub(super) struct Message<'t> {
-    /// As it was noted, as is the body.
+    /// The first line, not yet redacted; nor is the body.
     pub(super) first: &'t str,
-    /// What a backend is asked for: `/pets?page=2`.
+    /// The request target, such as `/pets?page=2`.
     pub(super) target: Option<Cow<'t, str>>,
-    /// Its fields as AWS writes them.
+    /// The headers in AWS's format.
     pub(super) fields: String,
     pub(super) body: &'t str,
 }
 
 impl<'t> Message<'t> {
-    /// Reads one; target and fields are as they may be `shown`, but those whose names are hidden.
+    /// Parses a message. `shown` redacts the target and header values; `is_hidden` selects headers to redact entirely.
     pub(super) fn of(
         text: &'t str,
         shown: impl Fn(&'t str) -> Cow<'t, str>,

@@ -1,6 +1,6 @@
-//! What is counted of the targets of VPC links: calls by address, and whether they are called now.
+//! Counters for the targets of VPC links: calls and health by address.
 //!
-//! Promise: cores tell of their targets once a second, and only then is something locked.
+//! A core updates them once a second, and takes the lock only then.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,25 +11,25 @@ use sluice_integrate::TargetCalls;
 use super::CoreTally;
 use crate::telemetry::resource_limit::Bound;
 
-/// Targets of VPC links that a core counts by address; what comes later is not counted.
+/// The most VPC link targets that a core counts; further ones are ignored.
 pub const TARGETS_TALLIED_MAX: usize = 1_000;
 
-/// Names a target of a VPC link: the id of the link, where the target is.
+/// Identifies a VPC link target: the link ID and the address.
 pub type TargetName = (Arc<str>, SocketAddr);
 
-/// What is known of a target of a VPC link.
+/// The counters of a VPC link target.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct TargetTally {
-    /// Requests that it was sent.
+    /// Requests sent to it.
     pub calls: u64,
-    /// Those of them that it did not answer, or with a status of 500 or more.
+    /// Requests that got no response, or a status of 500 or more.
     pub failed: u64,
-    /// Whether it is called; `None`: its link is not in use, or has it no more.
+    /// Whether it receives traffic; `None` if its link is unused or no longer includes it.
     pub is_healthy: Option<bool>,
 }
 
 impl CoreTally {
-    /// Adds what was seen of targets; those that are not among them have gone.
+    /// Adds the latest observations. Targets that are missing from `seen` are marked as gone.
     pub fn see_targets(&self, seen: &[TargetCalls]) {
         let mut targets = self.targets.lock().unwrap_or_else(PoisonError::into_inner);
         targets.values_mut().for_each(|target| target.is_healthy = None);
@@ -50,7 +50,7 @@ impl CoreTally {
     }
 }
 
-/// Sums up what all cores know of targets. A target is healthy when all that call it find it so.
+/// Sums the target counters of all cores. A target is healthy if every core that uses it finds it healthy.
 pub fn summarise_targets<'a>(cores: impl IntoIterator<Item = &'a Arc<CoreTally>>) -> BTreeMap<TargetName, TargetTally> {
     let mut sums = BTreeMap::<_, TargetTally>::new();
     for core in cores {

@@ -1,4 +1,4 @@
-//! Which answers are kept: those that are the same for everyone.
+//! Decides which responses can be cached: those that are the same for all callers.
 
 use http::{HeaderMap, StatusCode, header};
 use sluice_cache::Unkept;
@@ -7,7 +7,7 @@ use sluice_integrate::media_type;
 use super::key::varied;
 use crate::phases::shared::function::FUNCTION_ERROR;
 
-/// Why an answer is not kept, as far as its head shows it.
+/// Returns the reason if the status or the headers make a response uncacheable.
 pub(super) fn of_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (Unkept, &'static str)> {
     if !is_for_everyone(status) {
         Err((Unkept::One, "the status code is not cacheable"))
@@ -22,8 +22,8 @@ pub(super) fn of_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (Un
     }
 }
 
-/// Whether an answer of this status is the same for all who ask. Others speak of who has asked, with which conditions, or of the moment: where
-/// one is sent for now is often a page to log in.
+/// Whether a response with this status is the same for all callers. Other statuses depend on the caller, its
+/// preconditions or the moment; a temporary redirect often leads to a login page.
 pub(super) fn is_for_everyone(status: StatusCode) -> bool {
     let is_found = status.is_success() && status != StatusCode::PARTIAL_CONTENT;
     let is_elsewhere =
@@ -31,7 +31,7 @@ pub(super) fn is_for_everyone(status: StatusCode) -> bool {
     is_found || is_elsewhere || matches!(status, StatusCode::NOT_FOUND | StatusCode::GONE)
 }
 
-/// The headers of a request without those by which its answer would be for this client only: what is kept is for all.
+/// Removes the conditional and range headers, which would make the response specific to this client.
 pub(crate) fn without_conditions(asked: &HeaderMap) -> Option<HeaderMap> {
     let conditions = [
         header::IF_MATCH,

@@ -1,4 +1,4 @@
-//! What tells the answers of a cache apart: of a request, and of what its backend says it has looked at.
+//! Builds the cache key of a request, and the variant that the response's `Vary` header selects.
 
 use http::{HeaderMap, HeaderValue, Method, header};
 use sluice_cache::{Key, KeyParts};
@@ -10,15 +10,15 @@ use crate::phases::integrate::ReverseProxy;
 use crate::phases::map_request::{Mapped, Target};
 use crate::phases::shared::content_coding;
 
-/// What backends compress their answers with: who does not take one of them must not be sent such an answer.
+/// The codings that backends use. A client must not get one that it does not accept.
 const CODINGS: [&str; 4] = ["br", "deflate", "gzip", "zstd"];
 
-/// The key of a request's answer; `None` where its backend may read another one from the same values than is read here.
+/// Returns the cache key; `None` if the backend might interpret the request differently than the key does.
 pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exchange: &Exchange) -> Option<Key> {
     let routed = &mapped.routed;
     let method = routed.route.method;
     let mut parts = KeyParts::default();
-    // After a restore the epoch of a cache may be one that it had before.
+    // A restore can bring back an earlier cache epoch.
     parts.add(routed.view.snapshot.revision.generation.as_bytes());
     parts.add(&routed.variant.cache_id.to_be_bytes());
     let key = method.cache_key();
@@ -26,7 +26,7 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
     parts.add(namespace.unwrap_or(&method.resource.id).as_bytes());
     parts.add(routed.received.parts.method.as_str().as_bytes());
     if let Target::HttpProxy { .. } = mapped.target {
-        // The backend is sent what the client takes, and chooses from that.
+        // The backend receives `Accept-Encoding` and chooses from it.
         let asked = &routed.received.parts.headers;
         parts.add(&CODINGS.map(|coding| u8::from(content_coding::accepts(asked, coding))));
     }
@@ -35,19 +35,19 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
     }
     let values = mapped.values(exchange);
     let parameters = key.map(|key| &*key.parameters).unwrap_or_default();
-    // Some divide a query at semicolons, and most do not.
+    // Some backends split a query string at semicolons.
     let mut is_plain =
         parameters.is_empty() || !routed.received.parts.uri.query().is_some_and(|query| query.contains(';'));
     let reads_body =
         |parameter: &CacheKeyParameter| matches!(parameter.source, ValueSource::Body | ValueSource::BodyPath(_));
-    // The body of such a request means nothing (RFC 9110, section 9.3.1), but to some backends.
+    // Such a body has no defined meaning (RFC 9110, section 9.3.1), but some backends read it.
     is_plain &= !(routed.received.has_body && matches!(routed.received.parts.method, Method::GET | Method::HEAD))
         || parameters.iter().any(reads_body);
     for parameter in parameters {
-        // A deployment may count others than the one before.
+        // A new deployment may use different key parameters.
         parts.add(parameter.name.as_bytes());
         values.each(&parameter.source, &mut |value| {
-            // What stands for bytes that are no text stands for any of them.
+            // The replacement character stands for any invalid bytes.
             is_plain &= !value.contains(char::REPLACEMENT_CHARACTER);
             parts.add(value.as_bytes());
         });
@@ -56,8 +56,8 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
     is_plain.then(|| parts.key())
 }
 
-/// What a request has of the headers by which its backend chose the answer (RFC 9110, section 12.5.5); `None` where it chose by none.
-/// Of the codings that a client takes, that of the answer counts: one without a coding is for all.
+/// Hashes the request headers that the response's `Vary` names (RFC 9110, section 12.5.5); `None` if it varies by
+/// nothing. For `Accept-Encoding`, only the response's own coding counts, so an uncompressed response suits everyone.
 pub(super) fn variant(answered: &HeaderMap, asked: &HeaderMap) -> Option<HeaderValue> {
     let mut parts = KeyParts::default();
     let coding = answered.get(header::CONTENT_ENCODING).and_then(|coding| coding.to_str().ok());
@@ -75,7 +75,7 @@ pub(super) fn variant(answered: &HeaderMap, asked: &HeaderMap) -> Option<HeaderV
     Some(HeaderValue::try_from(text).expect("digits are a value"))
 }
 
-/// The headers by which a backend says that it chooses.
+/// The header names in `Vary`.
 pub(super) fn varied(answered: &HeaderMap) -> impl Iterator<Item = &str> {
     let fields = answered.get_all(header::VARY).iter().filter_map(|value| value.to_str().ok());
     fields.flat_map(|value| value.split(',')).map(str::trim)

@@ -1,8 +1,8 @@
-//! The events by which functions see a request: payload format 1.0, and those of authorizers.
+//! Builds Lambda events: payload format 1.0 and the authorizer events.
 //!
-//! AWS: "Input format of a Lambda function for proxy integration", and events that were recorded there. The path and its variables
-//! stay as they were sent, queries are decoded, and a map without entries is null. Of a name that was sent more than once the
-//! simple maps hold the last value. Header names keep the client's spelling, as in mapping templates.
+//! AWS, "Input format of a Lambda function for proxy integration", and events recorded there. The path and its
+//! variables stay percent-encoded, query parameters are decoded, and an empty map is null. For a repeated name, the
+//! single-value maps hold the last value. Header names keep the client's spelling, as in mapping templates.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,17 +15,17 @@ use serde_json::{Value, json};
 use sluice_compile::ContextVariable;
 use sluice_integrate::query;
 
-use crate::context::exchange::Authorized;
+use crate::context::exchange::AuthorizerResult;
 use crate::context::values::{RequestValues, RouteView, VisibleHeaders};
 use crate::request::connection::Connection;
 use crate::util::text::lossy;
 
-/// What an event says beside the values of its request.
+/// The inputs of an event besides the request's values.
 pub(super) struct Sent<'a> {
     pub(super) body: &'a [u8],
-    /// Whether the function is shown the body as Base64.
+    /// Whether the body is passed as Base64.
     pub(super) is_binary: bool,
-    /// Whether the body has lost its content coding.
+    /// Whether the body was decompressed.
     pub(super) is_undone: bool,
     pub(super) trace_id: &'a HeaderValue,
     pub(super) connection: &'a Connection,
@@ -78,7 +78,7 @@ pub(super) fn event(values: &RequestValues<'_>, sent: &Sent<'_>) -> String {
     serde_json::to_string(&event).expect("its maps have texts as keys")
 }
 
-/// Makes the event of an authorizer that is shown a token. AWS: "Input to an API Gateway Lambda authorizer".
+/// Builds the event of a TOKEN authorizer. AWS: "Input to an API Gateway Lambda authorizer".
 pub(crate) fn token_event(token: &str, method_arn: &str) -> String {
     json!({"type": "TOKEN", "methodArn": method_arn, "authorizationToken": token}).to_string()
 }
@@ -173,7 +173,7 @@ fn request_context(values: &RequestValues<'_>) -> Value {
     if let Some(name) = values.route.and_then(|route| route.operation_name) {
         context["operationName"] = name.into();
     }
-    if let Some(Authorized { decision, within }) = values.authorized {
+    if let Some(AuthorizerResult { decision, within }) = values.authorized {
         let mut authorizer = decision.context().clone();
         authorizer.insert("integrationLatency".into(), u64::try_from(within.as_millis()).unwrap_or(u64::MAX).into());
         context["authorizer"] = authorizer.into();

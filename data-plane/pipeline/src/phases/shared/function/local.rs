@@ -1,7 +1,7 @@
-//! Functions that this node runs itself: what their calls are, and how Lambda would answer them.
+//! Invokes functions that run on this node, and returns their results in the format of Lambda's Invoke API.
 //!
-//! AWS: "Invoke" of Lambda's API. Promise: a call has the integration's time; the function's own is kept by who runs it, and a
-//! function goes on when its caller does not wait. Absent: processes, which are behind [`LocalFunctions`].
+//! The integration timeout applies here. The runtime enforces the function's own timeout, and a function keeps running
+//! if its caller stops waiting.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use super::rejection::{INVALID_CONTENT, NOT_JSON};
 use super::{JSON, failed, rejection};
 use crate::context::local_functions::{LocalEvent, NotQueued, Outcome};
 use crate::context::per_core::Core;
-use crate::phases::shared::mapping::HELD_BODY_BYTES_MAX;
+use crate::phases::shared::mapping::BUFFERED_BODY_BYTES_MAX;
 use crate::request::headers::TRACE_ID;
 
 const INVOCATION_TYPE: HeaderName = HeaderName::from_static("x-amz-invocation-type");
 const THROTTLED: &str = "TooManyRequestsException";
 const NO_FUNCTIONS: &str = "this data node runs no functions: see --limits-functions";
 
-/// Invokes `function` by `backend`, which has the integration's time and the headers of the invocation.
+/// Invokes `function`; `backend` supplies the integration timeout and the invocation's headers.
 pub(super) async fn invoke(
     core: &Core,
     function: &Arc<LocalFunction>,
@@ -31,12 +31,12 @@ pub(super) async fn invoke(
     mut call: Call<'_>,
 ) -> Result<Answer, Fault> {
     let trace_id = call.trace_id.or_else(|| call.headers.get(&TRACE_ID));
-    let payload = core.upstreams.hold(&mut call.body, HELD_BODY_BYTES_MAX).await?;
+    let payload = core.upstreams.hold(&mut call.body, BUFFERED_BODY_BYTES_MAX).await?;
     let event = LocalEvent {
         payload: if payload.is_empty() { Bytes::from_static(b"{}") } else { payload },
         request_id: value(call.values, &ValueSource::Context(ContextVariable::RequestId)),
         trace_id: trace_id.and_then(|id| id.to_str().ok()).unwrap_or_default().to_owned(),
-        // Those of tests are not.
+        // Test requests have no execution log, so their output is discarded.
         stage: core.execution_log.as_ref().map(|_| {
             let stage = value(call.values, &ValueSource::Context(ContextVariable::Stage));
             (call.api_id.into(), stage.into())

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use sluice_integrate::{Answer, Body};
 
 use super::{JSON, held};
-use crate::fault::{Fault, FaultKind, Said};
+use crate::fault::{ErrorDetails, Fault, FaultKind};
 use crate::util::text::beginning;
 
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
@@ -39,7 +39,8 @@ pub(super) fn fault(response: &Answer) -> Fault {
         // The message quotes the payload, so it stays out of the detail.
         let detail = format!("the function was not invoked: {INVALID_CONTENT}: its input is not JSON");
         let message = Some(message.unwrap_or(NOT_JSON).to_owned());
-        return Fault::new(FaultKind::BadRequestBody, detail).saying(Said { message, ..Said::default() });
+        return Fault::new(FaultKind::BadRequestBody, detail)
+            .with_details(ErrorDetails { message, ..ErrorDetails::default() });
     }
     let mut detail = format!("the function was not invoked, status {}", response.status.as_u16());
     for text in [error_type, message].into_iter().flatten() {

@@ -1,7 +1,7 @@
-//! What a function answers, as a client sees it.
+//! Converts the output of a Lambda proxy function into the client's response.
 //!
-//! AWS: "Output format of a Lambda function for proxy integration", and answers that were recorded there: no field has to be there,
-//! and none may that AWS does not know. Anything else is a 502, and the client is told no more.
+//! AWS, "Output format of a Lambda function for proxy integration", and responses recorded there: every field is
+//! optional, and unknown fields are invalid. Invalid output is a 502 without details.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,11 +13,11 @@ use serde_json::Value;
 use sluice_integrate::{Answer, Body, Upstreams, answered_as};
 
 use super::{FUNCTION_ERROR, Invoked, JSON, rejection};
-use crate::fault::integration::answer_fault;
+use crate::fault::integration::response_fault;
 use crate::fault::{Fault, FaultKind};
 use crate::phases::phase::Reply;
 use crate::phases::shared::payload;
-use crate::phases::shared::payload::{AnswerForm, Conversion};
+use crate::phases::shared::payload::{Conversion, ResponseFormat};
 use crate::request::headers::TRACE_ID;
 
 #[derive(Debug, Default, Deserialize)]
@@ -45,11 +45,11 @@ impl Output {
     }
 }
 
-/// What a client is answered by the function of an AWS_PROXY.
+/// Builds the client's response from the output of an AWS_PROXY function.
 pub(crate) fn reply(
     invoked: &Invoked<'_>,
     answer: &Answer,
-    form: AnswerForm<'_>,
+    form: ResponseFormat<'_>,
     upstreams: &Upstreams,
 ) -> Result<Reply, Fault> {
     if answer.status != StatusCode::OK || answer.headers.contains_key(&FUNCTION_ERROR) {
@@ -71,14 +71,14 @@ pub(crate) fn reply(
         Some(text) => Bytes::from(text.into_owned()),
         None => Bytes::new(),
     };
-    let mut reply = Response::new(Body::of(upstreams.keep(body).map_err(answer_fault)?));
+    let mut reply = Response::new(Body::of(upstreams.keep(body).map_err(response_fault)?));
     *reply.status_mut() =
         status(&output.status_code).ok_or_else(|| malformed("statusCode is not an integer from 200 to 599"))?;
     *reply.headers_mut() = headers;
     Ok(reply)
 }
 
-/// The headers that the function of an AWS_PROXY answers its client with; none where that is no answer to a client.
+/// The headers in the output of an AWS_PROXY function; empty if the output is invalid.
 pub(crate) fn said(answer: &Answer) -> HeaderMap {
     let output = serde_json::from_slice::<Output>(held(answer)).ok();
     output.and_then(|output| headers(&output).ok()).unwrap_or_default()
@@ -108,7 +108,7 @@ pub(crate) fn error_of(answer: &Answer) -> Result<Option<String>, Fault> {
     Ok(failure.map(|failure| failure.error_message))
 }
 
-/// The body of an answer that is there.
+/// The body of a buffered response.
 pub(crate) fn held(answer: &Answer) -> &[u8] {
     if let Body::Full(bytes) = &answer.body { bytes } else { &[] }
 }
@@ -121,7 +121,7 @@ fn malformed(why: &str) -> Fault {
     failed(format!("the function's response is malformed: {why}"))
 }
 
-/// A number, or a text that is one; without it 200.
+/// Accepts a number or a numeric string; the default is 200.
 fn status(value: &Value) -> Option<StatusCode> {
     let number = match value {
         Value::Null => return Some(StatusCode::OK),
@@ -129,11 +129,11 @@ fn status(value: &Value) -> Option<StatusCode> {
         Value::String(text) => text.parse().ok()?,
         _ => return None,
     };
-    // One that ends no exchange would leave the client waiting.
+    // A 1xx status would leave the client waiting.
     StatusCode::from_u16(number).ok().filter(|_| (200..600).contains(&number))
 }
 
-/// Those with several values go first; the same value under the same name is sent once.
+/// Merges both header maps, multi-value headers first, without duplicate name and value pairs.
 fn headers(output: &Output) -> Result<HeaderMap, Fault> {
     let several = output.multi_value_headers.iter().flatten().flat_map(|(name, values)| {
         let values = if let Value::Array(values) = values { values.as_slice() } else { std::slice::from_ref(values) };
@@ -152,7 +152,7 @@ fn headers(output: &Output) -> Result<HeaderMap, Fault> {
     Ok(headers)
 }
 
-/// A value as a text; nothing for null, and `None` for what has parts.
+/// Converts a scalar to text. Null is `Some(None)`; an array or object is `None`.
 fn text_of(value: &Value) -> Option<Option<Cow<'_, str>>> {
     match value {
         Value::Null => Some(None),

@@ -21,7 +21,7 @@ pub(super) struct Stage<'a>(pub(super) &'a RequestValues<'a>);
 /// `$input.params`.
 pub(super) struct Sent<'a>(pub(super) &'a RequestValues<'a>, pub(super) VisibleHeaders<'a>);
 
-/// What `$context` shows as a whole.
+/// The members that `$context` lists.
 const NAMES: [&str; 17] = [
     "accountId",
     "apiId",
@@ -85,7 +85,7 @@ impl Variables for Context<'_> {
 }
 
 impl Context<'_> {
-    /// All that an authorizer says of the caller.
+    /// The whole authorizer context.
     fn authorizer(&self) -> Option<Value> {
         let context = self.0.authorized?.decision.context();
         json::parse(&serde_json::to_string(context).ok()?)

@@ -1,7 +1,7 @@
-//! What a template overrides in the call of a backend.
+//! Applies `$context.requestOverride` to the integration call.
 //!
-//! AWS: "Override your API's request and response parameters and status codes". An override goes before what is mapped under its
-//! name. Values are encoded as mapped ones are, so that none of them ends the segment or the parameter that it stands in.
+//! AWS, "Override your API's request and response parameters and status codes". An override replaces the mapping of the
+//! same name. Its value is encoded like a mapped one, so it cannot escape its path segment or parameter.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use http::{HeaderName, HeaderValue};
 use sluice_compile::{HeaderMapping, HttpProxy, Mapping, Piece, QueryMapping, ValueSource};
 use sluice_template::RequestOverride;
 
-/// The integration with what a template has set.
+/// Returns the integration with the template's overrides applied.
 pub(super) fn overridden<'v>(proxy: &'v HttpProxy, mapping: &Mapping, set: &RequestOverride) -> Cow<'v, HttpProxy> {
     if set.header.is_empty() && set.path.is_empty() && set.querystring.is_empty() {
         return Cow::Borrowed(proxy);
@@ -18,7 +18,7 @@ pub(super) fn overridden<'v>(proxy: &'v HttpProxy, mapping: &Mapping, set: &Requ
     let fixed = |text: &str| ValueSource::Static(text.into());
     let headers = set.header.iter().filter_map(|(name, value)| {
         let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
-        // One that cannot be sent is left out, and what it was to replace with it.
+        // Ignore an override that is not a valid header value.
         HeaderValue::from_str(value).ok().map(|_| HeaderMapping { name, value: fixed(value) })
     });
     let headers: Vec<_> = headers.collect();

@@ -1,6 +1,7 @@
-//! From the client's request to the call of an integration that is no proxy.
+//! Maps the client's request for a non-proxy integration.
 //!
-//! AWS, "Set up HTTP integrations", "Set up Lambda custom integrations": a backend sees of the client's headers and query what is mapped, and the content type.
+//! AWS, "Set up HTTP integrations" and "Set up Lambda custom integrations": the backend receives only the mapped
+//! headers and query parameters, and the content type.
 
 use std::borrow::Cow;
 use std::time::Instant;
@@ -11,7 +12,7 @@ use sluice_compile::{Mapping, MappingTemplate, Passthrough, status_code};
 use sluice_integrate::{Call, Forwarded, Passed, RequestBody, media_type};
 
 use super::overrides::overridden;
-use super::{Callee, HELD_BODY_BYTES_MAX, Next, Prepared, TemplateState};
+use super::{BUFFERED_BODY_BYTES_MAX, Callee, Next, Prepared, TemplateState};
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::context::request_span::trace_id;
@@ -23,7 +24,7 @@ use crate::phases::route::Routed;
 use crate::phases::shared::payload;
 use crate::phases::shared::payload::Conversion;
 
-/// Runs the request template that the request's media type has. The body of `routed` is then what the integration is sent.
+/// Runs the request template for the request's media type, and makes the result the body of `routed`.
 pub(crate) async fn map_request<'v>(
     core: &Core,
     routed: &mut Routed<'v>,
@@ -65,14 +66,14 @@ pub(crate) async fn map_request<'v>(
         routed.received.body = payload::convert(core, body, conversion).await?;
     }
     if function.is_some() && routed.received.body.exact_len() == Some(0) {
-        // What a function is given is JSON, always.
+        // A function's input must be JSON.
         routed.received.body = RequestBody::full(Bytes::from_static(b"{}"));
     }
     if let Some(signing) = &proxy.signing
         && !(signing.streams() && routed.received.body.exact_len().is_some())
     {
-        // Its signature covers the body, and S3 wants to know the length.
-        core.upstreams.hold(&mut routed.received.body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+        // The signature covers the body, and S3 requires a length.
+        core.upstreams.hold(&mut routed.received.body, BUFFERED_BODY_BYTES_MAX).await.map_err(call_fault)?;
     }
     let trace_id = state.trace_id.clone();
     let proxy = overridden(proxy, mapping, &state.overrides.request);
@@ -85,7 +86,7 @@ pub(crate) async fn map_request<'v>(
     Ok(Prepared { mapping, next, state })
 }
 
-/// What a template makes of the request, whose body is gone then.
+/// Renders the template, which consumes the request body.
 async fn transformed(
     core: &Core,
     (template, state): (&MappingTemplate, &mut TemplateState),
@@ -97,7 +98,7 @@ async fn transformed(
     match template {
         MappingTemplate::Static(text) => Ok(text.clone()),
         MappingTemplate::Rendered(template) => {
-            let mut held = core.upstreams.hold(&mut body, HELD_BODY_BYTES_MAX).await.map_err(call_fault)?;
+            let mut held = core.upstreams.hold(&mut body, BUFFERED_BODY_BYTES_MAX).await.map_err(call_fault)?;
             exchange.note_body("map_request", &held);
             if payload::of_request(routed) == Some(Conversion::ToText) {
                 held = payload::converted(&held, Conversion::ToText)?;
@@ -121,7 +122,7 @@ fn mock_status(text: Option<&[u8]>) -> Result<StatusCode, Fault> {
     })
 }
 
-/// The call of a backend that sees nothing of the client's request but `headers` and what is mapped.
+/// Builds a backend call that forwards only `headers` and the mapped values.
 pub(crate) fn call_with<'a>(
     headers: &'a HeaderMap,
     body: RequestBody,

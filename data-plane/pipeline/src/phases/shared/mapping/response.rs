@@ -1,8 +1,8 @@
-//! From the answer of an integration that is no proxy to what the client sees.
+//! Maps the response of a non-proxy integration.
 //!
-//! AWS, "Integration response for REST APIs": the status, or the error of a function, selects an integration response, which says the client's status, its
-//! headers and the body. Of the backend's headers the client sees what is mapped; a body without a mapped type is
-//! `application/json`.
+//! AWS, "Integration response for REST APIs": the status or the function's error selects an integration response, which
+//! defines the client's status, headers and body. Only mapped backend headers reach the client. A body without a mapped
+//! type is `application/json`.
 
 use std::time::Duration;
 
@@ -14,25 +14,25 @@ use sluice_integrate::{Answer, Body, Upstreams, answered_as, media_type};
 use sluice_template::json_path::JsonPath;
 use sluice_template::{Map, ResponseOverride, Value, json};
 
-use super::{HELD_BODY_BYTES_MAX, Next, Prepared, too_large};
+use super::{BUFFERED_BODY_BYTES_MAX, Next, Prepared, too_large};
 use crate::context::exchange::Exchange;
 use crate::context::values::RequestValues;
-use crate::fault::integration::answer_fault;
+use crate::fault::integration::response_fault;
 use crate::fault::{Fault, FaultKind};
 use crate::phases::map_request::Mapped;
 use crate::phases::phase::Reply;
-use crate::phases::shared::payload::{AnswerForm, Conversion};
+use crate::phases::shared::payload::{Conversion, ResponseFormat};
 use crate::phases::shared::{function, payload};
 use crate::request::headers::TRACE_ID;
 use crate::util::text::{lossy, text_of};
 
-/// For how many headers of an answer there is room at first, those that every answer gets among them.
+/// The initial capacity of the response headers, including the gateway's own.
 const HEADERS: usize = 6;
 /// The API ID and deployment ID of the temporary API through which a control node runs `sluice function invoke`.
 const DIRECT_INVOCATION: &str = "invoke";
 
-/// Runs the integration response that the answer's status selects.
-pub(crate) async fn map_answer(
+/// Applies the integration response that the status selects.
+pub(crate) async fn map_response(
     mapped: &Mapped<'_>,
     prepared: &Prepared<'_>,
     answer: Answer,
@@ -43,14 +43,14 @@ pub(crate) async fn map_answer(
     let answered_type = media_type(&answer.headers);
     let selected = response.template(&payload::accepted(&mapped.routed.received.parts.headers));
     let chosen = selected.filter(|template| !template.is_passthrough());
-    let form = AnswerForm {
+    let form = ResponseFormat {
         payloads: mapped.routed.variant.api.payloads.as_deref(),
         handling: response.content_handling,
         asked: &mapped.routed.received.parts.headers,
     };
     let conversion = form.conversion(&answered_type);
     let upstreams = exchange.upstreams();
-    let made = |bytes: Bytes| upstreams.keep(bytes).map_err(answer_fault);
+    let made = |bytes: Bytes| upstreams.keep(bytes).map_err(response_fault);
     let (held, streamed) = if reads_body(chosen, response, conversion) {
         let held = held(answer.body, prepared, upstreams).await?;
         exchange.hide_fields(&held);
@@ -73,10 +73,14 @@ pub(crate) async fn map_answer(
         None => conversion == Some(Conversion::ToBinary),
     };
     if is_decoded {
-        body = payload::convert_answer(upstreams, body, Conversion::ToBinary, Duration::ZERO).await?;
+        body = payload::convert_response(upstreams, body, Conversion::ToBinary, Duration::ZERO).await?;
     }
-    let answered =
-        Answered { headers: &answer.headers, body: &held, values: &values, is_function: prepared.is_function() };
+    let answered = IntegrationResponse {
+        headers: &answer.headers,
+        body: &held,
+        values: &values,
+        is_function: prepared.is_function(),
+    };
     let mut headers = unmapped_headers(&prepared.next, &answered, selected, &body);
     map_headers(response, &answered, &mut headers);
     let status = override_head(&state.overrides.response, response.status, &mut headers);
@@ -108,7 +112,7 @@ fn select<'v>(mapped: &Mapped<'_>, prepared: &Prepared<'v>, answer: &Answer) -> 
 /// Headers that need no mapping.
 fn unmapped_headers(
     next: &Next<'_>,
-    answered: &Answered<'_>,
+    answered: &IntegrationResponse<'_>,
     selected: Option<&ResponseTemplate>,
     body: &Body,
 ) -> HeaderMap {
@@ -120,8 +124,8 @@ fn unmapped_headers(
     if let Some(content_type) = content_type {
         headers.insert(header::CONTENT_TYPE, content_type);
     }
-    // The coding, without which the client could not read a body that passes; and what the gateway itself says of the client's
-    // connection: the backend's own word has another name here.
+    // The client needs `Content-Encoding` to read a passthrough body. `Connection` here is the gateway's own; the
+    // backend's has been remapped.
     let is_passthrough = selected.is_none_or(ResponseTemplate::is_passthrough);
     let passed = [header::CONNECTION].into_iter().chain(is_passthrough.then_some(header::CONTENT_ENCODING));
     for name in passed {
@@ -135,7 +139,7 @@ fn unmapped_headers(
     headers
 }
 
-/// Whether the backend's body must be there as a whole.
+/// Whether the response body must be buffered.
 fn reads_body(chosen: Option<&ResponseTemplate>, response: &ResponseMapping, conversion: Option<Conversion>) -> bool {
     let is_read = match chosen.map(|chosen| &chosen.template) {
         Some(MappingTemplate::Rendered(_)) => true,
@@ -145,21 +149,25 @@ fn reads_body(chosen: Option<&ResponseTemplate>, response: &ResponseMapping, con
     is_read || response.reads_body()
 }
 
-/// The whole body, for who reads it.
+/// Buffers the response body.
 async fn held(body: Body, prepared: &Prepared<'_>, upstreams: &Upstreams) -> Result<Bytes, Fault> {
-    upstreams.whole(body, HELD_BODY_BYTES_MAX, prepared.timeout()).await.map_err(answer_fault)?.ok_or_else(too_large)
+    upstreams
+        .whole(body, BUFFERED_BODY_BYTES_MAX, prepared.timeout())
+        .await
+        .map_err(response_fault)?
+        .ok_or_else(too_large)
 }
 
-/// What an integration's response may name.
-struct Answered<'a> {
+/// The values that response mappings can use.
+struct IntegrationResponse<'a> {
     headers: &'a HeaderMap,
     body: &'a [u8],
     values: &'a RequestValues<'a>,
     is_function: bool,
 }
 
-fn map_headers(response: &ResponseMapping, answered: &Answered<'_>, headers: &mut HeaderMap) {
-    // Parsed once, and only where something asks.
+fn map_headers(response: &ResponseMapping, answered: &IntegrationResponse<'_>, headers: &mut HeaderMap) {
+    // Parse once, and only if a mapping needs it.
     let reads_path = |header: &ResponseHeader| matches!(header.value, ResponseSource::BodyPath(_));
     let is_read = response.headers.iter().any(reads_path);
     let document = is_read.then(|| json::parse(&lossy(answered.body))).flatten();
@@ -176,7 +184,7 @@ fn map_headers(response: &ResponseMapping, answered: &Answered<'_>, headers: &mu
     }
 }
 
-impl Answered<'_> {
+impl IntegrationResponse<'_> {
     fn values_of(&self, source: &ResponseSource, document: Option<&Value>) -> Vec<HeaderValue> {
         let one = match source {
             ResponseSource::Value(source) => self.values.value(source).and_then(|text| valid(&text)),
@@ -208,19 +216,19 @@ impl Answered<'_> {
         found
     }
 
-    /// A header of the backend's, also one that is known by its remapped name only.
+    /// Returns a backend header, under its remapped name if necessary.
     fn backend(&self, name: &HeaderName) -> impl Iterator<Item = &HeaderValue> {
         let remapped = if self.headers.contains_key(name) { None } else { answered_as(name) };
         self.headers.get_all(remapped.as_ref().unwrap_or(name)).iter()
     }
 }
 
-/// A value that can stand in a header; others are left out, as absent ones are.
+/// Converts text to a header value. An invalid one is omitted, like an absent one.
 fn valid(text: &str) -> Option<HeaderValue> {
     HeaderValue::from_str(text).ok()
 }
 
-/// Puts `$context.responseOverride` over what is mapped; returns the status that counts.
+/// Applies `$context.responseOverride` and returns the final status.
 fn override_head(set: &ResponseOverride, status: StatusCode, headers: &mut HeaderMap) -> StatusCode {
     for (name, value) in &set.header {
         let name = HeaderName::from_bytes(name.as_bytes()).ok().and_then(|name| answered_as(&name));
@@ -228,7 +236,7 @@ fn override_head(set: &ResponseOverride, status: StatusCode, headers: &mut Heade
             headers.insert(name, value);
         }
     }
-    // A status that ends no exchange would leave the client waiting.
+    // A 1xx status would leave the client waiting.
     let wanted = set.status.filter(|status| (200..600).contains(status));
     wanted.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(status)
 }

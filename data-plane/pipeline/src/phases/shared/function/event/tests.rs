@@ -1,7 +1,7 @@
 use http::Method;
 
 use super::*;
-use crate::context::values::tests::Asked;
+use crate::context::values::tests::TestRequest;
 use crate::request::connection::Scheme;
 
 /// A request, and what the gateway knows of it.
@@ -35,7 +35,7 @@ impl Case {
             connection: &Connection::new("192.0.2.9".parse().unwrap(), 8080, Scheme::Http),
         };
         let Self { target, headers, variables, key_id, .. } = *self;
-        let asked = Asked { method: Method::POST, target, headers, variables, variant: None, key_id };
+        let asked = TestRequest { method: Method::POST, target, headers, variables, variant: None, key_id };
         asked.values(|values| serde_json::from_str(&event(values, &sent)).unwrap())
     }
 }
@@ -155,7 +155,8 @@ fn variables_of_the_stage_and_the_key_are_there_where_they_are_known() {
 #[test]
 fn header_names_keep_the_spelling_of_the_client() {
     let headers = &[("X-GitHub-Event", "push"), ("x-tenant", "a"), ("authorization", "b"), ("x-forwarded-for", "c")];
-    let request = Asked { method: Method::GET, target: "/dev/", headers, variables: &[], variant: None, key_id: None };
+    let request =
+        TestRequest { method: Method::GET, target: "/dev/", headers, variables: &[], variant: None, key_id: None };
     let connection = Connection::new("192.0.2.9".parse().unwrap(), 8080, Scheme::Http);
     let sent = (&HeaderValue::from_static("Root=1-a"), &connection, &["X-Tenant".into()][..]);
     let authorizer: Value = serde_json::from_str(&request.values(|values| request_event(values, sent, ""))).unwrap();
