@@ -93,7 +93,7 @@ impl Set {
         }));
         if redact.iter().flatten().any(|name| name.trim().is_empty()) {
             // Usually an unset shell variable.
-            return Err(Failure::usage("expected names behind --redact, found an empty one; `none` removes all"));
+            return Err(Failure::usage("--redact contains an empty name; use `--redact none` to clear the list"));
         }
         let trimmed = |names: Vec<String>| names.iter().map(|name| name.trim().to_owned()).collect();
         let redacted: Option<Vec<_>> = redact.map(trimmed).map(|names| if names == [NONE] { vec![] } else { names });

@@ -1,4 +1,4 @@
-//! `alarm`: what is watched of requests, what it is, and who is told.
+//! `alarm`: metric alarms and their webhook notifications.
 
 mod fields;
 
@@ -47,21 +47,21 @@ const HISTORY_COLUMNS: [Column; 7] = [
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create an alarm; `delete` is the opposite
+    /// Create an alarm
     #[command(after_help = "\
-Without --api all requests of the cluster are watched.
+Without --api, the alarm covers all requests in the cluster.
 
 Examples:
   sluice alarm create pets-errors --api pets --stage prod --metric-name 5XXError --statistic Sum --threshold 10
   sluice alarm create pets-slow --api pets --metric-name Latency --statistic p99 --threshold 500 --evaluation-periods 5 \\
       --datapoints-to-alarm 3 --alarm-action https://hooks.example/sluice --signing-secret-file ./hook.secret")]
     Create {
-        /// Name
+        /// Name of the alarm
         name: String,
         #[command(flatten)]
         fields: Fields,
     },
-    /// Change an alarm; its state stays until the next period has ended
+    /// Update an alarm; it keeps its state until the next period ends
     #[command(
         visible_alias = "update",
         after_help = "\
@@ -71,38 +71,38 @@ Examples:
   sluice alarm set pets-errors --actions-enabled false"
     )]
     Set {
-        /// Name
+        /// Name of the alarm
         alarm: String,
         #[command(flatten)]
         fields: Fields,
     },
-    /// List the alarms and what they are
+    /// List alarms and their states
     #[command(after_help = "Example:\n  sluice alarm list")]
     List(#[command(flatten)] Page),
-    /// Show an alarm, why it is what it is, and up to when it is judged; its secret is shown as it is stored, sealed
+    /// Show an alarm with its state, the reason and the last evaluated time; the signing secret is shown encrypted
     #[command(after_help = "Example:\n  sluice alarm get pets-errors -o json")]
     Get {
-        /// Name
+        /// Name of the alarm
         alarm: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// List when an alarm has changed, why, and who was told; newest first
+    /// List the state changes of an alarm and their webhook deliveries, newest first
     #[command(after_help = "\
-FAILURE says why a webhook was not taken, NEXT TRY when it is sent again.
+TOLD counts the delivered webhooks. FAILURE shows why a delivery failed, and NEXT TRY when it is retried.
 
 Example:
   sluice alarm history pets-errors --all")]
     History {
-        /// Name
+        /// Name of the alarm
         alarm: String,
         #[command(flatten)]
         page: Page,
     },
-    /// Delete an alarm, with its history
+    /// Delete an alarm and its history
     #[command(after_help = "Example:\n  sluice alarm delete pets-errors --yes")]
     Delete {
-        /// Name
+        /// Name of the alarm
         alarm: String,
         #[command(flatten)]
         consent: Consent,
@@ -124,7 +124,7 @@ impl Command {
             Self::Set { alarm, fields } => {
                 let operations = fields.operations(session).await?;
                 if operations.is_empty() {
-                    return Err(Failure::usage("expected a field to change, such as --threshold or --alarm-action"));
+                    return Err(Failure::usage("nothing to change; pass a flag such as --threshold or --alarm-action"));
                 }
                 ALARM.set(session, &[&alarm], operations).await
             }
@@ -178,7 +178,7 @@ async fn history(session: &Session, alarm: &str, page: &Page) -> Result<(), Fail
     .await
 }
 
-/// An alarm as AWS shows it: its document, and what it is.
+/// Returns the alarm's document and state, with AWS's field names.
 fn line_json(line: AlarmLine) -> Value {
     let mut value = json_of(&Document { kind: line.alarm.map(document::Kind::Alarm) });
     value["stateValue"] = line.state_value.into();
@@ -203,7 +203,7 @@ fn transition_json(line: AlarmHistoryLine) -> Value {
     let told = (!line.actions.is_empty()).then(|| format!("{delivered} of {}", line.actions.len()));
     let seconds = |ms: u64| (ms > 0).then_some(ms / 1_000);
     let error = |action: &AlarmActionLine| Some(action.error.clone()).filter(|error| !error.is_empty());
-    // Two may be on one host, which is all that an error names.
+    // Errors name only the host, which several webhooks may share.
     let failure = |action: &AlarmActionLine| Some(format!("{}: {}", action.url, error(action)?));
     let failures: BTreeSet<String> = line.actions.iter().filter_map(failure).collect();
     let failure = (!failures.is_empty()).then(|| failures.into_iter().collect::<Vec<_>>().join("; "));

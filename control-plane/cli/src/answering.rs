@@ -1,7 +1,6 @@
-//! Who of several control nodes is asked first: the first of them that answers.
+//! Selects the control node to call first: the first one that responds to a probe.
 //!
-//! Promise: an address behind which nobody answers, or all hangs, costs a moment and not a part of the time that a call has.
-//! Absent: what is wrong with it, which calls tell when no other answers either.
+//! An unreachable or hanging node then costs a short delay instead of a share of the call's timeout.
 
 use std::{error::Error as _, time::Duration};
 
@@ -12,12 +11,12 @@ use tokio::time::timeout;
 
 use crate::{elsewhere::Elsewhere, session::config};
 
-/// How much later than the one before it each is asked, unless that one has failed.
+/// Delay before the next node is probed, unless the previous probe has already failed.
 const HEAD_START: Duration = Duration::from_millis(300);
-/// After that no more is expected of any.
+/// How long to wait after the last probe has started.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The first of `channels` that answers anything; none where no one does.
+/// Returns the index of the first channel that responds.
 pub(crate) async fn first_answering(channels: impl Iterator<Item = Channel>) -> Option<usize> {
     let mut asked = FuturesUnordered::new();
     let mut wait = HEAD_START;
@@ -42,12 +41,12 @@ pub(crate) async fn first_answering(channels: impl Iterator<Item = Channel>) -> 
     None
 }
 
-/// Whether a control node says something, if only a refusal.
+/// Whether a control node responds, even if with an error.
 async fn answers(channel: Channel) -> bool {
     let message = ListRequest { kind: Kind::Account.into(), page_size: Some(1), stale: true, ..ListRequest::default() };
     match config(channel).list(message).await {
         Ok(_) => true,
-        // What has a source was found on this side of the wire.
+        // A status with a source was generated locally.
         Err(status) => status.source().is_none() && Elsewhere::of(&status).is_none(),
     }
 }

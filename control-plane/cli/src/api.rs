@@ -54,25 +54,25 @@ pub(crate) const API: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create an empty API; `delete` is the opposite
+    /// Create an empty API
     #[command(after_help = "Example:\n  sluice api create pets --description 'All about pets'")]
     Create {
-        /// Name; need not be unique
+        /// Name of the API; does not have to be unique
         name: String,
-        /// Kind of API
+        /// API type; only `rest` is supported
         #[arg(long, value_enum, default_value_t = ApiKind::Rest)]
         kind: ApiKind,
         /// Description
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
     },
-    /// List the APIs
+    /// List APIs
     #[command(after_help = "Example:\n  sluice api list --all -o json")]
     List(#[command(flatten)] Page),
-    /// Show an API, with the data nodes that serve an older form of it and why
+    /// Show an API, including any data nodes that still serve an older version of it and why
     #[command(after_help = "Example:\n  sluice api get pets -o yaml")]
     Get {
-        /// Id or name
+        /// ID or name of the API
         api: String,
         #[command(flatten)]
         freshness: Freshness,
@@ -80,12 +80,13 @@ pub(crate) enum Command {
     /// Delete an API with its stages and deployments
     #[command(after_help = "Example:\n  sluice api delete pets --yes")]
     Delete {
-        /// Id or name
+        /// ID or name of the API
         api: String,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Import OpenAPI 3 or Swagger 2, JSON or YAML, also .gz and .zst; all problems of the file are reported at once
+    /// Import an API from an OpenAPI 3 or Swagger 2 file (JSON or YAML, optionally .gz or .zst); reports all errors in
+    /// the file at once
     #[command(after_help = "\
 Examples:
   sluice api import pets.yaml
@@ -93,30 +94,32 @@ Examples:
   sluice api import pets.yaml --update pets --mode merge
   sluice api import pets.yaml --parameter Pets.Arn=arn:aws:lambda:us-east-1:123456789012:function:pets")]
     Import(#[command(flatten)] Import),
-    /// Print an API as OpenAPI or Swagger, with all that `import` reads; JSON unless `-o yaml`
+    /// Export an API as OpenAPI or Swagger, including everything that `import` reads; prints JSON unless `-o yaml` is
+    /// given
     #[command(after_help = "\
 Examples:
   sluice api export pets -o yaml > pets.yaml
   sluice api export pets --stage prod --format swagger --extensions integrations,authorizers")]
     Export(#[command(flatten)] Export),
-    /// Make an immutable deployment and point a stage at it; the stage is made if it is new
+    /// Create a deployment of an API and point a stage at it; creates the stage if it does not exist
     #[command(after_help = "\
 Examples:
   sluice api deploy pets --stage prod --description 'first release'
   sluice api deploy pets --stage prod --variable backend=10.0.0.5:9000
   sluice api deploy pets --stage prod --canary 5 --canary-variable backend=10.0.0.7:9000
 
-A canary serves its share of the requests, drawn anew for each, until `sluice stage promote` or `sluice stage rollback`.")]
+A canary serves a random share of the requests until you run `sluice stage promote` or `sluice stage
+rollback`.")]
     Deploy {
-        /// Id or name
+        /// ID or name of the API
         api: String,
-        /// Stage
+        /// Name of the stage to deploy to
         #[arg(long, value_parser = stage_name, value_name = "STAGE")]
         stage: String,
         /// Description of the deployment
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
-        /// Stage variable to set with the deployment; a stage that is there keeps its others; may be repeated
+        /// Stage variable to set with the deployment; other variables of the stage are unchanged; may be repeated
         #[arg(long, conflicts_with = "canary", value_parser = assignment::variable, value_name = "NAME=VALUE")]
         variable: Vec<(String, String)>,
         #[command(flatten)]
@@ -135,42 +138,42 @@ pub(crate) enum ApiKind {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mode {
-    /// What the file does not name stays
+    /// Keep the parts of the API that the file does not define
     Merge,
-    /// What the file does not name goes
+    /// Delete the parts of the API that the file does not define
     Overwrite,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum BasePath {
-    /// Paths are as they are written
+    /// Ignore the base path
     Ignore,
-    /// It stands before every path
+    /// Prepend the base path to every resource path
     Prepend,
-    /// It stands before every path, but for its first part
+    /// Prepend the base path without its first segment to every resource path
     Split,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Import {
-    /// The description; - is stdin
+    /// OpenAPI or Swagger file; - reads stdin
     file: PathBuf,
-    /// Name of the API [default: the file's title; with --update the name that it has]
+    /// Name of the API [default: the title in the file; with --update, the current name]
     #[arg(long)]
     name: Option<String>,
-    /// Update this API (id or name) instead of making one
+    /// Update this API (ID or name) instead of creating one
     #[arg(long, value_name = "API")]
     update: Option<String>,
-    /// What happens to what the file does not name [default: overwrite]
+    /// How to combine the file with the existing API [default: overwrite]
     #[arg(long, value_enum, requires = "update")]
     mode: Option<Mode>,
     /// Proxy every operation without an integration to this URL
     #[arg(long, value_name = "URL")]
     backend: Option<String>,
-    /// What becomes of the base path of the file's servers [default: ignore]
+    /// How to treat the base path in the file's `servers` or `basePath` [default: ignore]
     #[arg(long, value_enum)]
     basepath: Option<BasePath>,
-    /// Change nothing if there is a warning
+    /// Fail without changing anything if the import produces a warning
     #[arg(long)]
     fail_on_warnings: bool,
     #[command(flatten)]
@@ -181,7 +184,7 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
         match self {
             Self::Create { kind: ApiKind::Http | ApiKind::Websocket, .. } => {
-                Err(Failure::failed("this release runs REST APIs only: leave --kind out, or say --kind rest"))
+                Err(Failure::failed("this release supports only REST APIs; omit --kind or use --kind rest"))
             }
             Self::Create { name, description, .. } => {
                 let api = RestApi { name, description, ..RestApi::default() };
@@ -234,12 +237,12 @@ impl Import {
     }
 }
 
-/// A choice as it is written.
+/// Returns the command-line spelling of a value.
 fn word(choice: impl ValueEnum) -> String {
     choice.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// Sends a file as `start` says; the rest of `start` is filled in here.
+/// Uploads a file for import. Fills in the request ID, file name and size of `start`.
 pub(crate) async fn import(
     session: &Session,
     file: &Path,

@@ -1,4 +1,4 @@
-//! The command line as a whole: global flags, and one command per noun.
+//! The top-level command line: global flags and one subcommand per resource.
 
 use std::{ffi::OsStr, path::PathBuf, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     route, stage, template, top, usage, vpc_link,
 };
 
-/// The operator's command line of Sluice: APIs, stages, keys, plans and the cluster itself.
+/// Manage a Sluice cluster and its APIs, stages, API keys and usage plans
 #[derive(Debug, Parser)]
 #[command(
     name = "sluice",
@@ -23,10 +23,15 @@ Examples:
   sluice api import pets.yaml --backend http://127.0.0.1:9000
   sluice api deploy pets --stage prod
   sluice key create alice -o json
-  sluice key create alice --request-id 0198b7c4-5a00-7000-8000-0123456789ab   # as status 3 said
+  sluice key create alice --request-id 0198b7c4-5a00-7000-8000-0123456789ab   # retry after exit status 3
 
-Exit status: 0 done; 1 failed, nothing changed, or the output could not be written; 2 wrong usage or an ambiguous
-name; 3 not reachable, outcome unknown (repeat it with the --request-id of the error, and it is done once); 4 someone else changed it; 5 committed, but not served everywhere in time."
+Exit status:
+  0  Success
+  1  The command failed and changed nothing, or its output could not be written
+  2  Invalid usage, or an ambiguous name
+  3  The cluster is unreachable or the outcome is unknown; retry with the --request-id from the error
+  4  Another client changed the resource at the same time
+  5  The change was committed, but not every data node served it before the timeout"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -35,7 +40,7 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// A command to which a variable that is empty is one that is not set: so CI systems hand on what they do not have.
+/// Treats empty environment variables as unset, because CI systems pass missing values as empty strings.
 pub(crate) fn without_empty_variables(command: clap::Command) -> clap::Command {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
     let read = |flag: Arg| if flag.get_env().is_some_and(is_empty) { flag.env(None::<&str>) } else { flag };
@@ -43,16 +48,16 @@ pub(crate) fn without_empty_variables(command: clap::Command) -> clap::Command {
 }
 
 impl Cli {
-    /// What a command line says.
+    /// Builds the command from parsed arguments. `--context` overrides the connection variables.
     ///
     /// # Errors
-    /// As `Parser::try_parse`.
+    /// Those of `Parser::try_parse`.
     pub(crate) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut cli = Self::from_arg_matches(matches)?;
         let is = |flag, source| matches.value_source(flag) == Some(source);
         if is("context", ValueSource::CommandLine) {
-            // Who names a context means that cluster, whatever the shell points at: a variable would send the context's
-            // token elsewhere.
+            // An explicit `--context` overrides the environment. Otherwise a variable could send the context's
+            // token to another cluster.
             let global = &mut cli.global;
             if is("control", ValueSource::EnvVariable) {
                 global.control.clear();
@@ -66,148 +71,149 @@ impl Cli {
     }
 }
 
-/// Flags of every command.
+/// Flags that every command accepts.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Control nodes to ask, any of them [default: http://127.0.0.1:7100]
+    /// URLs of control nodes; any reachable one is used [default: http://127.0.0.1:7100]
     #[arg(long, env = "SLUICE_CONTROL", value_delimiter = ',', value_name = "URL[,URL...]", global = true)]
     pub(crate) control: Vec<String>,
-    /// File with the operator's token
+    /// File with your operator token
     #[arg(long, env = "SLUICE_TOKEN_FILE", value_name = "FILE", global = true)]
     pub(crate) token_file: Option<PathBuf>,
-    /// File with the operator's certificate, shown instead of a token
+    /// File with your operator client certificate, used instead of a token
     #[arg(long, env = "SLUICE_CERT_FILE", value_name = "FILE", requires = "key_file", global = true)]
     pub(crate) cert_file: Option<PathBuf>,
-    /// File with the private key of the operator's certificate
+    /// File with the private key of the client certificate
     #[arg(long, env = "SLUICE_KEY_FILE", value_name = "FILE", global = true)]
     pub(crate) key_file: Option<PathBuf>,
-    /// File with the certificate of the cluster's CA
+    /// File with the cluster's CA certificate
     #[arg(long, env = "SLUICE_CA_FILE", value_name = "FILE", global = true)]
     pub(crate) ca_file: Option<PathBuf>,
-    /// Context of ~/.config/sluice/config.toml to use instead of the current one
+    /// Context from ~/.config/sluice/config.toml to use instead of the current one
     #[arg(long, env = "SLUICE_CONTEXT", value_name = "NAME", global = true)]
     pub(crate) context: Option<String>,
-    /// How to print
+    /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t = Format::Table, global = true)]
     pub(crate) output: Format,
-    /// How long one call may take; does not bound imports and waits
+    /// Timeout for each call to the cluster; does not apply to imports or to waiting for data nodes
     #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "TIME", global = true)]
     pub(crate) timeout: Duration,
-    /// Id of the change, as the error of a try with an unknown outcome names it: repeated with it, it is made once
+    /// Idempotency key. If the outcome of a change is unknown, retry with the ID from the error; the change is applied
+    /// only once
     #[arg(long, value_parser = request::parse, value_name = "UUID", global = true)]
     pub(crate) request_id: Option<Uuid>,
-    /// Speak plaintext to control nodes that are not on this machine
+    /// Allow unencrypted connections to control nodes on other machines
     #[arg(long, global = true)]
     pub(crate) insecure: bool,
 }
 
-/// The nouns.
+/// The top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// APIs: create, import, deploy
+    /// Create, import, export and deploy APIs
     #[command(subcommand)]
     Api(api::Command),
-    /// Deployments of an API
+    /// List and compare the deployments of an API
     #[command(subcommand)]
     Deployment(deployment::Command),
-    /// Routes of an API
+    /// List, test and update the routes (methods) of an API
     #[command(subcommand)]
     Route(route::Command),
-    /// Stages of an API: settings, rollback
+    /// Configure, promote and roll back the stages of an API
     #[command(subcommand)]
     Stage(stage::Command),
-    /// API keys
+    /// Manage API keys
     #[command(subcommand)]
     Key(key::Command),
-    /// Usage plans: who may call which stage, how often
+    /// Manage usage plans: which API keys may call which stages, and their rate limits and quotas
     #[command(subcommand)]
     Plan(plan::Command),
-    /// VPC links: pools of private backends that integrations name
+    /// Manage VPC links: pools of private backends for integrations
     #[command(subcommand)]
     VpcLink(vpc_link::Command),
-    /// Credentials: what calls of AWS's services are signed with
+    /// Manage the AWS credentials that sign calls to AWS services
     #[command(subcommand)]
     Credential(aws_credential::Command),
-    /// Identities: who signs requests, and what they may
+    /// Manage IAM users, roles, policies and access keys
     #[command(subcommand)]
     Iam(iam::Command),
-    /// Functions that answer requests
+    /// Manage and invoke Lambda-compatible functions
     #[command(subcommand)]
     Function(function::Command),
-    /// What became of requests
+    /// Query and tail request logs
     #[command(subcommand)]
     Logs(logs::Command),
-    /// How many requests there were, how many failed, and how long they took
+    /// Show request counts, errors and latencies
     Metrics(metrics::Metrics),
-    /// What happens now, on one screen
+    /// Show a live dashboard of the cluster's traffic
     Top(top::Top),
-    /// Alarms: what is watched of requests, and who is told
+    /// Manage metric alarms and their webhook notifications
     #[command(subcommand)]
     Alarm(Box<alarm::Command>),
-    /// What holds for the whole cluster
+    /// Manage cluster-wide settings
     #[command(subcommand)]
     Account(account::Command),
-    /// What API keys use of usage plans, and have left
+    /// Show, export and adjust the quota usage of API keys
     #[command(subcommand)]
     Usage(usage::Command),
-    /// Nodes of the cluster
+    /// List, drain and remove nodes
     #[command(subcommand)]
     Node(node::Command),
-    /// The cluster itself
+    /// Manage cluster membership, join tokens, backups and the cluster key
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Who drives the cluster: tokens, certificates and roles
+    /// Manage the operators who administer the cluster, with their roles, tokens and certificates
     #[command(subcommand)]
     Operator(operator::Command),
-    /// Who did what
+    /// Query the audit trail of administrative calls
     #[command(subcommand)]
     Audit(audit::Command),
-    /// Mapping templates, without a gateway
+    /// Render mapping templates locally
     #[command(subcommand)]
     Template(template::Command),
-    /// Make the cluster's configuration what files say, in one commit
+    /// Apply configuration files to the cluster as one atomic change
     Apply(configuration::Apply),
-    /// What `apply` would change: exits 0 for nothing, 1 for differences, more for errors
+    /// Show what `apply` would change; exits with 0 for no differences, 1 for differences, and 2 or more for errors
     Diff(configuration::Diff),
-    /// Configuration as files that `apply` reads
+    /// Export configuration in the file format that `apply` reads
     Get(configuration::Get),
-    /// Which cluster the command line speaks to
+    /// List and select the clusters that this CLI connects to
     #[command(subcommand)]
     Context(context::Command),
-    /// A whole cluster on this machine, until it is told to stop
+    /// Run a local development cluster until it is interrupted
     Dev(dev::Dev),
-    /// A backend that answers with what it was sent
+    /// Run a test backend that returns each request as JSON
     Echo(echo::Echo),
-    /// Completion for a shell
+    /// Print a shell completion script
     Completion(completion::Completion),
 }
 
-/// The name of a stage, as the model takes it: none at all would mean no stage to what is sent.
+/// Validates a stage name. An empty name must be rejected here, because the API reads it as "no stage".
 pub(crate) fn stage_name(text: &str) -> Result<String, NotAStageName> {
     StageName::parse(text).map(|name| name.as_str().to_owned())
 }
 
-/// Which page of a list.
+/// Pagination flags.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Page {
-    /// Follow all pages
+    /// Fetch all pages
     #[arg(long, conflicts_with = "next_token")]
     pub(crate) all: bool,
-    /// Items of a page, 1 to 500
+    /// Number of items per page, 1 to 500
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=500), value_name = "N")]
     pub(crate) page_size: Option<u32>,
-    /// Where the page before ended: its nextToken
+    /// Continue from the `nextToken` of the previous page
     #[arg(long, value_name = "TOKEN")]
     pub(crate) next_token: Option<String>,
     #[command(flatten)]
     pub(crate) freshness: Freshness,
 }
 
-/// Consent to what cannot be undone.
+/// The flag that confirms an irreversible change.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Consent {
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub(crate) yes: bool,
 }
@@ -250,6 +256,18 @@ mod tests {
             }
         }
         visit(&Cli::command(), "sluice");
+    }
+
+    #[test]
+    fn every_command_and_flag_has_help() {
+        fn visit(command: &clap::Command) {
+            assert!(command.get_about().is_some(), "{} has no help", command.get_name());
+            for flag in command.get_arguments() {
+                assert!(flag.get_help().is_some(), "{} of {} has no help", flag.get_id(), command.get_name());
+            }
+            command.get_subcommands().for_each(visit);
+        }
+        visit(&Cli::command());
     }
 
     #[test]

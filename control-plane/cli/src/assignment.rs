@@ -1,4 +1,4 @@
-//! `PATH=VALUE` and `PATH-`: what `stage set` sets and removes; `NAME=VALUE`: the variables of a stage.
+//! Patch operations, and parsers for `PATH=VALUE`, `PATH-` and `NAME=VALUE` arguments.
 
 use sluice_proto::admin::PatchOperation;
 
@@ -12,7 +12,7 @@ pub(crate) enum Assignment {
 /// Reads one change. The value is all that follows the first `=`.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(crate) fn parse(text: &str) -> Result<Assignment, String> {
     let found = match text.split_once('=') {
         Some((path, value)) => Some((path, Assignment::Set { path: path.to_owned(), value: value.to_owned() })),
@@ -27,7 +27,7 @@ pub(crate) fn parse(text: &str) -> Result<Assignment, String> {
 /// Reads a stage variable with its value.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(crate) fn variable(text: &str) -> Result<(String, String), String> {
     let found = text.split_once('=').filter(|(name, _)| !name.is_empty());
     let (name, value) = found.ok_or_else(|| format!("expected NAME=VALUE, found `{text}`"))?;

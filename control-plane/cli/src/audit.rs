@@ -1,4 +1,4 @@
-//! `audit`: who did what.
+//! `audit`: queries the audit trail.
 
 use std::{
     cmp::Reverse,
@@ -32,10 +32,10 @@ const COLUMNS: [Column; 8] = [
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List what was changed, refused and shown of secrets, newest first
+    /// List changes, denied calls and reads of secrets, newest first
     #[command(after_help = "\
-COUNT is how many equal calls a line stands for; only refused ones are put together. Of a call that its role may not make, WHAT is
-not known.
+COUNT is the number of identical calls in an entry; only rejected calls are grouped. WHAT is empty if the
+caller's role does not permit the call.
 
 Examples:
   sluice audit list --since 24h
@@ -46,16 +46,16 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Only calls of so long ago at most
+    /// Show only calls within this time before now, such as 24h
     #[arg(long, value_parser = duration::parse, value_name = "TIME")]
     since: Option<Duration>,
-    /// Only calls of this operator or node
+    /// Show only calls by this operator or node
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
-    /// Only methods whose name holds this
+    /// Show only calls whose gRPC method name contains this text
     #[arg(long, value_name = "TEXT")]
     method: Option<String>,
-    /// Only this outcome: done, denied, or the code of a refusal
+    /// Show only calls with this outcome: done, denied or an error code
     #[arg(long, value_name = "OUTCOME")]
     outcome: Option<String>,
     #[command(flatten)]
@@ -90,7 +90,7 @@ async fn list(session: &Session, wanted: &List) -> Result<(), Failure> {
         Ok((reply.items.iter().map(line_json).collect(), reply.next_page_token))
     })
     .await?;
-    // They come as they were recorded: refused calls some seconds after they were made.
+    // Entries arrive in commit order, and rejected calls are committed a few seconds late.
     items.sort_by_key(|item| Reverse(item["timeMs"].as_u64()));
     session.show_list(&COLUMNS, &items, token.as_deref());
     Ok(())

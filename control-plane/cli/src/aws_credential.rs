@@ -1,4 +1,4 @@
-//! `credential`: what calls of AWS's services are signed with.
+//! `credential`: AWS credentials that sign calls to AWS services.
 
 use std::path::PathBuf;
 
@@ -38,44 +38,44 @@ const CREDENTIAL: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a credential; `delete` is the opposite
+    /// Create an AWS credential
     #[command(after_help = "\
 Examples:
   sluice credential create orders --access-key-id AKIAIOSFODNN7EXAMPLE --secret-access-key-file ./orders.secret
   sluice credential create orders --source Ec2InstanceMetadata --role-arn arn:aws:iam::123456789012:role/orders
   sluice credential create local --access-key-id test --secret-access-key-file ./any --endpoint dynamodb=http://127.0.0.1:8000")]
     Create {
-        /// Name, as at the end of the role's ARN that integrations have in `credentials`
+        /// Name of the credential; must match the role name at the end of the ARN in an integration's `credentials`
         name: String,
         #[command(flatten)]
         fields: Fields,
     },
-    /// Change a credential; stages that sign with it follow at once
+    /// Update a credential; takes effect immediately in the stages that use it
     #[command(after_help = "\
 Examples:
   sluice credential set orders --access-key-id AKIAI44QH8DHBEXAMPLE --secret-access-key-file ./new.secret
   sluice credential set orders --endpoint sqs.eu-west-1=none")]
     Set {
-        /// Name
+        /// Name of the credential
         credential: String,
         #[command(flatten)]
         fields: Fields,
     },
-    /// List the credentials, without their secrets
+    /// List credentials without their secrets
     #[command(after_help = "Example:\n  sluice credential list")]
     List(#[command(flatten)] Page),
-    /// Show a credential; its secrets are shown as they are stored, sealed
+    /// Show a credential; its secrets are shown encrypted
     #[command(after_help = "Example:\n  sluice credential get orders -o json")]
     Get {
-        /// Name
+        /// Name of the credential
         credential: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Delete a credential that no stage and no function signs with
+    /// Delete a credential that no stage or function uses
     #[command(after_help = "Example:\n  sluice credential delete orders --yes")]
     Delete {
-        /// Name
+        /// Name of the credential
         credential: String,
         #[command(flatten)]
         consent: Consent,
@@ -84,28 +84,29 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct Fields {
-    /// Id of an access key
+    /// AWS access key ID
     #[arg(long, value_name = "ID", requires = "secret_access_key_file")]
     access_key_id: Option<String>,
-    /// File with its secret; - is stdin
+    /// File with the secret access key; - reads stdin
     #[arg(long, value_name = "FILE", requires = "access_key_id")]
     secret_access_key_file: Option<PathBuf>,
-    /// File with the session token of a temporary key
+    /// File with the session token of a temporary access key
     #[arg(long, value_name = "FILE", requires = "access_key_id")]
     session_token_file: Option<PathBuf>,
-    /// Where data nodes find an access key themselves
+    /// Source from which each data node obtains its own access key
     #[arg(long, value_parser = SOURCES, conflicts_with = "access_key_id")]
     source: Option<String>,
-    /// Profile of the data nodes' credentials file
+    /// Profile in the AWS credentials file on the data nodes
     #[arg(long, value_name = "NAME", conflicts_with_all = ["access_key_id", "source"])]
     profile: Option<String>,
-    /// Role that is assumed with the key
+    /// ARN of a role to assume with the access key
     #[arg(long, value_name = "ARN")]
     role_arn: Option<String>,
-    /// What the role's account has asked for
+    /// External ID that the role's trust policy requires
     #[arg(long, value_name = "ID")]
     external_id: Option<String>,
-    /// Who stands for a service, or for it in one region; none gives it back to AWS; may be repeated
+    /// Custom endpoint for an AWS service, optionally in one region; a URL of `none` restores the AWS endpoint; may be
+    /// repeated
     #[arg(long, value_parser = assignment::variable, value_name = "SERVICE[.REGION]=URL")]
     endpoint: Vec<(String, String)>,
     /// Description
@@ -124,7 +125,7 @@ impl Command {
                 let found = session.get(&CREDENTIAL, &[&credential], ShowValue::No).await?;
                 let operations = fields.operations(&CREDENTIAL.json(&found))?;
                 if operations.is_empty() {
-                    return Err(Failure::usage("expected a field to change, such as --role-arn or --endpoint"));
+                    return Err(Failure::usage("nothing to change; pass a flag such as --role-arn or --endpoint"));
                 }
                 CREDENTIAL.set(session, &[&credential], operations).await
             }
@@ -155,7 +156,7 @@ impl Fields {
         })
     }
 
-    /// What changes the credential that was `found`. A new key, or a new place of one, goes in the place of the old.
+    /// Returns the operations that update the credential `found`. A new key or key source replaces the old one.
     fn operations(self, found: &Value) -> Result<Vec<PatchOperation>, Failure> {
         let unset: Vec<_> =
             self.endpoint.iter().filter(|(_, url)| url == "none").map(|(name, _)| name.clone()).collect();

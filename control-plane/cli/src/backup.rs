@@ -1,8 +1,6 @@
-//! `cluster backup`: the state of the cluster as a file.
+//! `cluster backup`: writes the cluster state to a file.
 //!
-//! Promise: a backup stands under its name only when it is whole, on disk, and was read back. Absent: the way back
-//! (`restore`), and the cluster key: secrets in the file are sealed under it, so that file and key are kept apart, and both
-//! are needed.
+//! The file gets its final name only after it is complete, synced and verified. It does not contain the cluster key.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -21,26 +19,28 @@ use tonic::Status;
 
 use crate::{client::streamed, counted::counted, failure::Failure, session::Session, time::utc, upload};
 
-const KEY_REMINDER: &str = "secrets in it are sealed: it is of use only with the cluster key, which is not in it; keep a copy of cluster.key of a \
-                            control node's --data-dir, elsewhere than the backup";
+const KEY_REMINDER: &str = "secrets in the backup are encrypted with the cluster key, which is not included; to be able to \
+ restore it, store a copy of cluster.key from a control node's --data-dir separately from the \
+ backup";
 
-/// Copy the configuration and all that the cluster keeps to one file
+/// Back up the configuration and all other cluster state to a file
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The file holds one revision, from any control node. Secrets stay sealed under the cluster key, which is not in it: keep
-cluster.key of a control node's --data-dir, apart from the file.
+A backup contains one revision and can be taken from any control node. Its secrets are encrypted with the
+cluster key, which is not included. Store a copy of cluster.key from a control node's --data-dir separately
+from the backup.
 
 Examples:
   sluice cluster backup sluice.backup
   sluice cluster backup --verify sluice.backup
   sluice cluster backup - | ssh vault 'cat > sluice.backup'")]
 pub(crate) struct Backup {
-    /// Where to write it; replaced when it is whole. - is stdout
+    /// File to write; an existing file is replaced only when the backup is complete; - writes to stdout
     file: PathBuf,
-    /// Only check the file that is there, without a cluster
+    /// Verify an existing backup file without contacting a cluster
     #[arg(long)]
     verify: bool,
-    /// Take what the control node that answers has, with or without a leader
+    /// Back up the local state of the responding control node, even if there is no leader
     #[arg(long, conflicts_with = "verify")]
     stale: bool,
 }
@@ -51,7 +51,7 @@ impl Backup {
             let summary = verified(&self.file)?;
             session
                 .output
-                .either(&summary_json(&self.file, &summary), &format!("whole: {}", described(&self.file, &summary)));
+                .either(&summary_json(&self.file, &summary), &format!("verified {}", described(&self.file, &summary)));
             return Ok(());
         }
         if self.file.as_os_str() == "-" {
@@ -67,7 +67,7 @@ impl Backup {
         Ok(())
     }
 
-    /// Writes the file under another name, reads it back, and renames it.
+    /// Writes a temporary file, verifies it and renames it.
     async fn to_file(&self, session: &Session) -> Result<Summary, Failure> {
         let begun = partial(&self.file)?;
         let failure = |error: io::Error| Failure::file(&begun, &error);
@@ -80,7 +80,7 @@ impl Backup {
         };
         let written = written.await;
         if written.is_err() {
-            // Not there when it could not be made.
+            // The file does not exist if creating it failed.
             let _ = fs::remove_file(&begun);
         } else if let Some(folder) = begun.parent() {
             File::open(if folder.as_os_str().is_empty() { Path::new(".") } else { folder })
@@ -91,19 +91,20 @@ impl Backup {
     }
 }
 
-/// The name under which a file is begun, beside its own.
+/// Returns the temporary path for `file`, in the same directory.
 fn partial(file: &Path) -> Result<PathBuf, Failure> {
-    let mut name = file.file_name().ok_or_else(|| Failure::usage("expected the name of a file"))?.to_owned();
+    let mut name =
+        file.file_name().ok_or_else(|| Failure::usage("the backup path must end in a file name"))?.to_owned();
     name.push(".partial");
     Ok(file.with_file_name(name))
 }
 
-/// For its owner only: what clients may do stands in it, if not their secrets.
+/// Creates a file that only its owner can read: a backup contains access rules.
 fn create(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
-/// Writes the bytes of a backup to what `begin` makes, anew with each control node that is asked.
+/// Streams a backup into the writer that `begin` opens. Each attempt opens a new one.
 async fn receive(
     session: &Session,
     stale: bool,
@@ -131,7 +132,7 @@ async fn receive(
     received
 }
 
-/// Reads a backup to its end.
+/// Reads and verifies a whole backup.
 pub(crate) fn verified(file: &Path) -> Result<Summary, Failure> {
     let opened = File::open(file).map_err(|error| Failure::file(file, &error))?;
     let read = Reader::open(BufReader::new(opened)).and_then(Reader::verify);

@@ -1,5 +1,4 @@
-//! Canaries: a new deployment for a share of a stage's requests, until `stage promote` gives it all of them, or
-//! `stage rollback` none.
+//! Canary deployments: the `--canary` flags of `api deploy`, and `stage promote`.
 
 use clap::Args;
 use serde_json::Value;
@@ -21,19 +20,19 @@ use crate::{
     stage::STAGE,
 };
 
-/// Whether a deployment is for some requests only.
+/// The canary flags of `api deploy`.
 #[derive(Debug, Args)]
 pub(crate) struct Canary {
-    /// Serve only this share of the stage's requests by the new deployment, in percent
+    /// Deploy as a canary that serves this percentage of the stage's requests
     #[arg(long, value_parser = percent, value_name = "PERCENT")]
     canary: Option<f64>,
-    /// Stage variable that the canary has, over those of the stage; may be repeated
+    /// Stage variable to override for the canary; may be repeated
     #[arg(long, requires = "canary", value_parser = assignment::variable, value_name = "NAME=VALUE")]
     canary_variable: Vec<(String, String)>,
 }
 
 impl Canary {
-    /// The deployment `deploy`, for all requests or for the share that was asked for.
+    /// Turns `deploy` into a canary deployment if `--canary` is given.
     pub(crate) fn of(self, deploy: Deploy) -> Step {
         let Some(percent) = self.canary else { return deploy.into() };
         let Deploy { api_id, stage_name: stage, description, .. } = deploy;
@@ -54,13 +53,13 @@ impl Canary {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The stage takes the canary's deployment, and the variables that the canary has over its own; the canary ends.
-`stage rollback --restore-variables` undoes both.
+The stage switches to the canary's deployment and variable overrides, and the canary is removed. `sluice stage
+rollback --restore-variables` restores the previous deployment and variables.
 
 Example:
   sluice stage promote pets prod")]
 pub(crate) struct Promote {
-    /// Id or name of the API
+    /// ID or name of the API
     api: String,
     /// Name of the stage
     #[arg(value_parser = stage_name)]
@@ -78,17 +77,17 @@ impl Promote {
         let shown = stored_json(&stored);
         let Some(canary) = canary_of(&shown) else {
             let api = quoted(&api);
-            let hint = format!("`sluice api deploy {api} --stage {stage} --canary PERCENT` makes one");
+            let hint = format!("create one with `sluice api deploy {api} --stage {stage} --canary PERCENT`");
             return Err(Failure::failed(format!("stage {stage} has no canary: {hint}")));
         };
         let from = shown["deploymentId"].as_str().unwrap_or_default().to_owned();
-        let way = format!("at deployment {canary}, its canary until now, instead of {from}");
+        let way = format!("at its canary deployment {canary} instead of {from}");
         let operations = vec![
             copy("canarySettings/deploymentId", "deploymentId"),
             copy("canarySettings/stageVariableOverrides", "variables"),
             remove("canarySettings"),
         ];
-        // What was looked at is what is promoted.
+        // Fail if the stage changed after it was read.
         let expected_version = Some(stored.version);
         let operation = operation::Kind::Patch(Patch { target: Some(STAGE.named(&ids)), operations, expected_version });
         let origin = Origin::Earlier { way, from, variables: None };

@@ -1,8 +1,8 @@
-//! Calls to whichever control node answers.
+//! The gRPC client of the control plane, with failover between control nodes.
 //!
-//! Promise: a call is repeated, at the next control node, while its time lasts and its outcome is not known. That is
-//! safe: everything that changes something carries a request id, and the cluster answers a repetition with the first
-//! outcome. What a control node refuses is not repeated, nor is a call for which that is not so ([`Client::once`]). Absent: channels, which `sluice-identity` makes.
+//! A call whose outcome is unknown is retried on the next node until its timeout. This is safe because every change
+//! carries a request ID, for which the cluster returns the first outcome again. Rejected calls and calls that are not
+//! idempotent ([`Client::once`]) are not retried.
 
 use std::{
     cell::{Cell, RefCell},
@@ -25,20 +25,20 @@ use crate::{
     unanswered::{Excuses, Unanswered},
 };
 
-/// The control nodes, and which of them answered last.
+/// Connections to the control nodes. Calls go first to the node that responded last.
 pub(crate) struct Client {
     nodes: Vec<(String, Channel)>,
     preferred: Cell<usize>,
-    /// Of several, one that answers was looked for.
+    /// Set once the nodes have been probed.
     is_sought: OnceCell<()>,
     stale: RefCell<Option<Stale>>,
 }
 
 impl Client {
-    /// Channels to each of `urls`; none is connected before it is used.
+    /// Creates a lazily connected channel for each URL.
     ///
     /// # Errors
-    /// A usage error for an address that is none, or that may not be spoken to in plaintext.
+    /// A URL is invalid, or plaintext to it is not allowed.
     pub(crate) fn new(dialer: &Dialer, urls: &[String]) -> Result<Self, Failure> {
         let channel = |url: &String| {
             let channel = dialer.channel(url, NodeRole::Control, Purpose::Admin);
@@ -52,10 +52,10 @@ impl Client {
         })
     }
 
-    /// One unary call that changes something, repeated while `limit` lasts.
+    /// Makes a unary call that changes state, with retries until `limit`.
     ///
     /// # Errors
-    /// The refusal, or `Exit::Unknown` when no node gave an answer in time.
+    /// The node's error, or `Exit::Unknown` if no node responded in time.
     pub(crate) async fn call<Q: Clone, R>(
         &self,
         limit: Duration,
@@ -65,10 +65,10 @@ impl Client {
         self.unary(limit, message, send).await.map_err(Unanswered::of_a_change)
     }
 
-    /// One unary call that changes nothing, repeated while `limit` lasts.
+    /// Makes a read-only unary call, with retries until `limit`.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// Those of [`Client::call`].
     pub(crate) async fn read<Q: Clone, R>(
         &self,
         limit: Duration,
@@ -78,10 +78,10 @@ impl Client {
         self.unary(limit, message, send).await.map_err(Unanswered::of_a_read)
     }
 
-    /// One unary call that must not be done twice: the next node is asked only where the one before has done nothing.
+    /// Makes a unary call that is not idempotent. Fails over only if the previous node did not execute it.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// Those of [`Client::call`].
     pub(crate) async fn once<Q: Clone, R>(
         &self,
         limit: Duration,
@@ -126,17 +126,17 @@ impl Client {
         .await
     }
 
-    /// Where the last answer came from, if it was stale.
+    /// Returns the origin of the last response, if it was stale.
     pub(crate) fn stale(&self) -> Option<Stale> {
         self.stale.borrow().clone()
     }
 
-    /// Tries one node after the other until one answers or refuses, or until `limit` has passed; none: no limit.
+    /// Runs `one` against each node in turn until one succeeds or rejects it, or until `limit` has passed.
     ///
-    /// `one` is told how long it may take; it is dropped when that has passed.
+    /// `one` receives its timeout and is dropped when that expires.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// Those of [`Client::call`].
     pub(crate) async fn attempt<R>(
         &self,
         limit: Option<Duration>,
@@ -189,7 +189,7 @@ impl Client {
         }
     }
 
-    /// Before the first call: prefers a node that answers to those before it that do not.
+    /// Before the first call, selects a node that responds.
     async fn seek_answering(&self) {
         let seek = async || {
             if self.nodes.len() > 1 {
@@ -200,8 +200,8 @@ impl Client {
         self.is_sought.get_or_init(seek).await;
     }
 
-    /// What one node may have of the time that is left; `None` when there is none. With others to ask, a node that
-    /// hangs gets half of it.
+    /// Returns the timeout for one attempt, or `None` after the deadline. With several nodes, an attempt gets half of
+    /// the remaining time.
     fn share(&self, deadline: Option<Instant>) -> Option<Option<Duration>> {
         let Some(deadline) = deadline else { return Some(None) };
         let left = deadline.saturating_duration_since(Instant::now());
@@ -215,9 +215,9 @@ impl Client {
     }
 }
 
-/// The messages of an answer that streams; what another port answers has none.
+/// Unwraps a streaming response, after checking that it comes from a gRPC server.
 pub(crate) fn streamed<T>(response: Response<Streaming<T>>) -> Result<Streaming<T>, Status> {
-    let mut status = Status::internal("expected an answer of gRPC, found another");
+    let mut status = Status::internal("the server did not send a gRPC response");
     response.metadata().clone_into(status.metadata_mut());
     if Elsewhere::of(&status).is_some() { Err(status) } else { Ok(response.into_inner()) }
 }
@@ -227,26 +227,26 @@ async fn within<R>(share: Option<Duration>, call: impl Future<Output = Result<R,
         None => call.await,
         Some(share) => tokio::time::timeout(share, call)
             .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the control node did not answer in time"))),
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the control node did not respond in time"))),
     }
 }
 
-/// Whether the node has done nothing, for reasons of its own.
+/// Whether the node certainly did not execute the call.
 fn is_undone(status: &Status) -> bool {
     has_cause::<ConnectError>(status) || code_of(status) == "unavailable"
 }
 
-/// The word for what is wrong, where a control node has said one.
+/// Returns the control node's error code, or an empty string.
 fn code_of(status: &Status) -> String {
     ErrorDetails::decode(status.details()).unwrap_or_default().code
 }
 
-/// Whether another node, or the same one a little later, may answer differently.
+/// Whether a retry, on this node or another, may succeed.
 fn is_worth_repeating(status: &Status) -> bool {
     match (code_of(status).as_str(), status.code()) {
         ("not-leader" | "unavailable" | "outcome-unknown", _) => true,
         ("", Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled) => true,
-        // A broken connection, as opposed to a node that answers so.
+        // Retry a transport error, but not a node that returns these codes itself.
         ("", Code::Unknown | Code::Internal) => status.source().is_some(),
         _ => false,
     }
@@ -304,8 +304,8 @@ mod tests {
             if tried.get() % 2 == 0 { Err(stray()) } else { Err(Status::deadline_exceeded("late")) }
         });
         let message = after_a_change.await.unwrap_err().message;
-        assert!(message.contains("whether it was done is not known"), "{message}");
-        assert!(message.contains("http://127.0.0.1:1 is not a control node's port"), "{message}");
+        assert!(message.contains("it is unknown whether the change was applied"), "{message}");
+        assert!(message.contains("http://127.0.0.1:1 is not the admin port of a control node"), "{message}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -347,8 +347,12 @@ mod tests {
             Status::with_details(Code::Unavailable, "no", details.into())
         };
         for (statuses, times, outcome) in [
-            (vec![refusal("unavailable"), refusal("outcome-unknown")], 2, "no; whether it was done is not known"),
-            (vec![Status::unavailable("broken")], 1, "broken; whether it was done is not known"),
+            (
+                vec![refusal("unavailable"), refusal("outcome-unknown")],
+                2,
+                "no; it is unknown whether the change was applied",
+            ),
+            (vec![Status::unavailable("broken")], 1, "broken; it is unknown whether the change was applied"),
             (vec![refusal("unavailable"); 3], 3, "http://127.0.0.1:1, http://127.0.0.1:2, http://127.0.0.1:3: no"),
         ] {
             let tried = Cell::new(0);

@@ -1,4 +1,4 @@
-//! `cluster`: its state, its members, its key, and the tokens by which nodes join it; backups have a file of their own.
+//! `cluster`: status, membership, key rotation, join tokens and backups.
 
 use std::time::Duration;
 
@@ -45,52 +45,52 @@ const TOKENS: [Column; 5] = [
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Leader, members and revision of the cluster
+    /// Show the leader, members and revision of the cluster
     #[command(after_help = "Example:\n  sluice cluster status --stale --digest")]
     Status {
         #[command(flatten)]
         freshness: Freshness,
-        /// Count and hash every row of the node that answers; two nodes that have applied the same index show the same
+        /// Also count and hash all rows on the responding node; nodes with the same applied index have the same digest
         #[arg(long)]
         digest: bool,
     },
-    /// Put a new cluster key in place of the present one
+    /// Replace the cluster key, which encrypts stored secrets
     ///
-    /// All that is sealed is sealed anew; values of API keys stay what they are. A rotation that was begun goes on by itself,
-    /// also under another leader: run again, this waits for its end.
+    /// All secrets are re-encrypted; the values of API keys do not change. Once started, a rotation continues in the
+    /// background, even after a leader change. Run the command again to wait for it to finish.
     #[command(after_help = "Example:\n  sluice cluster rotate-key")]
     RotateKey {
-        /// How long to wait for its end
+        /// How long to wait for the rotation to finish
         #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "TIME")]
         wait_timeout: Duration,
     },
-    /// Give a control node its vote back; `demote` is the opposite
+    /// Make a demoted control node a Raft voter again
     #[command(after_help = "Example:\n  sluice cluster promote 10.0.0.3:7101")]
     Promote {
-        /// Id, address or raft number of a control node
+        /// ID, address or Raft ID of the control node
         node: String,
     },
-    /// Take the vote of a control node, which follows on until it is promoted; `promote` is the opposite
+    /// Make a control node a non-voter; it continues to replicate, and `promote` restores its vote
     #[command(after_help = "Example:\n  sluice cluster demote 10.0.0.3:7101")]
     Demote {
-        /// Id, address or raft number of a control node
+        /// ID, address or Raft ID of the control node
         node: String,
     },
-    /// Take a control node out of the cluster for good
+    /// Remove a control node from the cluster permanently
     #[command(after_help = "Example:\n  sluice cluster remove 10.0.0.3:7101 --yes")]
     Remove {
-        /// Id, address or raft number of a control node
+        /// ID, address or Raft ID of the control node
         node: String,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Let another control node lead
+    /// Transfer leadership to another control node
     #[command(after_help = "Example:\n  sluice cluster transfer-leader 10.0.0.2:7101")]
     TransferLeader {
-        /// Id, address or raft number of a control node that votes [default: the one that is furthest]
+        /// ID, address or Raft ID of a voting control node [default: the most up-to-date voter]
         node: Option<String>,
     },
-    /// Join tokens
+    /// Manage the tokens with which nodes join the cluster
     #[command(subcommand)]
     Token(Token),
     Backup(Backup),
@@ -99,23 +99,23 @@ pub(crate) enum Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Token {
-    /// Make a token by which one node may join; `revoke` is the opposite
+    /// Create a single-use token with which a node joins the cluster
     #[command(after_help = "Example:\n  sluice cluster token create --role data --ttl 1h > token")]
     Create {
-        /// Role of the node
+        /// Role of the joining node
         #[arg(long, value_enum)]
         role: Role,
-        /// How long it may be used, at most 7d
+        /// How long the token is valid, at most 7d
         #[arg(long, default_value = "1h", value_parser = duration::parse, value_name = "TIME")]
         ttl: Duration,
     },
-    /// List the tokens that are not used yet
+    /// List unused join tokens
     #[command(after_help = "Example:\n  sluice cluster token list")]
     List(#[command(flatten)] Page),
-    /// Make a token worthless
+    /// Revoke a join token
     #[command(after_help = "Example:\n  sluice cluster token revoke abc123 --yes")]
     Revoke {
-        /// Id of the token
+        /// ID of the token
         id: String,
         #[command(flatten)]
         consent: Consent,
@@ -140,7 +140,7 @@ impl Command {
     }
 }
 
-/// What the cluster says of itself.
+/// Fetches the cluster status.
 pub(crate) async fn ask_status(session: &Session) -> Result<StatusReply, Failure> {
     ask(session, StatusRequest { stale: session.freshness.stale, ..StatusRequest::default() }).await
 }
@@ -225,11 +225,11 @@ async fn create_token(session: &Session, role: Role, ttl: Duration) -> Result<()
         .await?;
     let value = json!({"id": reply.id, "token": reply.token, "expiresDate": reply.expires_ms / 1000});
     let expires = crate::time::utc(i64::try_from(reply.expires_ms / 1000).unwrap_or(i64::MAX));
-    session.output.note(&format!("token {} for one {} node, until {expires}", reply.id, role.name()));
+    session.output.note(&format!("created token {} for one {} node, valid until {expires}", reply.id, role.name()));
     // The token alone on stdout, so that it can be sent to a file.
     session.output.either(&value, &reply.token);
-    let (id, what) = (&reply.id, "the token was made, and cannot be shown again");
-    session.output.unwritten_but(&format!("{what}: `sluice cluster token revoke {id}`, and make another"))
+    let (id, what) = (&reply.id, "the token was created but cannot be shown again");
+    session.output.unwritten_but(&format!("{what}; run `sluice cluster token revoke {id}` and create another"))
 }
 
 async fn list_tokens(session: &Session, page: &Page) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `completion`: what a shell needs to complete commands.
+//! `completion`: generates shell completion scripts.
 
 use clap::{Args, CommandFactory as _, ValueEnum};
 use clap_complete::{Shell, generate};
@@ -15,7 +15,7 @@ enum Known {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  source <(sluice completion bash)")]
 pub(crate) struct Completion {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Known,
 }

@@ -1,4 +1,4 @@
-//! `apply`, `diff` and `get`: whole configuration as files.
+//! `apply`, `diff` and `get`: declarative configuration files.
 
 use std::path::PathBuf;
 
@@ -25,13 +25,13 @@ use crate::{
 const COLUMNS: [Column; 4] =
     [column("KIND", "kind"), column("NAME", "name"), column("EFFECT", "effect"), column("ID", "id")];
 
-/// Objects that a question names; more are counted.
+/// Maximum number of objects that the confirmation prompt lists.
 const DELETED_SHOWN: usize = 20;
 
 /// The files to read.
 #[derive(Debug, Args)]
 pub(crate) struct Files {
-    /// File or folder; - is stdin; may be repeated
+    /// Configuration file or directory; - reads stdin; may be repeated
     #[arg(short = 'f', long = "file", required = true, value_name = "FILE|DIR|-")]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -58,13 +58,13 @@ async fn aws_account(session: &Session) -> Result<AwsAccount, Failure> {
     })
 }
 
-/// Whose files these are.
+/// Ownership and pruning flags.
 #[derive(Debug, Args)]
 pub(crate) struct Ownership {
-    /// What these files make is this owner's; any name, the same each time
+    /// Record this owner on the objects that the files create, for use with --prune; use the same name in every run
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
-    /// Delete what an earlier apply of this owner made and these files no longer hold
+    /// Delete this owner's objects that the files no longer define
     #[arg(long, requires = "owner")]
     prune: bool,
 }
@@ -81,7 +81,7 @@ pub(crate) struct Apply {
     files: Files,
     #[command(flatten)]
     ownership: Ownership,
-    /// Say what would change, and change nothing
+    /// Show what would change without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -106,9 +106,10 @@ Examples:
   sluice get RestApi pets -o yaml > pets.yaml
   sluice get UsagePlan -o json")]
 pub(crate) struct Get {
-    /// RestApi, UsagePlan, ApiKey, VpcLink, Function, Credential, IamPolicy, IamUser, IamRole, IamAccessKey, Alarm or Account
+    /// Kind of object: RestApi, UsagePlan, ApiKey, VpcLink, Function, Credential, IamPolicy, IamUser, IamRole,
+    /// IamAccessKey, Alarm or Account
     kind: String,
-    /// Name or id of one object [default: all of the kind]
+    /// Name or ID of one object [default: all objects of the kind]
     name: Option<String>,
     #[command(flatten)]
     freshness: Freshness,
@@ -137,7 +138,7 @@ impl Apply {
 }
 
 impl Diff {
-    /// Exits 1 for differences, so that a failure must exit with more.
+    /// Exit status 1 means differences, so errors use 2 or more.
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, Failure> {
         let compare = async {
             let Configuration { objects, warnings } = self.files.load(session).await?;
@@ -180,7 +181,7 @@ async fn apply(
     reply.map_err(explain_if_unsupported)
 }
 
-/// What an apply deletes, in words; none when it deletes nothing.
+/// Describes the objects that an apply deletes, if any.
 fn deleted(reply: &ApplyReply) -> Option<String> {
     let gone = reply.objects.iter().filter(|object| object.effect == "deleted");
     let names: Vec<_> = gone.map(|object| format!("{} {}", object.kind, object.name)).collect();
@@ -211,7 +212,7 @@ fn object_json(object: &ObjectResult) -> Value {
         "kind": object.kind,
         "name": object.name,
         "effect": object.effect,
-        // One that is to be created has none yet.
+        // An object that does not exist yet has no ID.
         "id": (!object.id.is_empty()).then_some(&object.id),
         "differences": object.differences,
     })
@@ -234,7 +235,7 @@ fn reply_text(reply: &ApplyReply) -> String {
 }
 
 impl Get {
-    /// YAML unless JSON is asked for: what is written here is what `apply` reads.
+    /// Prints YAML unless JSON is requested, in the format that `apply` reads.
     pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
         let mut objects = Vec::new();
         let mut page_token = None;
@@ -261,7 +262,7 @@ impl Get {
         match session.output.format() {
             Format::Json => session.output.value(&marked(json!({"items": documents}), stale.as_ref())),
             Format::Table | Format::Yaml => {
-                // In the file too, which is kept.
+                // Record the staleness in the file itself.
                 stale.iter().for_each(|stale| session.output.text(&format!("# {stale}")));
                 session.output.text(&yaml_documents(&documents));
             }
@@ -272,8 +273,12 @@ impl Get {
 
 /// An object as a document of a file.
 fn document(object: &Object) -> Result<Value, Failure> {
-    let spec: Value = serde_json::from_str(&object.spec_json)
-        .map_err(|failure| Failure::failed(format!("{} {} is not JSON: {failure}", object.kind, object.name)))?;
+    let spec: Value = serde_json::from_str(&object.spec_json).map_err(|failure| {
+        Failure::failed(format!(
+            "the control node returned invalid JSON for {} {}: {failure}",
+            object.kind, object.name
+        ))
+    })?;
     Ok(json!({"kind": object.kind, "name": object.name, "spec": spec}))
 }
 

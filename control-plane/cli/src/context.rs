@@ -1,4 +1,4 @@
-//! `context`: which cluster the command line speaks to.
+//! `context`: lists and selects contexts.
 
 use clap::Subcommand;
 use serde_json::json;
@@ -14,10 +14,10 @@ const COLUMNS: [Column; 3] = [column("CURRENT", "current"), column("NAME", "name
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List the contexts of ~/.config/sluice/config.toml
+    /// List the contexts in ~/.config/sluice/config.toml
     #[command(after_help = "Example:\n  sluice context list")]
     List,
-    /// Speak to this cluster from now on
+    /// Select the context that later commands use
     #[command(after_help = "Example:\n  sluice context use prod")]
     Use {
         /// Name of the context
@@ -42,7 +42,7 @@ impl Command {
                 contexts.save()?;
                 output.either(&json!({"current": name}), &format!("now using {name}"));
                 if std::env::var("SLUICE_CONTROL").is_ok_and(|urls| !urls.is_empty()) {
-                    output.note("SLUICE_CONTROL is set and goes before contexts; unset it, or give --context");
+                    output.note("SLUICE_CONTROL is set and overrides the current context; unset it or pass --context");
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! `~/.config/sluice/config.toml`: the clusters that an operator speaks to, by name, as kubectl has them.
+//! `~/.config/sluice/config.toml`: named cluster connections, like kubectl's contexts.
 //!
 //! ```toml
 //! current = "prod"
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 
-/// All contexts, and which of them is used.
+/// All contexts and the name of the current one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Contexts {
@@ -40,10 +40,10 @@ pub(crate) struct Cluster {
 }
 
 impl Contexts {
-    /// Reads the file; none is the same as an empty one.
+    /// Reads the file. A missing file is treated as empty.
     ///
     /// # Errors
-    /// When it is there but cannot be read, or holds something else.
+    /// The file is unreadable or invalid.
     pub(crate) fn load() -> Result<Self, Failure> {
         let Some(path) = path() else { return Ok(Self::default()) };
         match std::fs::File::open(&path).and_then(sluice_model::text::read) {
@@ -55,12 +55,13 @@ impl Contexts {
         }
     }
 
-    /// Writes the file whole, by way of another, so that a reader never sees half of it.
+    /// Replaces the file atomically.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// The file cannot be written.
     pub(crate) fn save(&self) -> Result<(), Failure> {
-        let path = path().ok_or_else(|| Failure::failed("no home folder: set HOME or XDG_CONFIG_HOME"))?;
+        let path = path()
+            .ok_or_else(|| Failure::failed("cannot locate the configuration directory; set HOME or XDG_CONFIG_HOME"))?;
         let text = toml::to_string(self).map_err(|failure| Failure::failed(failure.to_string()))?;
         let beside = path.with_extension("toml.new");
         let write = || {
@@ -71,16 +72,20 @@ impl Contexts {
         write().map_err(|failure| Failure::file(&path, &failure))
     }
 
-    /// The cluster to speak to: the one that is named, else the current one.
+    /// Returns the named context, or else the current one.
     ///
     /// # Errors
-    /// A usage error for a name that does not exist, with those that do.
+    /// The context does not exist.
     pub(crate) fn cluster(&self, name: Option<&str>) -> Result<Option<&Cluster>, Failure> {
         let Some(name) = name.or(self.current.as_deref()) else { return Ok(None) };
         self.contexts.get(name).map(Some).ok_or_else(|| {
             let known = self.contexts.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            let known = if known.is_empty() { "there are none".to_owned() } else { format!("there are {known}") };
-            Failure::usage(format!("no context is named {name}: {known}"))
+            let known = if known.is_empty() {
+                "no contexts are defined".to_owned()
+            } else {
+                format!("available contexts: {known}")
+            };
+            Failure::usage(format!("no context is named {name}; {known}"))
         })
     }
 }
@@ -101,7 +106,7 @@ mod tests {
         let contexts: Contexts = toml::from_str(text).unwrap();
         assert_eq!(contexts.cluster(Some("a")).unwrap().unwrap().control, ["http://a:1"]);
         assert_eq!(contexts.cluster(None).unwrap().unwrap().ca_file, Some(PathBuf::from("ca.pem")));
-        assert_eq!(contexts.cluster(Some("c")).unwrap_err().message, "no context is named c: there are a, b");
+        assert_eq!(contexts.cluster(Some("c")).unwrap_err().message, "no context is named c; available contexts: a, b");
         assert_eq!(Contexts::default().cluster(None).unwrap(), None);
         assert_eq!(toml::from_str::<Contexts>(&toml::to_string(&contexts).unwrap()).unwrap(), contexts);
         assert!(toml::from_str::<Contexts>("[contexts.a]\ncontrols = []").is_err());

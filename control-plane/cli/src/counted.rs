@@ -1,6 +1,6 @@
-//! Counts as people say them.
+//! Formats a count with its noun.
 
-/// `1 key`, `2 keys`, `0 keys`; of nouns whose plural is made by an s.
+/// Formats `1 key` or `2 keys`. The noun must have a regular plural.
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }

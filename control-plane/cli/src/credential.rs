@@ -1,4 +1,4 @@
-//! By what an operator shows who it is: a token or a certificate, from flags before the context.
+//! Loads the operator's token or client certificate. Flags take precedence over the context.
 
 use std::{
     fs::File,
@@ -13,10 +13,10 @@ use crate::{
     failure::{Exit, Failure},
 };
 
-/// What the control nodes are shown.
+/// The credential that the operator presents to control nodes.
 #[derive(Debug)]
 pub(crate) enum Credential {
-    /// Nothing: plaintext needs none.
+    /// No credential, for a cluster without TLS.
     None,
     Token(Secret<String>),
     Certificate {
@@ -26,10 +26,11 @@ pub(crate) enum Credential {
 }
 
 impl Credential {
-    /// Reads what flags and variables name, else what the context does; a certificate goes before a token.
+    /// Loads the credential from flags and variables, or else from the context. A certificate takes precedence over a
+    /// token.
     ///
     /// # Errors
-    /// When a file cannot be read, or holds no certificate, or one that has expired by `now`, or not its key.
+    /// A file is unreadable, or the certificate is invalid, expired at `now` or does not match its key.
     pub(crate) fn of(
         global: &Global,
         now: SystemTime,
@@ -64,17 +65,20 @@ impl Credential {
     }
 }
 
-/// Refuses what a control node would refuse in the midst of a handshake, which says nothing of why. Each is given with its
-/// file.
+/// Validates the certificate locally, because a failed TLS handshake does not report the reason.
 fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemTime) -> Result<(), Failure> {
     let file = certificate.0.display();
     let credentials = Credentials::new(certificate.1, key.1.clone()).map_err(|failure| {
-        Failure::usage(format!("the operator's certificate in {file} with the key in {}: {failure}", key.0.display()))
+        Failure::usage(format!(
+            "cannot use the operator certificate in {file} with the key in {}: {failure}",
+            key.0.display()
+        ))
     })?;
     let validity = credentials.validity();
     if validity.is_over(now) {
         let message = format!(
-            "the operator's certificate in {file} expired on {}; an admin makes another: sluice operator certificate NAME",
+            "the operator certificate in {file} expired on {}; ask an admin to run `sluice operator \
+             certificate NAME`",
             validity.until_text()
         );
         return Err(Failure::new(Exit::Failed, "unauthenticated", message));
@@ -82,13 +86,13 @@ fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemT
     Ok(())
 }
 
-/// The cluster whose CA's certificate is in `path`.
+/// Loads the cluster's CA certificate.
 ///
 /// # Errors
-/// When the file cannot be read, or holds something else.
+/// The file is unreadable or not a certificate.
 pub(crate) fn trusted(path: &Path) -> Result<ServerTrust, Failure> {
     let trust = ServerTrust::Ca(read_pem(path)?);
-    // A dialer without a proof finds fault with nothing but the CA.
+    // Without a credential, only an invalid CA certificate can fail here.
     Dialer::of_operator(&trust, OperatorProof::None, Plaintext::LoopbackOnly)
         .map_err(|failure| Failure::usage(format!("{}: {failure}", path.display())))?;
     Ok(trust)
@@ -98,15 +102,15 @@ fn read_pem(path: &Path) -> Result<String, Failure> {
     File::open(path).and_then(sluice_model::text::read).map_err(|error| Failure::file(path, &error))
 }
 
-/// The certificate and key of a context, which names both or none.
+/// Pairs the certificate and key of a context.
 ///
 /// # Errors
-/// A usage error for one without the other.
+/// Only one of them is set.
 pub(crate) fn both(certificate: Option<PathBuf>, key: Option<PathBuf>) -> Result<Option<(PathBuf, PathBuf)>, Failure> {
     match (certificate, key) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
-        _ => Err(Failure::usage("the context has one of cert-file and key-file: name both, or none")),
+        _ => Err(Failure::usage("the context sets only one of cert-file and key-file; set both or neither")),
     }
 }
 
@@ -172,7 +176,7 @@ mod tests {
         };
         let (exit, expired) = refused(&secret, SystemTime::now() + 2 * HOUR);
         assert_eq!(exit, Exit::Failed);
-        assert!(expired.starts_with("the operator's certificate in view.pem expired on "), "{expired}");
+        assert!(expired.starts_with("the operator certificate in view.pem expired on "), "{expired}");
         assert!(expired.contains("sluice operator certificate NAME"), "{expired}");
         let (exit, no_key) = refused(&Secret::new(ca_pem), SystemTime::now());
         assert_eq!(exit, Exit::Usage);

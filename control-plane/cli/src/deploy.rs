@@ -1,8 +1,7 @@
-//! Deploying: what was committed, who serves it, and where it is called.
+//! Commits a deployment, waits for the data nodes and prints the invoke URLs.
 //!
-//! Promise: an address that is printed as a URL answers as it is; where a node needs the API's host name, the command that
-//! says it is printed instead. Absent: which addresses a data node lets in by path, which only its own settings say: off
-//! loopback they are refused unless it was told otherwise, so that none is printed.
+//! Every printed URL works as it is. If a node needs the API's host name, a `curl` command is printed instead.
+//! Path-style URLs are printed only for loopback addresses, because data nodes reject them elsewhere by default.
 
 use std::{net::IpAddr, time::Instant};
 
@@ -21,9 +20,9 @@ use crate::{
     session::{Session, ShowValue},
 };
 
-/// Where names under `localhost` lead (RFC 6761, section 6.3).
+/// The hosts that names under `localhost` resolve to (RFC 6761, section 6.3).
 const LOCALHOST: [&str; 3] = ["127.0.0.1", "[::1]", "localhost"];
-/// The suffix that every data node takes, whatever its name.
+/// The host name suffix that every data node accepts.
 const SUFFIX: &str = "execute-api.localhost";
 
 /// A change of what a stage serves.
@@ -43,7 +42,7 @@ impl From<Deploy> for Step {
     }
 }
 
-/// Deploys and prints what came of it. What was committed is said even where it is not served in time.
+/// Deploys and prints the result, even if the data nodes do not serve it in time.
 pub(crate) async fn deploy_and_tell(session: &Session, step: Step, wait: &Wait) -> Result<(), Failure> {
     let (deployed, waited) = deploy(session, step, wait).await?;
     session.output.either(&deployed.to_json(), &deployed.to_text());
@@ -51,12 +50,10 @@ pub(crate) async fn deploy_and_tell(session: &Session, step: Step, wait: &Wait) 
     waited
 }
 
-/// Changes what a stage serves, and waits until it is served.
-///
-/// Answers what was committed, and whether the wait ended well.
+/// Commits `step` and waits until it is served. Returns the deployment and the result of the wait.
 ///
 /// # Errors
-/// When nothing was committed, or that is not known.
+/// The commit failed, or its outcome is unknown.
 pub(crate) async fn deploy(
     session: &Session,
     step: Step,
@@ -65,7 +62,7 @@ pub(crate) async fn deploy(
     let began = Instant::now();
     let Step { api_id, stage, operation, origin } = step;
     let reply = session.change(vec![operation]).await?;
-    // The answer is the deployment, or the stage that serves it.
+    // The result is either the deployment or the stage that serves it.
     let deployment_id = reply.results.iter().map(stored_json).find_map(|document| {
         let field = |key: &str| document.get(key).and_then(Value::as_str).map(str::to_owned);
         field("deploymentId").or_else(|| field("id"))
@@ -81,7 +78,7 @@ pub(crate) async fn deploy(
     Ok((Deployed { origin, api_id, is_private, stage, deployment_id, revision, served, milliseconds }, waited))
 }
 
-/// Whether only private listeners serve the API. Where that cannot be read the deployment is told as that of any other.
+/// Whether the API is private. Returns false if the API cannot be read.
 async fn is_private(session: &Session, api_id: &str) -> bool {
     let Ok(api) = session.get(&API, &[api_id], ShowValue::No).await else { return false };
     let types = &stored_json(&api)["endpointConfiguration"]["types"];
@@ -92,9 +89,9 @@ async fn is_private(session: &Session, api_id: &str) -> bool {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Origin {
     New,
-    /// A new one, for this share of the requests in percent.
+    /// A new canary deployment for this percentage of requests.
     Canary(f64),
-    /// One that was made before: in words, and the id of the one that the stage leaves.
+    /// An existing deployment. `way` describes the switch, and `from` is the ID of the replaced deployment.
     Earlier {
         way: String,
         from: String,
@@ -103,7 +100,7 @@ pub(crate) enum Origin {
     },
 }
 
-/// What a deployment came to.
+/// The result of a deployment.
 pub(crate) struct Deployed {
     origin: Origin,
     api_id: String,
@@ -164,28 +161,28 @@ impl Deployed {
             text.push_str(&line);
         }
         if self.is_private && self.served.is_some() && self.addresses_of_nodes().next().is_none() {
-            text.push_str("\nno one can call it yet: it is private, and no data node has a --listen-private-http");
+            text.push_str("\nthe API is not reachable yet: it is private, and no data node sets --listen-private-http");
         }
         if self.elsewhere().next().is_some() {
             let name = format!("http://{api_id}.execute-api.YOUR.DOMAIN/{stage}");
-            text.push_str(&format!("\nclients call {name}, by a wildcard DNS name for your data nodes"));
+            text.push_str(&format!("\nonce a wildcard DNS record points at your data nodes, clients can call {name}"));
         }
         text
     }
 
-    /// The name by which every data node knows the API.
+    /// The API's host name, which every data node accepts.
     fn host(&self) -> String {
         format!("{}.{SUFFIX}", self.api_id)
     }
 
-    /// URLs at nodes on this machine: by host name, which resolves without DNS, and by path.
+    /// Invoke URLs of the nodes on this machine, by host name and by path.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let Self { api_id, stage, .. } = self;
         let here = self.addresses_of_nodes().filter(|address| is_here(address));
         let mut addresses: Vec<String> = Vec::new();
         for address in here {
             let (host, port) = address.rsplit_once(':').unwrap_or((address, "80"));
-            // What `localhost` resolves to: of the other addresses of loopback the name reaches none.
+            // Names under `localhost` do not reach other loopback addresses.
             let by_host = format!("http://{}:{port}/{stage}", self.host());
             if LOCALHOST.contains(&host) && !addresses.contains(&by_host) {
                 addresses.push(by_host);
@@ -195,7 +192,7 @@ impl Deployed {
         addresses
     }
 
-    /// How nodes elsewhere are called before there is a DNS name.
+    /// `curl` commands that reach remote nodes without a DNS record.
     fn calls(&self) -> impl Iterator<Item = String> {
         self.elsewhere().map(|address| format!("curl -H 'Host: {}' http://{address}/{}", self.host(), self.stage))
     }
@@ -204,15 +201,18 @@ impl Deployed {
         self.addresses_of_nodes().filter(|address| !is_here(address) && !is_every_interface(address))
     }
 
-    /// What to do about nodes that announce no address which others could call.
+    /// Hints for nodes that advertise an unspecified address.
     fn nowhere(&self) -> impl Iterator<Item = String> {
         let nodes = self.addresses_of_nodes().filter(|address| is_every_interface(address));
-        let advice =
-            if self.is_private { "name an address of its own in --listen-private-http" } else { "give it --advertise" };
-        nodes.map(move |address| format!("a data node announces {address}, which no one can call: {advice}"))
+        let advice = if self.is_private {
+            "set --listen-private-http to a specific address of the node"
+        } else {
+            "set --advertise on the node"
+        };
+        nodes.map(move |address| format!("a data node advertises {address}, which clients cannot connect to; {advice}"))
     }
 
-    /// HOST:PORT of each node that serves it, to whom it is open.
+    /// HOST:PORT of each serving node: its private listener for a private API, otherwise its public one.
     fn addresses_of_nodes(&self) -> impl Iterator<Item = &str> {
         let nodes = self.served.iter().flat_map(|served| &served.nodes).filter(|node| node.state == "served");
         let addresses = nodes.map(|node| if self.is_private { &node.private_address } else { &node.address });
@@ -225,7 +225,7 @@ fn is_here(address: &str) -> bool {
     sluice_identity::is_loopback(host_of(address))
 }
 
-/// Whether it is what a node listens on, rather than where it is.
+/// Whether the address is unspecified, such as 0.0.0.0.
 fn is_every_interface(address: &str) -> bool {
     host_of(address).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn a_private_api_is_called_where_its_callers_reach_a_node() {
         let mut deployed = Deployed { is_private: true, ..deployed(&[("127.0.0.1:8080", "served")]) };
-        assert!(deployed.to_text().ends_with("it is private, and no data node has a --listen-private-http"));
+        assert!(deployed.to_text().ends_with("it is private, and no data node sets --listen-private-http"));
         deployed.served.as_mut().unwrap().nodes[0].private_address = "10.0.0.1:8090".into();
         let call = "\n  curl -H 'Host: abcdef1234.execute-api.localhost' http://10.0.0.1:8090/prod\n";
         assert!(deployed.to_text().contains(call), "{}", deployed.to_text());
@@ -297,7 +297,12 @@ mod tests {
         for address in ["0.0.0.0:8080", "[::]:8080"] {
             let text = deployed(&[(address, "served")]).to_text();
             let last = text.lines().last().unwrap().trim();
-            assert_eq!(last, format!("a data node announces {address}, which no one can call: give it --advertise"));
+            assert_eq!(
+                last,
+                format!(
+                    "a data node advertises {address}, which clients cannot connect to; set --advertise on the node"
+                )
+            );
         }
     }
 
@@ -310,7 +315,8 @@ mod tests {
              served by all 2 data nodes after 12 ms\n  \
              curl -H 'Host: abcdef1234.execute-api.localhost' http://10.0.0.1:8080/prod\n  \
              curl -H 'Host: abcdef1234.execute-api.localhost' http://gateway.example.com:80/prod\n\
-             clients call http://abcdef1234.execute-api.YOUR.DOMAIN/prod, by a wildcard DNS name for your data nodes"
+             once a wildcard DNS record points at your data nodes, clients can call \
+             http://abcdef1234.execute-api.YOUR.DOMAIN/prod"
         );
         let value = deployed.to_json();
         assert_eq!((&value["addresses"], &value["host"]), (&json!([]), &json!("abcdef1234.execute-api.localhost")));

@@ -1,4 +1,4 @@
-//! `deployment`: the immutable copies of an API that stages point at.
+//! `deployment`: immutable snapshots of an API that stages serve.
 
 use clap::Subcommand;
 use serde_json::Value;
@@ -33,10 +33,10 @@ pub(crate) const DEPLOYMENT: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List the deployments of an API, the newest first, with the stages that serve them: what `stage rollback --to` takes
+    /// List the deployments of an API, newest first, with the stages that serve them
     #[command(after_help = "Example:\n  sluice deployment list pets")]
     List {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
         #[command(flatten)]
         page: Page,
@@ -44,14 +44,14 @@ pub(crate) enum Command {
     /// Show a deployment
     #[command(after_help = "Example:\n  sluice deployment get pets abc123")]
     Get {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
-        /// Id of the deployment
+        /// ID of the deployment
         deployment: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Show what has changed in an API since it was deployed, or from one deployment to another
+    /// Compare a deployment with the current API or with another deployment
     Diff(Diff),
 }
 

@@ -1,8 +1,7 @@
-//! `dev`: a real cluster on this machine, for a laptop, a test or a CI job.
+//! `dev`: runs a real cluster on loopback, without TLS or tokens, for development and CI.
 //!
-//! Promise: real nodes with real Raft, disk and sockets, in this process or as children; `ready` is printed once, when
-//! every node serves; what was there is there again at the next start from the same folder; SIGINT and SIGTERM stop all
-//! of it cleanly. Absent: certificates and tokens: everything is on loopback.
+//! Nodes run in this process or as children. `ready` is printed once, when all nodes serve. State persists in the data
+//! directory. SIGINT and SIGTERM stop all nodes cleanly.
 
 mod import;
 mod layout;
@@ -40,34 +39,34 @@ Examples:
   sluice dev --control-nodes 3 --data-nodes 2 --processes
   sluice dev --ephemeral --ports auto -o json --import pets.yaml --backend http://127.0.0.1:9000")]
 pub(crate) struct Dev {
-    /// Control nodes: 1, 3, 5 or 7
+    /// Number of control nodes: 1, 3, 5 or 7
     #[arg(long, default_value_t = 1, value_parser = control_nodes, value_name = "N")]
     control_nodes: usize,
-    /// Data nodes; more than ten need --ports auto
+    /// Number of data nodes; more than 10 require --ports auto
     #[arg(long, default_value_t = 1, value_parser = data_nodes, value_name = "N")]
     data_nodes: usize,
-    /// Folder of the cluster; a later start from it finds everything there
+    /// Directory for the cluster's data, which persists across restarts
     #[arg(long, default_value = ".sluice", value_name = "DIR")]
     data_dir: PathBuf,
-    /// Keep the data in a temporary folder and remove it at the end
+    /// Store data in a temporary directory that is deleted on exit
     #[arg(long, conflicts_with = "data_dir")]
     ephemeral: bool,
-    /// Run each node as a child process, so that it can be killed
+    /// Run each node as a child process, so that you can kill nodes individually
     #[arg(long)]
     processes: bool,
-    /// Which ports to take [default: 7100, 7110, ...; 8080, 8081, ...]
+    /// How to choose ports [default: 7100, 7110, ... for control nodes; 8080, 8081, ... for data nodes]
     #[arg(long, value_enum, value_name = "auto")]
     ports: Option<Ports>,
     #[command(flatten)]
     import: Import,
-    /// What the nodes log on stderr, as directives of tracing
+    /// Log filter for the nodes, such as `info` or `warn,openraft=error`; logs go to stderr
     #[arg(long, env = "SLUICE_LOG", default_value = "warn,openraft=error", value_name = "FILTER")]
     log: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Ports {
-    /// Free ones
+    /// Use free ports
     Auto,
 }
 
@@ -86,7 +85,8 @@ impl Dev {
         self.import.check()?;
         let mut signals = Signals::new()?;
         let temporary = self.ephemeral.then(tempfile::tempdir).transpose();
-        let temporary = temporary.map_err(|failure| Failure::failed(format!("no temporary folder: {failure}")))?;
+        let temporary =
+            temporary.map_err(|failure| Failure::failed(format!("cannot create a temporary directory: {failure}")))?;
         let folder = temporary.as_ref().map_or(self.data_dir.as_path(), |folder| folder.path()).to_path_buf();
         let series = if self.ports.is_some() { Series::Free } else { Series::Documented };
         let layout = Layout::open(&folder, self.control_nodes, self.data_nodes, series)?;
@@ -103,14 +103,14 @@ impl Dev {
         };
         tokio::select! {
             () = cluster.stop() => {}
-            // Told twice: children are killed as they are dropped.
+            // On a second signal, kill the children by dropping them.
             () = signals.stop() => {}
         }
         outcome
     }
 }
 
-/// The nodes that run.
+/// The running nodes.
 struct Cluster {
     nodes: Vec<Node>,
     how: How,
@@ -118,7 +118,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Starts what the layout says, says that it is ready, and goes on until the cluster cannot.
+    /// Starts the nodes, prints `ready` and runs until the cluster fails.
     async fn serve(&mut self, layout: &Layout, import: &Import, output: Output) -> Result<(), Failure> {
         let session = Session::local(&layout.admin_urls(), output, CALL)?;
         for spec in layout.control_nodes() {
@@ -177,7 +177,7 @@ impl Cluster {
         }
     }
 
-    /// Waits for what ends by itself. A child that was killed is said and missed; a node of this process is fatal.
+    /// Waits for nodes to exit. The exit of a child process is reported; that of an in-process node is fatal.
     async fn ended(&mut self, output: Output) -> Result<(), Failure> {
         let mut watched = self.nodes.iter_mut().map(|node| Box::pin(node.ended())).collect::<Vec<_>>();
         while !watched.is_empty() {
@@ -188,10 +188,10 @@ impl Cluster {
             output.note(&ended);
             watched = others;
         }
-        Err(Failure::failed("every node has ended"))
+        Err(Failure::failed("all nodes have exited"))
     }
 
-    /// Data nodes first: they finish what is in flight while there still is a control plane.
+    /// Stops data nodes first, so that they finish their requests while the control plane is still up.
     async fn stop(&mut self) {
         let (control, data): (Vec<_>, Vec<_>) = self.nodes.drain(..).partition(Node::is_control);
         join_all(data.into_iter().map(Node::stop)).await;

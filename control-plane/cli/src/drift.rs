@@ -1,6 +1,6 @@
-//! `deployment diff`: what has changed in an API since it was deployed, or from one deployment to another.
+//! `deployment diff`: compares a deployment with the current API or another deployment.
 //!
-//! Fields are those of a file (`sluice get RestApi`), and so what the cluster makes anew, such as ids, is no difference.
+//! It compares the fields that `sluice get RestApi` exports, so generated values such as IDs are ignored.
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -15,26 +15,26 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  sluice deployment diff pets                  # what no deployment has yet, for each that a stage serves
+  sluice deployment diff pets                  # undeployed changes, for each deployment that a stage serves
   sluice deployment diff pets abc123
   sluice deployment diff pets abc123 def456 -o json")]
 pub(crate) struct Diff {
-    /// Id or name of the API
+    /// ID or name of the API
     api: String,
-    /// Deployment to begin with [default: each that a stage serves]
+    /// Deployment to compare from [default: each deployment that a stage serves]
     from: Option<String>,
-    /// Deployment to end with [default: the API as it is now]
+    /// Deployment to compare to [default: the current API]
     to: Option<String>,
     #[command(flatten)]
     freshness: Freshness,
 }
 
-/// What lies between two states of an API.
+/// The differences between two versions of an API.
 struct Drift {
     from: String,
     /// None: the API as it is now.
     to: Option<String>,
-    /// Those that serve `from`.
+    /// The stages that serve `from`.
     stages: Vec<String>,
     found: DiffReply,
 }
@@ -50,8 +50,8 @@ impl Diff {
             None => deployments_of(&stages),
         };
         if begins.is_empty() {
-            let hint = "name a deployment, see `sluice deployment list`";
-            return Err(Failure::failed(format!("api {api} has no stage to begin with: {hint}")));
+            let hint = "specify a deployment from `sluice deployment list`";
+            return Err(Failure::failed(format!("api {api} has no stage to compare with; {hint}")));
         }
         let mut drifts = Vec::with_capacity(begins.len());
         for from in begins {
@@ -84,7 +84,7 @@ pub(crate) async fn changes_since(session: &Session, api_id: &str, deployment_id
     Ok(count(&between(session, api_id, deployment_id, None).await?))
 }
 
-/// The deployments that stages serve to most of their requests, each once.
+/// The distinct main deployments of the stages.
 fn deployments_of(stages: &[Value]) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for id in stages.iter().filter_map(|stage| stage["deploymentId"].as_str()) {

@@ -1,13 +1,13 @@
-//! Times as people type them: `500ms`, `10s`, `5m`, `1h`, `2d`.
+//! Parses durations: `500ms`, `10s`, `5m`, `1h`, `2d`.
 
 use std::time::Duration;
 
 /// Reads a whole number with a unit.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("expected a time as 500ms, 10s, 5m, 1h or 2d, found `{text}`");
+    let wrong = || format!("expected a duration such as 500ms, 10s, 5m, 1h or 2d, found `{text}`");
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let number: u64 = text[..digits].parse().map_err(|_| wrong())?;
     let millis = match &text[digits..] {

@@ -1,6 +1,6 @@
-//! `echo`: a backend that answers with what it was sent.
+//! `echo`: a test backend that returns each request as JSON.
 //!
-//! Promise: path, query, headers and body are reported as they came, undecoded; HTTP/1.1 and HTTP/2 (prior knowledge).
+//! Path, query, headers and body are reported undecoded. It serves HTTP/1.1 and HTTP/2 with prior knowledge.
 
 use std::{convert::Infallible, net::SocketAddr, time::Duration};
 
@@ -19,14 +19,14 @@ use tokio::{net::TcpListener, task::JoinSet};
 
 use crate::{duration, failure::Failure, output::Output, signals::Signals};
 
-/// Bytes of a body that is answered with; a larger one is a 413.
+/// Maximum request body size. Larger bodies get a 413.
 const BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Fields of a head over HTTP/1.1. A gateway lets 100 through, or a thousand of a client of HTTP/2, and adds its own; the engine
-/// alone would take 100.
+/// Maximum number of HTTP/1.1 header fields. The gateway forwards up to 100 (1,000 from an HTTP/2 client) and adds its
+/// own; hyper's default is 100.
 const FIELDS_MAX: usize = 1_200;
-/// Bytes of a head over HTTP/2; the engine alone would take 16 KiB.
+/// Maximum size of HTTP/2 headers; hyper's default is 16 KiB.
 const HEADER_LIST_BYTES_MAX: u32 = 256 * 1024;
-/// How long to wait after a connection could not be taken.
+/// Delay after a failed `accept`.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Args)]
@@ -35,13 +35,13 @@ Examples:
   sluice echo
   sluice echo --listen 127.0.0.1:9001 --delay 50ms --status 500")]
 pub(crate) struct Echo {
-    /// Where to listen; port 0 takes a free one
+    /// Address to listen on; port 0 selects a free port
     #[arg(long, default_value = "127.0.0.1:9000", value_name = "HOST:PORT")]
     listen: SocketAddr,
-    /// How long to wait before each answer
+    /// Delay before each response
     #[arg(long, default_value = "0ms", value_parser = duration::parse, value_name = "TIME")]
     delay: Duration,
-    /// Status of each answer, 200 to 599
+    /// Status code of each response, 200 to 599
     #[arg(long, default_value = "200", value_parser = parse_status, value_name = "STATUS")]
     status: StatusCode,
 }
@@ -77,7 +77,7 @@ async fn serve(listener: &TcpListener, delay: Duration, status: StatusCode) {
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        // Without it answers are only slower.
+        // A failure only adds latency.
         drop(stream.set_nodelay(true));
         let service = hyper::service::service_fn(move |request| answer(request, delay, status));
         let mut builder = Builder::new(TokioExecutor::new());

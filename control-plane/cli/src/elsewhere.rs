@@ -1,7 +1,6 @@
-//! Addresses that lead elsewhere than to operators' port of the cluster that was asked for.
+//! Detects an address that is not the admin port of the intended cluster.
 //!
-//! Promise: what an answer shows of it is told from a control node that refuses or is away. Absent: addresses at which no one
-//! listens.
+//! This is distinct from a control node that rejects a call or is down.
 
 use std::error::Error as _;
 
@@ -9,23 +8,23 @@ use tonic::{Code, Status};
 
 use crate::failure::words;
 
-/// What TLS says of a certificate that no trusted CA has signed.
+/// The TLS error for a certificate that no trusted CA has signed.
 const UNKNOWN_ISSUER: &str = "UnknownIssuer";
-/// With what ports end TLS that are not for operators: that of control nodes for each other, and those that speak plain HTTP.
+/// TLS alerts from other ports: the Raft port, and ports that serve HTTP.
 const OTHER_PORTS: [&str; 2] = ["CertificateRequired", "NoApplicationProtocol"];
 
-/// Where an address leads that is not a port for operators of the cluster that was asked for.
+/// The reason why an address is not the admin port of the intended cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Elsewhere {
-    /// To no control node, or to another port of one.
+    /// The server is not a control node, or this is another of its ports.
     Port,
-    /// To a certificate that the trusted CA has not signed.
+    /// The server's certificate is not signed by the trusted CA.
     Authority,
 }
 
 impl Elsewhere {
-    /// Where `status` came from, if it is no answer of a control node's port for operators: it is not gRPC's, or knows none of
-    /// its services, or TLS ended before there was one.
+    /// Classifies a status that cannot come from an admin port: it is not gRPC, the service is unknown, or the TLS
+    /// handshake failed.
     pub(crate) fn of(status: &Status) -> Option<Self> {
         let is_made_here = status.source().is_some();
         let text = if is_made_here { words(status) } else { String::new() };
@@ -35,18 +34,18 @@ impl Elsewhere {
         if OTHER_PORTS.iter().any(|alert| text.contains(alert)) {
             return Some(Self::Port);
         }
-        // A proxy before control nodes says so while they are away.
+        // A proxy returns this while the control nodes behind it are down.
         if status.code() == Code::Unavailable {
             return None;
         }
         let kind = status.metadata().get("content-type");
         let is_grpc = kind.is_none_or(|kind| kind.as_encoded_bytes().starts_with(b"application/grpc"));
-        // A control node of another release says what it lacks.
+        // A control node of another release names the missing method.
         let is_ours = is_grpc && !(status.code() == Code::Unimplemented && status.message().is_empty());
         (!is_ours).then_some(Self::Port)
     }
 
-    /// The code of the failure.
+    /// The error code.
     pub(crate) fn code(self) -> &'static str {
         match self {
             Self::Port => "not-a-control-node",
@@ -54,15 +53,15 @@ impl Elsewhere {
         }
     }
 
-    /// What to correct.
+    /// The error message, with the fix.
     pub(crate) fn advice(self, url: &str) -> String {
         match self {
             Self::Port => format!(
-                "{url} is not a control node's port for operators, which is 7100 by default: correct --control (SLUICE_CONTROL)"
+                "{url} is not the admin port of a control node (7100 by default); check --control (SLUICE_CONTROL)"
             ),
             Self::Authority => format!(
-                "{url} has a certificate that the CA in --ca-file (SLUICE_CA_FILE) has not signed: give the ca.pem of its cluster, \
-                 or correct --control (SLUICE_CONTROL)"
+                "the certificate of {url} is not signed by the CA in --ca-file (SLUICE_CA_FILE); use that \
+                 cluster's ca.pem, or check --control (SLUICE_CONTROL)"
             ),
         }
     }

@@ -24,16 +24,16 @@ pub(crate) enum Format {
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Id or name
+    /// ID or name of the API
     api: String,
-    /// What this stage serves [default: the API as it is now]
+    /// Export the deployment that this stage serves [default: the current API]
     #[arg(long, value_parser = stage_name, value_name = "STAGE")]
     stage: Option<String>,
-    /// Specification to follow
+    /// Specification format
     #[arg(long, value_enum, default_value_t = Format::Oas30)]
     format: Format,
-    /// Extensions of AWS to write: integrations, authorizers, none, or any by what follows `x-amazon-apigateway-`
-    /// [default: all]
+    /// AWS extensions to include: integrations, authorizers, none, or an extension's name without
+    /// `x-amazon-apigateway-` [default: all]
     #[arg(long, value_delimiter = ',', value_name = "NAME,...")]
     extensions: Vec<String>,
     #[command(flatten)]
@@ -55,9 +55,10 @@ impl Export {
             ApisClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).export(request).await
         });
         let reply = reply.await?;
-        let description: Value = serde_json::from_str(&reply.description_json)
-            .map_err(|failure| Failure::failed(format!("the description is not JSON: {failure}")))?;
-        // Whatever the format, these are for people: the file has no place for them.
+        let description: Value = serde_json::from_str(&reply.description_json).map_err(|failure| {
+            Failure::failed(format!("the control node returned an API definition that is not valid JSON: {failure}"))
+        })?;
+        // Always print notes on stderr, because the exported file cannot carry them.
         let people = Output::new(output::Format::Table);
         people.mark(session.client.stale().as_ref());
         people.warnings(&reply.diagnostics);

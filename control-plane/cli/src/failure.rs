@@ -1,7 +1,4 @@
-//! Why a command did not do what it was told, and the exit status that says so.
-//!
-//! Promise: the exit statuses of the README, whatever failed: 1 nothing changed, 2 wrong usage, 3 outcome unknown,
-//! 4 someone else changed it, 5 committed but not served everywhere.
+//! The error type of all commands, and its exit status.
 
 use std::{ffi::OsString, io::Write as _, process::ExitCode};
 
@@ -10,7 +7,7 @@ use serde_json::{Value, json};
 use sluice_proto::{admin::ErrorDetails, model::Diagnostic};
 use tonic::{Code, Status};
 
-/// How the program ends.
+/// The exit status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
     Done = 0,
@@ -32,7 +29,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// A command that failed.
+/// The error of a command.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,
@@ -47,7 +44,7 @@ impl Failure {
         Self { exit, code: code.to_owned(), message: message.into(), diagnostics: Vec::new() }
     }
 
-    /// Something local failed, before anything was changed.
+    /// A local error that occurred before anything was changed.
     pub(crate) fn failed(message: impl Into<String>) -> Self {
         Self::new(Exit::Failed, "failed", message)
     }
@@ -65,14 +62,13 @@ impl Failure {
         Self::failed(format!("{}: {failure}", path.display()))
     }
 
-    /// The form of errors for scripts.
+    /// Formats the error for scripts.
     pub(crate) fn to_json(&self) -> Value {
         let diagnostics = self.diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>();
         json!({"error": {"code": self.code, "message": self.message, "diagnostics": diagnostics}})
     }
 
-    /// The form of errors for people: the message, unless it only repeats the first problem, then each problem with its
-    /// place and what to do.
+    /// Formats the error for people: the message, unless it repeats the first diagnostic, and then each diagnostic.
     pub(crate) fn to_text(&self) -> String {
         let repeats = self.diagnostics.first().is_some_and(|first| self.message.contains(&first.message));
         let headline = (!repeats).then(|| format!("error: {}", self.message));
@@ -102,7 +98,7 @@ pub(crate) fn diagnostic_text(diagnostic: &Diagnostic) -> String {
 }
 
 impl Failure {
-    /// What a status says.
+    /// Converts a gRPC status.
     pub(crate) fn of(status: &Status) -> Self {
         let details = ErrorDetails::decode(status.details()).unwrap_or_default();
         let exit = exit_of(&details.code, status.code());
@@ -111,7 +107,7 @@ impl Failure {
     }
 }
 
-/// The exit status of a refused call: by its stable code where it has one, else by gRPC's.
+/// Maps the error code, or without one the gRPC code, to an exit status.
 fn exit_of(code: &str, status: Code) -> Exit {
     match (code, status) {
         ("version-changed", _) => Exit::Lost,
@@ -140,13 +136,13 @@ fn kebab(code: Code) -> String {
     })
 }
 
-/// The message of a status; for a broken connection what lies beneath it too.
+/// Returns the message of a status, followed by the causes of a transport error.
 pub(crate) fn words(status: &Status) -> String {
     let mut text = if status.message().is_empty() { kebab(status.code()) } else { status.message().to_owned() };
     let mut cause = std::error::Error::source(status);
     while let Some(inner) = cause {
         let inner_text = inner.to_string();
-        // The library's name for all that follows.
+        // tonic's generic wrapper adds no information.
         if inner_text != "transport error" && !text.contains(&inner_text) {
             text = format!("{text}: {inner_text}");
         }
@@ -155,7 +151,7 @@ pub(crate) fn words(status: &Status) -> String {
     text
 }
 
-/// What the parser refused: usage as text, or as JSON for those who asked for it; help and version are no errors.
+/// Prints a clap error, as JSON if `-o json` was given. Help and version output are not errors.
 pub(crate) fn refused_by_parser(refused: &clap::Error, arguments: impl Iterator<Item = OsString>) -> ExitCode {
     if !refused.use_stderr() {
         // A closed pipe (`sluice --help | head`) is no error.

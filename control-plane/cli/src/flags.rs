@@ -1,21 +1,19 @@
-//! What control nodes call by the name of its field, people know by the flag that sets it.
-//!
-//! Absent: JSON, which has the names of fields everywhere.
+//! Replaces field names in the control plane's errors with the flags that set them. JSON output keeps the field names.
 
 use sluice_proto::model::Diagnostic;
 
 use crate::failure::Failure;
 
-/// Fields that a command sends, with their flags; one whose name begins with that of another stands before it.
+/// Pairs of field name and flag. A name must come before any name that is a prefix of it.
 pub(crate) type Flags = &'static [(&'static str, &'static str)];
 
-/// A failure in the words of the command line.
+/// Replaces field names in an error with flags.
 pub(crate) fn in_failure(flags: Flags, failure: &Failure) -> Failure {
     let diagnostics = failure.diagnostics.iter().map(|diagnostic| in_diagnostic(flags, diagnostic)).collect();
     Failure { message: in_words(flags, &failure.message), diagnostics, ..failure.clone() }
 }
 
-/// The same of one problem.
+/// Replaces field names in a diagnostic with flags.
 pub(crate) fn in_diagnostic(flags: Flags, diagnostic: &Diagnostic) -> Diagnostic {
     let Diagnostic { at, message, hint, .. } = diagnostic;
     let flag = flags.iter().find_map(|(field, flag)| {
@@ -30,7 +28,7 @@ pub(crate) fn in_diagnostic(flags: Flags, diagnostic: &Diagnostic) -> Diagnostic
     }
 }
 
-/// A text in which fields are named. One whose name is a word as others are stays: it may be meant as one.
+/// Replaces field names in a text. All-lowercase names are skipped, because they may be ordinary words.
 fn in_words(flags: Flags, text: &str) -> String {
     let is_name = |field: &str| field.contains(|letter: char| letter.is_ascii_uppercase());
     let named = flags.iter().filter(|(field, _)| is_name(field));

@@ -1,8 +1,7 @@
-//! Waiting until the data nodes serve what was committed.
+//! Waits until the data nodes serve a committed revision.
 //!
-//! The leader answers who serves the revision and who does not, and why; a lost leader is asked again. A control node that
-//! has been silent for so long that its data nodes have left it is named beside what is served, and holds up nothing. What
-//! fails names the reason: a data node that does not serve, or a control node that may have others.
+//! The leader reports which nodes serve it and why the others do not. A control node that has been silent long enough
+//! for its data nodes to leave causes only a warning.
 
 use std::time::{Duration, Instant};
 
@@ -19,30 +18,30 @@ use crate::{
     session::Session,
 };
 
-/// How much longer than the wait itself its call may take: the way there and back, and an election between.
+/// Extra time for the call beyond the wait itself, to cover the round trip and an election.
 const GRACE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether and how long to wait.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Wait {
-    /// Wait until every connected data node serves it
+    /// Wait until every connected data node serves the change
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     wait: bool,
-    /// How long to wait
+    /// How long to wait for the data nodes
     #[arg(long, default_value = "60s", value_parser = crate::duration::parse, value_name = "TIME")]
     wait_timeout: Duration,
 }
 
-/// Every connected data node serves it.
+/// A revision that every connected data node serves.
 pub(crate) struct Served {
     pub(crate) nodes: Vec<NodeServing>,
-    /// Raft's numbers of the control nodes that may have data nodes which are not known.
+    /// Raft IDs of the control nodes whose data nodes are unknown.
     pub(crate) controls_uncertain: Vec<u64>,
 }
 
 impl Served {
-    /// What an operator should look at all the same.
+    /// Returns a warning for each control node whose data nodes are unknown.
     pub(crate) fn warnings(&self) -> Vec<Diagnostic> {
         self.controls_uncertain.iter().map(|control| uncertain(*control, "warning")).collect()
     }
@@ -54,11 +53,11 @@ impl Wait {
         Self { wait: true, wait_timeout }
     }
 
-    /// Waits until `revision`, which changed the API `api_id`, is served, unless told not to. Whether other APIs are broken
-    /// does not matter.
+    /// Unless `--wait=false` is given, waits until the data nodes serve `api_id` at `revision`. Errors in other APIs
+    /// are ignored.
     ///
     /// # Errors
-    /// `Exit::NotServed`, with the nodes that do not serve it and why.
+    /// `Exit::NotServed`, with a diagnostic for each node that does not serve it.
     pub(crate) async fn served(
         &self,
         session: &Session,
@@ -71,7 +70,10 @@ impl Wait {
             let left = deadline.saturating_duration_since(Instant::now());
             let reply = ask(session, revision, api_id, left).await.map_err(|failure| Failure {
                 exit: Exit::NotServed,
-                message: format!("committed, but whether it is served is not known: {}", failure.message),
+                message: format!(
+                    "committed, but could not confirm that the data nodes serve the change: {}",
+                    failure.message
+                ),
                 ..failure
             })?;
             if reply.served {
@@ -100,23 +102,30 @@ fn not_served(reply: &WaitReply) -> Failure {
     let mut diagnostics = without.map(node_diagnostic).collect::<Vec<_>>();
     let served = reply.nodes.iter().filter(|node| node.state == "served").count();
     let message = match (reply.nodes.len(), &*reply.controls_uncertain) {
-        (0, []) => "committed, but no data node is connected: start one, see `sluice node list`".to_owned(),
+        (0, []) => "committed, but no data node is connected; start one and check `sluice node list`".to_owned(),
         (0, _) => "committed, but no data node is known to be connected".to_owned(),
         (_, controls) if served > 0 && diagnostics.is_empty() => {
-            format!("committed, and all connected data nodes serve it, but {}", doubt(controls))
+            format!("committed, and all connected data nodes serve the change, but {}", doubt(controls))
         }
-        (all, _) => format!("committed, but served by {served} of {} only", counted(all, "data node")),
+        (all, _) => format!("committed, but served by only {served} of {}", counted(all, "data node")),
     };
     diagnostics.extend(reply.controls_uncertain.iter().map(|control| uncertain(*control, "error")));
     Failure { diagnostics, ..Failure::new(Exit::NotServed, "not-served", message) }
 }
 
-/// Why a leader whose data nodes all serve does not say that it is served.
+/// Explains why the leader does not confirm a revision that all known data nodes serve.
 fn doubt(controls_uncertain: &[u64]) -> String {
     match controls_uncertain {
-        [] => "no majority of the control nodes has confirmed that".to_owned(),
-        [control] => format!("control node {control} has just started or is not heard, and may have others"),
-        [_, _, ..] => "some control nodes have just started or are not heard, and may have others".to_owned(),
+        [] => "a majority of the control nodes has not confirmed this".to_owned(),
+        [control] => format!(
+            "control node {control} has just started or is unreachable, and more data nodes may be connected \
+         to it"
+        ),
+        [_, _, ..] => {
+            "some control nodes have just started or are unreachable, and more data nodes may be connected to \
+         them"
+                .to_owned()
+        }
     }
 }
 
@@ -124,7 +133,7 @@ fn uncertain(control: u64, severity: &str) -> Diagnostic {
     Diagnostic {
         code: "control-node-uncertain".to_owned(),
         at: format!("control node {control}"),
-        message: "has just started, or has not said which data nodes are connected to it".to_owned(),
+        message: "has just started or has not reported which data nodes are connected to it".to_owned(),
         hint: "see `sluice cluster status`".to_owned(),
         severity: severity.to_owned(),
     }
@@ -196,11 +205,11 @@ mod tests {
     fn a_control_node_that_may_have_others_is_the_reason_where_all_that_are_known_serve() {
         let nodes = vec![node("a", "served", &[]), node("b", "served", &[])];
         let reply = WaitReply { served: false, nodes, controls_uncertain: vec![3] };
-        let expected = "committed, and all connected data nodes serve it, but control node 3 has just started or is not \
-                        heard, and may have others";
+        let expected = "committed, and all connected data nodes serve the change, but control node 3 has just started or \
+                        is unreachable, and more data nodes may be connected to it";
         assert_eq!(not_served(&reply).message, expected);
         let unconfirmed = not_served(&WaitReply { controls_uncertain: Vec::new(), ..reply });
-        assert!(unconfirmed.message.ends_with("no majority of the control nodes has confirmed that"));
+        assert!(unconfirmed.message.ends_with("a majority of the control nodes has not confirmed this"));
     }
 
     #[test]

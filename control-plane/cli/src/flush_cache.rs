@@ -1,4 +1,4 @@
-//! `stage flush-cache`: no answer that was fetched before is given out any longer.
+//! `stage flush-cache`: invalidates all cached responses of a stage.
 
 use clap::Args;
 use serde_json::json;
@@ -21,13 +21,13 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Returns when every connected data node has seen it: requests that come from then on are answered by their backends, once for each
-answer. A deployment leaves the cache as it is, as on AWS.
+The command returns when every connected data node has applied the flush. Later requests go to the backend
+until the cache is filled again. As on AWS, a deployment does not flush the cache.
 
 Example:
   sluice stage flush-cache pets prod")]
 pub(crate) struct FlushCache {
-    /// Id or name of the API
+    /// ID or name of the API
     api: String,
     /// Name of the stage
     #[arg(value_parser = stage_name)]
@@ -58,14 +58,14 @@ impl FlushCache {
         });
         let number = reply.revision.as_ref().map_or(0, |revision| revision.number);
         let nodes = served.as_ref().map(|served| served.nodes.iter().filter(|node| node.state == "served").count());
-        let seen = nodes.map(|nodes| format!(", seen by {}", counted(nodes, "data node"))).unwrap_or_default();
+        let seen = nodes.map(|nodes| format!(", applied by {}", counted(nodes, "data node"))).unwrap_or_default();
         let text = if has_cache {
             format!("flushed the cache of stage {stage} of api {api_id}: revision {number}{seen}")
         } else {
             let (api, name) = (quoted(&api), quoted(&stage));
             format!(
-                "stage {stage} of api {api_id} has no cache, so there was nothing to flush; `sluice stage set {api} {name} \
-                 cacheClusterEnabled=true '*/*/caching/enabled=true'` gives it one"
+                "stage {stage} of api {api_id} has no cache, so there was nothing to flush; enable one with \
+                 `sluice stage set {api} {name} cacheClusterEnabled=true '*/*/caching/enabled=true'`"
             )
         };
         session.output.either(&value, &text);
@@ -74,7 +74,7 @@ impl FlushCache {
     }
 }
 
-/// Whether a stage keeps answers at all.
+/// Whether the stage has a cache.
 fn has_cache(stored: &Stored) -> bool {
     let kind = stored.document.as_ref().and_then(|Document { kind, .. }| kind.as_ref());
     matches!(kind, Some(document::Kind::Stage(stage)) if stage.cache_cluster_enabled == Some(true))

@@ -1,6 +1,4 @@
-//! How current a read is: what is committed, or what one control node knows.
-//!
-//! Promise: a read is stale only where it was asked for, and then says so, with the node and the revision it comes from.
+//! The `--stale` flag: reads one control node's local state instead of the committed state.
 
 use std::fmt;
 
@@ -15,13 +13,14 @@ use tonic::{
 /// How current a read must be.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct Freshness {
-    /// Read what one control node knows, also while there is no leader; the answer is marked as stale
+    /// Read the local state of one control node, even if there is no leader; the result may be out of date and is
+    /// marked as stale
     #[arg(long)]
     pub(crate) stale: bool,
 }
 
 impl Freshness {
-    /// The request of a call that runs on the leader, unless the node that is asked shall answer by itself.
+    /// With `--stale`, marks a request so that the node handles it locally instead of forwarding it to the leader.
     pub(crate) fn asked<Q>(self, mut request: Request<Q>) -> Request<Q> {
         if self.stale {
             request.metadata_mut().insert(LOCAL_METADATA, MetadataValue::from_static("1"));
@@ -30,7 +29,7 @@ impl Freshness {
     }
 }
 
-/// Where a stale answer comes from.
+/// The origin of a stale response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stale {
     node_id: String,
@@ -38,7 +37,7 @@ pub(crate) struct Stale {
 }
 
 impl Stale {
-    /// What a control node says of its answer; none for one that is current.
+    /// Reads the origin from response metadata. Returns `None` if the response is not stale.
     pub(crate) fn of(metadata: &MetadataMap) -> Option<Self> {
         let (node_id, number) = metadata.get(STALE_METADATA)?.to_str().ok()?.split_once(' ')?;
         Some(Self { node_id: node_id.to_owned(), number: number.parse().ok()? })
@@ -52,7 +51,7 @@ impl Stale {
 impl fmt::Display for Stale {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { node_id, number } = self;
-        write!(out, "stale: what control node {node_id} knew at revision {number}; changes since then may be missing")
+        write!(out, "stale: read from control node {node_id} at revision {number}; later changes may be missing")
     }
 }
 
@@ -67,6 +66,6 @@ mod tests {
         metadata.insert(STALE_METADATA, "n1 12".parse().unwrap());
         let stale = Stale::of(&metadata).unwrap();
         assert_eq!(stale.to_json(), json!({"nodeId": "n1", "revision": 12}));
-        assert!(stale.to_string().starts_with("stale: what control node n1 knew at revision 12"), "{stale}");
+        assert!(stale.to_string().starts_with("stale: read from control node n1 at revision 12"), "{stale}");
     }
 }

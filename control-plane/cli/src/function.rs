@@ -1,4 +1,4 @@
-//! `function`: what integrations of the types AWS and AWS_PROXY call by its name.
+//! `function`: functions that AWS and AWS_PROXY integrations call by name.
 
 mod archive;
 mod code;
@@ -41,7 +41,7 @@ const FUNCTION: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a function; `delete` is the opposite
+    /// Create a function that runs on the data nodes or at a remote endpoint
     #[command(after_help = "\
 Examples:
   sluice function create hello --directory /srv/hello --runtime nodejs20.x --handler index.handler
@@ -51,77 +51,78 @@ Examples:
   sluice function create orders --endpoint https://lambda.eu-west-1.amazonaws.com --credential orders")]
     #[command(group = ArgGroup::new("where").args(["directory", "zip_file", "endpoint"]).required(true).multiple(true))]
     Create {
-        /// Name, as at the end of the function's ARN
+        /// Name of the function; must match the name at the end of the function ARN in integrations
         name: String,
-        /// Who serves Lambda's Invoke API for it; the path of an invocation is appended unless it ends with one
+        /// URL of a server that implements the Lambda Invoke API; the invocation path is appended unless the URL
+        /// already ends with one
         #[arg(long, value_name = "URL")]
         endpoint: Option<String>,
-        #[command(flatten)]
-        code: Code,
-        /// Time in which it answers, 1s to 900s [default: 3s]
+        /// Timeout of an invocation, 1s to 900s [default: 3s]
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         function_timeout: Option<i32>,
-        /// Credential that its calls are signed with, as Lambda wants them
+        /// Name of the AWS credential that signs invocations, as AWS Lambda requires
         #[arg(long, value_name = "NAME")]
         credential: Option<String>,
         /// Description
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
+        #[command(flatten)]
+        code: Code,
     },
-    /// Change a function; stages that call it follow at once
+    /// Update a function; takes effect immediately in the stages that call it
     #[command(after_help = "\
 Examples:
   sluice function set orders --endpoint http://10.0.0.6:9001
   sluice function set hello --memory-size 256 --variable TABLE=orders")]
     Set {
-        /// Name
+        /// Name of the function
         function: String,
-        /// New endpoint
+        /// New URL of the Lambda Invoke API endpoint
         #[arg(long, value_name = "URL")]
         endpoint: Option<String>,
-        #[command(flatten)]
-        code: Code,
-        /// New time in which it answers, 1s to 900s
+        /// New timeout of an invocation, 1s to 900s
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         function_timeout: Option<i32>,
-        /// New credential that its calls are signed with; none takes it away
+        /// New AWS credential that signs invocations; `none` disables signing
         #[arg(long, value_name = "NAME")]
         credential: Option<String>,
         /// New description
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
+        #[command(flatten)]
+        code: Code,
     },
-    /// Have a function answer an event, as an integration would; it is called on a data node, wherever it runs
+    /// Invoke a function with an event; a data node makes the call, as it does for an integration
     #[command(after_help = "\
 Examples:
   sluice function invoke hello --body event.json
   echo '{\"name\": \"Ada\"}' | sluice function invoke hello --body -")]
     Invoke {
-        /// Name
+        /// Name of the function
         function: String,
-        /// File with the event, in JSON; - is stdin [default: {}]
+        /// File with the JSON event; - reads stdin [default: {}]
         #[arg(long, value_name = "FILE")]
         body: Option<PathBuf>,
     },
-    /// Show what a function that runs on the data nodes has written lately
+    /// Show the recent output of a function that runs on the data nodes
     #[command(after_help = "\
 Examples:
   sluice function logs hello
   sluice function logs hello --request 0193f1c2-7a5e-7c33-9d1f-2f1f0c7a9b10")]
     Logs {
-        /// Name
+        /// Name of the function
         function: String,
-        /// Only for this request: the x-amzn-RequestId of its answer
+        /// Show only the output for this request ID (the x-amzn-RequestId response header)
         #[arg(long, value_name = "ID")]
         request: Option<String>,
     },
-    /// List the functions
+    /// List functions
     #[command(after_help = "Example:\n  sluice function list")]
     List(#[command(flatten)] Page),
     /// Show a function
     #[command(after_help = "Example:\n  sluice function get orders -o json")]
     Get {
-        /// Name
+        /// Name of the function
         function: String,
         #[command(flatten)]
         freshness: Freshness,
@@ -129,7 +130,7 @@ Examples:
     /// Delete a function that no stage calls
     #[command(after_help = "Example:\n  sluice function delete orders --yes")]
     Delete {
-        /// Name
+        /// Name of the function
         function: String,
         #[command(flatten)]
         consent: Consent,
@@ -159,7 +160,7 @@ impl Command {
                 let unsigned = is_unsigned.then(|| remove("credential"));
                 let operations: Vec<_> = changed.chain(unsigned).chain(code.changes()?).collect();
                 if operations.is_empty() {
-                    return Err(Failure::usage("expected a flag that says what to change; see --help"));
+                    return Err(Failure::usage("nothing to change; `sluice function set --help` lists the flags"));
                 }
                 FUNCTION.set(session, &[&function], operations).await
             }

@@ -12,31 +12,32 @@ use crate::{
     failure::Failure,
 };
 
-/// What takes a health check away.
+/// The flag value that removes the health check.
 const NONE: &str = "none";
 
-/// How targets are probed. One of them is enough for a health check.
+/// Health check flags. Any one of them enables the health check.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct HealthCheckFlags {
-    /// Has targets probed, by default with HTTP; those that fail are not called; none takes the health check away
+    /// Protocol of the health check, HTTP by default; targets that fail it receive no requests; `none` removes the
+    /// health check
     #[arg(long, value_parser = protocol, value_name = "HTTP|HTTPS|TCP|none")]
     health_check_protocol: Option<String>,
-    /// Path of the probes over HTTP and HTTPS; default /
+    /// Request path of HTTP and HTTPS health checks [default: /]
     #[arg(long, value_name = "PATH")]
     health_check_path: Option<String>,
-    /// Seconds between two probes of a target, 5 to 300; default 30
+    /// Seconds between health checks of a target, 5 to 300 [default: 30]
     #[arg(long, value_name = "SECONDS")]
     health_check_interval_seconds: Option<i32>,
-    /// Seconds in which a target has to answer, 2 to 120; default 5
+    /// Seconds to wait for a health check response, 2 to 120 [default: 5]
     #[arg(long, value_name = "SECONDS")]
     health_check_timeout_seconds: Option<i32>,
-    /// Probes in a row that an unhealthy target has to pass, 2 to 10; default 5
+    /// Consecutive successful checks after which a target is healthy again, 2 to 10 [default: 5]
     #[arg(long, value_name = "N")]
     healthy_threshold_count: Option<i32>,
-    /// Probes in a row after whose failure a target is unhealthy, 2 to 10; default 2
+    /// Consecutive failed checks after which a target is unhealthy, 2 to 10 [default: 2]
     #[arg(long, value_name = "N")]
     unhealthy_threshold_count: Option<i32>,
-    /// Statuses of a healthy target, as 200,202 or 200-299; default 200
+    /// Status codes that count as healthy, such as 200,202 or 200-299 [default: 200]
     #[arg(long, value_name = "STATUSES")]
     matcher: Option<String>,
 }
@@ -60,7 +61,7 @@ impl HealthCheckFlags {
         let is_set = document != HealthCheck::default();
         if is_none && is_set {
             return Err(Failure::usage(
-                "expected no other flag of the health check beside --health-check-protocol none",
+                "--health-check-protocol none cannot be combined with other health check flags",
             ));
         }
         Ok(is_set.then_some(document))

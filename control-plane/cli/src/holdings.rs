@@ -1,4 +1,4 @@
-//! `plan get --live`: who holds what of a plan's limits right now.
+//! `plan get --live`: the current allocation of a plan's limits to data nodes.
 
 use serde_json::{Value, json};
 use sluice_proto::admin::{Holding, ListHoldingsRequest};
@@ -23,8 +23,8 @@ const COLUMNS: [Column; 8] = [
     column("KEPT BACK S", "keptBackSeconds"),
 ];
 
-/// Prints a line for each key in use and each data node that has something of it, and one for what nobody has yet; the same for
-/// each method with limits of its own.
+/// Prints one row per active key and data node, and one for the unallocated remainder. Methods with their own limits
+/// get separate rows.
 pub(crate) async fn show(session: &Session, plan_id: &str) -> Result<(), Failure> {
     let all = Page { all: true, ..Page::default() };
     pages(session, &COLUMNS, &all, async |page_size, page_token| {
@@ -42,7 +42,7 @@ pub(crate) async fn show(session: &Session, plan_id: &str) -> Result<(), Failure
 
 fn line_json(holding: &Holding) -> Value {
     let node = if holding.node_id.is_empty() { "(nobody)" } else { &holding.node_id };
-    // What is left of a token is nobody's business.
+    // One decimal is precise enough.
     let rounded = |number: f64| (number * 10.0).round() / 10.0;
     json!({
         "keyId": holding.key_id,

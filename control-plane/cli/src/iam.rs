@@ -1,4 +1,4 @@
-//! `iam`: who signs requests, and what they may.
+//! `iam`: users, roles, policies and access keys.
 
 mod access_key;
 mod policy;
@@ -11,16 +11,16 @@ use crate::{failure::Failure, session::Session};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Policies: what those may do that they are attached to
+    /// Manage IAM policies, which grant permissions to users and roles
     #[command(subcommand)]
     Policy(policy::Command),
-    /// Users, who sign requests with access keys
+    /// Manage IAM users, who sign requests with access keys
     #[command(subcommand)]
     User(user::Command),
-    /// Access keys of users
+    /// Manage the access keys of IAM users
     #[command(subcommand)]
     AccessKey(access_key::Command),
-    /// Roles: whom others act as for a while, with temporary access keys
+    /// Manage IAM roles and issue temporary access keys for them
     #[command(subcommand)]
     Role(role::Command),
 }

@@ -1,34 +1,34 @@
-//! How long a call goes on that fails again and again.
+//! Backoff and retry limits for a failing call.
 //!
-//! Promise: what keeps failing is given up after about half a minute, however long the call may take; a call that takes an hour
-//! bears an election now and then, and is not begun anew for ever. Absent: which failures are worth a repetition (`client`).
+//! A call that keeps failing is abandoned after about 30 seconds, whatever its timeout. A long call survives an
+//! occasional election but is not restarted indefinitely.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Rounds over all control nodes without reaching any before giving up, however much time is left: nobody is there.
+/// Maximum number of consecutive rounds in which no control node is reachable.
 const UNREACHABLE_ROUNDS: u32 = 4;
-/// Rounds of one interruption; with the pauses between them about half a minute, longer than any election.
+/// Maximum number of rounds per outage. With backoff this is about 30 seconds, longer than any election.
 const ROUNDS_MAX: u32 = 35;
-/// A call without a time limit is not begun again so long after it first failed: a control node may have waited itself, for
-/// half a minute, before it said that there is no leader.
+/// A call without a timeout is not retried later than this after its first failure. A control node may itself wait 30
+/// seconds for a leader.
 const REPEATED_WITHIN: Duration = Duration::from_secs(25);
-/// Failures are one interruption when no more than this lies between them: twice what a control node waits itself.
+/// Failures at most this far apart belong to one outage. Twice the time that a control node waits for a leader.
 const CLOSELY: Duration = Duration::from_secs(60);
-/// Interruptions of one call: one that meets more of them may well be their cause.
+/// Maximum number of outages per call. A call that meets more may be causing them.
 const INTERRUPTIONS_MAX: u32 = 8;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The failures of a call that follow each other closely.
+/// The retry state of a call during its current outage.
 #[derive(Debug, Default)]
 pub(crate) struct Interruption {
     since: Option<Instant>,
     last: Option<Instant>,
     rounds: u32,
     unreachable_rounds: u32,
-    /// With those before it, in this call.
+    /// Number of outages of this call, including the current one.
     count: u32,
 }
 
@@ -40,7 +40,7 @@ pub(crate) enum Round {
 }
 
 impl Interruption {
-    /// A control node has failed now.
+    /// Records a failed attempt.
     pub(crate) fn failed(&mut self) {
         let now = Instant::now();
         if self.last.is_none_or(|last| now.duration_since(last) > CLOSELY) {
@@ -49,8 +49,8 @@ impl Interruption {
         self.last = Some(now);
     }
 
-    /// All control nodes have failed. How long to pause before they are asked again; none when they are not, for a call that
-    /// has so much time `left`, or no limit.
+    /// Returns the backoff after a round in which all nodes failed, or `None` to give up. `left` is the call's
+    /// remaining time, if it has a timeout.
     pub(crate) fn pause(&mut self, round: Round, left: Option<Duration>) -> Option<Duration> {
         let pause = (FIRST_PAUSE * (1 << self.rounds.min(10))).min(LONGEST_PAUSE);
         self.rounds += 1;

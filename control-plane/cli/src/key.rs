@@ -44,55 +44,55 @@ pub(crate) const KEY: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a key; its value is made if none is given, and shown in the answer
+    /// Create an API key and print its value; the value is generated unless --value-file is given
     #[command(after_help = "\
 Examples:
   sluice key create alice
   sluice key create alice -o json | jq -r .value
   sluice key create bob --value-file ./bob.key")]
     Create {
-        /// Name; need not be unique
+        /// Name of the API key; does not have to be unique
         name: String,
-        /// File with the value, 20 to 128 characters; - is stdin
+        /// File with the key value, 20 to 128 characters; - reads stdin
         #[arg(long, value_name = "FILE")]
         value_file: Option<PathBuf>,
         /// Description
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
-        /// Identifier at AWS Marketplace
+        /// AWS Marketplace customer ID
         #[arg(long, value_name = "ID")]
         customer_id: Option<String>,
     },
-    /// List the keys, without their values
+    /// List API keys without their values
     #[command(after_help = "Example:\n  sluice key list --all -o json")]
     List(#[command(flatten)] Page),
-    /// Show a key, with its plans
+    /// Show an API key and its usage plans
     #[command(after_help = "Example:\n  sluice key get alice --show-value")]
     Get {
-        /// Id or name
+        /// ID or name of the API key
         key: String,
-        /// Show the value too
+        /// Also show the key value
         #[arg(long)]
         show_value: bool,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Let a key be used again; `disable` is the opposite
+    /// Enable a disabled API key
     #[command(after_help = "Example:\n  sluice key enable alice")]
     Enable {
-        /// Id or name
+        /// ID or name of the API key
         key: String,
     },
-    /// Refuse a key from now on; `enable` is the opposite
+    /// Disable an API key, so that requests with it are rejected
     #[command(after_help = "Example:\n  sluice key disable alice")]
     Disable {
-        /// Id or name
+        /// ID or name of the API key
         key: String,
     },
-    /// Delete a key
+    /// Delete an API key
     #[command(after_help = "Example:\n  sluice key delete alice --yes")]
     Delete {
-        /// Id or name
+        /// ID or name of the API key
         key: String,
         #[command(flatten)]
         consent: Consent,
@@ -106,7 +106,7 @@ Examples:
   sluice key import keys.csv
   sluice key import keys.csv --overwrite")]
     Import {
-        /// CSV file; - is stdin
+        /// CSV file; - reads stdin
         file: PathBuf,
         /// Apply the whole row to existing keys: name, description, enabled and usage plans
         #[arg(long)]
@@ -152,9 +152,9 @@ async fn create(session: &Session, key: ApiKey) -> Result<(), Failure> {
     if let (crate::output::Format::Table, Some(value)) = (session.output.format(), value) {
         session.output.text(&format!("value {value}"));
     }
-    session
-        .output
-        .unwritten_but(&format!("the key was made, its id is {id}: `sluice key get {id} --show-value` shows its value"))
+    session.output.unwritten_but(&format!(
+        "the key was created with ID {id}; show its value with `sluice key get {id} --show-value`"
+    ))
 }
 
 async fn set_enabled(session: &Session, key: &str, verb: &str, value: &str) -> Result<(), Failure> {

@@ -1,8 +1,10 @@
-//! `sluice`: the operator's command line.
+//! `sluice`: the command-line client of the control plane.
 //!
-//! Promise: commands, flags, exit statuses and JSON are a contract with scripts; a command that changes something says
-//! what it changed and at which revision, and may be repeated, by its request id, when its outcome is not known. Absent: any knowledge of
-//! the state itself: all of it is asked of a control node over gRPC. `dev` alone starts nodes.
+//! Commands, flags, exit statuses and JSON output are stable interfaces. A command that changes something prints the
+//! resulting revision, and can be retried with its request ID if the outcome is unknown. All state is read from a
+//! control node over gRPC; only `dev` starts nodes.
+//!
+//! Layers, each of which imports only later ones: `cli`, `commands`, `client`, `input`, `args`, `output`, `error`.
 
 mod account;
 mod alarm;
@@ -98,7 +100,7 @@ use crate::{
 };
 
 fn main() -> ExitCode {
-    // The data nodes of `dev` start functions as this program.
+    // The data nodes of `dev` re-execute this program to launch functions.
     sluice_data::launch_if_asked();
     let cli = match without_empty_variables(Cli::command()).try_get_matches().and_then(|matches| Cli::of(&matches)) {
         Ok(cli) => cli,
@@ -125,7 +127,10 @@ fn run(cli: Cli, output: Output) -> Result<Exit, Failure> {
         Command::Echo(_) | Command::Dev(_) => tokio::runtime::Builder::new_multi_thread(),
         _ => tokio::runtime::Builder::new_current_thread(),
     };
-    let runtime = runtime.enable_all().build().map_err(|failure| Failure::failed(format!("no runtime: {failure}")))?;
+    let runtime = runtime
+        .enable_all()
+        .build()
+        .map_err(|failure| Failure::failed(format!("cannot start the async runtime: {failure}")))?;
     runtime.block_on(async {
         match cli.command {
             Command::Dev(command) => command.run(output).await.map(|()| Exit::Done),
@@ -145,7 +150,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, Failure> {
 }
 
 impl Command {
-    /// The flags of fields that control nodes may find fault with.
+    /// Maps field names in this command's errors to its flags.
     fn flags(&self) -> Flags {
         match self {
             Self::Alarm(_) => alarm::FLAGS,
@@ -154,7 +159,7 @@ impl Command {
         }
     }
 
-    /// Runs a command that speaks to a cluster.
+    /// Runs a command that needs a cluster.
     async fn ask(self, session: &Session) -> Result<Exit, Failure> {
         match self {
             Self::Api(command) => command.run(session).await?,

@@ -1,4 +1,4 @@
-//! How the limits of a plan are kept where a data node would have to ask the leader, or cannot.
+//! Flags that select how a plan's limits are enforced when a data node needs the leader or cannot reach it.
 
 use clap::{Args, ValueEnum};
 use sluice_proto::{admin::PatchOperation, model::UsagePlan};
@@ -7,39 +7,39 @@ use crate::assignment::replace;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Mode {
-    /// A request may wait for the leader, once there and back: no more are admitted than the limit says
+    /// Never exceed the limit; a request may wait for one round trip to the leader
     Exact,
-    /// No request waits: all data nodes together may admit a twentieth of the burst more, each at least one request; of a burst that
-    /// comes all at once for a key that was idle, most is refused
+    /// Never wait for the leader. The cluster may admit an extra 5% of the burst (at least one request per data node),
+    /// and throttles most of a sudden burst from an idle key
     NoWait,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum OnIsolation {
-    /// It goes on with an equal part of the rate
+    /// Continue with an equal share of the rate
     Share,
-    /// It admits what it was given, and then nothing
+    /// Use up the tokens that the node holds, then throttle all requests
     Closed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum OnUnavailable {
-    /// They are refused
+    /// Reject the requests
     Deny,
-    /// They are admitted, and counted later
+    /// Admit the requests and count them later
     Allow,
 }
 
-/// The choices of a plan.
+/// The enforcement flags of a plan.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Manner {
-    /// What becomes of requests for which a data node has no token while more may be had
+    /// How to enforce the rate limit when a data node has used up its share and the leader may have more
     #[arg(long, value_enum)]
     mode: Option<Mode>,
-    /// What a data node does with rates that has heard no control node for five seconds
+    /// How a data node enforces the rate limit after 5 seconds without contact to a control node
     #[arg(long, value_enum)]
     on_isolation: Option<OnIsolation>,
-    /// What becomes of requests within a quota while no control node leads
+    /// How to treat requests that are subject to a quota while the cluster has no leader
     #[arg(long, value_enum)]
     quota_on_unavailable: Option<OnUnavailable>,
 }
@@ -63,7 +63,7 @@ impl Manner {
     }
 }
 
-/// As the command line writes it, and the document.
+/// Returns the spelling that both the command line and the document use.
 fn name<V: ValueEnum>(value: Option<V>) -> Option<String> {
     Some(value?.to_possible_value()?.get_name().to_owned())
 }

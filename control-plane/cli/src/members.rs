@@ -1,4 +1,4 @@
-//! Who is in the cluster, who votes, who leads: what `cluster` and `node` say to it.
+//! Membership and leadership changes, shared by `cluster` and `node`.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub(crate) async fn demote(session: &Session, node: String) -> Result<(), Failur
 /// How a data node is drained before its removal.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct DrainOptions {
-    /// Cut the node off at once, without draining it. Usage, metrics and logs that it has not reported are lost
+    /// Remove the node immediately, without draining it; usage, metrics and logs that it has not reported are lost
     #[arg(long)]
     force: bool,
     /// Remove the node anyway if it has not drained after this time
@@ -53,7 +53,7 @@ pub(crate) struct DrainOptions {
 
 /// Removes a control node permanently, after confirmation.
 pub(crate) async fn remove_control_node(session: &Session, node: String, consent: Consent) -> Result<(), Failure> {
-    session.consent(consent, &format!("take control node {node} out of the cluster for good"))?;
+    session.consent(consent, &format!("permanently remove control node {node} from the cluster"))?;
     let message = RemoveNodeRequest { node, role: Some(Role::Control.name()), ..RemoveNodeRequest::default() };
     remove(session, message, session.timeout).await
 }
@@ -65,7 +65,7 @@ pub(crate) async fn remove_data_node(
     DrainOptions { force, drain_timeout }: DrainOptions,
     consent: Consent,
 ) -> Result<(), Failure> {
-    session.consent(consent, &format!("take data node {node} out of the cluster for good"))?;
+    session.consent(consent, &format!("permanently remove data node {node} from the cluster"))?;
     let drain_timeout_ms = Some(u64::try_from(drain_timeout.as_millis()).unwrap_or(u64::MAX));
     let message = RemoveNodeRequest { node, role: Some(Role::Data.name()), force, drain_timeout_ms };
     if force {
@@ -89,7 +89,7 @@ async fn remove(session: &Session, message: RemoveNodeRequest, timeout: Duration
 }
 
 pub(crate) async fn transfer_leader(session: &Session, node: Option<String>) -> Result<(), Failure> {
-    // Asked again of the next leader, when the answer of this one is lost, it is done.
+    // `from` makes a retry at the new leader a no-op.
     let from = ask_status(session).await?.leader;
     let message = TransferLeaderRequest { node, from: (from != 0).then_some(from) };
     let reply = session
@@ -100,19 +100,19 @@ pub(crate) async fn transfer_leader(session: &Session, node: Option<String>) -> 
         .await?;
     let document = json!({"leader": reply.raft_id, "nodeId": reply.node_id, "term": reply.term});
     let what = format!("control node {} (raft {})", reply.node_id, reply.raft_id);
-    session.output.changed(Changed { verb: "leads:", what, document, revision: None });
+    session.output.changed(Changed { verb: "the leader is", what, document, revision: None });
     Ok(())
 }
 
-/// What to do where no control node leads: one that is lost cannot be removed then, though it is why.
+/// Adds recovery advice to an error that is caused by the loss of quorum.
 fn needing_a_majority(failure: Failure) -> Failure {
     let is_leaderless = ["no leader", "no confirmed leader"].iter().any(|why| failure.message.contains(why));
     if failure.exit != Exit::Unknown || !is_leaderless {
         return failure;
     }
-    let hint = "the cluster changes only while a majority of the control nodes that vote answers: start those that are down; if \
-                they are lost for good, save what is left with `sluice cluster backup --stale FILE` and restore it into a new \
-                cluster";
+    let hint = "membership changes require a majority of the voting control nodes, so start those that are down; \
+     if they are permanently lost, run `sluice cluster backup --stale FILE` and restore the backup \
+     into a new cluster";
     Failure { message: format!("{}; {hint}", failure.message), ..failure }
 }
 
@@ -126,9 +126,9 @@ fn print(session: &Session, verb: &str, reply: &MembersReply) {
         "voters": reply.voters,
         "warnings": reply.warnings.iter().map(diagnostic_json).collect::<Vec<_>>(),
     });
-    let was = if reply.unchanged { ", as it was before" } else { "" };
+    let was = if reply.unchanged { ", unchanged" } else { "" };
     let votes = match reply.role.as_str() {
-        "control" => format!("; control nodes that vote: {}", reply.voters),
+        "control" => format!("; voting control nodes: {}", reply.voters),
         _ => String::new(),
     };
     let what = format!("{} node {} ({}{was}){votes}", reply.role, reply.node_id, reply.state);

@@ -1,4 +1,4 @@
-//! A request that is sent to try a method: what each phase saw and made, and the answer.
+//! Sends the request of `route test` and prints each phase and the response.
 
 use std::{io::Read as _, path::Path, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{failure::Failure, session::Session};
 /// How long a backend may take: AWS's default of 29 seconds, and the way there and back.
 const BACKEND_WITHIN: Duration = Duration::from_secs(32);
 
-/// Sends it, and shows what became of it.
+/// Sends the test request and prints the result.
 pub(crate) async fn tested(session: &Session, message: TestMethodRequest) -> Result<(), Failure> {
     let what = format!("{} {}", message.http_method, message.path);
     let send = async |channel, request| ApisClient::new(channel).test_method(request).await;
@@ -55,26 +55,26 @@ fn reply_json(reply: &TestMethodReply) -> Value {
     })
 }
 
-/// What the gateway itself says of a request that it does not answer as its API would.
+/// Returns the step in which the gateway rejected the request, if any.
 fn refusal(reply: &TestMethodReply) -> Option<&TestStep> {
     reply.steps.iter().rev().find(|step| step.what == "refused")
 }
 
 fn reply_text(what: &str, reply: &TestMethodReply) -> String {
     let is_called = reply.steps.iter().any(|step| step.phase == "integrate" && step.what == "request");
-    let called = if is_called { "its backend was called" } else { "no backend was called" };
-    let refused = refusal(reply).map(|step| format!("refused by {}: {}; ", step.phase, step.text)).unwrap_or_default();
+    let called = if is_called { "the backend was called" } else { "no backend was called" };
+    let refused = refusal(reply).map(|step| format!("rejected by {}: {}; ", step.phase, step.text)).unwrap_or_default();
     let mut text = format!("{what}: {refused}{called}\n");
     for step in &reply.steps {
         let lines = step.text.lines().map(|line| format!("  {line}\n"));
         text += &format!("\n{} {}, after {}\n{}", step.phase, step.what, ms(step.at_us), lines.collect::<String>());
     }
-    text += &format!("\nanswer {}, after {}\n", reply.status, ms(reply.latency_us));
+    text += &format!("\nresponse {}, after {}\n", reply.status, ms(reply.latency_us));
     for header in &reply.headers {
         text += &format!("  {}: {}\n", header.name, header.value);
     }
     if !reply.body.is_empty() {
-        let cut = if reply.cut { "\n  (there is more)" } else { "" };
+        let cut = if reply.cut { "\n  (truncated)" } else { "" };
         let body = String::from_utf8_lossy(&reply.body);
         let body: Vec<_> = body.lines().map(|line| format!("  {line}")).collect();
         text += &format!("\n{}{cut}\n", body.join("\n"));

@@ -1,7 +1,6 @@
-//! The lines of `metrics`: each an interval of an API, stage, method, key, data node or target.
+//! The rows of `metrics`: one per interval and API, stage, method, key, data node or target.
 //!
-//! Promise: the names are AWS's: of the metrics `Count`, `4XXError`, `5XXError`, `CacheHitCount`, `CacheMissCount`, `Latency` and
-//! `IntegrationLatency`, and of CloudWatch's statistics of them. Times are milliseconds.
+//! Metrics and statistics have their CloudWatch names. Latencies are in milliseconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +41,7 @@ pub(crate) enum Stat {
     P99,
     #[value(name = "p99.9")]
     P999,
-    /// Requests that the caches of stages have answered, and that they have not
+    /// Cache hits and misses
     Cache,
 }
 
@@ -95,7 +94,7 @@ impl Stat {
     }
 }
 
-/// What is shown of an answer.
+/// The table for a metrics response.
 #[derive(Debug)]
 pub(crate) struct Lines {
     pub(crate) columns: Vec<Column>,
@@ -103,7 +102,7 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Of what `request` asked for, with the names that things have now.
+    /// Builds the table, looking up the current names of APIs, keys and VPC links.
     pub(crate) async fn of(session: &Session, request: &GetMetricsRequest, stats: &[Stat], found: &[Metric]) -> Self {
         let apis = names(session, &API, found.iter().map(|metric| &metric.api_id)).await;
         let keys = names(session, &KEY, found.iter().map(|metric| &metric.key_id)).await;
@@ -144,7 +143,7 @@ impl Lines {
     }
 }
 
-/// The columns that tell lines apart, and those of the statistics.
+/// Returns the dimension columns, followed by the statistic columns.
 fn columns(request: &GetMetricsRequest, stats: &[Stat]) -> Vec<Column> {
     let mut columns = Vec::new();
     if request.period_s > 0 {
@@ -180,7 +179,7 @@ fn columns(request: &GetMetricsRequest, stats: &[Stat]) -> Vec<Column> {
     columns
 }
 
-/// The seconds of a point that had passed when it was asked for.
+/// Returns how many seconds of a point's interval lie before the end of the query.
 fn seconds_of(request: &GetMetricsRequest, point: &Point) -> f64 {
     let to_ms = request.to_ms.unwrap_or(u64::MAX);
     let whole_ms = if request.period_s == 0 { request.span_ms } else { u64::from(request.period_s) * 1_000 };
@@ -234,12 +233,12 @@ fn figures_json(figures: &Figures) -> Value {
     })
 }
 
-/// Two digits behind the point: sketches of times know no more.
+/// Rounds to two decimals, the precision of the latency sketches.
 fn rounded(number: f64) -> Value {
     json!((number * 100.0).round() / 100.0)
 }
 
-/// The names of those that still exist.
+/// Looks up names by ID. Deleted resources are omitted.
 pub(crate) async fn names<'a>(
     session: &Session,
     noun: &Noun,

@@ -1,4 +1,4 @@
-//! `metrics`: what data nodes have counted of requests, with the names of AWS's metrics.
+//! `metrics`: queries the request metrics that data nodes report.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ use crate::{
 /// 20,000 points, with room for names.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
-/// The flags of fields.
+/// Maps field names in errors to flags.
 pub(crate) const FLAGS: Flags = &[
     ("keyId", "--key"),
     ("pageSize", "--page-size"),
@@ -46,8 +46,8 @@ pub(crate) const FLAGS: Flags = &[
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Counts are kept by the second for an hour, by the minute for 15 days, by five minutes for 63 days, by the
-hour for 15 months.
+Metrics are retained at 1-second resolution for 1 hour, 1-minute resolution for 15 days, 5-minute resolution
+for 63 days and 1-hour resolution for 15 months.
 
 Examples:
   sluice metrics
@@ -57,41 +57,42 @@ Examples:
   sluice metrics --by key --since 15d -o json
   sluice metrics --by target --since 5m")]
 pub(crate) struct Metrics {
-    /// Id or name of the API [default: all]
+    /// ID or name of the API [default: all]
     api: Option<String>,
-    /// Only this stage
+    /// Count only requests to this stage
     #[arg(long, value_parser = stage_name, value_name = "STAGE", requires = "api")]
     stage: Option<String>,
-    /// Only this route, as `route list` shows it; without a verb, all of the path
+    /// Count only requests to this route, as `route list` shows it; a path alone selects all of its methods
     #[arg(long, value_parser = parse_route, value_name = "'GET /PATH'", requires = "api", conflicts_with = "key")]
     route: Option<Route>,
-    /// Only requests with this API key: id or name
+    /// Count only requests with this API key (ID or name)
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// Only requests that a canary served; with false, only the others
+    /// Count only canary requests (true) or only other requests (false)
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     canary: Option<bool>,
-    /// Only what this data node answered: its id
+    /// Count only requests handled by the data node with this ID
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
     #[command(flatten)]
     span: Span,
-    /// A line for each interval of this length, at most 1440 of them
+    /// Print one row per interval of this length, for at most 1440 intervals
     #[arg(long, value_parser = duration::parse, value_name = "TIME")]
     period: Option<Duration>,
-    /// What lines are told apart by [default: the next finer of api, stage, method]
+    /// Dimension to group by [default: api; stage if an API is given; method if a stage or route is given]
     #[arg(long, value_enum, value_name = "WHAT")]
     by: Option<By>,
-    /// What is shown: times in milliseconds, counts (sum), requests per second (rate), what caches have answered (cache)
+    /// Statistics to show: request counts (sum), requests per second (rate), cache hits and misses (cache), or
+    /// latencies in milliseconds
     #[arg(long, value_enum, value_delimiter = ',', value_name = "STAT[,STAT...]", default_value = "sum,p50,p99")]
     stat: Vec<Stat>,
-    /// Follow all pages
+    /// Fetch all pages
     #[arg(long, conflicts_with = "next_token")]
     all: bool,
-    /// Lines of a page, or where there are periods, those who have them; 1 to 500
+    /// Number of rows per page, or of time series with --period, 1 to 500
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=500), value_name = "N")]
     page_size: Option<u32>,
-    /// Where the page before ended: its nextToken
+    /// Continue from the `nextToken` of the previous page
     #[arg(long, value_name = "TOKEN")]
     next_token: Option<String>,
 }
@@ -104,9 +105,9 @@ enum By {
     Method,
     Key,
     Node,
-    /// Each stage's canary and its main deployment
+    /// Separate each stage's canary from its main deployment
     Canary,
-    /// Where VPC links lead
+    /// Group by VPC link target
     Target,
 }
 
@@ -123,7 +124,7 @@ impl Metrics {
         let request = self.request(session).await?;
         let mut reply = get(session, request.clone()).await?;
         if !reply.supports_variants && (self.canary.is_some() || self.by == Some(By::Canary)) {
-            return Err(Failure::failed("the control node has no metrics by canary; upgrade it"));
+            return Err(Failure::failed("the control node is too old to report metrics by canary; upgrade it"));
         }
         while self.all && !reply.next_page_token.is_empty() {
             let next =
@@ -146,23 +147,27 @@ impl Metrics {
         }
         session.output.list(&lines.columns, &lines.items, token.as_deref(), None);
         if lines.items.is_empty() {
-            session.output.note("no such requests then; `sluice metrics` shows of what there were some");
+            session
+                .output
+                .note("no matching requests in this time range; run `sluice metrics` to see which APIs had traffic");
         }
         if !reply.unreachable.is_empty() {
             let who = reply.unreachable.join(", ");
-            session.output.note(&format!("{who} did not answer: what only they have kept is missing"));
+            session.output.note(&format!("{who} did not respond: metrics stored only there are missing"));
         }
         if reply.missing_frames > 0 {
             let missing = counted(usize::try_from(reply.missing_frames).unwrap_or(usize::MAX), "report");
-            session.output.note(&format!("{missing} of data nodes missing, a second each: lost, or on the way"));
+            session
+                .output
+                .note(&format!("{missing} from data nodes missing (lost or still in transit); each covers one second"));
         }
         Ok(())
     }
 
-    /// Tells what was never there from what had no requests.
+    /// Distinguishes a misspelled filter from one that matches no requests.
     ///
     /// # Errors
-    /// `Exit::Failed` for a data node, API, stage or route that does not exist.
+    /// `Exit::Failed` if the data node, API, stage or route does not exist.
     async fn is_there(&self, session: &Session, api_id: &str) -> Result<(), Failure> {
         if let Some(node) = &self.node {
             node::is_there(session, node).await?;
@@ -195,7 +200,7 @@ impl Metrics {
         let whole = |period: Duration| {
             let seconds = u32::try_from(period.as_secs()).ok();
             let seconds = seconds.filter(|seconds| *seconds > 0 && period.subsec_millis() == 0);
-            seconds.ok_or_else(|| Failure::usage("--period: expected whole seconds, as 10s, 1m or 1h"))
+            seconds.ok_or_else(|| Failure::usage("--period: expected whole seconds, such as 10s, 1m or 1h"))
         };
         let variant = match self.canary {
             None => Variant::Unspecified,
@@ -245,7 +250,7 @@ pub(crate) async fn get(session: &Session, message: GetMetricsRequest) -> Result
     session.client.read(session.timeout, message, send).await
 }
 
-/// The id of what a person names; empty for nothing.
+/// Resolves an optional ID or name. Returns an empty string for `None`.
 async fn id_of(session: &Session, noun: &Noun, named: Option<&str>) -> Result<String, Failure> {
     match named {
         Some(named) => session.id_of_kept(noun, named).await,
@@ -258,7 +263,9 @@ fn parse_route(text: &str) -> Result<Route, String> {
     let (method, resource) = text.split_once(' ').unwrap_or(("", text));
     let is_verb = method.bytes().all(|byte| byte.is_ascii_alphabetic());
     if !resource.starts_with('/') || !is_verb {
-        return Err("expected a verb and a path as `route list` shows them, such as 'GET /pets/{id}'".to_owned());
+        return Err(
+            "expected an HTTP method and a path as `route list` shows them, such as 'GET /pets/{id}'".to_owned()
+        );
     }
     Ok(Route { method: method.to_ascii_uppercase(), resource: resource.to_owned() })
 }

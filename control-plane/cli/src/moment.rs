@@ -1,4 +1,4 @@
-//! Moments as people type them: how long ago, or when; and what lies between two of them.
+//! The `--since` and `--until` flags: durations before now, or timestamps.
 
 use std::{ops::Range, time::Duration};
 
@@ -6,16 +6,17 @@ use clap::Args;
 
 use crate::{duration, failure::Failure, time};
 
-/// Without `--since` a span has so much, milliseconds.
+/// Length of the time range without `--since`, in milliseconds.
 const SPAN_MS: u64 = 3_600_000;
 
-/// From when until when.
+/// The time range flags.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct Span {
-    /// From then on: how long ago, as 15m, or when, as 2026-12-24T08:00:00Z [default: an hour before its end]
+    /// Start of the time range: a duration before now, such as 15m, or a timestamp, such as 2026-12-24T08:00:00Z
+    /// [default: 1 hour before the end]
     #[arg(long, value_parser = parse, value_name = "TIME")]
     pub(crate) since: Option<Moment>,
-    /// Until then: how long ago, or when [default: now]
+    /// End of the time range: a duration before now or a timestamp [default: now]
     #[arg(long, value_parser = parse, value_name = "TIME")]
     pub(crate) until: Option<Moment>,
 }
@@ -33,7 +34,7 @@ impl Span {
         }
         let end = if self.until.is_some() { "--until" } else { "now" };
         let (since, until) = (time::utc_ms(from_ms), time::utc_ms(to_ms));
-        Err(Failure::usage(format!("--since: expected a time before {end}, {until}, found {since}")))
+        Err(Failure::usage(format!("--since: expected a time before {end} ({until}), found {since}")))
     }
 }
 
@@ -58,12 +59,15 @@ impl Moment {
 /// Reads a time with its unit, or an instant.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 fn parse(text: &str) -> Result<Moment, String> {
     let at = time::parse_ms(text).and_then(|millis| u64::try_from(millis).ok());
     let ago = || duration::parse(text).ok().map(Moment::Ago);
     at.map(Moment::At).or_else(ago).ok_or_else(|| {
-        format!("expected how long ago, as 15m, 1h or 2d, or when, as 2026-12-24T08:30:00Z, found `{text}`")
+        format!(
+            "expected a duration such as 15m, 1h or 2d, or a timestamp such as 2026-12-24T08:30:00Z, found \
+         `{text}`"
+        )
     })
 }
 
@@ -95,7 +99,7 @@ mod tests {
         let refused = range(Some("0s"), None).unwrap_err();
         assert_eq!(
             refused,
-            "--since: expected a time before now, 2023-11-14T22:13:20.000Z, found 2023-11-14T22:13:20.000Z"
+            "--since: expected a time before now (2023-11-14T22:13:20.000Z), found 2023-11-14T22:13:20.000Z"
         );
         assert!(range(Some("1h"), Some("2h")).unwrap_err().contains("before --until"));
     }

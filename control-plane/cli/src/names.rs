@@ -1,7 +1,6 @@
-//! Names in questions about what was counted or logged.
+//! Name resolution for metric and log queries.
 //!
-//! Promise: such a question is answered while no leader confirms what things are called, too. Names are then what the control node
-//! that answers last knew of them, and whoever asks is told so.
+//! These queries work without a leader. Names then come from one control node's local state, with a warning.
 
 use std::{
     io::{self, Write as _},
@@ -16,27 +15,26 @@ use crate::{
     session::Session,
 };
 
-/// For a leader to confirm them. Two control nodes may be asked for one.
+/// How long to wait for a leader. Long enough to try two control nodes.
 const CONFIRMED_WITHIN: Duration = Duration::from_millis(1_500);
 
 impl Session {
-    /// This session for commands that need names, but no other configuration: while there is no leader it reads those that one
-    /// control node knows, and has said so.
+    /// Returns a session for resolving names. Without a leader, it uses stale reads and prints a warning.
     ///
     /// # Errors
-    /// When no control node answers.
+    /// No control node responds.
     pub(crate) async fn knowing_names(&self) -> Result<Self, Failure> {
         let smallest = ListRequest { kind: Kind::Account.into(), page_size: Some(1), ..ListRequest::default() };
         let hurried = Self { timeout: self.timeout.min(CONFIRMED_WITHIN), ..self.clone() };
         match hurried.list(smallest.clone()).await {
             Err(failure) if failure.exit == Exit::Unknown => {}
-            // What is refused is refused to the question itself, too, and told there.
+            // Any other error also occurs in the query itself, which reports it.
             _ => return Ok(self.clone()),
         }
         let unhurried = self.reading(Freshness { stale: true });
         unhurried.list(smallest).await?;
         if let Some(stale) = self.client.stale() {
-            drop(writeln!(io::stderr(), "(no leader confirms names; {stale})"));
+            drop(writeln!(io::stderr(), "(no leader is available, so names may be out of date; {stale})"));
         }
         Ok(unhurried)
     }

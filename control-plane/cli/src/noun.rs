@@ -1,6 +1,4 @@
-//! What all nouns that are documents have in common: list, get, create, change, delete.
-//!
-//! A noun's file states its kind, its word and its columns; the verbs that every noun has are here, once.
+//! The operations that all resource kinds share: list, get, create, patch and delete.
 
 use serde_json::{Value, json};
 use sluice_proto::{
@@ -17,12 +15,12 @@ use crate::{
     table::Column,
 };
 
-/// A kind of document as people know it.
+/// A kind of document, with its name and table columns in the CLI.
 #[derive(Debug)]
 pub(crate) struct Noun {
     pub(crate) kind: Kind,
     pub(crate) word: &'static str,
-    /// Characters of its ids; none for nouns that are named by their name alone.
+    /// Length of its IDs, or `None` if it is identified by name.
     pub(crate) id_chars: Option<usize>,
     pub(crate) columns: &'static [Column],
     /// Fields that AWS always shows, with what their absence in a document means.
@@ -57,7 +55,7 @@ impl Noun {
         self.list_with(session, parent, page, |item| item).await
     }
 
-    /// The same, each item as `shown` makes it.
+    /// Like `list`, but transforms each item with `shown`.
     pub(crate) async fn list_with(
         &self,
         session: &Session,
@@ -88,7 +86,7 @@ impl Noun {
         Ok(())
     }
 
-    /// A failure that says where the names are that would have been right.
+    /// Adds the matching `list` command to a not-found error.
     pub(crate) fn pointing(&self, failure: Failure, ids: &[&str]) -> Failure {
         match (failure.code.as_str(), ids) {
             ("not-found", [parent, _]) => {
@@ -127,7 +125,7 @@ impl Noun {
         Ok(())
     }
 
-    /// Deletes one, known to people as `named`, after consent.
+    /// Deletes one after confirmation. `named` is the name that the user typed.
     pub(crate) async fn delete(
         &self,
         session: &Session,
@@ -146,7 +144,7 @@ impl Noun {
         Ok(())
     }
 
-    /// Changes one, but for operations that take away what is not there.
+    /// Patches one, skipping removals of absent fields.
     pub(crate) async fn set(
         &self,
         session: &Session,
@@ -165,14 +163,14 @@ impl Noun {
         self.patch(session, "changed", ids, operations).await
     }
 
-    /// Prints the first document of an answer as what was changed.
+    /// Prints the first document of a response as the changed resource.
     pub(crate) fn print_changed(&self, session: &Session, verb: &str, reply: ChangeReply) {
         let stored = reply.results.first();
         let document = stored.map_or(Value::Null, |stored| self.json(stored));
         let id = stored.and_then(id_of_stored).unwrap_or_default();
         let name = document.get("name").and_then(Value::as_str).filter(|name| *name != id);
         let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
-        // Of the account there is one, whose id says no more.
+        // The account's ID equals its kind, so print it once.
         let what = if id == self.word { id } else { format!("{} {id}{name}", self.word) };
         session.output.changed(Changed { verb, what, document, revision: reply.revision });
     }
@@ -190,9 +188,9 @@ pub(crate) async fn pages(
     Ok(())
 }
 
-/// The items of the page that was asked for, or of all, and the token of the next one.
+/// Fetches the requested page, or all pages, and returns the items with the next token.
 ///
-/// `fetch` takes the page's size and token and answers its items and the next token, empty on the last page.
+/// `fetch` takes a page size and token. It returns the items and the next token, which is empty on the last page.
 pub(crate) async fn gathered(
     page: &Page,
     fetch: impl AsyncFn(Option<u32>, Option<String>) -> Result<(Vec<Value>, String), Failure>,

@@ -87,7 +87,7 @@ impl SourceFiles {
             return Err(Failure { diagnostics: diagnostics.into_messages(), code: "invalid".to_owned(), ..failure });
         }
         if reader.objects.is_empty() {
-            let expected = "expected documents with kind, name and spec in files that end in .yaml, .yml or .json";
+            let expected = "expected documents with kind, name and spec in .yaml, .yml or .json files";
             return Err(Failure::failed(format!("{}: {expected}, found none", self.arguments)));
         }
         Ok(Configuration { objects: reader.objects, warnings: diagnostics.into_messages() })
@@ -188,7 +188,7 @@ impl Reader<'_> {
             _ => {
                 self.problem(
                     &format!("{source}.{key}"),
-                    "expected text".to_owned(),
+                    "expected a non-empty string".to_owned(),
                     "every document has a kind and a name",
                 );
                 None
@@ -204,7 +204,7 @@ impl Reader<'_> {
             self.problem(&format!("{source}.spec.parameters"), message, "pass values with --parameter NAME=VALUE");
         }
         let Value::String(file) = spec.remove("openapi")? else {
-            self.problem(&at, "expected the name of a file".to_owned(), "relative to this one");
+            self.problem(&at, "expected a file name".to_owned(), "the path is relative to this file");
             return None;
         };
         let text = self.resolved(&at, upload::read_text(&folder.join(&file)).map_err(|failure| failure.message))?;
@@ -223,7 +223,7 @@ impl Reader<'_> {
             let at = format!("{at}.valueFrom");
             let value = secret(folder, &reference);
             if fields.contains_key("value") {
-                self.problem(&at, "expected value or valueFrom, found both".to_owned(), "keep one");
+                self.problem(&at, "expected value or valueFrom, found both".to_owned(), "remove one of them");
             } else if let Some(value) = self.resolved(&at, value) {
                 fields.insert("value".to_owned(), value.into());
             }
@@ -235,7 +235,7 @@ impl Reader<'_> {
 
     fn secrets_below(&mut self, folder: &Path, at: &str, value: &mut Value) {
         match value {
-            // Nothing but a secret, as the value of a field: that is its text.
+            // A mapping with only `valueFrom` is replaced by the secret's text.
             Value::Object(fields) if fields.len() == 1 && fields.contains_key("valueFrom") => {
                 if let Some(text) = self.resolved(&format!("{at}.valueFrom"), secret(folder, &fields["valueFrom"])) {
                     *value = text.into();

@@ -1,7 +1,7 @@
-//! `operator`: who drives the cluster, by tokens and certificates.
+//! `operator`: operators with their tokens and certificates.
 //!
-//! Promise: a token is on stdout alone, or in a file that only its owner reads; the key of a certificate is made here and
-//! never sent.
+//! A token is written alone to stdout, or to a file that only its owner can read. Private keys are generated locally
+//! and never sent.
 
 use std::{
     path::{Path, PathBuf},
@@ -40,11 +40,11 @@ const COLUMNS: [Column; 6] = [
 /// What an operator may do; each role may do what those before it may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Role {
-    /// Reads, but no secrets
+    /// Read everything except secrets
     Viewer,
-    /// Changes of APIs, deployments, stages, keys and plans too
+    /// Also change APIs, deployments, stages, API keys and usage plans
     Deployer,
-    /// Everything
+    /// Perform any operation
     Admin,
 }
 
@@ -60,70 +60,70 @@ impl Role {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Make an operator; its token is shown once; `delete` is the opposite
+    /// Create an operator; its token is shown only once
     #[command(after_help = "\
 Examples:
   sluice operator create alice --role admin --token-file-out alice.token
   sluice operator create ci --role deployer --ttl 90d > ci.token")]
     Create {
-        /// Name: a-z, 0-9 and `._-@`
+        /// Name of the operator; may contain a-z, 0-9 and `._-@`
         name: String,
-        /// What it may do
+        /// Role that defines the operator's permissions
         #[arg(long, value_enum)]
         role: Role,
-        /// How long it is an operator [default: until it is deleted]
+        /// Time until the operator expires [default: never]
         #[arg(long, value_parser = duration::parse, value_name = "TIME")]
         ttl: Option<Duration>,
-        /// File for the token, instead of showing it
+        /// Write the token to this file instead of stdout
         #[arg(long, value_name = "FILE")]
         token_file_out: Option<PathBuf>,
     },
-    /// List the operators
+    /// List operators
     #[command(after_help = "Example:\n  sluice operator list")]
     List(#[command(flatten)] Page),
     /// Show an operator
     #[command(after_help = "Example:\n  sluice operator get alice")]
     Get {
-        /// Name
+        /// Name of the operator
         name: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Take an operator's token and certificate out of use; `bootstrap` is the token that was made with the cluster
+    /// Delete an operator and revoke its token and certificate; `bootstrap` names the initial token of the cluster
     #[command(after_help = "\
 Examples:
   sluice operator delete alice --yes
   sluice operator delete bootstrap --yes")]
     Delete {
-        /// Name
+        /// Name of the operator
         name: String,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Make a new token for an operator; the one before is worthless at once
+    /// Issue a new token for an operator; the previous token is revoked immediately
     #[command(after_help = "Example:\n  sluice operator rotate alice --token-file-out alice.token")]
     Rotate {
-        /// Name
+        /// Name of the operator
         name: String,
-        /// File for the token, instead of showing it
+        /// Write the token to this file instead of stdout
         #[arg(long, value_name = "FILE")]
         token_file_out: Option<PathBuf>,
     },
-    /// Make a client certificate for an operator, in place of the one before
+    /// Issue a client certificate for an operator, replacing the previous one
     #[command(after_help = "\
 Example:
   sluice operator certificate alice --ttl 30d
   sluice --cert-file alice.pem --key-file alice.key api list")]
     Certificate {
-        /// Name
+        /// Name of the operator
         name: String,
-        /// How long it is good, at most 366d
+        /// How long the certificate is valid, at most 366d
         #[arg(long, default_value = "90d", value_parser = duration::parse, value_name = "TIME")]
         ttl: Duration,
-        /// File for the certificate [default: NAME.pem]
+        /// File to write the certificate to [default: NAME.pem]
         #[arg(long, value_name = "FILE")]
         cert_file_out: Option<PathBuf>,
-        /// File for its private key [default: NAME.key]
+        /// File to write the private key to [default: NAME.key]
         #[arg(long, value_name = "FILE")]
         key_file_out: Option<PathBuf>,
     },
@@ -175,7 +175,7 @@ async fn rotate(session: &Session, name: String, file: Option<PathBuf>) -> Resul
     hand_over(session, "rotated", &reply.operator.unwrap_or_default(), &reply.token, file.as_deref())
 }
 
-/// Gives a token to whoever made it: to a file, or on stdout alone, so that it can be sent to one.
+/// Writes a new token to a file, or alone to stdout so that it can be redirected.
 fn hand_over(
     session: &Session,
     verb: &str,
@@ -185,7 +185,8 @@ fn hand_over(
 ) -> Result<(), Failure> {
     let (name, role) = (&operator.name, &operator.role);
     let lost = format!(
-        "the token of {name} was made, and cannot be shown again: `sluice operator rotate {name}` makes another"
+        "the token of {name} was created but cannot be shown again; issue another with `sluice operator \
+         rotate {name}`"
     );
     let mut document = operator_json(operator);
     if let Some(file) = file {
@@ -195,7 +196,7 @@ fn hand_over(
         session.output.changed(Changed { verb, what, document, revision: None });
         return Ok(());
     }
-    session.output.note(&format!("{verb} operator {name} ({role}); its token is shown this once"));
+    session.output.note(&format!("{verb} operator {name} ({role}); its token is shown only once"));
     document["token"] = json!(token);
     session.output.either(&document, token);
     session.output.unwritten_but(&lost)
@@ -228,7 +229,7 @@ async fn ask(
 }
 
 async fn delete(session: &Session, name: String, consent: Consent) -> Result<(), Failure> {
-    session.consent(consent, &format!("take the token and the certificate of operator {name} out of use"))?;
+    session.consent(consent, &format!("delete operator {name} and revoke its token and certificate"))?;
     let message = DeleteOperatorRequest { request_id: session.requests.next(), name: name.clone() };
     session
         .client

@@ -1,7 +1,7 @@
-//! What a command prints: tables for people, JSON or YAML for scripts. Errors and progress go to stderr.
+//! Command output: tables for people, JSON or YAML for scripts. Errors and progress go to stderr.
 //!
-//! A closed pipe is no error: who stopped reading has seen enough. Anything else that keeps stdout from being written is: the
-//! command ends with status 1, since a script would take half an answer for the whole.
+//! A closed pipe is not an error. Any other write failure on stdout results in exit status 1, so that a script does not
+//! mistake partial output for a complete result.
 
 use std::{
     io::{self, ErrorKind, IsTerminal as _, Write as _},
@@ -24,7 +24,7 @@ use crate::{
     table::{self, Column},
 };
 
-/// Warnings that people are shown; a page of them hides what matters.
+/// Maximum number of warnings in table output.
 const WARNINGS_SHOWN: usize = 12;
 
 /// How to print.
@@ -35,16 +35,16 @@ pub(crate) enum Format {
     Yaml,
 }
 
-/// Why stdout could not be written, first of all. One per process, as stdout is.
+/// The first error from writing to stdout.
 static UNWRITTEN: OnceLock<String> = OnceLock::new();
 /// Whether stdout takes no more.
 static CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// The way out.
+/// Prints results in the selected format.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
     format: Format,
-    /// Of the command, as people are told of them.
+    /// Maps field names in errors to the command's flags.
     flags: Flags,
 }
 
@@ -64,7 +64,7 @@ impl Output {
         Self { format, flags: &[] }
     }
 
-    /// The same for a command that has these flags for fields.
+    /// Sets the mapping from field names to flags.
     pub(crate) fn with_flags(self, flags: Flags) -> Self {
         Self { flags, ..self }
     }
@@ -73,7 +73,7 @@ impl Output {
         self.format
     }
 
-    /// Whether a person is there to see a bar move.
+    /// Whether to draw progress bars.
     pub(crate) fn shows_progress(self) -> bool {
         self.format == Format::Table && std::io::stderr().is_terminal()
     }
@@ -84,7 +84,7 @@ impl Output {
         if self.format == Format::Table {
             self.text(&table::lines(columns, items));
             if let Some(token) = next_token {
-                self.note(&format!("there is more: --next-token {token}, or --all"));
+                self.note(&format!("more results are available; use --next-token {token} or --all"));
             }
         } else {
             self.value(&marked(json!({"items": items, "nextToken": next_token}), stale));
@@ -101,7 +101,7 @@ impl Output {
         }
     }
 
-    /// Tells people that what follows is stale.
+    /// Prints a note if the result is stale.
     pub(crate) fn mark(self, stale: Option<&Stale>) {
         if let Some(stale) = stale {
             self.note(&stale.to_string());
@@ -136,7 +136,7 @@ impl Output {
         }
     }
 
-    /// A line, or lines, on stdout; people see what a terminal would obey.
+    /// Prints text on stdout. Table output has control characters escaped.
     pub(crate) fn text(self, text: &str) {
         let text = if self.format == Format::Table { printable(text) } else { text.into() };
         self.bytes(format!("{text}\n").as_bytes());
@@ -152,17 +152,17 @@ impl Output {
         }
     }
 
-    /// Whether nobody will see what is written from here on.
+    /// Whether a write to stdout has failed.
     pub(crate) fn is_closed(self) -> bool {
         CLOSED.load(Ordering::Relaxed)
     }
 
-    /// What stands on stdout is not all there is to say.
+    /// Returns an error if output was lost.
     pub(crate) fn unwritten(self) -> Option<Failure> {
-        UNWRITTEN.get().map(|problem| unwritten(problem, "what the command was to change is changed all the same"))
+        UNWRITTEN.get().map(|problem| unwritten(problem, "any changes that the command made remain in effect"))
     }
 
-    /// The same after something was made that only this answer shows: what it is, and how to see it now.
+    /// Fails if output was lost. `made` says what was created and how to recover it.
     pub(crate) fn unwritten_but(self, made: &str) -> Result<(), Failure> {
         UNWRITTEN.get().map_or(Ok(()), |problem| Err(unwritten(problem, made)))
     }
@@ -174,7 +174,7 @@ impl Output {
         }
     }
 
-    /// Warnings, for people; scripts find them in the answer.
+    /// Prints warnings in table output. JSON and YAML results contain them instead.
     pub(crate) fn warnings(self, diagnostics: &[Diagnostic]) {
         for diagnostic in diagnostics.iter().take(WARNINGS_SHOWN) {
             self.note(&diagnostic_text(&flags::in_diagnostic(self.flags, diagnostic)));
@@ -199,7 +199,7 @@ fn unwritten(problem: &str, done: &str) -> Failure {
     Failure::new(Exit::Failed, "output-not-written", message)
 }
 
-/// What a write to stdout failed with, unless who reads it has gone.
+/// Returns the error of a write, unless it is a closed pipe.
 fn failure_of(written: io::Result<()>) -> Option<String> {
     written.err().filter(|error| error.kind() != ErrorKind::BrokenPipe).map(|error| error.to_string())
 }
@@ -214,7 +214,7 @@ pub(crate) fn revision_json(revision: &Revision) -> Value {
     json!({"generation": revision.generation, "number": revision.number})
 }
 
-/// A stale answer as scripts see it.
+/// Adds the `stale` field to a result.
 pub(crate) fn marked(mut value: Value, stale: Option<&Stale>) -> Value {
     if let (Value::Object(fields), Some(stale)) = (&mut value, stale) {
         fields.insert("stale".to_owned(), stale.to_json());

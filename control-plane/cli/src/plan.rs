@@ -1,4 +1,4 @@
-//! `plan`: usage plans, the keys in them and the stages that they open.
+//! `plan`: usage plans with their stages and API keys.
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
@@ -47,10 +47,11 @@ pub(crate) const PLAN: Noun = Noun {
 /// Limits of a plan, or of one method within it.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Limits {
-    /// Requests per second, minute or hour of each key; without it, as many a second as the burst; none takes it away
+    /// Rate limit per API key, in requests per second, minute or hour; defaults to the burst per second; `none` removes
+    /// it
     #[arg(long, value_parser = parse_rate, allow_hyphen_values = true, value_name = "100|100/s|1000/h|none")]
     rate: Option<Limit<f64>>,
-    /// Requests that may come at once; without it, one second's worth of the rate; none takes it away
+    /// Maximum burst of requests per API key; defaults to one second of the rate; `none` removes it
     #[arg(long, value_parser = parse_burst, allow_hyphen_values = true, value_name = "N|none")]
     burst: Option<Limit<i32>>,
 }
@@ -58,9 +59,9 @@ pub(crate) struct Limits {
 /// A plan and a stage.
 #[derive(Debug, Args)]
 pub(crate) struct PlanStage {
-    /// Id or name of the plan
+    /// ID or name of the usage plan
     plan: String,
-    /// Id or name of the API
+    /// ID or name of the API
     api: String,
     /// Name of the stage
     #[arg(value_parser = stage_name)]
@@ -69,13 +70,13 @@ pub(crate) struct PlanStage {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a plan; `delete` is the opposite
+    /// Create a usage plan
     #[command(after_help = "\
 Examples:
   sluice plan create gold --rate 100/s --burst 20
   sluice plan create free --rate 5/s --quota 1000/day")]
     Create {
-        /// Name; need not be unique
+        /// Name of the usage plan; does not have to be unique
         name: String,
         /// Description
         #[arg(long, value_name = "TEXT")]
@@ -87,13 +88,13 @@ Examples:
         #[command(flatten)]
         manner: Manner,
     },
-    /// Change the limits of a plan
+    /// Update the limits, name or description of a usage plan
     #[command(after_help = "\
 Examples:
   sluice plan set gold --rate 6000/h
   sluice plan set gold --burst none --quota 50000/month")]
     Set {
-        /// Id or name
+        /// ID or name of the usage plan
         plan: String,
         /// New name
         #[arg(long)]
@@ -108,7 +109,7 @@ Examples:
         #[command(flatten)]
         manner: Manner,
     },
-    /// Open a stage to the keys of a plan; `detach` is the opposite
+    /// Add a stage to a usage plan, so that the plan's API keys can call it
     #[command(after_help = "\
 Examples:
   sluice plan attach gold pets prod
@@ -116,18 +117,18 @@ Examples:
     Attach {
         #[command(flatten)]
         at: PlanStage,
-        /// Method with limits of its own
+        /// Set separate limits for this method
         #[arg(long, value_parser = parse_method, value_name = "\"GET /pets\"")]
         method: Option<MethodName>,
-        /// Requests per second, minute or hour of each key on this method; without it, as many a second as the burst;
-        /// none takes it away
+        /// Rate limit per API key for this method, in requests per second, minute or hour; defaults to the burst per
+        /// second; `none` removes it
         #[arg(long, value_parser = parse_rate, allow_hyphen_values = true, requires = "method", value_name = "100|100/s|1000/h|none")]
         rate: Option<Limit<f64>>,
-        /// Requests on this method that may come at once; without it, one second's worth of the rate; none takes it away
+        /// Maximum burst of requests per API key for this method; defaults to one second of the rate; `none` removes it
         #[arg(long, value_parser = parse_burst, allow_hyphen_values = true, requires = "method", value_name = "N|none")]
         burst: Option<Limit<i32>>,
     },
-    /// Close a stage to the keys of a plan, or take the limits of one method away; `attach` is the opposite
+    /// Remove a stage from a usage plan, or remove the limits of one method
     #[command(after_help = "\
 Examples:
   sluice plan detach gold pets prod --yes
@@ -135,51 +136,51 @@ Examples:
     Detach {
         #[command(flatten)]
         at: PlanStage,
-        /// Only take the limits of this method away; nobody is asked for that
+        /// Remove only the limits of this method; requires no confirmation
         #[arg(long, value_parser = parse_method, value_name = "\"GET /pets\"")]
         method: Option<MethodName>,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Put a key in a plan; `remove-key` is the opposite
+    /// Add an API key to a usage plan
     #[command(after_help = "Example:\n  sluice plan add-key gold alice")]
     AddKey {
-        /// Id or name of the plan
+        /// ID or name of the usage plan
         plan: String,
-        /// Id or name of the key
+        /// ID or name of the API key
         key: String,
     },
-    /// Take a key out of a plan; `add-key` is the opposite
+    /// Remove an API key from a usage plan
     #[command(after_help = "Example:\n  sluice plan remove-key gold alice --yes")]
     RemoveKey {
-        /// Id or name of the plan
+        /// ID or name of the usage plan
         plan: String,
-        /// Id or name of the key
+        /// ID or name of the API key
         key: String,
         #[command(flatten)]
         consent: Consent,
     },
-    /// List the plans
+    /// List usage plans
     #[command(after_help = "Example:\n  sluice plan list")]
     List(#[command(flatten)] Page),
-    /// Show a plan, with the first of its keys
+    /// Show a usage plan and its first API keys
     #[command(after_help = "\
 Examples:
   sluice plan get gold -o json
   sluice plan get gold --live")]
     Get {
-        /// Id or name
+        /// ID or name of the usage plan
         plan: String,
-        /// Who holds what of its limits right now, by key and data node
+        /// Show how the plan's rate and quota are currently allocated to data nodes, for each API key
         #[arg(long, conflicts_with = "stale")]
         live: bool,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Delete a plan; its keys stay, and are refused where no other plan of theirs has the stage
+    /// Delete a usage plan; its API keys remain, but lose access to stages that none of their other plans include
     #[command(after_help = "Example:\n  sluice plan delete gold --yes")]
     Delete {
-        /// Id or name
+        /// ID or name of the usage plan
         plan: String,
         #[command(flatten)]
         consent: Consent,
@@ -196,9 +197,9 @@ impl Command {
                 let reply = PLAN.put_new(session, document::Kind::UsagePlan(plan)).await?;
                 let document = reply.results.first().map(stored_json).unwrap_or_default();
                 PLAN.print_changed(session, "created", reply);
-                // It is made: who decides is beside the point when nobody can say.
-                if let Ok(Some(who)) = decided(session, &document).await {
-                    session.output.note(&format!("its limit is decided {who}"));
+                // The plan exists, so a failure to read the status only omits the note.
+                if let Ok(Some(enforcement)) = decided(session, &document).await {
+                    session.output.note(&format!("the rate limit is enforced {enforcement}"));
                 }
                 Ok(())
             }
@@ -208,7 +209,7 @@ impl Command {
                 operations.extend(name.map(|name| replace("name", name)));
                 operations.extend(description.map(|text| replace("description", text)));
                 if operations.is_empty() && quota.is_empty() {
-                    return Err(Failure::usage("expected one of the flags that `sluice plan set --help` lists"));
+                    return Err(Failure::usage("nothing to change; `sluice plan set --help` lists the flags"));
                 }
                 let plan = session.id_of(&PLAN, &plan).await?;
                 if !quota.is_empty() {
@@ -236,7 +237,7 @@ impl Command {
     }
 }
 
-/// A stage that is attached already keeps its place; a method's limits are set beside.
+/// Attaches the stage if necessary, and sets the limits of the method.
 async fn attach(session: &Session, at: &PlanStage, method: Option<&MethodName>, limits: Limits) -> Result<(), Failure> {
     let (plan, stage) = at.ids(session).await?;
     let mut operations = Vec::new();
@@ -246,14 +247,14 @@ async fn attach(session: &Session, at: &PlanStage, method: Option<&MethodName>, 
     if let Some(method) = method {
         let found = limits.operations(&method.path_in(&stage));
         if found.is_empty() {
-            return Err(Failure::usage("expected --rate or --burst with --method"));
+            return Err(Failure::usage("--method requires --rate or --burst"));
         }
         operations.extend(found);
     }
     PLAN.patch(session, "attached", &[&plan], operations).await
 }
 
-/// Closes a stage, after consent, or takes the limits of one method away.
+/// Detaches a stage after confirmation, or removes the limits of one method.
 async fn detach(
     session: &Session,
     at: &PlanStage,
@@ -268,7 +269,10 @@ async fn detach(
     let operation = match method {
         Some(method) => remove(method.path_in(&named)),
         None => {
-            session.consent(consent, &format!("close stage {stage} of api {api} to all keys of plan {plan}"))?;
+            session.consent(
+                consent,
+                &format!("revoke access to stage {stage} of api {api} for all keys of plan {plan}"),
+            )?;
             // AWS names the stage in the value here, not in the path.
             PatchOperation { value: named, ..remove("apiStages") }
         }
@@ -338,7 +342,7 @@ fn parse_method(text: &str) -> Result<MethodName, String> {
         {
             Ok(MethodName { verb: verb.to_ascii_uppercase(), path: path.to_owned() })
         }
-        _ => Err(format!("expected a verb and a path as \"GET /pets\", found `{text}`")),
+        _ => Err(format!("expected an HTTP method and a path such as \"GET /pets\", found `{text}`")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `plan add-key` and `plan remove-key`: which keys are in a plan.
+//! `plan add-key` and `plan remove-key`.
 
 use serde_json::json;
 use sluice_proto::{
@@ -13,7 +13,7 @@ use crate::{
 
 const PLAN_KEY: Noun = Noun { kind: Kind::UsagePlanKey, word: "membership", id_chars: None, columns: &[], absent: &[] };
 
-/// Puts a key in a plan; one that is there stays there, as a stage does that is attached again.
+/// Adds a key to a plan. Succeeds if it is already there.
 pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), Failure> {
     let (plan_id, key_id) = ids(session, plan, key).await?;
     let member = UsagePlanKey { plan_id: plan_id.clone(), key_id: key_id.clone(), ..UsagePlanKey::default() };
@@ -21,7 +21,7 @@ pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), 
         Ok(reply) => reply,
         Err(failure) if failure.code == "conflict" && failure.message.contains(" already exists") => {
             let value = json!({"planId": plan_id, "keyId": key_id});
-            session.output.either(&value, &format!("key {key} is in plan {plan} already: nothing to do"));
+            session.output.either(&value, &format!("key {key} is already in plan {plan}; nothing to do"));
             return Ok(());
         }
         Err(failure) => return Err(failure),
@@ -35,7 +35,7 @@ pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), 
 /// Takes a key out of a plan, after consent.
 pub(crate) async fn remove(session: &Session, plan: &str, key: &str, consent: Consent) -> Result<(), Failure> {
     let (plan_id, key_id) = ids(session, plan, key).await?;
-    session.consent(consent, &format!("take key {key} out of plan {plan}"))?;
+    session.consent(consent, &format!("remove key {key} from plan {plan}"))?;
     let delete = Delete { target: Some(PLAN_KEY.named(&[&plan_id, &key_id])), expected_version: None };
     let reply = session.change(vec![operation::Kind::Delete(delete)]).await;
     let reply = reply.map_err(|failure| match failure.code.as_str() {

@@ -1,17 +1,16 @@
-//! Texts of clients, backends and functions, as a terminal is given them.
+//! Escapes control characters in untrusted text before it reaches a terminal.
 //!
-//! Promise: none of them moves its cursor or colours what follows, and one that is a line stays one. What a terminal would obey is written as
-//! JSON has it, so that JSON stays what it says.
+//! The escapes are those of JSON, so JSON output keeps its meaning.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// A text without what a terminal would obey; its lines stay.
+/// Escapes control characters other than newline and tab.
 pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, |letter| letter.is_control() && !matches!(letter, '\n' | '\t'))
 }
 
-/// The same of a text that is one line, whatever is in it.
+/// Escapes control characters other than tab, so that the text stays on one line.
 pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
     escaped(text, |letter| (letter.is_control() && letter != '\t') || matches!(letter, '\u{2028}' | '\u{2029}'))
 }

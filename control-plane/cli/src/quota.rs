@@ -1,4 +1,4 @@
-//! Quotas as people type them: `1000/day`, `50000/month`; and none.
+//! The quota flags: `1000/day`, `50000/month` or `none`.
 
 use clap::Args;
 use sluice_proto::{admin::PatchOperation, model::QuotaSettings};
@@ -12,10 +12,10 @@ use crate::{
 /// The quota of a plan.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct QuotaFlags {
-    /// Requests of each key in a day, a week or a month, in UTC; none takes it away
+    /// Requests allowed per API key in a day, week or month (UTC); `none` removes the quota
     #[arg(long, value_parser = parse, value_name = "1000/day|week|month|none")]
     quota: Option<Limit<Quota>>,
-    /// Days into the week, which begins on Sunday, or the month at which the quota begins anew
+    /// Number of days after the start of the week (Sunday) or month at which the quota resets
     #[arg(long, value_name = "DAYS")]
     quota_offset: Option<i32>,
 }
@@ -35,7 +35,7 @@ impl QuotaFlags {
     pub(crate) fn settings(self) -> Result<Option<QuotaSettings>, Failure> {
         match (self.quota.and_then(Limit::value), self.quota_offset) {
             (None, None) => Ok(None),
-            (None, Some(_)) => Err(Failure::usage("expected --quota with --quota-offset")),
+            (None, Some(_)) => Err(Failure::usage("--quota-offset requires --quota")),
             (Some(Quota { limit, period }), offset) => {
                 Ok(Some(QuotaSettings { limit: Some(limit), offset, period: Some(period.to_owned()) }))
             }
@@ -54,7 +54,7 @@ impl QuotaFlags {
             None => Vec::new(),
             Some(Limit::None) => return vec![remove("quota")],
             Some(Limit::To(Quota { limit, period })) => {
-                // An offset of another period may be none of this one; of the same it stays, or the quota would begin anew.
+                // Reset the offset only if the period changes: it may be invalid for the new period. Otherwise the quota would restart.
                 let is_other = before != Some(period);
                 let begins = (is_other && self.quota_offset.is_none()).then(|| replace("quota/offset", "0"));
                 let set = [replace("quota/limit", limit.to_string()), replace("quota/period", period)];
@@ -70,10 +70,13 @@ fn parse(text: &str) -> Result<Limit<Quota>, String> {
         return Ok(Limit::None);
     }
     let wrong = || {
-        format!("expected a quota as 1000/day, 1000/week or 1000/month, up to {}, or none, found `{text}`", i64::MAX)
+        format!(
+            "expected a quota such as 1000/day, 1000/week or 1000/month (at most {}), or none, found `{text}`",
+            i64::MAX
+        )
     };
     let (limit, period) = text.split_once('/').ok_or_else(wrong)?;
-    // As AWS and files write it, too.
+    // Also accept the uppercase spelling of AWS and of configuration files.
     let period = match period.to_ascii_lowercase().as_str() {
         "day" => "DAY",
         "week" => "WEEK",

@@ -1,4 +1,4 @@
-//! Rates as people type them: `100`, `100/s`, `1000/h`; and limits that can be taken away again: `none`.
+//! Parses rates (`100`, `100/s`, `1000/h`) and bursts; `none` removes a limit.
 
 use sluice_model::limits::{THROTTLE_BURST_MIN, THROTTLE_RATE_MAX, THROTTLE_RATE_MIN};
 
@@ -24,12 +24,12 @@ impl<T> Limit<T> {
 /// Reads a rate as requests per second.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(crate) fn parse_rate(text: &str) -> Result<Limit<f64>, String> {
     if text == "none" {
         return Ok(Limit::None);
     }
-    let wrong = || format!("expected a rate as 100, 100/s, 600/m or 1000/h, or none, found `{text}`");
+    let wrong = || format!("expected a rate such as 100, 100/s, 600/m or 1000/h, or none, found `{text}`");
     let (number, unit) = text.split_once('/').unwrap_or((text, "s"));
     let seconds = match unit {
         "s" => 1.0,
@@ -50,7 +50,7 @@ pub(crate) fn parse_rate(text: &str) -> Result<Limit<f64>, String> {
 /// Reads a burst: requests that may come at once.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(crate) fn parse_burst(text: &str) -> Result<Limit<i32>, String> {
     if text == "none" {
         return Ok(Limit::None);

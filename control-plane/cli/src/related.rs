@@ -1,4 +1,4 @@
-//! `plan get` and `key get`: a document with what belongs to it, the first of it named and all counted.
+//! `plan get` and `key get`: prints a document with the first of its related documents and their count.
 
 use serde_json::{Value, json};
 use sluice_proto::{
@@ -14,7 +14,8 @@ use crate::{
     session::{Session, ShowValue},
 };
 
-/// Prints the document `id` of `noun` with its `related` documents, such as `key`, and for plans who decides.
+/// Prints a document with its `related` documents, such as `key`. For a plan, also prints where its rate limit is
+/// enforced.
 pub(crate) async fn get(
     session: &Session,
     noun: &Noun,
@@ -35,7 +36,11 @@ pub(crate) async fn get(
             }
         };
         fields.insert(format!("{related}s"), names);
-        fields.extend(decided.map(|who| ("decided".to_owned(), who.into())));
+        let enforcement = decided.map(|enforcement| match session.output.format() {
+            Format::Table => enforcement.to_string().into(),
+            Format::Json | Format::Yaml => enforcement.to_json(),
+        });
+        fields.extend(enforcement.map(|value| ("decided".to_owned(), value)));
     }
     session.show(&value);
     Ok(())

@@ -1,7 +1,6 @@
-//! The ids of the requests with which one command changes something.
+//! Idempotency keys for the changes of one command.
 //!
-//! Promise: a command that is repeated with the id that it names is done once. One that makes several changes takes ids
-//! that follow from the first, so that a repetition finds each again. Absent: how long the cluster remembers an id.
+//! A command that makes several changes derives all IDs from the first, so a retry produces the same sequence.
 
 use std::cell::Cell;
 
@@ -26,16 +25,16 @@ impl RequestIds {
     pub(crate) fn next(&self) -> Vec<u8> {
         let before = self.taken.replace(self.taken.get() + 1);
         let mut bytes = *self.first.as_bytes();
-        // The last four are random and nothing else: time, version and variant stay.
+        // The last four bytes are random, so the timestamp, version and variant are preserved.
         if let Some(last) = bytes.last_chunk_mut::<4>() {
             *last = u32::from_be_bytes(*last).wrapping_add(before).to_be_bytes();
         }
         bytes.to_vec()
     }
 
-    /// Says how to repeat a command whose outcome is not known, where that may be another change.
+    /// Adds the `--request-id` for a retry to an error with an unknown outcome.
     pub(crate) fn with_repetition(&self, failure: Failure) -> Failure {
-        // An id that is too old is refused each time.
+        // Retrying with an expired ID would fail again.
         if failure.exit != Exit::Unknown || failure.code == "request-too-old" || self.taken.get() == 0 {
             return failure;
         }
@@ -47,10 +46,10 @@ impl RequestIds {
 /// Reads the id of a request: a UUID of version 7, as an error of `sluice` names it.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(crate) fn parse(text: &str) -> Result<Uuid, String> {
     let found = Uuid::try_parse(text).ok().filter(|id| id.get_version_num() == 7);
-    found.ok_or_else(|| format!("expected a UUID of version 7, as the error of the first try names it, found `{text}`"))
+    found.ok_or_else(|| format!("expected the version 7 UUID from the error of the first attempt, found `{text}`"))
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
-//! `cluster restore`: the configuration of a backup, or of an earlier revision, in place of the present one.
+//! `cluster restore`: replaces the configuration with a backup or an earlier revision.
 //!
-//! Promise: a file that is damaged is refused before a control node is asked; what is replaced is said before it is, and what
-//! it became after. Absent: what stays of the cluster, which the control plane decides.
+//! A damaged file is rejected before any control node is contacted.
 
 use std::{
     fs::File,
@@ -35,17 +34,19 @@ use crate::{
 /// Bytes of one piece of a file.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Put the configuration of a backup, or of an earlier revision, in place of the cluster's
+/// Replace the cluster's configuration with a backup or an earlier revision
 #[derive(Debug, Args)]
 #[command(after_help = "\
-APIs, stages, deployments, plans, keys, alarms and settings become those of then, at once and as a new generation; nodes,
-join tokens, operators and certificates of the cluster stay, as does what alarms have found and who was told. Take a backup first if the present configuration may be wanted.
+APIs, stages, deployments, usage plans, API keys, alarms and settings are replaced atomically, as a new
+generation. Nodes, join tokens, operators, certificates, and the states and history of alarms are unchanged.
+Take a backup first if you may need the current configuration.
 
-A backup of another cluster also brings its usage, quota state and audit trail. They are merged into this cluster's, and
-nothing is counted twice. A restore never lowers usage.
+A backup of another cluster also contains its usage, quota state and audit trail. They are merged into this
+cluster's, and nothing is counted twice. A restore never lowers usage.
 
---to takes an earlier revision from the control node's own log, which reaches some way back: --list says how far. One from
-before the cluster key was rotated needs the key of then, as does the backup of another cluster: --cluster-key-file.
+--to restores an earlier revision from the control node's log; --list shows which revisions are available. A
+revision from before a key rotation, like a backup of another cluster, requires the cluster key of that time
+in --cluster-key-file.
 
 Examples:
   sluice cluster restore sluice.backup
@@ -55,16 +56,17 @@ Examples:
   sluice cluster restore --to 1100 --cluster-key-file copy-of-cluster.key
   sluice cluster restore --to 2026-11-28T14:00:00Z --yes")]
 pub(crate) struct Restore {
-    /// The backup
+    /// Backup file to restore
     #[arg(required_unless_present_any = ["to", "list"], conflicts_with_all = ["to", "list"])]
     file: Option<PathBuf>,
-    /// Cluster key of then, where it is another cluster's or was rotated out since
+    /// File with the cluster key that encrypted the secrets; required for another cluster's backup or after a key
+    /// rotation
     #[arg(long, value_name = "FILE", conflicts_with = "list")]
     cluster_key_file: Option<PathBuf>,
     /// Skip the usage, quota state and audit trail in a backup of another cluster
     #[arg(long, conflicts_with_all = ["to", "list"])]
     configuration_only: bool,
-    /// Earlier revision: its number, or a time (UTC) such as 2026-11-28T14:00:00Z
+    /// Earlier revision to restore: a revision number, or a UTC timestamp such as 2026-11-28T14:00:00Z
     #[arg(long, value_name = "REVISION", value_parser = earlier, conflicts_with = "list")]
     to: Option<Earlier>,
     /// Show which earlier revisions the control node can restore
@@ -87,8 +89,8 @@ fn earlier(text: &str) -> Result<Earlier, String> {
         return Ok(Earlier::Number(number));
     }
     let millis = time::parse_ms(text).and_then(|millis| u64::try_from(millis).ok());
-    let wrong = || "expected the number of a revision, or a time such as 2026-11-28T14:00:00Z".to_owned();
-    // A second without a fraction is meant to its end.
+    let wrong = || "expected a revision number, or a timestamp such as 2026-11-28T14:00:00Z".to_owned();
+    // A whole second includes all of its milliseconds.
     let end = |millis: u64| if millis.is_multiple_of(1_000) { millis + 999 } else { millis };
     millis.map(|millis| Earlier::Time(end(millis))).ok_or_else(wrong)
 }
@@ -101,7 +103,7 @@ impl Restore {
         match (self.to, &self.file) {
             (Some(to), _) => self.rewind(session, to).await,
             (None, Some(file)) => self.take_file(session, file).await,
-            (None, None) => Err(Failure::usage("expected a backup, --to or --list")),
+            (None, None) => Err(Failure::usage("expected a backup file, --to or --list")),
         }
     }
 
@@ -162,7 +164,7 @@ impl Restore {
         Ok(())
     }
 
-    /// The text of the cluster key of then; empty when none is given.
+    /// Reads `--cluster-key-file`. Returns an empty string without it.
     fn cluster_key(&self) -> Result<String, Failure> {
         let Some(path) = &self.cluster_key_file else { return Ok(String::new()) };
         Ok(read_secret(path).map_err(|failure| Failure::failed(failure.to_string()))?.expose().clone())
@@ -185,7 +187,7 @@ async fn list(session: &Session) -> Result<(), Failure> {
     let value = json!({"from": moment_json(&from), "to": moment_json(&to), "answeredBy": node_id});
     let number = |moment: &Moment| moment.revision.as_ref().map_or(0, |revision| revision.number);
     let text = format!(
-        "control node {node_id} can restore revisions {} to {}, of {} to {}",
+        "control node {node_id} can restore revisions {} to {} (from {} to {})",
         number(&from),
         number(&to),
         said(from.time_ms),
@@ -203,7 +205,7 @@ fn said(time_ms: u64) -> String {
     utc(i64::try_from(time_ms / 1000).unwrap_or(i64::MAX))
 }
 
-/// The file as a stream. One that cannot be read to its end is cut there, which the control node finds.
+/// Streams the file. A read error ends the stream early, which the control node detects.
 fn messages(start: restore_request::Kind, mut file: File) -> impl Iterator<Item = RestoreRequest> + Send {
     let pieces = std::iter::from_fn(move || {
         let mut piece = vec![0; CHUNK_BYTES];
@@ -250,8 +252,7 @@ fn tell(session: &Session, from: &str, result: &RestoreResult) {
         false => format!("\nmerged usage rows: {usage_rows}, quota rows: {quota_rows}, audit entries: {audit_entries}"),
     };
     let text = format!(
-        "restored {}: {from}{merged}\ngeneration {}, revision {}\nbefore: generation {}, revision {}\ndata nodes take it as a whole: \
-         see `sluice node list`",
+        "restored {}: {from}{merged}\ngeneration {}, revision {}\nbefore: generation {}, revision {}\ndata nodes reload the whole configuration; see `sluice node list`",
         counted(usize::try_from(result.rows).unwrap_or(usize::MAX), "row"),
         revision.generation,
         revision.number,

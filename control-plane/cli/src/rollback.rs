@@ -1,7 +1,7 @@
-//! `stage rollback`: from the deployment that a stage serves to an earlier one.
+//! `stage rollback`: points a stage at an earlier deployment.
 //!
-//! Promise: going back again and again ends at the first deployment, never at one that was left; what is said before and after
-//! names both. Absent: a history of each stage; the cluster keeps the one deployment that it served before.
+//! Repeated rollbacks end at the first deployment and never return to one that was rolled back. The cluster stores only
+//! the previous deployment of each stage.
 
 mod variables;
 
@@ -28,27 +28,29 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Without --to the stage goes back to the deployment that it served before; once more, to the one that was made before that,
-and so on. A stage with a canary goes back from that first: to its own deployment, for all requests. No canary is left in any
-case. The way forward again is --to. It is refused when another command has pointed the stage elsewhere meanwhile.
+Without --to, the stage returns to the deployment that it served before. Each further rollback goes to the
+next older deployment; use --to to move forward again. If the stage has a canary, the first rollback only
+removes the canary. A rollback never leaves a canary in place, and it fails if another client changes the
+stage's deployment at the same time.
 
-Stage variables keep their values. Use --restore-variables to undo those that changed together with the current deployment,
-such as the variables of a promoted canary.
+Stage variables keep their values. Use --restore-variables to undo those that changed together with the
+current deployment, such as the variables of a promoted canary.
 
 Examples:
   sluice stage rollback pets prod --yes
   sluice stage rollback pets prod --restore-variables --yes
   sluice stage rollback pets prod --to abc123 --yes")]
 pub(crate) struct Rollback {
-    /// Id or name of the API
+    /// ID or name of the API
     api: String,
     /// Name of the stage
     #[arg(value_parser = stage_name)]
     stage: String,
-    /// Deployment to go to, see `sluice deployment list` [default: the one before; with a canary, the stage's own]
+    /// Deployment to switch to; see `sluice deployment list` [default: the previous one; with a canary, the stage's
+    /// main deployment]
     #[arg(long, value_name = "DEPLOYMENT")]
     to: Option<String>,
-    /// Deployment that the stage has to serve before [default: the one it serves now]
+    /// Fail unless the stage currently serves this deployment [default: the one it serves when the command starts]
     #[arg(long, value_name = "DEPLOYMENT")]
     from: Option<String>,
     /// Also restore the stage variables that changed together with the current deployment
@@ -107,7 +109,7 @@ impl Rollback {
             session.output.note(&notice);
         }
         result.map_err(|failure| match failure.exit {
-            // What the stage serves may be another one by then.
+            // A retry must not roll back a second time.
             Exit::Unknown => Failure { message: format!("{}; add {repetition}", failure.message), ..failure },
             _ => failure,
         })
@@ -138,7 +140,7 @@ struct Ends {
     canary: Option<String>,
 }
 
-/// What the stage serves no more, in words.
+/// Describes the deployments that the stage stops serving.
 fn left(from: &str, to: &Value, canary: Option<&str>) -> String {
     match canary {
         Some(canary) if to["id"] == from => format!("its canary {canary}"),
@@ -172,8 +174,10 @@ async fn ends(
         Some(to) => Ok(Ends { from, to: to.clone(), canary }),
         None => {
             let stage = text("stageName").unwrap_or_default();
-            let hint = "name another with --to, see `sluice deployment list`";
-            Err(Failure::failed(format!("stage {stage} serves deployment {from}, and there is none before it: {hint}")))
+            let hint = "choose one from `sluice deployment list` and pass it with --to";
+            Err(Failure::failed(format!(
+                "stage {stage} serves deployment {from}, and there is no earlier deployment; {hint}"
+            )))
         }
     }
 }
@@ -181,13 +185,14 @@ async fn ends(
 /// `d12345 of 2026-11-21 08:30:00Z (first release)`.
 fn in_words(deployment: &Value) -> String {
     let text = |field: &str| deployment.get(field).and_then(Value::as_str);
-    let created = deployment.get("createdDate").and_then(Value::as_i64).map(|created| format!(" of {}", utc(created)));
+    let created =
+        deployment.get("createdDate").and_then(Value::as_i64).map(|created| format!(" from {}", utc(created)));
     let description = text("description").filter(|text| !text.is_empty()).map(|text| format!(" ({text})"));
     [text("id").map(str::to_owned), created, description].into_iter().flatten().collect()
 }
 
-/// Where a stage that serves `present` goes back to, of all deployments, the newest first: what it served before, or, when that
-/// is newer since it has gone back already, the one that was made before `present`.
+/// Returns the rollback target among `deployments` (newest first): the previously served one if it is older than
+/// `present`, otherwise the next older one.
 fn before<'a>(deployments: &'a [Value], present: &str, served_before: Option<&str>) -> Option<&'a Value> {
     let place = deployments.iter().position(|deployment| deployment["id"] == present)?;
     let older = &deployments[place + 1..];

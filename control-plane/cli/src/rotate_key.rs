@@ -1,4 +1,4 @@
-//! `cluster rotate-key`: begins a rotation of the cluster key, or finds one, and waits for its end.
+//! `cluster rotate-key`: starts a key rotation, or joins a running one, and waits for it.
 
 use std::time::{Duration, Instant};
 
@@ -25,17 +25,17 @@ pub(crate) async fn run(session: &Session, wait: Duration) -> Result<(), Failure
         .await?;
     let RotateKeyReply { key_id, under_way, nodes_without, .. } = &begun;
     if *under_way {
-        session.output.note(&format!("a rotation to key {key_id} was begun earlier; this waits for its end"));
+        session.output.note(&format!("a rotation to key {key_id} is already in progress; waiting for it to finish"));
     }
     if !nodes_without.is_empty() {
         let names = nodes_without.join(", ");
-        session.output.note(&format!("not reached: {names}; they get the new key when they are back"));
+        session.output.note(&format!("could not reach {names}; they receive the new key when they reconnect"));
     }
     ended(session, give_up, &begun).await?;
     let value = json!({"rotated": {"keyId": key_id, "oldKeyId": begun.old_key_id, "nodesWithout": nodes_without}});
     session
         .output
-        .either(&value, &format!("rotated the cluster key: {key_id} seals, {} is forgotten", begun.old_key_id));
+        .either(&value, &format!("rotated the cluster key: {key_id} is active, {} is deleted", begun.old_key_id));
     Ok(())
 }
 
@@ -61,7 +61,8 @@ async fn ended(session: &Session, give_up: Instant, begun: &RotateKeyReply) -> R
         }
         if Instant::now() >= give_up {
             let message = format!(
-                "key {} seals, but values sealed with {} are left; the cluster goes on, and the same command waits again",
+                "key {} is active, but some secrets are still encrypted with {}; the rotation continues in the \
+                 background; run the command again to wait for it",
                 begun.key_id, begun.old_key_id
             );
             return Err(Failure::new(Exit::NotServed, "not-ended", message));

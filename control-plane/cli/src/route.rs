@@ -1,4 +1,4 @@
-//! `route`: path and verb of every method of an API.
+//! `route`: lists and updates the methods of an API by path and HTTP method.
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -39,26 +39,26 @@ pub(crate) enum Command {
     /// List the routes of an API, sorted by path
     #[command(after_help = "Example:\n  sluice route list pets --all")]
     List {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
         #[command(flatten)]
         page: Page,
     },
-    /// Show which route a request would meet, what it requires and what answers it; or why there is none
+    /// Send a test request and show each processing step, or show only which route matches
     Test(Test),
-    /// Set fields of a route, or remove them with PATH-; clients see it when the API is deployed
+    /// Set or remove fields of a route; takes effect at the next deployment
     #[command(after_help = "\
-Paths are AWS's patch paths of a method without the leading slash, or the field path of the JSON.
+PATH is an AWS patch path of the method without the leading slash, or a field path in the method's JSON.
 
 Examples:
   sluice route set pets GET /pets apiKeyRequired=true
   sluice route set pets GET '/pets/{id}' methodIntegration/timeoutInMillis=5000 operationName-")]
     Set {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
-        /// Verb, or ANY
+        /// HTTP method, or ANY
         method: String,
-        /// Path, as `route list` shows it
+        /// Resource path, as `route list` shows it
         path: String,
         /// PATH=VALUE to set, PATH- to remove
         #[arg(required = true, value_parser = assignment::parse, value_name = "PATH=VALUE|PATH-")]
@@ -113,16 +113,17 @@ async fn set(
     let document = reply.results.first().map(stored_json).unwrap_or_default();
     let what = format!("route {verb} {path} of api {api}");
     session.output.changed(Changed { verb: "changed", what, document, revision: reply.revision });
-    session
-        .output
-        .note(&format!("clients see it when it is deployed: `sluice api deploy {} --stage STAGE`", quoted(api)));
+    session.output.note(&format!(
+        "the change takes effect at the next deployment: `sluice api deploy {} --stage STAGE`",
+        quoted(api)
+    ));
     Ok(())
 }
 
-/// Looks for a route, or for a path without a verb, of the API that a person has named `api`.
+/// Checks that the API has the route, or the path if the method is empty.
 ///
 /// # Errors
-/// `Exit::Failed` for one that the API does not have.
+/// `Exit::Failed` if it does not.
 pub(crate) async fn is_there(
     session: &Session,
     api: &str,

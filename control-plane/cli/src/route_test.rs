@@ -1,4 +1,4 @@
-//! `route test`: what becomes of a request, with `--no-integrate` only which route it would meet.
+//! `route test`: sends a test request, or with `--no-integrate` only matches its route.
 
 use std::path::PathBuf;
 
@@ -27,43 +27,43 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-It asks the index that data nodes ask. Exit status 1: no route answers, and the error says why; the gateway answers 403 where
-none matches, and what the error says where it refuses the path.
+The request is matched by the same router that data nodes use. If no route matches, the exit status is 1 and
+the error gives the reason. A client would receive 403, or the status in the error if the path is invalid.
 
-Without --no-integrate the backend is called. Authorization, keys and limits do not look at the request, as in a test of AWS,
-unless it goes --as-client.
+The backend is called unless --no-integrate is given. As in a test invocation on AWS, authorization, API keys
+and limits are skipped unless --as-client is given.
 
 Examples:
   sluice route test pets POST /pets --body pet.json --header 'x-tenant: a'
   sluice route test pets GET /pets --stage prod --as-client --key alice
-  sluice route test pets GET /pets/7 --no-integrate                 # the API as it is now
-  sluice route test pets GET /pets/7 --no-integrate --stage prod    # what clients meet")]
+  sluice route test pets GET /pets/7 --no-integrate                 # the current API
+  sluice route test pets GET /pets/7 --no-integrate --stage prod    # the deployed API")]
 pub(crate) struct Test {
-    /// Id or name of the API
+    /// ID or name of the API
     api: String,
-    /// Verb of the request
+    /// HTTP method of the request
     method: String,
-    /// Path of the request below the stage, as a client sends it
+    /// Request path after the stage name, as a client sends it
     path: String,
-    /// Stage whose deployment is asked, and its canary's [default: the API as it is now]
+    /// Test the deployment of this stage, and that of its canary [default: the current API]
     #[arg(long, value_parser = stage_name)]
     stage: Option<String>,
-    /// Call no backend: show the route alone
+    /// Show the matching route without calling the backend
     #[arg(long)]
     no_integrate: bool,
-    /// Body of the request; - for stdin
+    /// File with the request body; - reads stdin
     #[arg(long, value_name = "FILE", conflicts_with = "no_integrate")]
     body: Option<PathBuf>,
-    /// Header of the request; may be repeated
+    /// Request header; may be repeated
     #[arg(long = "header", value_parser = header, value_name = "NAME: VALUE", conflicts_with = "no_integrate")]
     headers: Vec<(String, String)>,
-    /// Stage variable, over those of the stage; may be repeated
+    /// Stage variable to set or override; may be repeated
     #[arg(long = "variable", value_parser = variable, value_name = "NAME=VALUE", conflicts_with = "no_integrate")]
     variables: Vec<(String, String)>,
-    /// Send it as a client of the stage would: through authorization, keys and limits
+    /// Apply authorization, API keys and limits, as for a real client of the stage
     #[arg(long, requires = "stage", conflicts_with_all = ["no_integrate", "variables"])]
     as_client: bool,
-    /// Id or name of the API key that it shows; takes the role admin, which reads its value
+    /// ID or name of the API key to send; requires the admin role, because the key value is read
     #[arg(long, requires = "as_client")]
     key: Option<String>,
     #[command(flatten)]
@@ -87,7 +87,7 @@ impl Test {
         let found = session.client.read(session.timeout, message, send).await?.items;
         if found.iter().all(|found| found.route.is_none()) {
             let reasons: Vec<_> = found.into_iter().map(|found| found.reason).collect();
-            return Err(Failure::new(Exit::Failed, "no-route", reasons.join("; of the canary: ")));
+            return Err(Failure::new(Exit::Failed, "no-route", reasons.join("; for the canary: ")));
         }
         let stale = session.client.stale();
         session.output.mark(stale.as_ref());
@@ -125,7 +125,7 @@ fn header(text: &str) -> Result<(String, String), String> {
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// One deployment's answer; what does not apply is left out.
+/// Formats the match in one deployment, omitting fields that do not apply.
 fn match_json(found: &RouteMatch) -> Value {
     let mut shown = found.route.as_ref().map_or_else(|| json!({"reason": found.reason}), route_json);
     let mut add = |field: &str, value: Value| shown[field] = value;

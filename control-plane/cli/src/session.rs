@@ -1,4 +1,4 @@
-//! One run of a command against a cluster: whom to ask, how long, and how to print the answer.
+//! The state of one command invocation: client, timeout, request IDs and output format.
 
 use std::{
     io::IsTerminal as _,
@@ -30,7 +30,7 @@ use crate::{
 };
 
 const DEFAULT_CONTROL: &str = "http://127.0.0.1:7100";
-/// Bytes of one answer: a page of the largest documents.
+/// Maximum response size: one page of the largest documents.
 pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// What every command needs.
@@ -40,7 +40,7 @@ pub(crate) struct Session {
     pub(crate) output: Output,
     pub(crate) timeout: Duration,
     pub(crate) freshness: Freshness,
-    /// Of what this command changes.
+    /// Request IDs for the changes of this command.
     pub(crate) requests: Rc<RequestIds>,
 }
 
@@ -51,7 +51,7 @@ impl Session {
     /// A usage error for a context, an address or a file that is wrong.
     pub(crate) fn open(global: &Global, output: Output) -> Result<Self, Failure> {
         let contexts = Contexts::load()?;
-        // Who says where to go leaves the current context, with its credentials, aside.
+        // An explicit `--control` ignores the current context, including its credentials.
         let cluster = match (&global.context, global.control.is_empty()) {
             (None, false) => None,
             (name, _) => contexts.cluster(name.as_deref())?,
@@ -87,7 +87,7 @@ impl Session {
         Ok(Self { client, output, timeout, freshness: Freshness::default(), requests })
     }
 
-    /// The same for a command that only reads, as fresh as it says.
+    /// Returns a session whose reads follow `freshness`.
     pub(crate) fn reading(&self, freshness: Freshness) -> Self {
         Self { freshness, ..self.clone() }
     }
@@ -108,7 +108,7 @@ impl Session {
         Ok(self.get_by(noun, ids, message).await?.0)
     }
 
-    /// One document and what else `message` asks for; this names the document.
+    /// Fetches one document, with the options in `message`.
     pub(crate) async fn get_by(
         &self,
         noun: &Noun,
@@ -161,10 +161,10 @@ impl Session {
         Ok(reply)
     }
 
-    /// The id of what a person names by id or by name.
+    /// Resolves an ID or name to an ID.
     ///
     /// # Errors
-    /// `Exit::Failed` when there is none, `Exit::Usage` when a name is that of several, with their ids.
+    /// `Exit::Failed` if there is no match, `Exit::Usage` if the name is ambiguous.
     pub(crate) async fn id_of(&self, noun: &Noun, named: &str) -> Result<String, Failure> {
         if noun.is_id(named) {
             match self.get(noun, &[named], ShowValue::No).await {
@@ -179,14 +179,14 @@ impl Session {
         match ids.as_slice() {
             [] => {
                 let word = noun.word;
-                Err(Failure::not_found(format!("no {word} has the id or name {named}: see `sluice {word} list`")))
+                Err(Failure::not_found(format!("no {word} has the ID or name {named}; see `sluice {word} list`")))
             }
             [id] => Ok(id.clone()),
             several => Err(Failure::new(
                 Exit::Usage,
                 "ambiguous",
                 format!(
-                    "{} {}s are named {named}: use one of the ids {}",
+                    "{} {}s are named {named}; use one of these IDs: {}",
                     several.len(),
                     noun.word,
                     several.join(", ")
@@ -195,7 +195,7 @@ impl Session {
         }
     }
 
-    /// The same for what is counted or logged of it: that is kept longer, under its id.
+    /// Like `id_of`, but accepts the ID of a deleted resource, whose metrics and logs are retained.
     pub(crate) async fn id_of_kept(&self, noun: &Noun, named: &str) -> Result<String, Failure> {
         match self.id_of(noun, named).await {
             Err(failure) if failure.code == "not-found" && noun.is_id(named) => Ok(named.to_owned()),
@@ -203,19 +203,19 @@ impl Session {
         }
     }
 
-    /// Asks a person; where there is none, `--yes` must have been given.
+    /// Asks for confirmation. Without a terminal, `--yes` is required.
     ///
     /// # Errors
-    /// A usage error without consent.
+    /// The change is not confirmed.
     pub(crate) fn consent(&self, consent: Consent, what: &str) -> Result<(), Failure> {
         if consent.yes {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
-            return Err(Failure::usage(format!("this will {what}: repeat it with --yes")));
+            return Err(Failure::usage(format!("this will {what}; run the command again with --yes to confirm")));
         }
         let mut answer = String::new();
-        drop(write!(std::io::stderr(), "this will {what}; go on? [y/N] "));
+        drop(write!(std::io::stderr(), "this will {what}; continue? [y/N] "));
         drop(std::io::stderr().flush());
         std::io::stdin().read_line(&mut answer).map_err(|failure| Failure::failed(failure.to_string()))?;
         let is_given = matches!(answer.trim(), "y" | "Y" | "yes");

@@ -1,4 +1,4 @@
-//! Words of commands that are shown, so that a shell reads them as they are meant.
+//! Shell quoting for suggested commands.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! The signals that stop a program that runs until it is told to.
+//! Handles SIGINT and SIGTERM for long-running commands.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -16,7 +16,9 @@ impl Signals {
     /// # Errors
     /// When the system refuses.
     pub(crate) fn new() -> Result<Self, Failure> {
-        let take = |kind| signal(kind).map_err(|failure| Failure::failed(format!("no signals: {failure}")));
+        let take = |kind| {
+            signal(kind).map_err(|failure| Failure::failed(format!("cannot install signal handlers: {failure}")))
+        };
         Ok(Self { terminate: take(SignalKind::terminate())?, interrupt: take(SignalKind::interrupt())? })
     }
 

@@ -1,4 +1,4 @@
-//! `stage`: the named addresses of an API's deployments.
+//! `stage`: the stages of an API.
 
 use clap::Subcommand;
 use sluice_proto::{admin::PatchOperation, model::Kind};
@@ -39,15 +39,15 @@ pub(crate) enum Command {
     /// List the stages of an API
     #[command(after_help = "Example:\n  sluice stage list pets")]
     List {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
         #[command(flatten)]
         page: Page,
     },
-    /// Show a stage, and in how many fields the API has changed since it was deployed to it
+    /// Show a stage and the number of API changes that are not deployed to it
     #[command(after_help = "Example:\n  sluice stage get pets prod -o yaml")]
     Get {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
         /// Name of the stage
         #[arg(value_parser = stage_name)]
@@ -55,10 +55,12 @@ pub(crate) enum Command {
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Set fields of a stage, or remove them with PATH-
+    /// Set or remove fields of a stage
     #[command(after_help = "\
-Paths are AWS's patch paths without the leading slash, or the field path of the JSON. Of a throttle's rate and burst a
-method takes the one it lacks from */*; where that has none either, it is one second's worth of the other.
+PATH is an AWS patch path without the leading slash, or a field path in the stage's JSON.
+
+If a method sets only a throttling rate or only a burst, it inherits the other value from */*. If */* does not
+set it either, it is derived so that the burst equals one second of the rate.
 
 Examples:
   sluice stage set pets prod '*/*/throttling/rateLimit=100' '~1pets/GET/throttling/burstLimit=20'
@@ -66,7 +68,7 @@ Examples:
   sluice stage set pets prod 'accessLogSettings/format=$context.requestId $context.status'
   sluice stage set pets prod redactedNames=x-patient-id,iban")]
     Set {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
         /// Name of the stage
         #[arg(value_parser = stage_name)]
@@ -75,16 +77,16 @@ Examples:
         #[arg(required = true, value_parser = assignment::parse, value_name = "PATH=VALUE|PATH-")]
         assignments: Vec<Assignment>,
     },
-    /// Give all requests of a stage to its canary
+    /// Promote the canary of a stage, so that its deployment serves all requests
     Promote(Promote),
-    /// Point a stage at the deployment it served before, or at another; ends its canary
+    /// Point a stage at its previous deployment or at another one; removes its canary
     Rollback(Rollback),
-    /// Empty the cache of a stage
+    /// Flush the response cache of a stage
     FlushCache(FlushCache),
-    /// Delete a stage; its deployments stay
+    /// Delete a stage; its deployments are not deleted
     #[command(after_help = "Example:\n  sluice stage delete pets prod --yes")]
     Delete {
-        /// Id or name of the API
+        /// ID or name of the API
         api: String,
         /// Name of the stage
         #[arg(value_parser = stage_name)]
@@ -122,13 +124,16 @@ impl Command {
     }
 }
 
-/// What to do about a stage that does not exist yet: only a deployment makes one.
+/// Explains that a missing stage is created by a deployment.
 fn to_be_deployed(failure: Failure, api: &str, stage: &str) -> Failure {
     if failure.code != "not-found" {
         return failure;
     }
     let api = quoted(api);
-    let hint = format!("`sluice api deploy {api} --stage {stage}` makes it, with variables by --variable NAME=VALUE");
+    let hint = format!(
+        "create it with `sluice api deploy {api} --stage {stage}`, and set variables with --variable \
+     NAME=VALUE"
+    );
     Failure { message: format!("{}; {hint}", failure.message), ..failure }
 }
 

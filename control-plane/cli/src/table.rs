@@ -1,7 +1,6 @@
-//! JSON as tables: which fields are columns, and how each is shown.
+//! Renders JSON as tables.
 //!
-//! Every noun is JSON first, with the names of the AWS model; a table is a view of that, so that the two never tell
-//! different things.
+//! Every result is JSON first, with AWS's field names. A table is a view of that JSON, so the two always agree.
 
 use comfy_table::{ContentArrangement, Table, presets};
 use serde_json::Value;
@@ -109,7 +108,7 @@ fn plain_text(value: &Value) -> String {
         Value::String(text) if text.is_empty() => "-".to_owned(),
         Value::String(text) => text.replace(['\n', '\r', '\t'], " "),
         Value::Array(items) if items.is_empty() => "-".to_owned(),
-        // 100.0 is 100 to people.
+        // Show 100.0 as 100.
         Value::Number(number) => number.to_string().trim_end_matches(".0").to_owned(),
         Value::Null => "-".to_owned(),
         Value::Bool(true) => "yes".to_owned(),
@@ -132,7 +131,7 @@ fn flatten(prefix: String, value: &Value, rows: &mut Vec<(String, String)>) {
                 flatten(format!("{prefix}[{index}]"), value, rows);
             }
         }
-        // AWS calls instants the one or the other: seconds both.
+        // AWS uses both suffixes for seconds since the epoch.
         Value::Number(number) if prefix.ends_with("Date") || prefix.ends_with("Timestamp") => {
             rows.push((prefix, number.as_i64().map_or_else(|| number.to_string(), utc)));
         }

@@ -1,4 +1,4 @@
-//! `vpc-link get --live`: what probes have found of a link's targets.
+//! `vpc-link get --live`: the health check results of a link's targets.
 
 use serde_json::{Value, json};
 use sluice_proto::admin::{DescribeTargetHealthRequest, TargetHealthLine};

@@ -1,6 +1,6 @@
-//! `template`: mapping templates without a gateway.
+//! `template`: renders mapping templates locally.
 //!
-//! Promise: stdout is what the template renders to, byte for byte; nothing is asked of a cluster.
+//! Stdout is exactly the rendered text. No cluster is contacted.
 
 use std::{
     io::Read as _,
@@ -20,7 +20,7 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Print what a template makes of a request
+    /// Render a mapping template for a sample request
     Render(Render),
 }
 
@@ -35,20 +35,20 @@ Examples:
   sluice template render order.vtl --body order.json
   echo '{\"name\": \"Ann\"}' | sluice template render greeting.vtl --body - --context context.json")]
 pub(crate) struct Render {
-    /// The template; - reads it from stdin
+    /// File with the VTL template; - reads stdin
     #[arg(value_name = "FILE")]
     template: PathBuf,
-    /// The body that it is given; without one it is empty
+    /// File with the request body; - reads stdin [default: an empty body]
     #[arg(long, value_name = "FILE")]
     body: Option<PathBuf>,
-    /// Parameters of path, query string and headers
+    /// JSON file with the path, query string and header parameters
     #[arg(long, value_name = "FILE")]
     params: Option<PathBuf>,
-    /// What `$context` holds
+    /// JSON file with the values of `$context`
     // This flag shadows the global `--context`, and clap panics unless both have the same type.
     #[arg(long, value_name = "FILE")]
     context: Option<String>,
-    /// What `$stageVariables` holds
+    /// JSON file with the values of `$stageVariables`
     #[arg(long, value_name = "FILE")]
     stage_variables: Option<PathBuf>,
 }
@@ -66,7 +66,7 @@ impl Render {
     fn rendered(&self) -> Result<String, Failure> {
         let from_stdin = [Some(&self.template), self.body.as_ref()].into_iter().flatten().filter(|path| is_stdin(path));
         if from_stdin.count() > 1 {
-            return Err(Failure::usage("expected the template or the body on stdin, found - for both"));
+            return Err(Failure::usage("the template and the body cannot both be read from stdin"));
         }
         let template = upload::read_text(&self.template)?;
         let told = json!({
@@ -79,9 +79,9 @@ impl Render {
         let name = self.template.display().to_string();
         let template = Template::parse(&template).map_err(|mistakes| refused(&name, &mistakes))?;
         template.render(&mut sample.exchange(), Budget::default()).map_err(|stopped| match stopped {
-            Stopped::Steps => Failure::failed(format!("{name}: rendering takes more steps than a gateway allows")),
-            Stopped::Bytes => Failure::failed(format!("{name}: rendering takes more memory than a gateway allows")),
-            Stopped::Depth => Failure::failed(format!("{name}: its blocks are nested deeper than a gateway allows")),
+            Stopped::Steps => Failure::failed(format!("{name}: rendering exceeds the gateway's step limit")),
+            Stopped::Bytes => Failure::failed(format!("{name}: rendering exceeds the gateway's memory limit")),
+            Stopped::Depth => Failure::failed(format!("{name}: blocks are nested deeper than the gateway allows")),
             Stopped::Failed(mistake) => refused(&name, &[mistake]),
         })
     }
@@ -95,7 +95,7 @@ fn refused(name: &str, mistakes: &[Mistake]) -> Failure {
         severity: "error".to_owned(),
         ..Diagnostic::default()
     });
-    let mut failure = Failure::new(Exit::Failed, "template-invalid", format!("{name} does not render"));
+    let mut failure = Failure::new(Exit::Failed, "template-invalid", format!("cannot render {name}"));
     failure.diagnostics = diagnostics.collect();
     failure
 }
@@ -119,7 +119,7 @@ fn object(path: &Path) -> Result<Value, Failure> {
     let expected = |found: String| Failure::usage(format!("{}: expected a JSON object, {found}", path.display()));
     match serde_json::from_str(&upload::read_text(path)?) {
         Ok(value @ Value::Object(_)) => Ok(value),
-        Ok(_) => Err(expected("found another value".to_owned())),
+        Ok(_) => Err(expected("found a different JSON type".to_owned())),
         Err(error) => Err(expected(error.to_string())),
     }
 }

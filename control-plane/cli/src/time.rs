@@ -1,4 +1,4 @@
-//! Instants as tables show them, and as people type them.
+//! Formats and parses timestamps.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -6,7 +6,7 @@ use time::{OffsetDateTime, UtcDateTime, format_description::well_known::Rfc3339}
 
 /// Seconds since the epoch as `2026-11-21 08:30:00Z`.
 pub(crate) fn utc(seconds: i64) -> String {
-    // What is past the end of the calendar is shown as its end.
+    // Clamp timestamps beyond the supported range.
     let instant = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(UtcDateTime::MAX);
     let (hour, minute, second) = instant.as_hms();
     format!("{} {hour:02}:{minute:02}:{second:02}Z", instant.date())

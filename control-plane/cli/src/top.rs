@@ -1,4 +1,4 @@
-//! `top`: what happens in the cluster now, on one screen.
+//! `top`: a live dashboard of the cluster's traffic.
 
 mod screen;
 mod seen;
@@ -31,20 +31,20 @@ const COLUMNS: u16 = 120;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-q, Esc or Ctrl-C ends it. Times are milliseconds; of a bar the full part is the median, all of it is the 99th percentile.
-`metrics` has the same numbers for programs, and those of the past.
+Press q, Esc or Ctrl-C to quit. Latencies are in milliseconds. The solid part of a bar is the median, and the
+whole bar is the 99th percentile. Use `sluice metrics` for scripts and for past data.
 
 Examples:
   sluice top
   sluice top pets --span 1m
   sluice top --once | head -20")]
 pub(crate) struct Top {
-    /// Id or name of the API whose requests are shown [default: all]
+    /// ID or name of the API to show [default: all]
     api: Option<String>,
-    /// Time of which rates and latencies are taken
+    /// Time window over which rates and latencies are computed
     #[arg(long, value_parser = duration::parse, value_name = "TIME", default_value = "10s")]
     span: Duration,
-    /// Print it once, as text; the same where the output is no terminal
+    /// Print one snapshot as text and exit; the default if stdout is not a terminal
     #[arg(long)]
     once: bool,
 }
@@ -52,7 +52,9 @@ pub(crate) struct Top {
 impl Top {
     pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
         if session.output.format() != Format::Table {
-            return Err(Failure::usage("-o: `top` is for people; `sluice metrics -o json` has the same numbers"));
+            return Err(Failure::usage(
+                "`top` supports only table output; use `sluice metrics -o json` for the same figures",
+            ));
         }
         let mut watch = Watch::new(session, self.api.as_deref(), self.span).await?;
         if self.once || !io::stdout().is_terminal() {
@@ -60,7 +62,7 @@ impl Top {
             return Ok(());
         }
         let mut signals = Signals::new()?;
-        // Before the screen is taken: a cluster that cannot be reached is told below the prompt.
+        // Poll before switching screens, so that a connection error stays visible.
         let first = watch.look().await?;
         let terminal = ratatui::try_init().map_err(|error| broken(&error))?;
         let ended = tokio::select! {
@@ -72,7 +74,7 @@ impl Top {
     }
 }
 
-/// Shows it until a key ends it. What cannot be asked for is said, and asked for again.
+/// Refreshes the screen until the user quits. Polling errors are displayed and retried.
 async fn show(mut terminal: DefaultTerminal, mut watch: Watch<'_>, first: Seen) -> Result<(), Failure> {
     let mut seen = first;
     loop {
@@ -101,7 +103,7 @@ fn ends(key: KeyEvent) -> bool {
 }
 
 fn broken(error: &io::Error) -> Failure {
-    Failure::failed(format!("the terminal cannot be drawn on: {error}; `--once` prints text"))
+    Failure::failed(format!("cannot draw on the terminal: {error}; use `--once` for plain text"))
 }
 
 /// The same screen as text, as high as what is on it.

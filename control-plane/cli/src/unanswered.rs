@@ -1,4 +1,4 @@
-//! Why no control node gave an answer, in the words that fit what was asked.
+//! Builds the error for a call that was rejected or that no control node completed.
 
 use std::error::Error as _;
 
@@ -10,42 +10,42 @@ use crate::{
     failure::{Exit, Failure},
 };
 
-/// A call without an answer.
+/// A failed call.
 pub(crate) enum Unanswered {
-    /// A node refused it.
+    /// A node rejected it.
     Refused(Status),
-    /// No node took it in time.
+    /// No node completed it in time.
     GaveUp { urls: String, excuses: Excuses },
 }
 
-/// What the nodes said that did not answer.
+/// The errors of all attempts of a call.
 #[derive(Default)]
 pub(crate) struct Excuses {
-    /// Of the last node that said something of its own.
+    /// The last error that a control node returned.
     said: Option<Status>,
-    /// Of the last that could not be reached, or did not answer in time.
+    /// The last connection error or timeout.
     silent: Option<Status>,
-    /// A request was sent that may have been done.
+    /// Whether a request was sent and may have been executed.
     is_sent: bool,
-    /// A connection was made, and broke.
+    /// Whether an established connection broke.
     is_broken: bool,
-    /// An address that is a wrong one.
+    /// The first address that is not an admin port of the cluster.
     stray: Option<(String, Elsewhere)>,
 }
 
 impl Excuses {
     pub(crate) fn take(&mut self, status: Status) {
-        // The library's own deadline: the node hangs, which says nothing of its connection.
+        // tonic's timeout means that the node hangs, not that the connection broke.
         let status = if has_cause::<TimeoutExpired>(&status) {
             self.is_sent = true;
-            Status::deadline_exceeded("the control node did not answer in time")
+            Status::deadline_exceeded("the control node did not respond in time")
         } else {
             status
         };
         let is_sent = !has_cause::<ConnectError>(&status);
         self.is_sent |= is_sent;
         self.is_broken |= is_sent && status.source().is_some();
-        // What has a source was found on this side of the wire; details are a control node's.
+        // A status with a source was generated locally. Only control nodes attach details.
         if status.source().is_none() && !status.details().is_empty() {
             self.said = Some(status);
         } else {
@@ -53,29 +53,29 @@ impl Excuses {
         }
     }
 
-    /// What answered at `url` is not what was asked for.
+    /// Records that `url` is not an admin port of the cluster.
     pub(crate) fn stray(&mut self, url: &str, elsewhere: Elsewhere) {
         self.stray.get_or_insert_with(|| (url.to_owned(), elsewhere));
     }
 
-    /// Whether no control node was among those that were asked.
+    /// Whether every attempt reached a wrong endpoint.
     pub(crate) fn are_of_strays_only(&self) -> bool {
         self.stray.is_some() && self.said.is_none() && self.silent.is_none()
     }
 
     fn into_failure(self) -> Failure {
-        let timeout = || Status::deadline_exceeded("no control node answered in time");
+        let timeout = || Status::deadline_exceeded("no control node responded in time");
         Failure::of(&self.said.or(self.silent).unwrap_or_else(timeout))
     }
 }
 
 impl Unanswered {
-    /// For a call that changes something: whether it did is not known unless it was never sent.
+    /// Converts the error of a write, whose outcome is unknown unless it was never sent.
     pub(crate) fn of_a_change(self) -> Failure {
-        self.into_failure("; whether it was done is not known")
+        self.into_failure("; it is unknown whether the change was applied")
     }
 
-    /// For a call that changes nothing.
+    /// Converts the error of a read.
     pub(crate) fn of_a_read(self) -> Failure {
         self.into_failure("")
     }
@@ -95,15 +95,15 @@ impl Unanswered {
                 let Excuses { is_sent, is_broken, .. } = excuses;
                 let cause = excuses.into_failure();
                 let message = if is_broken {
-                    let scheme = "if the cluster has certificates, say https:// and give --ca-file; else ";
+                    let scheme = "if the cluster uses TLS, use https:// and pass --ca-file; otherwise ";
                     let scheme = if urls.contains("http://") { scheme } else { "" };
                     // A port that wants a certificate may have closed the connection before its alert was read.
-                    let port = "see whether the port is a control node's for operators, 7100 by default";
+                    let port = "check that this is the admin port of a control node (7100 by default)";
                     format!("{urls}: {}{what_to_do}; {scheme}{port}", cause.message)
                 } else if is_sent {
                     format!("{urls}: {}{what_to_do}", cause.message)
                 } else {
-                    let hint = "is one running, and is --control (SLUICE_CONTROL) right?";
+                    let hint = "check that one is running and that --control (SLUICE_CONTROL) is correct";
                     format!("{urls}: no control node can be reached: {}; {hint}", cause.message)
                 };
                 let advice = stray.map(|(_, advice)| advice);
@@ -142,14 +142,15 @@ mod tests {
     #[test]
     fn a_node_that_hangs_is_not_told_to_have_another_scheme() {
         let hangs = || Status::from_error(Box::new(TimeoutExpired(())));
-        let expected = "http://a:1: the control node did not answer in time; whether it was done is not known";
+        let expected =
+            "http://a:1: the control node did not respond in time; it is unknown whether the change was applied";
         assert_eq!(gave_up([unsent(), hangs()]).of_a_change().message, expected);
     }
 
     #[test]
     fn only_a_change_has_an_outcome_that_is_not_known() {
         let broken = || Unanswered::Refused(Status::internal("out of order"));
-        assert_eq!(broken().of_a_change().message, "out of order; whether it was done is not known");
+        assert_eq!(broken().of_a_change().message, "out of order; it is unknown whether the change was applied");
         assert_eq!(broken().of_a_read().message, "out of order");
         let refused = Unanswered::Refused(Status::permission_denied("no"));
         assert_eq!(refused.of_a_change().message, "no");
@@ -158,8 +159,8 @@ mod tests {
     #[test]
     fn an_address_that_leads_elsewhere_is_named_with_what_to_correct() {
         for (elsewhere, expected) in [
-            (Elsewhere::Port, "http://a:8080 is not a control node's port"),
-            (Elsewhere::Authority, "http://a:8080 has a certificate that the CA in --ca-file"),
+            (Elsewhere::Port, "http://a:8080 is not the admin port of a control node"),
+            (Elsewhere::Authority, "the certificate of http://a:8080 is not signed by the CA in --ca-file"),
         ] {
             let mut excuses = Excuses::default();
             excuses.stray("http://a:8080", elsewhere);
@@ -172,7 +173,7 @@ mod tests {
     fn what_a_node_said_goes_before_the_silence_of_others() {
         let said = Status::with_details(Code::Unavailable, "no leader", bytes::Bytes::from_static(&[10, 1, 120]));
         let failure = gave_up([said.clone(), unsent(), Status::deadline_exceeded("late")]).of_a_change();
-        let expected = "http://a:1: no leader; whether it was done is not known";
+        let expected = "http://a:1: no leader; it is unknown whether the change was applied";
         assert_eq!((failure.exit, failure.message.as_str()), (Exit::Unknown, expected));
         let failure = gave_up([said, unsent()]).of_a_read();
         assert_eq!(failure.message, "http://a:1: no leader");

@@ -23,7 +23,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// When it cannot be read, or is larger than an import may be.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
-    // One byte more than allowed tells a file of the largest size from a larger one.
+    // Read one extra byte to detect an oversized file.
     let most = u64::try_from(IMPORT_BYTES_MAX).unwrap_or(u64::MAX).saturating_add(1);
     let read = if path.as_os_str() == "-" {
         std::io::stdin().lock().take(most).read_to_end(&mut bytes)
@@ -32,7 +32,10 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     };
     read.map_err(|failure| Failure::file(path, &failure))?;
     if bytes.len() > IMPORT_BYTES_MAX {
-        return Err(Failure::failed(format!("{}: expected at most {IMPORT_BYTES_MAX} bytes", path.display())));
+        return Err(Failure::failed(format!(
+            "{}: the file exceeds the limit of {IMPORT_BYTES_MAX} bytes",
+            path.display()
+        )));
     }
     Ok(bytes)
 }

@@ -1,4 +1,4 @@
-//! `usage`: what API keys use of usage plans, and have left.
+//! `usage`: the used and remaining quota of API keys.
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
@@ -31,10 +31,10 @@ const EXPORT_PAGE: u32 = 500;
 /// Which days, in UTC.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Days {
-    /// First day [default: the same as --to]
+    /// First day, in UTC [default: the same as --to]
     #[arg(long, value_name = "2026-12-01")]
     from: Option<String>,
-    /// Last day [default: today]
+    /// Last day, in UTC [default: today]
     #[arg(long, value_name = "2026-12-20")]
     to: Option<String>,
 }
@@ -55,15 +55,15 @@ enum Formulas {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show what the keys of a plan used, day by day
+    /// Show the daily usage of the API keys in a usage plan
     #[command(after_help = "\
 Examples:
   sluice usage get gold
   sluice usage get gold --key alice --from 2026-12-01 --all")]
     Get {
-        /// Id or name of the plan
+        /// ID or name of the usage plan
         plan: String,
-        /// Only this key: id or name
+        /// Show only this API key (ID or name)
         #[arg(long, value_name = "KEY")]
         key: Option<String>,
         #[command(flatten)]
@@ -71,29 +71,30 @@ Examples:
         #[command(flatten)]
         page: Page,
     },
-    /// Say how many requests a key has left, until its quota begins anew
+    /// Set the remaining quota of an API key for the current period
     #[command(after_help = "Example:\n  sluice usage grant gold alice --remaining 1000")]
     Grant {
-        /// Id or name of the plan
+        /// ID or name of the usage plan
         plan: String,
-        /// Id or name of the key
+        /// ID or name of the API key
         key: String,
-        /// Requests
+        /// Number of requests that the key may still make
         #[arg(long, value_parser = parse_remaining, allow_hyphen_values = true, value_name = "N")]
         remaining: u64,
     },
-    /// Write what the keys of all plans used, for bills
+    /// Export the daily usage of all API keys, for example for billing
     #[command(after_help = "\
 Examples:
   sluice usage export --from 2026-11-01 --to 2026-11-30 > november.csv
   sluice usage export --plan gold --format json")]
     Export {
-        /// Only this plan: id or name
+        /// Export only this usage plan (ID or name)
         #[arg(long, value_name = "PLAN")]
         plan: Option<String>,
         #[command(flatten)]
         days: Days,
-        /// CSV with a header, JSON, one object a line, or a list in YAML [default: csv, or as --output says]
+        /// Export format: CSV with a header row, one JSON object per line, or a YAML list [default: csv, or the format
+        /// of --output]
         #[arg(long, value_enum)]
         format: Option<Format>,
         /// In CSV, prefix names that a spreadsheet would run as formulas with an apostrophe
@@ -147,9 +148,11 @@ async fn grant(session: &Session, plan: &str, key: &str, remaining: u64) -> Resu
         .await?;
     let usage = reply.usage.unwrap_or_default();
     let (document, left) = (line_json(&usage), usage.left.unwrap_or(remaining));
-    let what = format!("api key {key} {left} requests of plan {plan}");
+    let what = format!("{left} requests of plan {plan} to api key {key}");
     if left > remaining {
-        session.output.note(&format!("{left} requests are left, not {remaining}: data nodes have that many already"));
+        session.output.note(&format!(
+            "{left} requests remain instead of {remaining}, because data nodes have already reserved that many"
+        ));
     }
     session.output.changed(Changed { verb: "granted", what, document, revision: None });
     Ok(())
@@ -187,7 +190,7 @@ fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<
     if format != Format::Csv {
         let mut value = line_json(line);
         (value["planId"], value["planName"]) = (json!(line.plan_id), json!(line.plan_name));
-        // Lists of one element behind each other are one list.
+        // Concatenated single-item YAML lists form one list.
         let text = if format == Format::Yaml { output::yaml(&json!([value])) } else { format!("{value}\n") };
         return Ok(text.into_bytes());
     }
@@ -203,7 +206,7 @@ fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<
 
 fn csv(fields: &[&str]) -> Result<Vec<u8>, Failure> {
     let mut writer = ::csv::Writer::from_writer(Vec::new());
-    let failed = |failure: String| Failure::failed(format!("a line cannot be written: {failure}"));
+    let failed = |failure: String| Failure::failed(format!("cannot write a CSV record: {failure}"));
     writer.write_record(fields).map_err(|failure| failed(failure.to_string()))?;
     writer.into_inner().map_err(|failure| failed(failure.to_string()))
 }

@@ -34,7 +34,7 @@ pub(crate) const VPC_LINK: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a VPC link; `delete` is the opposite
+    /// Create a VPC link
     #[command(after_help = "\
 Examples:
   sluice vpc-link create orders --target 10.0.0.5:8080 --target 10.0.0.6:8080
@@ -42,12 +42,12 @@ Examples:
   sluice vpc-link create orders --target _http._tcp.orders.internal
   sluice vpc-link create orders --target orders.internal:8080 --health-check-path /health")]
     Create {
-        /// Name; need not be unique
+        /// Name of the VPC link; does not have to be unique
         name: String,
-        /// Where a backend listens, by address or by DNS name, or the name of SRV records; may be repeated
+        /// Backend address or DNS name with a port, or the name of SRV records; may be repeated
         #[arg(long = "target", required = true, value_parser = target, value_name = "HOST:PORT")]
         targets: Vec<String>,
-        /// Id, such as the one that an API exported from AWS names; made if not given
+        /// ID of the link, for example the one in an API exported from AWS [default: generated]
         #[arg(long, value_parser = id)]
         id: Option<String>,
         /// Description
@@ -56,15 +56,15 @@ Examples:
         #[command(flatten)]
         health_check: HealthCheckFlags,
     },
-    /// Change a VPC link; stages that use it follow at once
+    /// Update a VPC link; takes effect immediately in the stages that use it
     #[command(after_help = "\
 Examples:
   sluice vpc-link set orders --target 10.0.0.6:8080 --target 10.0.0.7:8080
   sluice vpc-link set orders --health-check-path /health --health-check-interval-seconds 10")]
     Set {
-        /// Id or name
+        /// ID or name of the VPC link
         vpc_link: String,
-        /// Where a backend listens; those that are given take the place of all before; may be repeated
+        /// Backend address, DNS name or SRV name; replaces all current targets; may be repeated
         #[arg(long = "target", value_parser = target, value_name = "HOST:PORT")]
         targets: Vec<String>,
         /// New name
@@ -76,7 +76,7 @@ Examples:
         #[command(flatten)]
         health_check: HealthCheckFlags,
     },
-    /// List the VPC links
+    /// List VPC links
     #[command(after_help = "Example:\n  sluice vpc-link list")]
     List(#[command(flatten)] Page),
     /// Show a VPC link
@@ -85,9 +85,9 @@ Examples:
   sluice vpc-link get orders -o json
   sluice vpc-link get orders --live")]
     Get {
-        /// Id or name
+        /// ID or name of the VPC link
         vpc_link: String,
-        /// What its health check finds of each target right now, and which data node probes it
+        /// Show the current health of each target and the data node that checks it
         #[arg(long, conflicts_with = "stale")]
         live: bool,
         #[command(flatten)]
@@ -96,7 +96,7 @@ Examples:
     /// Delete a VPC link that no stage uses
     #[command(after_help = "Example:\n  sluice vpc-link delete orders --yes")]
     Delete {
-        /// Id or name
+        /// ID or name of the VPC link
         vpc_link: String,
         #[command(flatten)]
         consent: Consent,
@@ -117,7 +117,7 @@ impl Command {
                 let mut operations = health_check.operations()?;
                 operations.extend(changed.into_iter().filter_map(|(field, value)| Some(replace(field, value?))));
                 if operations.is_empty() {
-                    return Err(Failure::usage("expected one of the flags that `sluice vpc-link set --help` lists"));
+                    return Err(Failure::usage("nothing to change; `sluice vpc-link set --help` lists the flags"));
                 }
                 VPC_LINK.set(session, &[&session.id_of(&VPC_LINK, &vpc_link).await?], operations).await
             }
@@ -140,7 +140,7 @@ fn target(text: &str) -> Result<String, NotATarget> {
     Target::parse(text).map(|target| target.to_string())
 }
 
-/// As long as AWS's, so that commands tell it from a name.
+/// Parses a VPC link ID. It has AWS's length, which distinguishes it from a name.
 fn id(text: &str) -> Result<String, String> {
     let fits = text.len() == SHORT_ID_CHARS && is_id(text);
     fits.then(|| text.to_owned()).ok_or_else(|| format!("expected {SHORT_ID_CHARS} characters of a-z and 0-9"))

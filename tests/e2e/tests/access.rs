@@ -188,14 +188,14 @@ async fn a_wrong_ca_and_a_wrong_port_of_a_cluster_with_certificates_are_told_fro
     let refused = Cli::new(&[cluster.url(0)]).with(&["--ca-file", ca.to_str().unwrap()]).refused(3, &["api", "list"]);
     let message = refused["error"]["message"].as_str().unwrap();
     assert!(
-        message.starts_with(&format!("{} has a certificate that the CA in --ca-file", cluster.url(0))),
+        message.starts_with(&format!("the certificate of {} is not signed by the CA in --ca-file", cluster.url(0))),
         "{refused}"
     );
     for address in cluster.other_ports(0) {
         let url = format!("https://{address}");
         let refused = cluster.cli().with(&["--control", &url]).refused(3, &["api", "list"]);
         let message = refused["error"]["message"].as_str().unwrap();
-        assert!(message.contains(&url) && message.contains("for operators"), "{refused}");
+        assert!(message.contains(&url) && message.contains("admin port"), "{refused}");
         assert!(message.contains("7100 by default"), "{refused}");
     }
 }

@@ -32,7 +32,7 @@ async fn a_port_that_is_not_for_operators_is_said_to_be_none() {
         {
             let refused = cli.refused(3, arguments);
             let message = refused["error"]["message"].as_str().unwrap();
-            assert!(message.starts_with(&format!("{url} is not a control node's port for operators")), "{refused}");
+            assert!(message.starts_with(&format!("{url} is not the admin port of a control node")), "{refused}");
             assert!(!message.contains("whether"), "{refused}");
         }
     }
@@ -180,7 +180,7 @@ async fn a_request_is_shown_on_its_way_through_a_method_to_the_backend_and_back(
         !tested.to_string().contains("of the backend"),
         "a backend that echoes its request gives no credential away"
     );
-    assert!(cli.text(&test).starts_with("POST /orders/7?a=b: its backend was called"));
+    assert!(cli.text(&test).starts_with("POST /orders/7?a=b: the backend was called"));
     let refused = cli.refused(1, &["route", "test", "orders", "GET", "/orders/7"]);
     assert_eq!(refused["error"]["message"], "/orders/7 has no GET, only POST");
 
@@ -198,7 +198,7 @@ async fn a_request_is_shown_on_its_way_through_a_method_to_the_backend_and_back(
     let said = cli.text(&client);
     assert!(
         said.starts_with(
-            "POST /orders/7: refused by authorize: the x-api-key header is missing; no backend was called"
+            "POST /orders/7: rejected by authorize: the x-api-key header is missing; no backend was called"
         ),
         "{said}"
     );

@@ -22,7 +22,7 @@ async fn a_deployment_waits_for_every_connected_data_node_and_names_the_one_that
     slow.process.pause(Pause::Begin);
     drop(fixture::import(&cli, &fixture::mock(&cluster.folder(""), "second", &["/two"]), &["--update", &api]));
     let late = cli.refused(5, &["api", "deploy", &api, "--stage", "prod", "--wait-timeout", "3s"]);
-    assert!(message(&late).contains("served by 1 of 2 data nodes only"), "{late}");
+    assert!(message(&late).contains("served by only 1 of 2 data nodes"), "{late}");
     let named = late["error"]["diagnostics"].as_array().unwrap();
     assert_eq!(named.len(), 1, "only the one that lags is named: {late}");
     assert_eq!(named[0]["code"], "node-waiting", "{late}");

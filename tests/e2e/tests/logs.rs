@@ -85,7 +85,7 @@ async fn lines_of_all_data_nodes_are_found_by_any_control_node_and_followed() {
     drop(cli.json(&["api", "delete", "pets", "--yes"]));
     assert_eq!(cli.text(&["logs", "query", &api, "--request", id]).trim_end(), sent.first().unwrap());
     let never_there = cli.refused(1, &["logs", "query", "0000000000"]);
-    assert!(never_there.to_string().contains("no api has the id or name 0000000000"), "{never_there}");
+    assert!(never_there.to_string().contains("no api has the ID or name 0000000000"), "{never_there}");
 
     kill(Pid::from_raw(i32::try_from(tail.id()).unwrap()), Signal::SIGINT).unwrap();
     assert!(tail.wait().unwrap().success(), "it ends well when it is told to");

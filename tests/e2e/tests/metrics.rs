@@ -79,7 +79,7 @@ async fn an_api_is_asked_about_by_name_while_there_is_no_majority() {
     report(&cluster, 2, &[counted]).await;
     cluster.agree().await;
     let typo = cluster.cli().refused(1, &["metrics", "--node", "typo"]);
-    assert!(typo.to_string().contains("no data node has the id typo"), "{typo}");
+    assert!(typo.to_string().contains("no data node has the ID typo"), "{typo}");
     cluster.kill(0);
     cluster.kill(1);
     let cli = cluster.cli_of(2);
@@ -88,7 +88,7 @@ async fn an_api_is_asked_about_by_name_while_there_is_no_majority() {
         for command in [["metrics", named].as_slice(), &["logs", "query", named], &["top", "--once", named]] {
             let output = cli.run(command);
             let remarks = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success() && remarks.contains("no leader confirms names"), "{command:?}: {remarks}");
+            assert!(output.status.success() && remarks.contains("names may be out of date"), "{command:?}: {remarks}");
         }
     }
     assert_eq!(cli.refused(1, &["metrics", "dogs"])["error"]["code"], "not-found");

@@ -40,7 +40,7 @@ async fn a_stage_is_set_rolled_back_and_deleted_and_the_data_node_follows() {
     let changed = cli.refused(4, &repeated);
     assert!(changed["error"]["message"].as_str().unwrap().contains(&format!("serves {first}")), "{changed}");
     let oldest = cli.refused(1, &["stage", "rollback", &api, "prod", "--yes"]);
-    assert!(oldest["error"]["message"].as_str().unwrap().contains("there is none before it"), "{oldest}");
+    assert!(oldest["error"]["message"].as_str().unwrap().contains("there is no earlier deployment"), "{oldest}");
     drop(cli.json(&["stage", "rollback", &api, "prod", "--to", &second, "--yes"]));
     answers(&dev, &api, "/two", 200).await;
     let unknown = cli.refused(1, &["stage", "rollback", &api, "prod", "--to", "nosuch", "--yes"]);

@@ -1,4 +1,4 @@
-//! The flags of an alarm, as a new one and as changes of one.
+//! Alarm flags, converted to a new alarm or to patch operations.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -22,10 +22,10 @@ use crate::{
     vpc_link::VPC_LINK,
 };
 
-/// What takes a value away.
+/// The flag value that removes a setting.
 const NONE: &str = "none";
 
-/// The flags of fields.
+/// Maps field names in errors to flags.
 pub(crate) const FLAGS: Flags = &[
     ("dimensions[\"ApiId\"]", "--api"),
     ("dimensions[\"Stage\"]", "--stage"),
@@ -55,67 +55,68 @@ pub(crate) const FLAGS: Flags = &[
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Fields {
-    /// Id or name of the API whose requests are watched; none for all of the cluster
+    /// ID or name of the API to monitor; `none` monitors the whole cluster
     #[arg(long)]
     api: Option<String>,
-    /// Only those of this stage; none for any
+    /// Monitor only this stage; `none` removes the filter
     #[arg(long)]
     stage: Option<String>,
-    /// Only those of this resource; none for any
+    /// Monitor only this resource path; `none` removes the filter
     #[arg(long, value_name = "PATH")]
     resource: Option<String>,
-    /// Only those of this method; none for any
+    /// Monitor only this HTTP method; `none` removes the filter
     #[arg(long, value_name = "VERB")]
     method: Option<String>,
-    /// Only requests that a canary served; with false, only the others; none for all
+    /// Monitor only canary requests (true) or only other requests (false); `none` removes the filter
     #[arg(long, value_parser = ["true", "false", NONE], num_args = 0..=1, default_missing_value = "true")]
     canary: Option<String>,
-    /// Only this data node, by ID; none for all
+    /// Monitor only the data node with this ID; `none` removes the filter
     #[arg(long)]
     node: Option<String>,
-    /// For HealthyPercent: only the targets of this VPC link, by ID or name; none for all
+    /// For HealthyPercent: monitor only the targets of this VPC link (ID or name); `none` removes the filter
     #[arg(long)]
     vpc_link: Option<String>,
-    /// For HealthyPercent: only this target; none for all
+    /// For HealthyPercent: monitor only this target; `none` removes the filter
     #[arg(long, value_name = "HOST:PORT")]
     target: Option<String>,
     /// Metric to evaluate
     #[arg(long, value_parser = PossibleValuesParser::new(metric_names()))]
     metric_name: Option<String>,
-    /// What is made of the requests of a period: SampleCount, Average, Sum, Minimum, Maximum, or of times p50, p99, p99.9, ...
+    /// Statistic to compute for each period: SampleCount, Average, Sum, Minimum, Maximum, or a latency percentile such
+    /// as p50, p99 or p99.9
     #[arg(long, value_parser = statistic)]
     statistic: Option<String>,
-    /// 10s, 20s, 30s or whole minutes [default: 1m]
+    /// Length of one period: 10s, 20s, 30s or whole minutes [default: 1m]
     #[arg(long, value_parser = duration::parse, value_name = "TIME")]
     period: Option<Duration>,
-    /// How many periods are judged together [default: 1]
+    /// Number of recent periods to evaluate [default: 1]
     #[arg(long, value_parser = clap::value_parser!(i32).range(1..), value_name = "N")]
     evaluation_periods: Option<i32>,
-    /// How many of these have to be beyond the threshold [default: all]
+    /// Number of evaluated periods that must breach the threshold to trigger the alarm [default: all]
     #[arg(long, value_parser = clap::value_parser!(i32).range(1..), value_name = "M")]
     datapoints_to_alarm: Option<i32>,
-    /// What each period is compared with; of times in milliseconds
+    /// Value to compare the statistic with; latencies are in milliseconds
     #[arg(long, allow_negative_numbers = true, value_name = "NUMBER")]
     threshold: Option<f64>,
-    /// How [default: GreaterThanThreshold]
+    /// How to compare the statistic with the threshold [default: GreaterThanThreshold]
     #[arg(long, value_parser = COMPARISONS)]
     comparison_operator: Option<String>,
-    /// What a period without requests counts for [default: missing]
+    /// How to treat a period without requests [default: missing]
     #[arg(long, value_parser = MISSING_DATA)]
     treat_missing_data: Option<String>,
-    /// Who is sent a webhook when it goes to ALARM; may be repeated; none for nobody
+    /// Webhook URL to notify when the state changes to ALARM; may be repeated; `none` clears the list
     #[arg(long = "alarm-action", value_name = "URL")]
     alarm_actions: Vec<String>,
-    /// The same when it goes to OK
+    /// Webhook URL to notify when the state changes to OK; may be repeated; `none` clears the list
     #[arg(long = "ok-action", value_name = "URL")]
     ok_actions: Vec<String>,
-    /// The same when it goes to INSUFFICIENT_DATA
+    /// Webhook URL to notify when the state changes to INSUFFICIENT_DATA; may be repeated; `none` clears the list
     #[arg(long = "insufficient-data-action", value_name = "URL")]
     insufficient_data_actions: Vec<String>,
-    /// File with the secret that webhooks are signed with: whsec_ and 24 to 64 bytes in Base64; - is stdin
+    /// File with the webhook signing secret: `whsec_` followed by 24 to 64 bytes in Base64; - reads stdin
     #[arg(long, value_name = "FILE")]
     signing_secret_file: Option<PathBuf>,
-    /// Whether webhooks are sent [default: true]
+    /// Whether to send webhooks [default: true]
     #[arg(long, value_name = "BOOL")]
     actions_enabled: Option<bool>,
     /// Description
@@ -125,28 +126,30 @@ pub(crate) struct Fields {
 
 fn statistic(text: &str) -> Result<String, String> {
     let is_one = STATISTICS.contains(&text) || percentile(text).is_some();
-    is_one.then(|| text.to_owned()).ok_or_else(|| format!("expected {} or a percentile as p99", STATISTICS.join(", ")))
+    is_one
+        .then(|| text.to_owned())
+        .ok_or_else(|| format!("expected {} or a percentile such as p99", STATISTICS.join(", ")))
 }
 
-/// The URLs of a flag, of which `none` is no one.
+/// Returns the URLs of a webhook flag, without `none`.
 fn called(urls: &[String]) -> Vec<String> {
     urls.iter().filter(|url| *url != NONE).cloned().collect()
 }
 
-/// The value of a flag that takes none away.
+/// Maps the flag value `none` to `None`.
 fn unless_none(value: Option<String>) -> Option<String> {
     value.filter(|value| value != NONE)
 }
 
 impl Fields {
-    /// The alarm that has what was given, and nothing else but a comparison.
+    /// Builds an alarm from the given flags. Only the comparison operator has a default.
     ///
     /// # Errors
-    /// A usage error for a stage or a method of no API, and what `Session::id_of` fails with.
+    /// A stage, resource or method is given with `--api none`, or a name cannot be resolved.
     pub(super) async fn document(self, session: &Session) -> Result<Alarm, Failure> {
         let (stage, resource, method) = (unless_none(self.stage), unless_none(self.resource), unless_none(self.method));
         if self.api.as_deref() == Some(NONE) && [&stage, &resource, &method].into_iter().any(Option::is_some) {
-            return Err(Failure::usage("--api none: expected no --stage, --resource or --method beside it, found one"));
+            return Err(Failure::usage("--api none cannot be combined with --stage, --resource or --method"));
         }
         let api = match unless_none(self.api) {
             Some(api) => Some(session.id_of(&API, &api).await?),
@@ -191,7 +194,7 @@ impl Fields {
         })
     }
 
-    /// The dimensions that an alarm loses. Without an API it has no stage and no method either.
+    /// Removes the dimensions that are set to `none`. Removing the API also removes the dimensions within it.
     fn widened(&self) -> Vec<PatchOperation> {
         let is_none = |value: &Option<String>| value.as_deref() == Some(NONE);
         let flags = [&self.api, &self.stage, &self.resource, &self.method];
@@ -202,10 +205,10 @@ impl Fields {
         lost.map(|(name, _)| remove(format!("dimensions/{name}"))).collect()
     }
 
-    /// What changes an alarm: each flag that was given.
+    /// Returns a patch operation for each given flag.
     ///
     /// # Errors
-    /// As `document`.
+    /// Those of `document`.
     pub(super) async fn operations(self, session: &Session) -> Result<Vec<PatchOperation>, Failure> {
         let mut operations = self.widened();
         let lists = [

@@ -1,6 +1,6 @@
-//! `dev --import`: a description that is imported and deployed before the cluster says that it is ready.
+//! `dev --import`: imports and deploys an API definition before the cluster reports `ready`.
 //!
-//! A start from the same folder updates the API that an earlier one made.
+//! A restart from the same directory updates the API that the earlier run created.
 
 use std::{
     collections::BTreeMap,
@@ -23,20 +23,20 @@ use crate::{
     session::{Session, ShowValue},
 };
 
-/// In the folder of the cluster: the file that was imported, to the id of its API.
+/// Maps each imported file to the ID of its API. Stored in the cluster's data directory.
 const FILE: &str = "imported.json";
 /// How long the data nodes may take to serve it.
 const SERVED: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct Import {
-    /// Import this description and deploy it
+    /// Import and deploy this OpenAPI or Swagger file at startup
     #[arg(long, value_name = "FILE")]
     import: Option<PathBuf>,
     /// Proxy every operation without an integration to this URL
     #[arg(long, requires = "import", value_name = "URL")]
     backend: Option<String>,
-    /// Stage of the deployment
+    /// Stage to deploy the imported API to
     #[arg(long, requires = "import", default_value = "dev", value_parser = stage_name, value_name = "STAGE")]
     stage: String,
     #[command(flatten)]
@@ -44,19 +44,19 @@ pub(crate) struct Import {
 }
 
 impl Import {
-    /// Refuses a file that cannot be read before anything is started.
+    /// Validates the flags and the file before any node starts.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let values = self.parameters.values()?;
         let Some(file) = &self.import else {
-            return if values.is_empty() { Ok(()) } else { Err(Failure::usage("--parameter needs --import")) };
+            return if values.is_empty() { Ok(()) } else { Err(Failure::usage("--parameter requires --import")) };
         };
         std::fs::File::open(file).map(drop).map_err(|failure| Failure::file(file, &failure))
     }
 
-    /// Imports and deploys; answers the API with its addresses.
+    /// Imports and deploys the file. Returns the API with its invoke URLs.
     ///
     /// # Errors
-    /// What is wrong with the file, or that it is not served in time.
+    /// The file is invalid, or the API is not served in time.
     pub(super) async fn run(&self, session: &Session, layout: &Layout) -> Result<Option<Value>, Failure> {
         let Some(file) = &self.import else { return Ok(None) };
         let mut remembered = Remembered::load(layout.folder());
@@ -76,7 +76,7 @@ impl Import {
     }
 }
 
-/// Which file became which API.
+/// The APIs that earlier runs created, by file.
 struct Remembered {
     path: PathBuf,
     apis: BTreeMap<PathBuf, String>,
@@ -85,12 +85,12 @@ struct Remembered {
 impl Remembered {
     fn load(folder: &Path) -> Self {
         let path = folder.join(FILE);
-        // What cannot be read is made anew: at worst an API is imported a second time.
+        // Ignore an unreadable file: at worst an API is imported a second time.
         let apis = std::fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
         Self { path, apis }
     }
 
-    /// The API that an earlier start made of this file, if it is still there.
+    /// Returns the API that an earlier run created from this file, if it still exists.
     async fn living(&self, session: &Session, file: &Path) -> Result<Option<String>, Failure> {
         let Some(id) = self.apis.get(file) else { return Ok(None) };
         match session.get(&API, &[id], ShowValue::No).await {

@@ -1,6 +1,6 @@
-//! What a `dev` cluster consists of, kept in its folder: `dev.json`, and a folder per node.
+//! The data directory of a `dev` cluster: `dev.json` and one subdirectory per node.
 //!
-//! Promise: a cluster keeps its ports for life, because its control nodes know each other by them.
+//! A cluster never changes its ports, because control nodes identify each other by address.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ pub(super) struct Layout {
     claims: Vec<Claim>,
 }
 
-/// What `dev.json` holds.
+/// The contents of `dev.json`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct Kept {
@@ -32,25 +32,25 @@ struct Kept {
 }
 
 impl Layout {
-    /// The layout that `folder` has, or a new one; grown to as many nodes as are asked for.
+    /// Loads or creates the layout in `folder`, and adds nodes up to the requested counts.
     ///
     /// # Errors
-    /// When a port is taken, the folder cannot be used, or it has more control nodes than are asked for.
+    /// A port is in use, the directory is unusable, or it has more control nodes than requested.
     pub(super) fn open(folder: &Path, control: usize, data: usize, series: Series) -> Result<Self, Failure> {
         std::fs::create_dir_all(folder).map_err(|failure| Failure::file(folder, &failure))?;
-        // Nodes are told absolute folders, since they may be other processes.
+        // Use absolute paths, because nodes may run as other processes.
         let folder = folder.canonicalize().map_err(|failure| Failure::file(folder, &failure))?;
         let mut kept = load(&folder.join(FILE))?;
         if kept.control.len() > control {
             let message = format!(
-                "{} holds a cluster of {}: give --control-nodes {}, or another --data-dir",
+                "{} contains a cluster of {}; pass --control-nodes {} or use another --data-dir",
                 folder.display(),
                 counted(kept.control.len(), "control node"),
                 kept.control.len()
             );
             return Err(Failure::usage(message));
         }
-        // One that cannot be claimed is claimed by who has it, or listens there, which is checked below.
+        // Ignore failed claims: `check_free` below detects ports that are in use.
         let mut claims: Vec<Claim> = kept.ports().into_iter().filter_map(Claim::of).collect();
         let mut chooser = Chooser::new(series);
         for index in kept.control.len()..control {
@@ -78,7 +78,7 @@ impl Layout {
         &self.folder
     }
 
-    /// The control nodes; the first founds the cluster.
+    /// The control nodes. The first one bootstraps the cluster.
     pub(super) fn control_nodes(&self) -> impl Iterator<Item = Spec> {
         let urls = self.admin_urls();
         self.kept.control.iter().enumerate().map(move |(index, ports)| {
@@ -114,17 +114,17 @@ impl Layout {
         self.kept.data.iter().map(|ports| url(ports.http)).collect()
     }
 
-    /// Where callers of private APIs go.
+    /// URLs of the listeners for private APIs.
     pub(super) fn private_urls(&self) -> Vec<String> {
         self.kept.data.iter().filter_map(|ports| ports.private.map(url)).collect()
     }
 
-    /// Where data nodes tell of themselves: `/readyz`, `/metrics`.
+    /// URLs of the data nodes' `/readyz` and `/metrics` listeners.
     pub(super) fn operations_urls(&self) -> Vec<String> {
         self.kept.data.iter().map(|ports| url(ports.operations)).collect()
     }
 
-    /// Where each node says that it is ready.
+    /// The `/readyz` port of each node.
     pub(super) fn readiness_ports(&self) -> Vec<u16> {
         let control = self.kept.control.iter().map(|ports| ports.http);
         control.chain(self.kept.data.iter().map(|ports| ports.operations)).collect()

@@ -19,14 +19,14 @@ use super::{
 };
 use crate::failure::Failure;
 
-/// No balancer looks at the nodes of a laptop: nothing has to see them unready before they stop.
+/// A local cluster has no load balancer that must notice a drain.
 const DRAIN_DELAY: Duration = Duration::ZERO;
-/// Processes of functions on each data node: on a machine of one's own all may run.
+/// Maximum number of function processes per data node.
 const FUNCTIONS_MAX: u32 = 100;
 /// For requests in flight when it stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A port that is free: others are told which one.
+/// Lets the system choose a port, which the node then advertises.
 const ANY: u16 = 0;
 
 /// Where a node runs.
@@ -45,10 +45,10 @@ pub(super) struct Spec {
     pub(super) role: Role,
 }
 
-/// What a node is, and whom it knows.
+/// A node's role, ports and peers.
 #[derive(Debug, Clone)]
 pub(super) enum Role {
-    /// `join`: earlier nodes; none founds the cluster.
+    /// `join` lists earlier nodes. If it is empty, the node bootstraps the cluster.
     Control {
         ports: ControlPorts,
         join: Vec<String>,
@@ -60,10 +60,10 @@ pub(super) enum Role {
 }
 
 impl Spec {
-    /// Whether the folder holds no node yet.
+    /// Whether the directory has no node identity yet.
     ///
     /// # Errors
-    /// When it holds something else.
+    /// The identity cannot be read.
     pub(super) fn is_new(&self) -> Result<bool, Failure> {
         let found = Identity::load(&self.folder.join("identity"));
         Ok(found.map_err(|failure| Failure::failed(failure.to_string()))?.is_none())
@@ -161,10 +161,10 @@ enum Running {
 }
 
 impl Node {
-    /// Starts a node; whether it serves is for its readiness to say.
+    /// Starts a node without waiting for it to be ready.
     ///
     /// # Errors
-    /// What keeps it from starting.
+    /// The node fails to start.
     pub(super) async fn start(spec: Spec, how: How, log: &str) -> Result<Self, Failure> {
         let failed = |failure: &dyn std::fmt::Display| Failure::failed(format!("{}: {failure}", spec.name));
         let running = match (how, &spec.role) {
@@ -200,7 +200,7 @@ impl Node {
         }
     }
 
-    /// Waits until the node has ended by itself, and says how. Cancel-safe.
+    /// Waits until the node exits by itself, and returns the reason. Cancel-safe.
     pub(super) async fn ended(&mut self) -> String {
         let how = match &mut self.running {
             Running::Control(node) => node.failed().await.to_string(),
@@ -208,13 +208,13 @@ impl Node {
                 let removed = node.removed();
                 // Cancel-safe: both only wait.
                 tokio::select! {
-                    () = node.failed() => "a traffic core ended by itself".to_owned(),
+                    () = node.failed() => "a worker thread exited unexpectedly".to_owned(),
                     failure = removed => failure.to_string(),
                 }
             }
             Running::Process(process) => process.ended().await,
         };
-        format!("{} has ended: {how}", self.name)
+        format!("{} exited: {how}", self.name)
     }
 
     /// Stops it cleanly.

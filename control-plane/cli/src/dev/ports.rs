@@ -1,4 +1,4 @@
-//! Which ports the nodes of a `dev` cluster take.
+//! Port allocation for a `dev` cluster.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
@@ -6,11 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 
-/// Data nodes that the documented series have room for: the next port of the series is another node's.
+/// Maximum number of data nodes with default ports. More would collide with the ports of other listeners.
 const DOCUMENTED_DATA_NODES: usize = 10;
-/// Where free ports are looked for: below the range from which Linux gives ports to connections (32768 and above), so
-/// that none of them takes one between the choice and the start of the node. From other clusters that start at the same
-/// time they are kept by a [`Claim`].
+/// The range for `--ports auto`. It is below Linux's ephemeral ports (32768 and above), so no outgoing connection takes
+/// a chosen port before its node starts. A [`Claim`] guards against other clusters.
 const FREE: std::ops::Range<u16> = 20_000..32_000;
 
 /// How ports are chosen.
@@ -43,13 +42,13 @@ pub(super) struct DataPorts {
     pub(super) peers: Option<u16>,
 }
 
-/// Says to others who look for ports that one is taken, before its node listens there and while it is restarted: the UDP
-/// port of the same number, which no node uses.
+/// Reserves a TCP port against other `dev` clusters while its node is not listening, by binding the UDP port of the
+/// same number.
 #[derive(Debug)]
 pub(super) struct Claim(#[expect(dead_code, reason = "it is held, not used")] UdpSocket);
 
 impl Claim {
-    /// None when someone else has it.
+    /// Returns `None` if the port is already claimed.
     pub(super) fn of(port: u16) -> Option<Self> {
         UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok().map(Self)
     }
@@ -70,7 +69,7 @@ impl Chooser {
         Self { series, next_free: FREE.start + offset, claims: Vec::new() }
     }
 
-    /// What keeps the free ports that were chosen, to be held as long as the nodes run.
+    /// Returns the claims on the chosen ports. Hold them while the nodes run.
     pub(super) fn into_claims(self) -> Vec<Claim> {
         self.claims
     }
@@ -113,7 +112,7 @@ impl Chooser {
                 return Ok(port);
             }
         }
-        Err(Failure::failed("this machine has no free port"))
+        Err(Failure::failed("cannot find a free port"))
     }
 }
 
@@ -121,11 +120,12 @@ fn narrow(index: usize) -> u16 {
     u16::try_from(index).expect("counts of nodes are at most 100")
 }
 
-/// Refuses ports that someone else has.
+/// Fails if any of the ports is in use.
 pub(super) fn check_free(ports: impl IntoIterator<Item = u16>) -> Result<(), Failure> {
     match ports.into_iter().find(|port| !is_free(*port)) {
         Some(port) => Err(Failure::failed(format!(
-            "port {port} is taken: stop what listens there, or use another --data-dir with --ports auto"
+            "port {port} is in use; stop the process that listens on it, or use another --data-dir with \
+             --ports auto"
         ))),
         None => Ok(()),
     }
@@ -171,7 +171,7 @@ mod tests {
         chooser.next_free = port;
         assert_ne!(chooser.free().unwrap(), port);
         let refused = check_free([port]).unwrap_err();
-        assert!(refused.message.contains(&format!("port {port} is taken")), "{}", refused.message);
+        assert!(refused.message.contains(&format!("port {port} is in use")), "{}", refused.message);
         drop(held);
         assert_eq!(check_free([port]), Ok(()));
     }

@@ -22,12 +22,13 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Starts `program`, which stands beside this one.
+    /// Starts `program` from the directory of this executable.
     ///
     /// # Errors
-    /// When it is not there or cannot be run.
+    /// The program is missing or cannot be run.
     pub(super) fn start(program: &str, arguments: &[OsString]) -> Result<Self, Failure> {
-        let own = std::env::current_exe().map_err(|failure| Failure::failed(format!("own path: {failure}")))?;
+        let own = std::env::current_exe()
+            .map_err(|failure| Failure::failed(format!("cannot find the path of the sluice executable: {failure}")))?;
         let path = own.with_file_name(program);
         let mut command = Command::new(&path);
         command
@@ -39,13 +40,13 @@ impl Process {
             .process_group(0)
             .kill_on_drop(true);
         for (name, _) in std::env::vars_os() {
-            // The settings of whoever runs this are not those of its nodes.
+            // The caller's settings must not reach the nodes.
             if name.to_string_lossy().starts_with("SLUICE_") {
                 command.env_remove(name);
             }
         }
         let child = command.spawn().map_err(|failure| {
-            let hint = "it is built beside `sluice`; without it leave --processes out";
+            let hint = "install it in the same directory as `sluice`, or omit --processes";
             Failure::failed(format!("cannot start {}: {failure}; {hint}", path.display()))
         })?;
         Ok(Self { child })
@@ -67,7 +68,7 @@ impl Process {
     /// Asks it to stop, and kills it when it does not.
     pub(super) async fn stop(mut self) {
         let pid = self.child.id().and_then(|id| i32::try_from(id).ok());
-        // Without an id it has ended already; a signal that finds no process tells the same.
+        // No ID, or a failed signal, means that the process has already exited.
         if let Some(pid) = pid {
             let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
         }

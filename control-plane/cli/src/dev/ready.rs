@@ -1,4 +1,4 @@
-//! When the nodes of a `dev` cluster serve.
+//! Waits until the nodes of a `dev` cluster are ready.
 
 use std::{net::Ipv4Addr, time::Duration};
 
@@ -17,22 +17,22 @@ use crate::{cluster::ask_status, failure::Failure, node::list_nodes, session::Se
 /// How long a cluster may take to serve: generous, for a machine that does other things too.
 const START: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
-/// How long one question to a node may take.
+/// Timeout of one readiness probe.
 const QUESTION: Duration = Duration::from_secs(2);
 
 /// Waits until the cluster has `voters` control nodes.
 pub(super) async fn control(session: &Session, voters: usize) -> Result<(), Failure> {
-    until("the control nodes agree", async || has_voters(session, voters).await).await
+    until("all control nodes have joined", async || has_voters(session, voters).await).await
 }
 
-/// Waits until every node says that it is ready, and the leader that every data node serves.
+/// Waits until every node is ready and the leader sees every data node serving.
 pub(super) async fn all(session: &Session, layout: &Layout) -> Result<(), Failure> {
     let (voters, data_nodes) = layout.counts();
     for port in layout.readiness_ports() {
         until(&format!("the node with port {port} is ready"), async || is_ready(port).await).await?;
     }
     control(session, voters).await?;
-    until("every data node serves", async || has_serving(session, data_nodes).await).await
+    until("all data nodes are serving", async || has_serving(session, data_nodes).await).await
 }
 
 async fn until(what: &str, condition: impl AsyncFn() -> bool) -> Result<(), Failure> {
@@ -41,7 +41,7 @@ async fn until(what: &str, condition: impl AsyncFn() -> bool) -> Result<(), Fail
             sleep(POLL).await;
         }
     });
-    reached.await.map_err(|_| Failure::failed(format!("gave up after {} s waiting until {what}", START.as_secs())))
+    reached.await.map_err(|_| Failure::failed(format!("timed out after {} s waiting until {what}", START.as_secs())))
 }
 
 async fn has_voters(session: &Session, voters: usize) -> bool {
@@ -50,7 +50,7 @@ async fn has_voters(session: &Session, voters: usize) -> bool {
     found >= voters
 }
 
-/// Asked of the leader, which alone knows the sessions of all control nodes.
+/// Queries the leader, which alone knows all data nodes.
 async fn has_serving(session: &Session, data_nodes: usize) -> bool {
     let message =
         ListNodesRequest { role: Some("data".to_owned()), page_size: Some(500), ..ListNodesRequest::default() };
@@ -58,7 +58,7 @@ async fn has_serving(session: &Session, data_nodes: usize) -> bool {
     reply.items.iter().filter(|node| node.state == "serving").count() >= data_nodes
 }
 
-/// Whether `/readyz` on this port of loopback answers 200.
+/// Whether `/readyz` on this loopback port returns 200.
 async fn is_ready(port: u16) -> bool {
     timeout(QUESTION, ask(port)).await.ok().flatten() == Some(http::StatusCode::OK)
 }
@@ -66,7 +66,7 @@ async fn is_ready(port: u16) -> bool {
 async fn ask(port: u16) -> Option<http::StatusCode> {
     let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.ok()?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.ok()?;
-    // Dropped with this question, whatever becomes of it.
+    // The connection task is aborted when this probe ends.
     let mut driver = JoinSet::new();
     driver.spawn(connection);
     let request = http::Request::get("/readyz").header(http::header::HOST, "localhost");

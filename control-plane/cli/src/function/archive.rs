@@ -1,4 +1,4 @@
-//! The code of a function as an archive: a zip file, or a folder of which one is made.
+//! Validates the zip archive of a function, or builds it from a directory.
 
 use std::{
     fs,
@@ -30,30 +30,31 @@ pub(super) fn encoded(path: &Path) -> Result<String, Failure> {
     if archive.len() > FUNCTION_ZIP_BYTES_MAX {
         let (found, place) = (archive.len(), path.display());
         return Err(Failure::failed(format!(
-            "expected an archive of at most {FUNCTION_ZIP_BYTES_MAX} bytes, found {found} of {place}; place the folder on every \
-             data node, and name it by --directory"
+            "the archive of {place} has {found} bytes, but the limit is {FUNCTION_ZIP_BYTES_MAX}; copy the \
+             code to every data node and use --directory"
         )));
     }
     Ok(STANDARD.encode(archive))
 }
 
-/// Refuses an archive that data nodes would not unpack.
+/// Rejects an archive that data nodes would not unpack.
 fn check(path: &Path, archive: &[u8]) -> Result<(), Failure> {
-    let unread = |failure| Failure::failed(format!("{} is no zip archive: {failure}", path.display()));
+    let unread = |failure| Failure::failed(format!("{} is not a zip archive: {failure}", path.display()));
     let mut archive = ZipArchive::new(Cursor::new(archive)).map_err(unread)?;
     for index in 0..archive.len() {
         let entry = archive.by_index_raw(index).map_err(unread)?;
         if entry.is_symlink() || entry.enclosed_name().is_none() {
             let (name, path) = (entry.name().unwrap_or_default(), path.display());
             return Err(Failure::failed(format!(
-                "{name} of {path} is a link, or leads out of the archive; name the folder instead, whose links are followed"
+                "{name} in {path} is a symbolic link or points outside the archive; pass the directory instead, \
+                 in which case links are followed"
             )));
         }
     }
     Ok(())
 }
 
-/// Adds what is in a folder, under `prefix`. The same files make the same archive: it has no times.
+/// Adds the contents of a directory under `prefix`. Timestamps are omitted, so the archive is reproducible.
 fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str) -> Result<(), Failure> {
     let listed = fs::read_dir(folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let mut entries = listed.map_err(|failure| Failure::file(folder, &failure))?;
@@ -61,10 +62,10 @@ fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str)
     for entry in entries {
         let path = entry.path();
         let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
-        // Of what a link leads to: there are none in the archive.
+        // Follow links: the archive must not contain any.
         let found = fs::metadata(&path).map_err(|failure| Failure::file(&path, &failure))?;
         if found.is_dir() && entry.file_name() == "__pycache__" {
-            // What Python makes of the files beside it, for its own version.
+            // Bytecode is specific to the local Python version.
             continue;
         }
         if found.is_dir() {
@@ -80,7 +81,7 @@ fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str)
 }
 
 fn unwritten(path: &Path, failure: &zip::result::ZipError) -> Failure {
-    Failure::failed(format!("no archive can be made of {}: {failure}", path.display()))
+    Failure::failed(format!("cannot create an archive of {}: {failure}", path.display()))
 }
 
 #[cfg(test)]
@@ -99,7 +100,7 @@ mod tests {
         fs::write(&file, STANDARD.decode(&first).unwrap()).unwrap();
         assert_eq!(encoded(&file).unwrap(), first);
         fs::write(&file, "text").unwrap();
-        assert!(encoded(&file).unwrap_err().message.contains("is no zip archive"));
+        assert!(encoded(&file).unwrap_err().message.contains("is not a zip archive"));
         let mut linked = ZipWriter::new(fs::File::create(&file).unwrap());
         linked.add_symlink("passwords", "/etc/passwd", SimpleFileOptions::default()).unwrap();
         linked.finish().unwrap();

@@ -18,37 +18,37 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Functions that run on the data nodes")]
 pub(crate) struct Code {
-    /// Folder with the code, which is there on every data node
+    /// Directory with the code; must exist on every data node
     #[arg(long, value_name = "DIR", conflicts_with = "endpoint")]
     directory: Option<PathBuf>,
-    /// Zip archive with the code, or a folder that is to become one, which the cluster keeps; 700 KiB at most
+    /// Zip archive with the code, or a directory to zip; stored in the cluster; at most 700 KiB
     #[arg(long, value_name = "FILE|DIR", conflicts_with_all = ["endpoint", "directory"])]
     zip_file: Option<PathBuf>,
-    /// What runs it: nodejs20.x, python3.12, provided.al2023 and others of these three
+    /// Runtime, such as nodejs20.x, python3.12 or provided.al2023; other versions of these three are accepted
     #[arg(long, value_name = "ID", conflicts_with = "endpoint")]
     runtime: Option<String>,
-    /// What is called: a file and a function in it, such as index.handler
+    /// Handler to call, as a file and a function name, such as index.handler
     #[arg(long, value_name = "FILE.FUNCTION", conflicts_with = "endpoint")]
     handler: Option<String>,
-    /// An environment variable; may be given several times
+    /// Environment variable; may be repeated
     #[arg(long = "variable", value_name = "NAME=VALUE", value_parser = variable, conflicts_with = "endpoint")]
     variables: Vec<(String, String)>,
-    /// MiB of memory of each process, 128 to 10240 [default: 128]
+    /// Memory per process in MiB, 128 to 10240 [default: 128]
     #[arg(long, value_name = "MIB", conflicts_with = "endpoint")]
     memory_size: Option<i32>,
-    /// Processes on each data node, and so requests that it answers at once, 1 to 1000 [default: 10]
+    /// Maximum number of processes, and so of concurrent invocations, per data node, 1 to 1000 [default: 10]
     #[arg(long, value_name = "N", conflicts_with = "endpoint")]
     reserved_concurrent_executions: Option<i32>,
-    /// Those of them that are started before they are needed [default: 0]
+    /// Number of processes to start in advance on each data node [default: 0]
     #[arg(long, value_name = "N", conflicts_with = "endpoint")]
     provisioned_concurrent_executions: Option<i32>,
 }
 
 impl Code {
-    /// `function` with what the flags say.
+    /// Applies the flags to `function`.
     ///
     /// # Errors
-    /// When there is no archive.
+    /// The archive cannot be built.
     pub(super) fn of(self, function: Function) -> Result<Function, Failure> {
         let directory = self.directory.as_deref().map(whole_path).transpose()?;
         let zip_file = self.zip_file.as_deref().map(archive::encoded).transpose()?;
@@ -67,12 +67,12 @@ impl Code {
         })
     }
 
-    /// What the flags change.
+    /// Returns a patch operation for each given flag.
     ///
     /// # Errors
-    /// As `of`.
+    /// The archive cannot be built.
     pub(super) fn changes(self) -> Result<Vec<PatchOperation>, Failure> {
-        // Code is in one place, and then nobody answers for it.
+        // A directory, an archive and an endpoint exclude each other.
         let places = [("code/directory", self.zip_file.is_some()), ("code/zipFile", self.directory.is_some())];
         let has_code = self.zip_file.is_some() || self.directory.is_some();
         let others = places.into_iter().chain([("endpoint", has_code)]).filter(|(_, is_replaced)| *is_replaced);

@@ -1,4 +1,4 @@
-//! `function invoke`: one event, and what the function makes of it.
+//! `function invoke`: sends one event to a function.
 
 use std::{path::Path, time::Duration};
 
@@ -8,10 +8,10 @@ use sluice_rpc::admin::functions_client::FunctionsClient;
 
 use crate::{failure::Failure, session::Session, upload};
 
-/// How long a function is waited for: an integration's longest time, and the way there and back.
+/// The longest integration timeout, plus the round trip.
 const FUNCTION_WITHIN: Duration = Duration::from_secs(303);
 
-/// Prints what it returns; its error is this command's.
+/// Prints the function's result. A function error fails the command.
 pub(super) async fn run(session: &Session, function_name: String, event: Option<&Path>) -> Result<(), Failure> {
     let payload = event.map(upload::read).transpose()?.map(sluice_model::text::decode_if_text).unwrap_or_default();
     let message = InvokeRequest { function_name, payload };
@@ -19,7 +19,7 @@ pub(super) async fn run(session: &Session, function_name: String, event: Option<
     let reply = session.client.once(session.timeout.max(FUNCTION_WITHIN), message, send).await?;
     let text = String::from_utf8_lossy(&reply.payload);
     if reply.failed {
-        return Err(Failure::failed(format!("the function has failed, request {}: {text}", reply.request_id)));
+        return Err(Failure::failed(format!("the function failed (request {}): {text}", reply.request_id)));
     }
     let payload = serde_json::from_str::<Value>(&text).unwrap_or_else(|_| text.clone().into());
     let shown = json!({

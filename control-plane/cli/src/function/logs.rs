@@ -1,4 +1,4 @@
-//! `function logs`: what a function has written, on all data nodes.
+//! `function logs`: the recent output of a function on all data nodes.
 
 use serde_json::{Value, json};
 use sluice_proto::admin::{GetLogEventsRequest, LogEvent};
@@ -14,9 +14,9 @@ pub(super) async fn show(session: &Session, function_name: String, request: Opti
     let events = reply.events.iter().filter(|event| request.is_none_or(|id| event.request_id == id));
     let items: Vec<Value> = events.clone().map(event_json).collect();
     let mut lines: Vec<String> = events.map(line).collect();
-    lines.extend(reply.missing.iter().map(|node| format!("(data node {node} did not answer)")));
+    lines.extend(reply.missing.iter().map(|node| format!("(data node {node} did not respond)")));
     if lines.is_empty() {
-        lines.push("(nothing was written lately)".to_owned());
+        lines.push("(no recent output)".to_owned());
     }
     session.output.either(&json!({"items": items, "missing": reply.missing}), &lines.join("\n"));
     Ok(())

@@ -1,4 +1,4 @@
-//! `iam access-key`: what requests of users are signed with.
+//! `iam access-key`: access keys with which users sign requests.
 
 use clap::Subcommand;
 use sluice_proto::{
@@ -33,7 +33,7 @@ const SEALED: &str = "sealed:";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create an access key; its secret is in the answer, and is never shown again
+    /// Create an access key; its secret is shown only once
     #[command(after_help = "\
 Examples:
   sluice iam access-key create ann
@@ -42,31 +42,31 @@ Examples:
         /// Name of the user
         user: String,
     },
-    /// List the access keys, without their secrets
+    /// List access keys without their secrets
     #[command(after_help = "Example:\n  sluice iam access-key list --user ann")]
     List {
-        /// Only those of this user
+        /// List only the access keys of this user
         #[arg(long, value_name = "NAME")]
         user: Option<String>,
         #[command(flatten)]
         page: Page,
     },
-    /// Let an access key be used again; `disable` is the opposite
+    /// Enable a disabled access key
     #[command(after_help = "Example:\n  sluice iam access-key enable AKIAIOSFODNN7EXAMPLE")]
     Enable {
-        /// Id
+        /// ID of the access key
         id: String,
     },
-    /// Refuse an access key from now on; `enable` is the opposite
+    /// Disable an access key, so that requests signed with it are rejected
     #[command(after_help = "Example:\n  sluice iam access-key disable AKIAIOSFODNN7EXAMPLE")]
     Disable {
-        /// Id
+        /// ID of the access key
         id: String,
     },
     /// Delete an access key
     #[command(after_help = "Example:\n  sluice iam access-key delete AKIAIOSFODNN7EXAMPLE --yes")]
     Delete {
-        /// Id
+        /// ID of the access key
         id: String,
         #[command(flatten)]
         consent: Consent,
@@ -99,13 +99,14 @@ async fn create(session: &Session, user_name: String) -> Result<(), Failure> {
         _ => None,
     });
     ACCESS_KEY.print_changed(session, "created", reply);
-    let lost = format!("the access key {id} was made, and its secret is lost: delete it, and create another");
+    let lost =
+        format!("access key {id} was created, but its secret cannot be shown again; delete the key and create another");
     match secret.filter(|secret| !secret.starts_with(SEALED)) {
         Some(secret) if session.output.format() == Format::Table => {
             session.output.text(&format!("accessKeyId {id}\nsecretAccessKey {secret}"));
         }
         Some(_) => {}
-        // The answer to a call that was repeated is made of what is stored.
+        // The response to a retried call contains only the encrypted secret.
         None => session.output.note(&lost),
     }
     session.output.unwritten_but(&lost)

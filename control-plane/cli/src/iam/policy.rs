@@ -1,4 +1,4 @@
-//! `iam policy`: what those may do that it is attached to.
+//! `iam policy`: permission policies for users and roles.
 
 use std::path::PathBuf;
 
@@ -26,46 +26,46 @@ const POLICY: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a policy; `delete` is the opposite
+    /// Create a policy
     #[command(after_help = "\
 Examples:
   sluice iam policy create pets --file pets.json
   echo '{\"Version\": \"2012-10-17\", \"Statement\": {\"Effect\": \"Allow\", \"Action\": \"execute-api:Invoke\",
     \"Resource\": \"arn:aws:execute-api:*:*:*/prod/GET/pets/*\"}}' | sluice iam policy create pets --file -")]
     Create {
-        /// Name
+        /// Name of the policy
         name: String,
-        /// File with its document, in the language of IAM; - is stdin
+        /// File with the IAM policy document; - reads stdin
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
         /// Description
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
     },
-    /// Give a policy another document; it holds at once
+    /// Replace the document of a policy; takes effect immediately
     #[command(after_help = "Example:\n  sluice iam policy set pets --file pets.json")]
     Set {
-        /// Name
+        /// Name of the policy
         policy: String,
-        /// File with its document; - is stdin
+        /// File with the IAM policy document; - reads stdin
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
     },
-    /// List the policies
+    /// List policies
     #[command(after_help = "Example:\n  sluice iam policy list")]
     List(#[command(flatten)] Page),
     /// Show a policy
     #[command(after_help = "Example:\n  sluice iam policy get pets -o json")]
     Get {
-        /// Name
+        /// Name of the policy
         policy: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Delete a policy that is attached to nobody
+    /// Delete a policy that is not attached to any user or role
     #[command(after_help = "Example:\n  sluice iam policy delete pets --yes")]
     Delete {
-        /// Name
+        /// Name of the policy
         policy: String,
         #[command(flatten)]
         consent: Consent,

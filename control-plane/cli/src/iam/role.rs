@@ -1,4 +1,4 @@
-//! `iam role`: whom others act as for a while.
+//! `iam role`: roles and their temporary access keys.
 
 use clap::Subcommand;
 use serde_json::json;
@@ -36,34 +36,34 @@ const ROLE: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a role; `delete` is the opposite
+    /// Create a role
     #[command(after_help = "\
 Examples:
   sluice iam role create shop --policy pets
   sluice iam role create shop --policy pets --max-session-duration 12h")]
     Create {
-        /// Name
+        /// Name of the role
         name: String,
-        /// Policy that says what the role may; may be repeated
+        /// Policy to attach to the role; may be repeated
         #[arg(long = "policy", value_name = "NAME")]
         policies: Vec<String>,
-        /// Time for which a temporary access key may be valid, 15m to 12h [default: 1h]
+        /// Maximum lifetime of the role's temporary access keys, 15m to 12h [default: 1h]
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         max_session_duration: Option<i32>,
         /// Description
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
     },
-    /// Change for how long temporary access keys may be valid
+    /// Change the maximum lifetime of a role's temporary access keys
     #[command(after_help = "Example:\n  sluice iam role set shop --max-session-duration 12h")]
     Set {
-        /// Name
+        /// Name of the role
         role: String,
-        /// Time, 15m to 12h
+        /// Maximum lifetime, 15m to 12h
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         max_session_duration: i32,
     },
-    /// Make a temporary access key of a role, as variables for a shell
+    /// Issue a temporary access key for a role and print it as shell variables
     #[command(after_help = "\
 Examples:
   eval \"$(sluice iam role assume shop --session-name ann)\"
@@ -71,25 +71,25 @@ Examples:
     Assume {
         /// Name of the role
         role: String,
-        /// Who acts as it, for records
+        /// Session name that identifies the caller in logs
         #[arg(long, value_name = "NAME", default_value = "sluice")]
         session_name: String,
-        /// Time for which the key is valid, from 15m on [default: 1h]
+        /// Lifetime of the access key, at least 15m [default: 1h]
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         duration: Option<i32>,
     },
-    /// List the roles
+    /// List roles
     #[command(after_help = "Example:\n  sluice iam role list")]
     List(#[command(flatten)] Page),
     /// Show a role
     #[command(after_help = "Example:\n  sluice iam role get shop")]
     Get {
-        /// Name
+        /// Name of the role
         role: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Let a role do what a policy says; `detach-policy` is the opposite
+    /// Attach a policy to a role
     #[command(after_help = "Example:\n  sluice iam role attach-policy shop pets")]
     AttachPolicy {
         /// Name of the role
@@ -97,7 +97,7 @@ Examples:
         /// Name of the policy
         policy: String,
     },
-    /// Take a policy from a role; `attach-policy` is the opposite
+    /// Detach a policy from a role
     #[command(after_help = "Example:\n  sluice iam role detach-policy shop pets")]
     DetachPolicy {
         /// Name of the role
@@ -105,10 +105,10 @@ Examples:
         /// Name of the policy
         policy: String,
     },
-    /// Delete a role; its temporary access keys end with it
+    /// Delete a role and invalidate its temporary access keys
     #[command(after_help = "Example:\n  sluice iam role delete shop --yes")]
     Delete {
-        /// Name
+        /// Name of the role
         role: String,
         #[command(flatten)]
         consent: Consent,

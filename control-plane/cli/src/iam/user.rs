@@ -1,4 +1,4 @@
-//! `iam user`: who signs requests with access keys.
+//! `iam user`: users and their attached policies.
 
 use clap::Subcommand;
 use sluice_proto::model::{IamUser, Kind, document};
@@ -23,30 +23,30 @@ const USER: Noun = Noun {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a user; `delete` is the opposite
+    /// Create a user
     #[command(after_help = "\
 Examples:
   sluice iam user create ann --policy pets
   sluice iam access-key create ann")]
     Create {
-        /// Name
+        /// Name of the user
         name: String,
-        /// Policy that says what the user may; may be repeated
+        /// Policy to attach to the user; may be repeated
         #[arg(long = "policy", value_name = "NAME")]
         policies: Vec<String>,
     },
-    /// List the users
+    /// List users
     #[command(after_help = "Example:\n  sluice iam user list")]
     List(#[command(flatten)] Page),
     /// Show a user
     #[command(after_help = "Example:\n  sluice iam user get ann")]
     Get {
-        /// Name
+        /// Name of the user
         user: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Let a user do what a policy says; `detach-policy` is the opposite
+    /// Attach a policy to a user
     #[command(after_help = "Example:\n  sluice iam user attach-policy ann pets")]
     AttachPolicy {
         /// Name of the user
@@ -54,7 +54,7 @@ Examples:
         /// Name of the policy
         policy: String,
     },
-    /// Take a policy from a user; `attach-policy` is the opposite
+    /// Detach a policy from a user
     #[command(after_help = "Example:\n  sluice iam user detach-policy ann pets")]
     DetachPolicy {
         /// Name of the user
@@ -62,10 +62,10 @@ Examples:
         /// Name of the policy
         policy: String,
     },
-    /// Delete a user who has no access key
+    /// Delete a user who has no access keys
     #[command(after_help = "Example:\n  sluice iam user delete ann --yes")]
     Delete {
-        /// Name
+        /// Name of the user
         user: String,
         #[command(flatten)]
         consent: Consent,

@@ -1,4 +1,4 @@
-//! Why there may be no lines: nobody has asked for them.
+//! Prints a hint for each stage that has logging disabled.
 
 use serde_json::Value;
 use sluice_proto::telemetry::Log;
@@ -14,10 +14,10 @@ use crate::{
 /// AWS's own example in JSON.
 const FORMAT: &str = r#"{"requestId":"$context.requestId","ip":"$context.identity.sourceIp","requestTime":"$context.requestTime","httpMethod":"$context.httpMethod","resourcePath":"$context.resourcePath","status":"$context.status","protocol":"$context.protocol","responseLength":"$context.responseLength"}"#;
 
-/// Says of the stages that are looked at which of them log nothing, and how to have them do it.
+/// Prints how to enable the log for each selected stage that has it disabled.
 ///
 /// # Errors
-/// When the stage does not exist.
+/// The stage does not exist.
 pub(super) async fn explain(session: &Session, wanted: &Wanted, api_id: &str) -> Result<(), Failure> {
     let stages = match &wanted.stage {
         Some(stage) => {
@@ -49,7 +49,7 @@ fn advice(api: &str, stage: &str, log: Log) -> String {
         Log::Execution => ("execution", "*/*/logging/loglevel=INFO".to_owned()),
     };
     let command = format!("sluice stage set {} {stage} {}", quoted(api), quoted(&assignment));
-    format!("stage {stage} has no {what} log; this sets one:\n  {command}")
+    format!("stage {stage} has no {what} log; enable it with:\n  {command}")
 }
 
 #[cfg(test)]

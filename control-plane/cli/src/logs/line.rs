@@ -1,4 +1,4 @@
-//! Lines as they are printed: for people, and programs of one's own, as they were written; for scripts one object each.
+//! Prints log lines: verbatim for table output, otherwise as one object per line.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ use crate::{
     time::utc_ms,
 };
 
-/// Prints the lines of a page, and to scripts where some were lost.
+/// Prints a page of lines. JSON and YAML output include markers for lost lines.
 pub(super) fn print(session: &Session, lines: &[LogLine]) {
     let printed = |line: &LogLine| match session.output.format() {
         Format::Table if !is_one(line) => String::new(),
@@ -25,19 +25,19 @@ pub(super) fn print(session: &Session, lines: &[LogLine]) {
         Format::Yaml => yaml(&json!([object(line)])),
     };
     let text: String = lines.iter().map(printed).collect();
-    // Functions have a say in some.
+    // Lines may contain untrusted function output.
     session.output.bytes(printable(&text).as_bytes());
 }
 
-/// Whether it is a line, and does not stand in the place of some that were lost.
+/// Whether this is a log line and not a marker for lost lines.
 pub(super) fn is_one(line: &LogLine) -> bool {
     line.lost == 0 && !line.killed
 }
 
-/// Says who has not been heard, whose lines may be missing; to scripts too, whose lines do not tell.
+/// Warns about unreachable nodes, in every output format.
 pub(super) fn warn_of(unreachable: &[String]) {
     if !unreachable.is_empty() {
-        remark(&format!("no answer from {}: lines that only they have kept are missing", unreachable.join(", ")));
+        remark(&format!("no response from {}: lines stored only there are missing", unreachable.join(", ")));
     }
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Lost {
 }
 
 impl Lost {
-    /// Adds those that a page tells of.
+    /// Counts the losses that a page reports.
     pub(super) fn add(&mut self, lines: &[LogLine]) {
         for line in lines.iter().filter(|line| line.lost > 0) {
             *self.lines.entry(line.node_id.clone()).or_default() += line.lost;
@@ -59,20 +59,20 @@ impl Lost {
         self.killed.extend(killed.map(|line| (line.time_ms, line.node_id.clone())));
     }
 
-    /// Says how many there are; to scripts too, as above.
+    /// Warns about the losses, in every output format.
     pub(super) fn warn(&self) {
         for (node_id, lines) in &self.lines {
             let lines = counted(usize::try_from(*lines).unwrap_or(usize::MAX), "line");
-            remark(&format!("{lines} of {node_id} lost: it had no room for what waited to be reported"));
+            remark(&format!("{lines} from {node_id} lost: its buffer for unreported logs was full"));
         }
         for (time_ms, node_id) in &self.killed {
             let time = utc_ms(*time_ms);
-            remark(&format!("{node_id} was killed at {time}: lines of its last 200 ms are missing, if there were any"));
+            remark(&format!("{node_id} was killed at {time}: any lines from its last 200 ms are missing"));
         }
     }
 }
 
-/// Says something beside lines, whoever reads them.
+/// Prints a note on stderr, in every output format.
 pub(super) fn remark(text: &str) {
     drop(writeln!(io::stderr(), "({text})"));
 }

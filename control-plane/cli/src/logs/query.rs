@@ -1,7 +1,6 @@
-//! `logs query`: lines that are kept, page after page.
+//! `logs query`: pages through stored log lines in chronological order.
 //!
-//! Promise: lines come in the order of time, unless told otherwise. Where there are more than are printed, they are the first of the
-//! time that was asked for, and without one the last.
+//! A truncated result has the first lines after `--since`, or the most recent lines without it.
 
 use clap::Args;
 use sluice_proto::admin::QueryLogsRequest;
@@ -21,13 +20,14 @@ pub(crate) struct Query {
     wanted: Wanted,
     #[command(flatten)]
     span: Span,
-    /// Only of this request, at any time: the x-amzn-RequestId of its answer
+    /// Show only lines for this request ID (the x-amzn-RequestId response header); searches all stored logs unless
+    /// --since is given
     #[arg(long, value_name = "ID")]
     request: Option<String>,
-    /// Begin with the newest line
+    /// Print the newest line first
     #[arg(long)]
     newest_first: bool,
-    /// Print all lines, not only 1,000
+    /// Print all matching lines instead of at most 1,000
     #[arg(long)]
     all: bool,
 }
@@ -39,7 +39,7 @@ impl Query {
         let is_anytime = self.request.is_some() && self.span.since.is_none();
         let mut message = QueryLogsRequest {
             from_ms: if is_anytime { 0 } else { span.start },
-            // Of the present the control nodes' clocks know better.
+            // Without `--until`, the control nodes use their own clocks.
             to_ms: self.span.until.map(|_| span.end),
             request_id: self.request.clone().unwrap_or_default(),
             newest_first: self.newest_first || self.wants_last(),
@@ -55,7 +55,7 @@ impl Query {
             line::print(session, &reply.items);
             printed += reply.items.iter().filter(|line| line::is_one(line)).count();
             lost.add(&reply.items);
-            // Where much was looked through for little a page can be empty.
+            // A selective filter can produce an empty page.
             let goes_on = reply.more && (self.all || printed == 0) && !session.output.is_closed();
             if !goes_on {
                 line::warn_of(&reply.unreachable);
@@ -68,14 +68,14 @@ impl Query {
             message.page_token = Some(reply.next_page_token);
         }
         if printed == 0 {
-            session.output.note("(no such line is kept)");
+            session.output.note("(no matching lines)");
             let api_id = session.id_of(&API, &self.wanted.api).await?;
             empty::explain(session, &self.wanted, &api_id).await?;
         }
         Ok(())
     }
 
-    /// Whether the lines of one page are to be the last ones, in the order of time.
+    /// Whether to print the most recent page, in chronological order.
     fn wants_last(&self) -> bool {
         let is_told = self.all || self.newest_first || self.request.is_some() || self.span.since.is_some();
         !is_told
@@ -84,9 +84,9 @@ impl Query {
     /// How to see what was not printed.
     fn more(&self) -> &'static str {
         if self.wants_last() {
-            "there are older lines of that hour: --all prints them too, --since 10m those from then on"
+            "that hour has older lines; use --all to print them, or --since to choose a start time"
         } else {
-            "there are more lines: --all prints them"
+            "there are more lines; use --all to print them"
         }
     }
 }

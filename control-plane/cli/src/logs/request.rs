@@ -1,7 +1,7 @@
-//! `logs request`: what became of one request, and all that was logged of it.
+//! `logs request`: shows the outcome and all log lines of one request.
 //!
-//! Data nodes remember why a request was refused or has failed, and what functions have written lately; control nodes keep the lines of
-//! its stage, and of its functions. Promise: what there is of it is told, whichever of them it comes from, and once.
+//! Data nodes hold records of failed requests and recent function output; control nodes store the logs. This module
+//! merges both sources and removes duplicates.
 
 use serde_json::{Value, json};
 use sluice_model::limits;
@@ -23,25 +23,25 @@ use crate::{
 const PHASES: [&str; 8] =
     ["route", "guard", "authorize", "admit", "validate", "map_request", "integrate", "map_response"];
 
-/// No line of the gateway's is so much later than that of the access log.
+/// The gateway writes no line later than this after the access log line.
 const ENDED_MS: u64 = 1_000;
-/// But a function may go on when nobody waits for it any more.
+/// A function may keep running this long after the response.
 const FUNCTION_MS_MAX: u64 = 1_000 * limits::FUNCTION_TIMEOUT_S_MAX.unsigned_abs() as u64;
 
-/// Where lines are that a function has written.
+/// The log name for function output.
 const FUNCTION: &str = "function";
 
 /// A line that was written of the request.
 #[derive(Debug, PartialEq)]
 struct Told {
     time_ms: u64,
-    /// Who has written it.
+    /// The source: `access`, `execution` or `function`.
     log: &'static str,
     node_id: String,
     message: String,
 }
 
-/// Prints the story of the request with this id, and its lines by time.
+/// Prints the record of the request and its log lines in chronological order.
 pub(super) async fn tell(session: &Session, id: String) -> Result<(), Failure> {
     let message = DescribeRequestRequest { request_id: id.clone() };
     let send = async |channel, request| ApisClient::new(channel).describe_request(request).await;
@@ -52,18 +52,18 @@ pub(super) async fn tell(session: &Session, id: String) -> Result<(), Failure> {
         wanted.api_id.clone_from(&story.api_id);
     }
     let access = kept(session, &wanted, Log::Access).await;
-    // It is written when the request ends, and says where the others are: nobody has to look for them everywhere.
+    // The access log line is written last, so it bounds the search for the other lines.
     if let Some(line) = access.as_ref().ok().and_then(|lines| lines.first()) {
         (wanted.api_id, wanted.to_ms) = (line.api_id.clone(), Some(line.time_ms + ENDED_MS));
     }
     let execution = kept(session, &wanted, Log::Execution).await;
     let late = later(session, &wanted).await;
     let mut told = Vec::new();
-    // The gateway's lines are of the same moment as the one of the access log, which sums them up.
+    // The access log line has the same timestamp as the execution log lines, and goes last.
     for (name, lines) in [("execution", execution), ("execution", late), ("access", access)] {
         match lines {
             Ok(lines) => told.extend(lines.into_iter().map(|line| Told::of_line(name, line))),
-            Err(failure) => session.output.note(&format!("(no lines of the {name} log: {})", failure.message)),
+            Err(failure) => session.output.note(&format!("(cannot read the {name} log: {})", failure.message)),
         }
     }
     let DescribeRequestReply { story, log_events } = match remembered {
@@ -80,7 +80,7 @@ pub(super) async fn tell(session: &Session, id: String) -> Result<(), Failure> {
     Ok(())
 }
 
-/// All lines that are `wanted` of a log.
+/// Fetches all lines of `log` that match the query.
 async fn kept(session: &Session, wanted: &QueryLogsRequest, log: Log) -> Result<Vec<LogLine>, Failure> {
     let mut message = QueryLogsRequest { log: log.into(), ..wanted.clone() };
     let mut lines = Vec::new();
@@ -95,7 +95,7 @@ async fn kept(session: &Session, wanted: &QueryLogsRequest, log: Log) -> Result<
     }
 }
 
-/// What functions have written behind the answer, as far as it is found at once: nearly all requests have none.
+/// Fetches the first page of function output written after the response. Most requests have none.
 async fn later(session: &Session, wanted: &QueryLogsRequest) -> Result<Vec<LogLine>, Failure> {
     let Some(from_ms) = wanted.to_ms else { return Ok(Vec::new()) };
     let to_ms = Some(from_ms + FUNCTION_MS_MAX);
@@ -103,8 +103,8 @@ async fn later(session: &Session, wanted: &QueryLogsRequest) -> Result<Vec<LogLi
     page(session, message).await.map(|reply| reply.items)
 }
 
-/// Adds what data nodes remember of functions' lines. Control nodes may have only some of them: those that both have stay where the
-/// others are.
+/// Merges in the function output that data nodes hold. It replaces duplicates from the control nodes, which may be
+/// incomplete.
 fn remember(told: &mut Vec<Told>, log_events: Vec<LogEvent>) {
     let remembered: Vec<_> = log_events.into_iter().map(Told::of_event).collect();
     let mut unmatched: Vec<_> = remembered.iter().collect();
@@ -161,7 +161,7 @@ fn story_json(story: &RequestStory) -> Value {
 
 fn story_text(story: &RequestStory) -> String {
     let RequestStory { http_method, host, path, status, phase, reason, .. } = story;
-    let status = if *status == 0 { "its client has hung up".to_owned() } else { status.to_string() };
+    let status = if *status == 0 { "the client disconnected".to_owned() } else { status.to_string() };
     let ms = |micros: u64| format!("{:.1} ms", micros as f64 / 1e3);
     let at = time::utc(i64::try_from(story.timestamp / 1_000).unwrap_or(i64::MAX));
     let mut lines = vec![format!("{http_method} {path} at {host}: {status} after {}, {at}", ms(story.latency_us))];
@@ -175,12 +175,12 @@ fn story_text(story: &RequestStory) -> String {
     if !story.api_id.is_empty() {
         lines.push(format!("api {}, stage {}", story.api_id, story.stage_name));
     }
-    lines.push(format!("from {}, answered by data node {}", story.client, story.node_id));
-    // Functions and backends have a say in the reason.
+    lines.push(format!("from {}, handled by data node {}", story.client, story.node_id));
+    // The reason may contain untrusted text from functions and backends.
     lines.iter().map(|line| one_line(line)).collect::<Vec<_>>().join("\n")
 }
 
-/// The phases that let it go on.
+/// Returns the phases before `phase`.
 fn passed(phase: &str) -> &'static [&'static str] {
     let place = PHASES.iter().position(|known| *known == phase);
     &PHASES[..place.unwrap_or_default()]
@@ -212,7 +212,7 @@ mod tests {
                     authorize: the caller's policy: denied by statement 2\n\
                     the authorizer took 2.2 ms\n\
                     api abc, stage prod\n\
-                    from 192.0.2.7, answered by data node n1";
+                    from 192.0.2.7, handled by data node n1";
         assert_eq!(story_text(&story), told);
         assert!(passed("gateway").is_empty(), "it came to no phase");
     }

@@ -1,20 +1,20 @@
-//! Statuses of answers as people name them: `404`, `5xx`, or that there was none.
+//! Parses the `--status` filter: `404`, `5xx` or `hung-up`.
 
 /// Which requests are meant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Statuses {
-    /// Answered with one of these.
+    /// The response status is in this range.
     From { min: u32, max: u32 },
-    /// Not answered yet when the client hung up.
+    /// The client disconnected before the response.
     HungUp,
 }
 
 /// Reads a status, or a class of them.
 ///
 /// # Errors
-/// What was expected, for the command line's own message.
+/// A message for clap that describes the expected format.
 pub(super) fn parse(text: &str) -> Result<Statuses, String> {
-    let wrong = || format!("expected a status as 404, a class as 5xx, or hung-up, found `{text}`");
+    let wrong = || format!("expected a status such as 404, a class such as 5xx, or hung-up, found `{text}`");
     if text == "hung-up" {
         return Ok(Statuses::HungUp);
     }

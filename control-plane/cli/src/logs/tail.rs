@@ -1,4 +1,4 @@
-//! `logs tail`: lines as they are written, on all data nodes.
+//! `logs tail`: follows a log across all data nodes.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::{api::API, failure::Failure, session::Session, signals::Signals, time
 const BEFORE_MS: u64 = 10_000;
 /// Data nodes report every second.
 const EVERY: Duration = Duration::from_secs(1);
-/// As many as an answer can have, to keep up with many.
+/// The maximum page size, to keep up with busy stages.
 const PAGE_SIZE: u32 = 10_000;
 
-/// Follows until it is told to stop, or nobody reads any more.
+/// Follows the log until a signal arrives or stdout is closed.
 pub(super) async fn tail(session: &Session, wanted: &Wanted) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     tokio::select! {
@@ -29,7 +29,7 @@ pub(super) async fn tail(session: &Session, wanted: &Wanted) -> Result<(), Failu
 async fn follow(session: &Session, wanted: &Wanted) -> Result<(), Failure> {
     let session = &session.knowing_names().await?;
     let from_ms = now_ms().saturating_sub(BEFORE_MS);
-    // One that was deleted has no more lines to come.
+    // A deleted API produces no new lines.
     let api_id = session.id_of(&API, &wanted.api).await?;
     empty::explain(session, wanted, &api_id).await?;
     let mut message = QueryLogsRequest { from_ms, page_size: Some(PAGE_SIZE), ..wanted.message(session).await? };

@@ -1,4 +1,4 @@
-//! Which lines are wanted, and how a page of them is asked for.
+//! The filter flags of `logs tail` and `logs query`.
 
 use clap::Args;
 use sluice_proto::{
@@ -13,18 +13,19 @@ use crate::{api::API, args::stage_name, failure::Failure, session::Session};
 /// Lines of one API's stages.
 #[derive(Debug, Args)]
 pub(crate) struct Wanted {
-    /// Id or name of the API
+    /// ID or name of the API
     pub(super) api: String,
-    /// Only this stage
+    /// Show only lines from this stage
     #[arg(long, value_parser = stage_name, value_name = "STAGE")]
     pub(super) stage: Option<String>,
-    /// Only lines with this text, in capitals or not; of several, all of them
+    /// Show only lines that contain this text, ignoring case; if repeated, all texts must match
     #[arg(long = "filter", value_name = "TEXT")]
     filters: Vec<String>,
-    /// Only of answers with this status, such as 404 or 5xx; hung-up: of requests whose client left before there was one
+    /// Show only requests with this status, such as 404 or 5xx; `hung-up` selects requests whose client disconnected
+    /// before the response
     #[arg(long, value_parser = status::parse, value_name = "STATUS")]
     status: Option<Statuses>,
-    /// Lines of the execution log instead: what the gateway did for each request
+    /// Read the execution log, which records each processing step, instead of the access log
     #[arg(long)]
     execution: bool,
 }
@@ -35,7 +36,7 @@ impl Wanted {
         if self.execution { Log::Execution } else { Log::Access }
     }
 
-    /// Asks for these lines, whenever they were written.
+    /// Builds a query with these filters and no time range.
     pub(super) async fn message(&self, session: &Session) -> Result<QueryLogsRequest, Failure> {
         let (status_min, status_max) = match self.status {
             Some(Statuses::From { min, max }) => (min, max),
@@ -54,7 +55,7 @@ impl Wanted {
     }
 }
 
-/// Asks for one page.
+/// Fetches one page.
 pub(super) async fn page(session: &Session, message: QueryLogsRequest) -> Result<QueryLogsReply, Failure> {
     session
         .client

@@ -1,4 +1,4 @@
-//! `node drain`: a node's clients go elsewhere, and the command returns when they have.
+//! `node drain`: moves clients away from a node and waits until they have left.
 
 use std::time::{Duration, Instant};
 
@@ -19,10 +19,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Whether and how long to wait.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct WaitFor {
-    /// Wait until its clients have gone
+    /// Wait until the node has no more clients
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     wait: bool,
-    /// How long to wait
+    /// How long to wait for the node
     #[arg(long, default_value = "60s", value_parser = crate::duration::parse, value_name = "TIME")]
     wait_timeout: Duration,
 }
@@ -44,7 +44,7 @@ pub(super) async fn drain(session: &Session, node: String, undo: bool, wait: Wai
     };
     if wait.wait && !is_done(&state, undo) {
         let message = format!(
-            "{} node {} was told, and is {state} after {} s: see `sluice node get {}`",
+            "the request was accepted, but {} node {} is still {state} after {} s; see `sluice node get {}`",
             told.role,
             told.node_id,
             wait.wait_timeout.as_secs(),

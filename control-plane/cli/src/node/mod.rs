@@ -45,10 +45,10 @@ impl Role {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List the nodes
+    /// List nodes
     #[command(after_help = "Example:\n  sluice node list --role data")]
     List {
-        /// Only nodes of this role
+        /// List only nodes with this role
         #[arg(long, value_enum)]
         role: Option<Role>,
         #[command(flatten)]
@@ -57,18 +57,20 @@ pub(crate) enum Command {
     /// Show a node
     #[command(after_help = "Example:\n  sluice node get 127.0.0.1:8080")]
     Get {
-        /// Id or address; of a control node its raft number too
+        /// ID or address of the node, or the Raft ID of a control node
         node: String,
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Send a node's clients elsewhere before it is stopped: it is not ready, and serves those that come all the same.
-    /// `--undo` is the opposite, and so is starting it again
+    /// Move clients away from a node before you stop it
+    ///
+    /// The node reports that it is not ready, but still serves requests that reach it. `--undo` or a restart returns it
+    /// to service.
     #[command(after_help = "Example:\n  sluice node drain 10.0.0.7:8080 && ssh 10.0.0.7 systemctl restart sluice-data")]
     Drain {
-        /// Id or address; of a control node its raft number too
+        /// ID or address of the node, or the Raft ID of a control node
         node: String,
-        /// Let it serve again
+        /// Return a drained node to service
         #[arg(long)]
         undo: bool,
         #[command(flatten)]
@@ -79,7 +81,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  sluice node remove 10.0.0.7:8080 --yes\n  sluice node remove 10.0.0.7:8080 --force --yes"
     )]
     Remove {
-        /// Id or address
+        /// ID or address of the data node
         node: String,
         #[command(flatten)]
         drain: members::DrainOptions,
@@ -122,7 +124,7 @@ pub(crate) async fn list_nodes(session: &Session, message: ListNodesRequest) -> 
         .await
 }
 
-/// As the commands that change a node take it.
+/// Whether `named` is the node's ID, Raft ID or address.
 fn is_named(node: &NodeLine, named: &str) -> bool {
     let number = node.raft_id != 0 && node.raft_id.to_string() == named;
     let address = !named.is_empty() && [&node.address, &node.peer_address].contains(&&named.to_owned());
@@ -143,39 +145,45 @@ async fn every(session: &Session, role: Option<Role>) -> Result<Vec<NodeLine>, F
     }
 }
 
-/// Tells a data node that does not exist from one that had nothing to do.
+/// Checks that a data node has this ID.
 ///
 /// # Errors
-/// `Exit::Failed` when none has this id, with those that there are.
+/// `Exit::Failed`, with the IDs that exist.
 pub(crate) async fn is_there(session: &Session, id: &str) -> Result<(), Failure> {
     let nodes = every(session, Some(Role::Data)).await?;
     if nodes.iter().any(|node| node.id == id) {
         return Ok(());
     }
     let ids: Vec<_> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let there_are = if ids.is_empty() { "there is none".to_owned() } else { format!("there are {}", ids.join(", ")) };
-    Err(Failure::not_found(format!("no data node has the id {id}: {there_are}")))
+    let there_are = if ids.is_empty() {
+        "the cluster has no data nodes".to_owned()
+    } else {
+        format!("the data nodes are {}", ids.join(", "))
+    };
+    Err(Failure::not_found(format!("no data node has the ID {id}; {there_are}")))
 }
 
 async fn get(session: &Session, named: &str) -> Result<(), Failure> {
     let mut found = every(session, None).await?;
     found.retain(|node| is_named(node, named));
     match found.as_slice() {
-        [] => Err(Failure::not_found(format!("no node has the id, address or number {named}: see `sluice node list`"))),
+        [] => {
+            Err(Failure::not_found(format!("no node has the ID, address or Raft ID {named}; see `sluice node list`")))
+        }
         [node] => {
             session.show(&node_json(node, session.freshness));
             Ok(())
         }
         several => {
             let ids = several.iter().map(|node| node.id.as_str()).collect::<Vec<_>>().join(", ");
-            let message = format!("several nodes have the address {named}: use one of the ids {ids}");
+            let message = format!("several nodes have the address {named}; use one of these IDs: {ids}");
             Err(Failure::new(Exit::Usage, "ambiguous", message))
         }
     }
 }
 
 fn node_json(node: &NodeLine, freshness: Freshness) -> Value {
-    // A control node says its log index to the leader, not its revision: only the one that answers knows its own.
+    // Control nodes report their log index, not their revision. Only the responding node's revision is known.
     let answers = node.applied_number > 0 || (node.state == "leader" && !freshness.stale);
 
     let mut value = json!({
@@ -205,7 +213,7 @@ fn broken_json(broken: &BrokenOnNode) -> Value {
     json!({"apiId": broken.api_id, "diagnostics": broken.diagnostics})
 }
 
-/// The data nodes that serve an older form of an API, or of everything, as an API shows them.
+/// Lists the data nodes that serve an older version of the API because they cannot compile the current one.
 pub(crate) async fn broken_on(session: &Session, api_id: &str) -> Result<Value, Failure> {
     let mut found = Vec::new();
     let mut page_token = None;

@@ -21,7 +21,7 @@ const TROUBLE: Style = Style::new().fg(Color::Red);
 
 /// Lines of each part, from top to bottom, where there is room for all of it.
 fn heights(seen: &Seen) -> [u16; 5] {
-    // With its head, and a line between it and the next one.
+    // Add the header and a separator line.
     let list = |rows: &[Row]| u16::try_from(rows.len()).unwrap_or(u16::MAX).saturating_add(2);
     [3, 4, list(&seen.nodes), list(&seen.routes), if seen.keys.is_empty() { 0 } else { list(&seen.keys) }]
 }

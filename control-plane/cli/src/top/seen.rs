@@ -1,4 +1,4 @@
-//! What `top` shows, as it is asked for.
+//! Polls the data that `top` displays.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,12 +16,12 @@ use crate::{
 const REPORTED_MS: u64 = 2_000;
 /// How far back the rates of all requests go, in seconds.
 const RATES_S: u64 = 110;
-/// For the leader to say who is in the cluster; when there is none, the screen does not wait for one.
+/// How long to wait for the leader before falling back to a stale read.
 const LEADER_MAX: Duration = Duration::from_secs(1);
 /// Lines of a list.
 const ROWS: u32 = 30;
 
-/// What was seen at one moment.
+/// The data on the screen at one moment.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     /// The cluster in a line.
@@ -31,7 +31,7 @@ pub(super) struct Seen {
     pub(super) nodes: Vec<Row>,
     pub(super) routes: Vec<Row>,
     pub(super) keys: Vec<Row>,
-    /// What could not be asked.
+    /// The error of the last poll.
     pub(super) trouble: Option<String>,
 }
 
@@ -60,10 +60,10 @@ pub(super) struct Row {
     pub(super) resident_mib: u64,
 }
 
-/// Who looks, and what it knows from before.
+/// Polls the cluster and caches names.
 pub(super) struct Watch<'s> {
     session: &'s Session,
-    /// For what things are called.
+    /// The session for name lookups.
     naming: Session,
     api_id: String,
     span: Duration,
@@ -125,12 +125,12 @@ impl<'s> Watch<'s> {
             }),
             keys: rows(&keys, &|metric| vec![self.name(&metric.key_id).to_owned()]),
             trouble: (!seconds.unreachable.is_empty()).then(|| {
-                format!("{} did not answer: what only they have kept is missing", seconds.unreachable.join(", "))
+                format!("{} did not respond: metrics stored only there are missing", seconds.unreachable.join(", "))
             }),
         })
     }
 
-    /// The cluster as its leader sees it, who knows all data nodes; without one, as any control node does.
+    /// Fetches the status from the leader, or from any control node if there is none.
     async fn status(&self) -> Result<StatusReply, Failure> {
         match ask_status(&Session { timeout: LEADER_MAX, ..self.session.clone() }).await {
             Ok(status) => Ok(status),
@@ -156,8 +156,8 @@ impl<'s> Watch<'s> {
 fn cluster(status: &StatusReply) -> String {
     let leader = status.members.iter().find(|member| member.state == "leader");
     let (leader, data) = match leader {
-        Some(leader) => (format!("{} leads", leader.node_id), status.data_nodes.to_string()),
-        None => ("nobody leads".to_owned(), format!("{} at {}", status.data_nodes, status.answered_by)),
+        Some(leader) => (format!("leader {}", leader.node_id), status.data_nodes.to_string()),
+        None => ("no leader".to_owned(), format!("{} at {}", status.data_nodes, status.answered_by)),
     };
     let down = status.members.iter().filter(|member| member.state == "down").count();
     let all = status.members.len();
@@ -169,7 +169,7 @@ fn cluster(status: &StatusReply) -> String {
     )
 }
 
-/// Requests of each second up to `to_ms`; those without any are left out of the answer.
+/// Returns the request count of each second up to `to_ms`. The response omits empty seconds.
 fn rates(reply: &GetMetricsReply, to_ms: u64) -> Vec<u64> {
     let from_ms = to_ms.saturating_sub(RATES_S * 1_000);
     let mut rates = vec![0; usize::try_from(RATES_S).expect("it is small")];
