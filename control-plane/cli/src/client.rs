@@ -4,6 +4,18 @@
 //! carries a request ID, for which the cluster returns the first outcome again. Rejected calls and calls that are not
 //! idempotent ([`Client::once`]) are not retried.
 
+mod call_error;
+pub(crate) mod contexts;
+mod credential;
+pub(crate) mod kinds;
+mod name_lookup;
+mod probe;
+pub(crate) mod resource_kind;
+mod retry;
+pub(crate) mod rollout;
+pub(crate) mod session;
+mod wrong_endpoint;
+
 use std::{
     cell::{Cell, RefCell},
     error::Error as _,
@@ -16,14 +28,13 @@ use sluice_proto::admin::ErrorDetails;
 use tokio::{sync::OnceCell, time::Instant};
 use tonic::{Code, ConnectError, Request, Response, Status, Streaming};
 
-use crate::{
-    answering::first_answering,
-    elsewhere::Elsewhere,
-    failure::Failure,
-    freshness::Stale,
-    interruption::{Interruption, Round},
-    unanswered::{Excuses, Unanswered},
+use self::{
+    call_error::{Excuses, Unanswered},
+    probe::first_answering,
+    retry::{Interruption, Round},
+    wrong_endpoint::Elsewhere,
 };
+use crate::{error::Failure, output::stale::Stale};
 
 /// Connections to the control nodes. Calls go first to the node that responded last.
 pub(crate) struct Client {
@@ -258,7 +269,7 @@ mod tests {
     use tonic::metadata::MetadataValue;
 
     use super::*;
-    use crate::failure::Exit;
+    use crate::error::Exit;
 
     fn client(urls: &[&str]) -> Client {
         let dialer = Dialer::of_operator(&ServerTrust::None, OperatorProof::None, Plaintext::LoopbackOnly).unwrap();

@@ -10,7 +10,7 @@ use sluice_telemetry::{
     metric::{COUNTERS, GAUGES, HISTOGRAMS},
 };
 
-use crate::args::Cli;
+use crate::cli::Cli;
 
 const SETTINGS: &str = "deploy/docs/reference.md";
 const METRICS: &str = "deploy/docs/metrics.md";

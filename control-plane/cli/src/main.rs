@@ -6,97 +6,27 @@
 //!
 //! Layers, each of which imports only later ones: `cli`, `commands`, `client`, `input`, `args`, `output`, `error`.
 
-mod account;
-mod alarm;
-mod answering;
-mod api;
 mod args;
-mod assignment;
-mod audit;
-mod aws_credential;
-mod backup;
-mod canary;
+mod cli;
 mod client;
-mod cluster;
-mod completion;
-mod configuration;
-mod context;
-mod contexts;
-mod counted;
-mod credential;
-mod decided;
-mod deploy;
-mod deployment;
-mod dev;
-mod document;
+mod commands;
 #[cfg(test)]
 mod documentation;
-mod drift;
-mod duration;
-mod echo;
-mod elsewhere;
-mod export;
-mod failure;
-mod flags;
-mod fleet;
-mod flush_cache;
-mod freshness;
-mod function;
-mod health_check;
-mod holdings;
-mod iam;
-mod interruption;
-mod key;
-mod logs;
-mod manner;
-mod members;
-mod method_test;
-mod metric_lines;
-mod metrics;
-mod moment;
-mod names;
-mod node;
-mod noun;
-mod objects;
-mod operator;
+mod error;
+mod input;
 mod output;
-mod parameters;
-mod plan;
-mod plan_key;
-mod printable;
-mod quota;
-mod rate;
-mod related;
-mod request;
-mod restore;
-mod rollback;
-mod rotate_key;
-mod route;
-mod route_test;
-mod session;
-mod shell;
 mod signals;
-mod stage;
-mod table;
-mod target_health;
-mod template;
-mod time;
-mod top;
-mod unanswered;
-mod upload;
-mod usage;
-mod vpc_link;
 
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 
 use crate::{
-    args::{Cli, Command, without_empty_variables},
-    failure::{Exit, Failure},
-    flags::Flags,
-    output::Output,
-    session::Session,
+    cli::{Cli, Command, without_empty_variables},
+    client::session::Session,
+    commands::monitoring::{alarm, metrics},
+    error::{Exit, Failure},
+    output::{Output, flag_names::Flags},
 };
 
 fn main() -> ExitCode {
@@ -104,7 +34,7 @@ fn main() -> ExitCode {
     sluice_data::launch_if_asked();
     let cli = match without_empty_variables(Cli::command()).try_get_matches().and_then(|matches| Cli::of(&matches)) {
         Ok(cli) => cli,
-        Err(refused) => return failure::refused_by_parser(&refused, std::env::args_os()),
+        Err(refused) => return error::refused_by_parser(&refused, std::env::args_os()),
     };
     let output = Output::new(cli.global.output).with_flags(cli.command.flags());
     match run(cli, output) {
@@ -136,7 +66,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, Failure> {
             Command::Dev(command) => command.run(output).await.map(|()| Exit::Done),
             Command::Echo(command) => command.run(output).await.map(|()| Exit::Done),
             Command::Completion(command) => {
-                command.run(output);
+                command.run(Cli::command(), output);
                 Ok(Exit::Done)
             }
             Command::Context(command) => command.run(output).map(|()| Exit::Done),

@@ -3,8 +3,18 @@
 //! A closed pipe is not an error. Any other write failure on stdout results in exit status 1, so that a script does not
 //! mistake partial output for a complete result.
 
+pub(crate) mod document;
+pub(crate) mod escape;
+pub(crate) mod flag_names;
+pub(crate) mod plural;
+pub(crate) mod shell;
+pub(crate) mod stale;
+pub(crate) mod table;
+pub(crate) mod timestamp;
+
 use std::{
-    io::{self, ErrorKind, IsTerminal as _, Write as _},
+    io,
+    io::{ErrorKind, IsTerminal as _, Write as _},
     sync::{
         OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -15,14 +25,8 @@ use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use sluice_proto::model::{Diagnostic, Revision};
 
-use crate::{
-    counted::counted,
-    failure::{Exit, Failure, diagnostic_text},
-    flags::{self, Flags},
-    freshness::Stale,
-    printable::printable,
-    table::{self, Column},
-};
+use self::{escape::printable, flag_names::Flags, plural::counted, stale::Stale, table::Column};
+use crate::error::{Exit, Failure, diagnostic_text};
 
 /// Maximum number of warnings in table output.
 const WARNINGS_SHOWN: usize = 12;
@@ -177,7 +181,7 @@ impl Output {
     /// Prints warnings in table output. JSON and YAML results contain them instead.
     pub(crate) fn warnings(self, diagnostics: &[Diagnostic]) {
         for diagnostic in diagnostics.iter().take(WARNINGS_SHOWN) {
-            self.note(&diagnostic_text(&flags::in_diagnostic(self.flags, diagnostic)));
+            self.note(&diagnostic_text(&flag_names::in_diagnostic(self.flags, diagnostic)));
         }
         if let Some(more) = diagnostics.len().checked_sub(WARNINGS_SHOWN).filter(|more| *more > 0) {
             self.note(&format!("and {}; -o json lists all", counted(more, "more warning")));
@@ -188,7 +192,7 @@ impl Output {
     pub(crate) fn failure(self, failure: &Failure) {
         let text = match self.format {
             Format::Json => failure.to_json().to_string(),
-            Format::Table | Format::Yaml => flags::in_failure(self.flags, failure).to_text(),
+            Format::Table | Format::Yaml => flag_names::in_failure(self.flags, failure).to_text(),
         };
         drop(writeln!(std::io::stderr().lock(), "{}", printable(&text)));
     }

@@ -2,7 +2,7 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// SIGTERM and SIGINT.
 pub(crate) struct Signals {

@@ -1,0 +1,24 @@
+//! The `--stale` flag: reads one control node's local state instead of the committed state.
+
+use clap::Args;
+use sluice_identity::roles::LOCAL_METADATA;
+use tonic::{Request, metadata::MetadataValue};
+
+/// How current a read must be.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub(crate) struct Freshness {
+    /// Read the local state of one control node, even if there is no leader; the result may be out of date and is
+    /// marked as stale
+    #[arg(long)]
+    pub(crate) stale: bool,
+}
+
+impl Freshness {
+    /// With `--stale`, marks a request so that the node handles it locally instead of forwarding it to the leader.
+    pub(crate) fn asked<Q>(self, mut request: Request<Q>) -> Request<Q> {
+        if self.stale {
+            request.metadata_mut().insert(LOCAL_METADATA, MetadataValue::from_static("1"));
+        }
+        request
+    }
+}

@@ -1,0 +1,75 @@
+//! `--parameter NAME=VALUE`: values for the CloudFormation references in imported and applied files.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+
+use crate::{args::patch, error::Failure};
+
+#[derive(Debug, Args)]
+pub(crate) struct ParameterFlags {
+    /// Value for Ref, Fn::Sub or Fn::GetAtt in the file, such as Stage=prod or Orders.Arn=arn:...; may be repeated
+    #[arg(long, value_parser = patch::variable, value_name = "NAME=VALUE")]
+    parameter: Vec<(String, String)>,
+}
+
+impl ParameterFlags {
+    /// Returns the values by name.
+    ///
+    /// # Errors
+    /// A usage error if a name has two different values.
+    pub(crate) fn values(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let mut values = BTreeMap::new();
+        for (name, value) in &self.parameter {
+            if values.insert(name.clone(), value.clone()).is_some_and(|earlier| earlier != *value) {
+                return Err(Failure::usage(format!("--parameter {name} is given twice with different values")));
+            }
+        }
+        Ok(values)
+    }
+}
+
+/// Explains the error with which a control node of release 0.1.0 rejects parameters. Other errors pass unchanged.
+///
+/// An import sends them as a message that 0.1.0 does not know, and `apply` as a field that it does not know.
+pub(crate) fn explain_if_unsupported(failure: Failure) -> Failure {
+    let is_unsupported = failure.diagnostics.iter().any(|diagnostic| {
+        diagnostic.at == "chunk" || (diagnostic.code == "unknown-field" && diagnostic.at.ends_with(SPEC_FIELD_PATH))
+    });
+    if !is_unsupported {
+        return failure;
+    }
+    let message = "the control node is too old to resolve CloudFormation parameters in an API description; \
+        upgrade the cluster, or write the values into the file; nothing was changed";
+    Failure { message: message.to_owned(), diagnostics: Vec::new(), ..failure }
+}
+
+const SPEC_FIELD_PATH: &str = "].spec.parameters";
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::Diagnostic;
+
+    use super::*;
+
+    #[test]
+    fn conflicting_values_are_a_usage_error() {
+        let flags =
+            |values: [&str; 2]| ParameterFlags { parameter: values.map(|value| ("A".into(), value.into())).into() };
+        assert_eq!(flags(["1", "1"]).values().unwrap()["A"], "1");
+        assert_eq!(flags(["1", "2"]).values().unwrap_err().code, "usage");
+    }
+
+    #[test]
+    fn rejection_by_an_old_control_node_is_explained() {
+        for (code, at, is_explained) in [
+            ("invalid", "chunk", true),
+            ("unknown-field", "api.yaml[0].spec.parameters", true),
+            ("unknown-field", "api.yaml[0].spec.other", false),
+        ] {
+            let diagnostic = Diagnostic { code: code.into(), at: at.into(), ..Diagnostic::default() };
+            let failure = explain_if_unsupported(Failure { diagnostics: vec![diagnostic], ..Failure::failed("") });
+            assert_eq!(failure.message.contains("too old"), is_explained, "{at}");
+        }
+    }
+}

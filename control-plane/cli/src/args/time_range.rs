@@ -1,0 +1,106 @@
+//! The `--since` and `--until` flags: durations before now, or timestamps.
+
+use std::{ops::Range, time::Duration};
+
+use clap::Args;
+
+use crate::{args::duration, error::Failure, output::timestamp};
+
+/// Length of the time range without `--since`, in milliseconds.
+const SPAN_MS: u64 = 3_600_000;
+
+/// The time range flags.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub(crate) struct Span {
+    /// Start of the time range: a duration before now, such as 15m, or a timestamp, such as 2026-12-24T08:00:00Z
+    /// [default: 1 hour before the end]
+    #[arg(long, value_parser = parse, value_name = "TIME")]
+    pub(crate) since: Option<Moment>,
+    /// End of the time range: a duration before now or a timestamp [default: now]
+    #[arg(long, value_parser = parse, value_name = "TIME")]
+    pub(crate) until: Option<Moment>,
+}
+
+impl Span {
+    /// When it begins and ends, milliseconds since the epoch.
+    ///
+    /// # Errors
+    /// A usage error for one that would end before it begins.
+    pub(crate) fn range(self, now_ms: u64) -> Result<Range<u64>, Failure> {
+        let to_ms = self.until.map_or(now_ms, |until| until.at_ms(now_ms));
+        let from_ms = self.since.map_or(to_ms.saturating_sub(SPAN_MS), |since| since.at_ms(now_ms));
+        if from_ms < to_ms {
+            return Ok(from_ms..to_ms);
+        }
+        let end = if self.until.is_some() { "--until" } else { "now" };
+        let (since, until) = (timestamp::utc_ms(from_ms), timestamp::utc_ms(to_ms));
+        Err(Failure::usage(format!("--since: expected a time before {end} ({until}), found {since}")))
+    }
+}
+
+/// A moment, mostly of the past.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Moment {
+    Ago(Duration),
+    /// Milliseconds since the epoch.
+    At(u64),
+}
+
+impl Moment {
+    /// Milliseconds since the epoch.
+    fn at_ms(self, now_ms: u64) -> u64 {
+        match self {
+            Self::Ago(ago) => now_ms.saturating_sub(u64::try_from(ago.as_millis()).unwrap_or(u64::MAX)),
+            Self::At(millis) => millis,
+        }
+    }
+}
+
+/// Reads a time with its unit, or an instant.
+///
+/// # Errors
+/// A message for clap that describes the expected format.
+fn parse(text: &str) -> Result<Moment, String> {
+    let at = timestamp::parse_ms(text).and_then(|millis| u64::try_from(millis).ok());
+    let ago = || duration::parse(text).ok().map(Moment::Ago);
+    at.map(Moment::At).or_else(ago).ok_or_else(|| {
+        format!(
+            "expected a duration such as 15m, 1h or 2d, or a timestamp such as 2026-12-24T08:30:00Z, found \
+         `{text}`"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_moment_is_a_time_ago_or_an_instant() {
+        let now_ms = 1_700_000_010_000;
+        assert_eq!(parse("10s").unwrap().at_ms(now_ms), 1_700_000_000_000);
+        assert_eq!(parse("2023-11-14T22:13:20Z").unwrap().at_ms(now_ms), 1_700_000_000_000);
+        assert_eq!(parse("2023-11-14T23:13:20.250+01:00").unwrap().at_ms(now_ms), 1_700_000_000_250);
+        assert_eq!(parse("99999d").unwrap().at_ms(now_ms), 0);
+        assert!(parse("yesterday").unwrap_err().contains("`yesterday`"));
+    }
+
+    #[test]
+    fn a_span_begins_before_it_ends() {
+        let range = |since: Option<&str>, until: Option<&str>| {
+            let at = |text: &str| parse(text).unwrap();
+            Span { since: since.map(at), until: until.map(at) }
+                .range(1_700_000_000_000)
+                .map_err(|failure| failure.message)
+        };
+        assert_eq!(range(None, None), Ok(1_699_996_400_000..1_700_000_000_000));
+        assert_eq!(range(None, Some("1h")), Ok(1_699_992_800_000..1_699_996_400_000));
+        assert_eq!(range(Some("2h"), Some("2023-11-14T22:13:10Z")), Ok(1_699_992_800_000..1_699_999_990_000));
+        let refused = range(Some("0s"), None).unwrap_err();
+        assert_eq!(
+            refused,
+            "--since: expected a time before now (2023-11-14T22:13:20.000Z), found 2023-11-14T22:13:20.000Z"
+        );
+        assert!(range(Some("1h"), Some("2h")).unwrap_err().contains("before --until"));
+    }
+}

@@ -1,0 +1,181 @@
+//! Builds the error for a call that was rejected or that no control node completed.
+
+use std::error::Error as _;
+
+use sluice_identity::has_cause;
+use tonic::{ConnectError, Status, TimeoutExpired};
+
+use crate::{
+    client::wrong_endpoint::Elsewhere,
+    error::{Exit, Failure},
+};
+
+/// A failed call.
+pub(crate) enum Unanswered {
+    /// A node rejected it.
+    Refused(Status),
+    /// No node completed it in time.
+    GaveUp { urls: String, excuses: Excuses },
+}
+
+/// The errors of all attempts of a call.
+#[derive(Default)]
+pub(crate) struct Excuses {
+    /// The last error that a control node returned.
+    said: Option<Status>,
+    /// The last connection error or timeout.
+    silent: Option<Status>,
+    /// Whether a request was sent and may have been executed.
+    is_sent: bool,
+    /// Whether an established connection broke.
+    is_broken: bool,
+    /// The first address that is not an admin port of the cluster.
+    stray: Option<(String, Elsewhere)>,
+}
+
+impl Excuses {
+    pub(crate) fn take(&mut self, status: Status) {
+        // tonic's timeout means that the node hangs, not that the connection broke.
+        let status = if has_cause::<TimeoutExpired>(&status) {
+            self.is_sent = true;
+            Status::deadline_exceeded("the control node did not respond in time")
+        } else {
+            status
+        };
+        let is_sent = !has_cause::<ConnectError>(&status);
+        self.is_sent |= is_sent;
+        self.is_broken |= is_sent && status.source().is_some();
+        // A status with a source was generated locally. Only control nodes attach details.
+        if status.source().is_none() && !status.details().is_empty() {
+            self.said = Some(status);
+        } else {
+            self.silent = Some(status);
+        }
+    }
+
+    /// Records that `url` is not an admin port of the cluster.
+    pub(crate) fn stray(&mut self, url: &str, elsewhere: Elsewhere) {
+        self.stray.get_or_insert_with(|| (url.to_owned(), elsewhere));
+    }
+
+    /// Whether every attempt reached a wrong endpoint.
+    pub(crate) fn are_of_strays_only(&self) -> bool {
+        self.stray.is_some() && self.said.is_none() && self.silent.is_none()
+    }
+
+    fn into_failure(self) -> Failure {
+        let timeout = || Status::deadline_exceeded("no control node responded in time");
+        Failure::of(&self.said.or(self.silent).unwrap_or_else(timeout))
+    }
+}
+
+impl Unanswered {
+    /// Converts the error of a write, whose outcome is unknown unless it was never sent.
+    pub(crate) fn of_a_change(self) -> Failure {
+        self.into_failure("; it is unknown whether the change was applied")
+    }
+
+    /// Converts the error of a read.
+    pub(crate) fn of_a_read(self) -> Failure {
+        self.into_failure("")
+    }
+
+    fn into_failure(self, what_to_do: &str) -> Failure {
+        match self {
+            Self::Refused(status) => {
+                let failure = Failure::of(&status);
+                let what_to_do = if failure.exit == Exit::Unknown { what_to_do } else { "" };
+                Failure { message: format!("{}{what_to_do}", failure.message), ..failure }
+            }
+            Self::GaveUp { urls, excuses } => {
+                let stray = excuses.stray.as_ref().map(|(url, elsewhere)| (elsewhere.code(), elsewhere.advice(url)));
+                if let Some((code, advice)) = stray.as_ref().filter(|_| excuses.are_of_strays_only()) {
+                    return Failure::new(Exit::Unknown, code, advice);
+                }
+                let Excuses { is_sent, is_broken, .. } = excuses;
+                let cause = excuses.into_failure();
+                let message = if is_broken {
+                    let scheme = "if the cluster uses TLS, use https:// and pass --ca-file; otherwise ";
+                    let scheme = if urls.contains("http://") { scheme } else { "" };
+                    // A port that wants a certificate may have closed the connection before its alert was read.
+                    let port = "check that this is the admin port of a control node (7100 by default)";
+                    format!("{urls}: {}{what_to_do}; {scheme}{port}", cause.message)
+                } else if is_sent {
+                    format!("{urls}: {}{what_to_do}", cause.message)
+                } else {
+                    let hint = "check that one is running and that --control (SLUICE_CONTROL) is correct";
+                    format!("{urls}: no control node can be reached: {}; {hint}", cause.message)
+                };
+                let advice = stray.map(|(_, advice)| advice);
+                let message = [Some(message), advice].into_iter().flatten().collect::<Vec<_>>().join("; ");
+                Failure { exit: Exit::Unknown, message, ..cause }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+
+    fn unsent() -> Status {
+        let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
+        Status::from_error(Box::new(ConnectError(Box::new(refused))))
+    }
+
+    fn gave_up(excuses: impl IntoIterator<Item = Status>) -> Unanswered {
+        let mut taken = Excuses::default();
+        excuses.into_iter().for_each(|status| taken.take(status));
+        Unanswered::GaveUp { urls: "http://a:1".to_owned(), excuses: taken }
+    }
+
+    #[test]
+    fn what_was_never_sent_was_not_done() {
+        let failure = gave_up([unsent(), unsent()]).of_a_change();
+        assert_eq!(failure.exit, Exit::Unknown);
+        assert!(failure.message.contains("no control node can be reached"), "{}", failure.message);
+        assert!(!failure.message.contains("whether"), "{}", failure.message);
+    }
+
+    #[test]
+    fn a_node_that_hangs_is_not_told_to_have_another_scheme() {
+        let hangs = || Status::from_error(Box::new(TimeoutExpired(())));
+        let expected =
+            "http://a:1: the control node did not respond in time; it is unknown whether the change was applied";
+        assert_eq!(gave_up([unsent(), hangs()]).of_a_change().message, expected);
+    }
+
+    #[test]
+    fn only_a_change_has_an_outcome_that_is_not_known() {
+        let broken = || Unanswered::Refused(Status::internal("out of order"));
+        assert_eq!(broken().of_a_change().message, "out of order; it is unknown whether the change was applied");
+        assert_eq!(broken().of_a_read().message, "out of order");
+        let refused = Unanswered::Refused(Status::permission_denied("no"));
+        assert_eq!(refused.of_a_change().message, "no");
+    }
+
+    #[test]
+    fn an_address_that_leads_elsewhere_is_named_with_what_to_correct() {
+        for (elsewhere, expected) in [
+            (Elsewhere::Port, "http://a:8080 is not the admin port of a control node"),
+            (Elsewhere::Authority, "the certificate of http://a:8080 is not signed by the CA in --ca-file"),
+        ] {
+            let mut excuses = Excuses::default();
+            excuses.stray("http://a:8080", elsewhere);
+            let failure = Unanswered::GaveUp { urls: "http://a:8080".to_owned(), excuses }.of_a_read();
+            assert!(failure.message.starts_with(expected), "{}", failure.message);
+        }
+    }
+
+    #[test]
+    fn what_a_node_said_goes_before_the_silence_of_others() {
+        let said = Status::with_details(Code::Unavailable, "no leader", bytes::Bytes::from_static(&[10, 1, 120]));
+        let failure = gave_up([said.clone(), unsent(), Status::deadline_exceeded("late")]).of_a_change();
+        let expected = "http://a:1: no leader; it is unknown whether the change was applied";
+        assert_eq!((failure.exit, failure.message.as_str()), (Exit::Unknown, expected));
+        let failure = gave_up([said, unsent()]).of_a_read();
+        assert_eq!(failure.message, "http://a:1: no leader");
+    }
+}

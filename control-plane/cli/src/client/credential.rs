@@ -1,0 +1,192 @@
+//! Loads the operator's token or client certificate. Flags take precedence over the context.
+
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+use sluice_identity::{Credentials, Dialer, OperatorProof, Plaintext, Secret, ServerTrust, read_secret};
+
+use crate::{
+    args::Global,
+    error::{Exit, Failure},
+};
+
+/// The credential that the operator presents to control nodes.
+#[derive(Debug)]
+pub(crate) enum Credential {
+    /// No credential, for a cluster without TLS.
+    None,
+    Token(Secret<String>),
+    Certificate {
+        certificate_pem: String,
+        key_pem: Secret<String>,
+    },
+}
+
+impl Credential {
+    /// Loads the credential from flags and variables, or else from the context. A certificate takes precedence over a
+    /// token.
+    ///
+    /// # Errors
+    /// A file is unreadable, or the certificate is invalid, expired at `now` or does not match its key.
+    pub(crate) fn of(
+        global: &Global,
+        now: SystemTime,
+        token_of_context: Option<PathBuf>,
+        certificate_of_context: Option<(PathBuf, PathBuf)>,
+    ) -> Result<Self, Failure> {
+        let given = global.cert_file.clone().zip(global.key_file.clone());
+        let own = given.is_some() || global.token_file.is_some();
+        let (certificate, token) = match own {
+            true => (given, global.token_file.clone()),
+            false => (certificate_of_context, token_of_context),
+        };
+        let secret = |path: PathBuf| read_secret(&path).map_err(|failure| Failure::failed(failure.to_string()));
+        match (certificate, token) {
+            (Some((certificate, key)), _) => {
+                let certificate_pem = read_pem(&certificate)?;
+                let key_pem = secret(key.clone())?;
+                check((&certificate, &certificate_pem), (&key, &key_pem), now)?;
+                Ok(Self::Certificate { certificate_pem, key_pem })
+            }
+            (None, Some(token)) => Ok(Self::Token(secret(token)?)),
+            (None, None) => Ok(Self::None),
+        }
+    }
+
+    pub(crate) fn as_proof(&self) -> OperatorProof<'_> {
+        match self {
+            Self::None => OperatorProof::None,
+            Self::Token(token) => OperatorProof::Token(token),
+            Self::Certificate { certificate_pem, key_pem } => OperatorProof::Certificate { certificate_pem, key_pem },
+        }
+    }
+}
+
+/// Validates the certificate locally, because a failed TLS handshake does not report the reason.
+fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemTime) -> Result<(), Failure> {
+    let file = certificate.0.display();
+    let credentials = Credentials::new(certificate.1, key.1.clone()).map_err(|failure| {
+        Failure::usage(format!(
+            "cannot use the operator certificate in {file} with the key in {}: {failure}",
+            key.0.display()
+        ))
+    })?;
+    let validity = credentials.validity();
+    if validity.is_over(now) {
+        let message = format!(
+            "the operator certificate in {file} expired on {}; ask an admin to run `sluice operator \
+             certificate NAME`",
+            validity.until_text()
+        );
+        return Err(Failure::new(Exit::Failed, "unauthenticated", message));
+    }
+    Ok(())
+}
+
+/// Loads the cluster's CA certificate.
+///
+/// # Errors
+/// The file is unreadable or not a certificate.
+pub(crate) fn trusted(path: &Path) -> Result<ServerTrust, Failure> {
+    let trust = ServerTrust::Ca(read_pem(path)?);
+    // Without a credential, only an invalid CA certificate can fail here.
+    Dialer::of_operator(&trust, OperatorProof::None, Plaintext::LoopbackOnly)
+        .map_err(|failure| Failure::usage(format!("{}: {failure}", path.display())))?;
+    Ok(trust)
+}
+
+fn read_pem(path: &Path) -> Result<String, Failure> {
+    File::open(path).and_then(sluice_model::text::read).map_err(|error| Failure::file(path, &error))
+}
+
+/// Pairs the certificate and key of a context.
+///
+/// # Errors
+/// Only one of them is set.
+pub(crate) fn both(certificate: Option<PathBuf>, key: Option<PathBuf>) -> Result<Option<(PathBuf, PathBuf)>, Failure> {
+    match (certificate, key) {
+        (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
+        (None, None) => Ok(None),
+        _ => Err(Failure::usage("the context sets only one of cert-file and key-file; set both or neither")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use clap::Parser as _;
+    use sluice_identity::{FoundingRequest, found};
+
+    use super::*;
+    use crate::cli::Cli;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    fn global(flags: &[&str]) -> Global {
+        Cli::try_parse_from([&["sluice", "api", "list"], flags].concat()).unwrap().global
+    }
+
+    /// A certificate for an hour with its key, in one text, and the CA's certificate.
+    fn pair() -> (Secret<String>, String) {
+        let founding = found(FoundingRequest::Certified { hosts: &[], life: HOUR, now_ms: 0 }).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        founding.identity.save(folder.path()).unwrap();
+        (read_secret(&folder.path().join("node.pem")).unwrap(), founding.command.ca_certificate_pem)
+    }
+
+    #[test]
+    fn flags_go_before_the_context_and_a_certificate_before_a_token() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str, text: &str| {
+            let path = folder.path().join(name);
+            std::fs::write(&path, format!("{text}\n")).unwrap();
+            path
+        };
+        let (pem, _) = pair();
+        let (token, other) = (file("token", "token"), file("other", "other"));
+        let (certificate, key) = (file("cert", pem.expose()), file("key", pem.expose()));
+        let shown = |flags: &[&str], token: Option<&PathBuf>, certificate: Option<(&PathBuf, &PathBuf)>| {
+            let certificate = certificate.map(|(certificate, key)| (certificate.clone(), key.clone()));
+            match Credential::of(&global(flags), SystemTime::now(), token.cloned(), certificate).unwrap() {
+                Credential::None => "none".to_owned(),
+                Credential::Token(token) => token.expose().clone(),
+                Credential::Certificate { .. } => "certificate".to_owned(),
+            }
+        };
+        let flag = ["--token-file", other.to_str().unwrap()];
+        assert_eq!(shown(&[], None, None), "none");
+        assert_eq!(shown(&[], Some(&token), None), "token");
+        assert_eq!(shown(&[], Some(&token), Some((&certificate, &key))), "certificate");
+        assert_eq!(shown(&flag, Some(&token), Some((&certificate, &key))), "other");
+        let pair = ["--cert-file", certificate.to_str().unwrap(), "--key-file", key.to_str().unwrap()];
+        assert_eq!(shown(&pair, Some(&token), None), "certificate");
+    }
+
+    #[test]
+    fn a_certificate_that_no_node_takes_is_refused_with_its_file_before_anything_is_sent() {
+        let (secret, ca_pem) = pair();
+        let pem = secret.expose();
+        let refused = |key: &Secret<String>, now| {
+            let failure = check((Path::new("view.pem"), pem.as_str()), (Path::new("view.key"), key), now).unwrap_err();
+            (failure.exit, failure.message)
+        };
+        let (exit, expired) = refused(&secret, SystemTime::now() + 2 * HOUR);
+        assert_eq!(exit, Exit::Failed);
+        assert!(expired.starts_with("the operator certificate in view.pem expired on "), "{expired}");
+        assert!(expired.contains("sluice operator certificate NAME"), "{expired}");
+        let (exit, no_key) = refused(&Secret::new(ca_pem), SystemTime::now());
+        assert_eq!(exit, Exit::Usage);
+        assert!(no_key.contains("the key in view.key") && no_key.contains("PRIVATE KEY, found none"), "{no_key}");
+        check((Path::new("view.pem"), pem.as_str()), (Path::new("view.key"), &secret), SystemTime::now()).unwrap();
+    }
+
+    #[test]
+    fn a_file_that_holds_no_ca_is_named() {
+        let refused = trusted(Path::new("/dev/null")).unwrap_err();
+        assert!(refused.message.starts_with("/dev/null: the cluster CA's certificate"), "{}", refused.message);
+    }
+}

@@ -1,0 +1,97 @@
+//! The resource kinds that several commands refer to.
+
+use sluice_model::ids::{API_ID_CHARS, KEY_ID_CHARS, SHORT_ID_CHARS};
+use sluice_proto::model::Kind;
+
+use crate::{
+    client::resource_kind::Noun,
+    output::table::{column, count, rate, time},
+};
+
+pub(crate) const API: Noun = Noun {
+    kind: Kind::RestApi,
+    word: "api",
+    id_chars: Some(API_ID_CHARS),
+    columns: &[
+        column("ID", "id"),
+        column("NAME", "name"),
+        time("CREATED", "createdDate"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+pub(crate) const DEPLOYMENT: Noun = Noun {
+    kind: Kind::Deployment,
+    word: "deployment",
+    id_chars: Some(SHORT_ID_CHARS),
+    columns: &[
+        column("ID", "id"),
+        time("CREATED", "createdDate"),
+        column("STAGES", "stages"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+pub(crate) const STAGE: Noun = Noun {
+    kind: Kind::Stage,
+    word: "stage",
+    id_chars: None,
+    columns: &[
+        column("STAGE", "stageName"),
+        column("DEPLOYMENT", "deploymentId"),
+        column("CANARY", "canarySettings.deploymentId"),
+        column("PERCENT", "canarySettings.percentTraffic"),
+        time("UPDATED", "lastUpdatedDate"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+pub(crate) const KEY: Noun = Noun {
+    kind: Kind::ApiKey,
+    word: "key",
+    id_chars: Some(KEY_ID_CHARS),
+    columns: &[
+        column("ID", "id"),
+        column("NAME", "name"),
+        column("ENABLED", "enabled"),
+        time("CREATED", "createdDate"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[("enabled", true)],
+};
+
+pub(crate) const PLAN: Noun = Noun {
+    kind: Kind::UsagePlan,
+    word: "plan",
+    id_chars: Some(SHORT_ID_CHARS),
+    columns: &[
+        column("ID", "id"),
+        column("NAME", "name"),
+        rate("RATE", "throttle.rateLimit"),
+        column("BURST", "throttle.burstLimit"),
+        column("QUOTA", "quota.limit"),
+        column("PER", "quota.period"),
+        count("STAGES", "apiStages"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+pub(crate) const VPC_LINK: Noun = Noun {
+    kind: Kind::VpcLink,
+    word: "vpc-link",
+    id_chars: Some(SHORT_ID_CHARS),
+    columns: &[
+        column("ID", "id"),
+        column("NAME", "name"),
+        column("TARGETS", "targetArns"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+pub(crate) const ACCOUNT: Noun =
+    Noun { kind: Kind::Account, word: "account", id_chars: None, columns: &[], absent: &[] };

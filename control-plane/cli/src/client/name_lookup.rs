@@ -1,0 +1,38 @@
+//! Name resolution for metric and log queries.
+//!
+//! These queries work without a leader. Names then come from one control node's local state, with a warning.
+
+use std::{io, io::Write as _, time::Duration};
+
+use sluice_proto::{admin::ListRequest, model::Kind};
+
+use crate::{
+    args::freshness::Freshness,
+    client::session::Session,
+    error::{Exit, Failure},
+};
+
+/// How long to wait for a leader. Long enough to try two control nodes.
+const CONFIRMED_WITHIN: Duration = Duration::from_millis(1_500);
+
+impl Session {
+    /// Returns a session for resolving names. Without a leader, it uses stale reads and prints a warning.
+    ///
+    /// # Errors
+    /// No control node responds.
+    pub(crate) async fn knowing_names(&self) -> Result<Self, Failure> {
+        let smallest = ListRequest { kind: Kind::Account.into(), page_size: Some(1), ..ListRequest::default() };
+        let hurried = Self { timeout: self.timeout.min(CONFIRMED_WITHIN), ..self.clone() };
+        match hurried.list(smallest.clone()).await {
+            Err(failure) if failure.exit == Exit::Unknown => {}
+            // Any other error also occurs in the query itself, which reports it.
+            _ => return Ok(self.clone()),
+        }
+        let unhurried = self.reading(Freshness { stale: true });
+        unhurried.list(smallest).await?;
+        if let Some(stale) = self.client.stale() {
+            drop(writeln!(io::stderr(), "(no leader is available, so names may be out of date; {stale})"));
+        }
+        Ok(unhurried)
+    }
+}

@@ -1,0 +1,222 @@
+//! Waits until the data nodes serve a committed revision.
+//!
+//! The leader reports which nodes serve it and why the others do not. A control node that has been silent long enough
+//! for its data nodes to leave causes only a warning.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use sluice_proto::{
+    admin::{NodeServing, WaitReply, WaitRequest},
+    model::{Diagnostic, Revision},
+};
+use sluice_rpc::admin::fleet_client::FleetClient;
+
+use crate::{
+    client::session::Session,
+    error::{Exit, Failure},
+    output::plural::counted,
+};
+
+/// Extra time for the call beyond the wait itself, to cover the round trip and an election.
+const GRACE: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Whether and how long to wait.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct Wait {
+    /// Wait until every connected data node serves the change
+    #[arg(long, default_value_t = true, action = clap::ArgAction::Set, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    wait: bool,
+    /// How long to wait for the data nodes
+    #[arg(long, default_value = "60s", value_parser = crate::args::duration::parse, value_name = "TIME")]
+    wait_timeout: Duration,
+}
+
+/// A revision that every connected data node serves.
+pub(crate) struct Served {
+    pub(crate) nodes: Vec<NodeServing>,
+    /// Raft IDs of the control nodes whose data nodes are unknown.
+    pub(crate) controls_uncertain: Vec<u64>,
+}
+
+impl Served {
+    /// Returns a warning for each control node whose data nodes are unknown.
+    pub(crate) fn warnings(&self) -> Vec<Diagnostic> {
+        self.controls_uncertain.iter().map(|control| uncertain(*control, "warning")).collect()
+    }
+}
+
+impl Wait {
+    /// Waits this long.
+    pub(crate) fn up_to(wait_timeout: Duration) -> Self {
+        Self { wait: true, wait_timeout }
+    }
+
+    /// Unless `--wait=false` is given, waits until the data nodes serve `api_id` at `revision`. Errors in other APIs
+    /// are ignored.
+    ///
+    /// # Errors
+    /// `Exit::NotServed`, with a diagnostic for each node that does not serve it.
+    pub(crate) async fn served(
+        &self,
+        session: &Session,
+        revision: Option<&Revision>,
+        api_id: &str,
+    ) -> Result<Option<Served>, Failure> {
+        let (true, Some(revision)) = (self.wait, revision) else { return Ok(None) };
+        let deadline = Instant::now() + self.wait_timeout;
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let reply = ask(session, revision, api_id, left).await.map_err(|failure| Failure {
+                exit: Exit::NotServed,
+                message: format!(
+                    "committed, but could not confirm that the data nodes serve the change: {}",
+                    failure.message
+                ),
+                ..failure
+            })?;
+            if reply.served {
+                return Ok(Some(Served { nodes: reply.nodes, controls_uncertain: reply.controls_uncertain }));
+            }
+            let is_final = reply.nodes.iter().any(|node| node.state == "broken");
+            if is_final || Instant::now() + PAUSE >= deadline {
+                return Err(not_served(&reply));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+async fn ask(session: &Session, revision: &Revision, api_id: &str, left: Duration) -> Result<WaitReply, Failure> {
+    let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+    let message = WaitRequest { revision: Some(revision.clone()), timeout_ms, api_ids: vec![api_id.to_owned()] };
+    session
+        .client
+        .read(left + GRACE, message, async |channel, request| FleetClient::new(channel).wait(request).await)
+        .await
+}
+
+fn not_served(reply: &WaitReply) -> Failure {
+    let without = reply.nodes.iter().filter(|node| node.state != "served" && node.state != "gone");
+    let mut diagnostics = without.map(node_diagnostic).collect::<Vec<_>>();
+    let served = reply.nodes.iter().filter(|node| node.state == "served").count();
+    let message = match (reply.nodes.len(), &*reply.controls_uncertain) {
+        (0, []) => "committed, but no data node is connected; start one and check `sluice node list`".to_owned(),
+        (0, _) => "committed, but no data node is known to be connected".to_owned(),
+        (_, controls) if served > 0 && diagnostics.is_empty() => {
+            format!("committed, and all connected data nodes serve the change, but {}", doubt(controls))
+        }
+        (all, _) => format!("committed, but served by only {served} of {}", counted(all, "data node")),
+    };
+    diagnostics.extend(reply.controls_uncertain.iter().map(|control| uncertain(*control, "error")));
+    Failure { diagnostics, ..Failure::new(Exit::NotServed, "not-served", message) }
+}
+
+/// Explains why the leader does not confirm a revision that all known data nodes serve.
+fn doubt(controls_uncertain: &[u64]) -> String {
+    match controls_uncertain {
+        [] => "a majority of the control nodes has not confirmed this".to_owned(),
+        [control] => format!(
+            "control node {control} has just started or is unreachable, and more data nodes may be connected \
+         to it"
+        ),
+        [_, _, ..] => {
+            "some control nodes have just started or are unreachable, and more data nodes may be connected to \
+         them"
+                .to_owned()
+        }
+    }
+}
+
+fn uncertain(control: u64, severity: &str) -> Diagnostic {
+    Diagnostic {
+        code: "control-node-uncertain".to_owned(),
+        at: format!("control node {control}"),
+        message: "has just started or has not reported which data nodes are connected to it".to_owned(),
+        hint: "see `sluice cluster status`".to_owned(),
+        severity: severity.to_owned(),
+    }
+}
+
+fn node_diagnostic(node: &NodeServing) -> Diagnostic {
+    let why = if node.diagnostics.is_empty() { String::new() } else { format!(": {}", node.diagnostics.join("; ")) };
+    Diagnostic {
+        code: format!("node-{}", node.state),
+        at: format!("node {} ({})", node.node_id, node.address),
+        message: format!("{} at revision {}{why}", node.state, node.applied_number),
+        hint: String::new(),
+        severity: "error".to_owned(),
+    }
+}
+
+/// Nodes as scripts see them.
+pub(crate) fn nodes_json(nodes: &[NodeServing]) -> Value {
+    let node = |node: &NodeServing| {
+        json!({
+            "id": node.node_id,
+            "address": node.address,
+            "state": node.state,
+            "appliedNumber": node.applied_number,
+            "diagnostics": node.diagnostics,
+        })
+    };
+    nodes.iter().map(node).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(id: &str, state: &str, why: &[&str]) -> NodeServing {
+        NodeServing {
+            node_id: id.into(),
+            private_address: String::new(),
+            address: "127.0.0.1:8080".into(),
+            state: state.into(),
+            applied_number: 4,
+            diagnostics: why.iter().map(|text| (*text).to_owned()).collect(),
+        }
+    }
+
+    #[test]
+    fn nodes_that_do_not_serve_are_listed_with_the_reason() {
+        let nodes = vec![node("a", "served", &[]), node("b", "broken", &["no uri"]), node("c", "gone", &[])];
+        let failure = not_served(&WaitReply { served: false, nodes, controls_uncertain: vec![2] });
+        assert_eq!(
+            (failure.exit, failure.message.as_str()),
+            (Exit::NotServed, "committed, but served by 1 of 3 data nodes only")
+        );
+        let found =
+            failure.diagnostics.iter().map(|found| (found.code.as_str(), found.at.as_str())).collect::<Vec<_>>();
+        assert_eq!(found, [("node-broken", "node b (127.0.0.1:8080)"), ("control-node-uncertain", "control node 2")]);
+        assert_eq!(failure.diagnostics[0].message, "broken at revision 4: no uri");
+    }
+
+    #[test]
+    fn a_control_node_that_may_have_others_is_named_beside_what_is_served() {
+        let served = Served { nodes: vec![node("a", "served", &[])], controls_uncertain: vec![3] };
+        let warnings = served.warnings();
+        assert_eq!((warnings.len(), warnings[0].severity.as_str()), (1, "warning"));
+        assert_eq!((warnings[0].code.as_str(), warnings[0].at.as_str()), ("control-node-uncertain", "control node 3"));
+    }
+
+    #[test]
+    fn a_control_node_that_may_have_others_is_the_reason_where_all_that_are_known_serve() {
+        let nodes = vec![node("a", "served", &[]), node("b", "served", &[])];
+        let reply = WaitReply { served: false, nodes, controls_uncertain: vec![3] };
+        let expected = "committed, and all connected data nodes serve the change, but control node 3 has just started or \
+                        is unreachable, and more data nodes may be connected to it";
+        assert_eq!(not_served(&reply).message, expected);
+        let unconfirmed = not_served(&WaitReply { controls_uncertain: Vec::new(), ..reply });
+        assert!(unconfirmed.message.ends_with("a majority of the control nodes has not confirmed this"));
+    }
+
+    #[test]
+    fn no_data_node_is_said_as_such() {
+        let failure = not_served(&WaitReply::default());
+        assert!(failure.message.contains("no data node is connected"));
+        let failure = not_served(&WaitReply { controls_uncertain: vec![3], ..WaitReply::default() });
+        assert_eq!(failure.message, "committed, but no data node is known to be connected");
+    }
+}

@@ -1,0 +1,240 @@
+//! The state of one command invocation: client, timeout, request IDs and output format.
+
+use std::{
+    io::{IsTerminal as _, Write as _},
+    rc::Rc,
+    time::{Duration, SystemTime},
+};
+
+use serde_json::Value;
+use sluice_identity::{Channel, Dialer, OperatorProof, Plaintext, ServerTrust};
+use sluice_model::limits::PAGE_SIZE_MAX;
+use sluice_proto::{
+    admin::{ChangeReply, ChangeRequest, GetReply, GetRequest, ListReply, ListRequest, Operation, Stored, operation},
+    model::Ref,
+};
+use sluice_rpc::admin::config_client::ConfigClient;
+
+use crate::{
+    args::{Consent, Global, freshness::Freshness, request_id::RequestIds},
+    client::{
+        Client,
+        contexts::Contexts,
+        credential::{Credential, both, trusted},
+        resource_kind::Noun,
+    },
+    error::{Exit, Failure},
+    output::{Output, table::Column},
+};
+
+const DEFAULT_CONTROL: &str = "http://127.0.0.1:7100";
+/// Maximum response size: one page of the largest documents.
+pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// What every command needs.
+#[derive(Clone)]
+pub(crate) struct Session {
+    pub(crate) client: Rc<Client>,
+    pub(crate) output: Output,
+    pub(crate) timeout: Duration,
+    pub(crate) freshness: Freshness,
+    /// Request IDs for the changes of this command.
+    pub(crate) requests: Rc<RequestIds>,
+}
+
+impl Session {
+    /// Reads the context and prepares the channels; nothing is connected yet. Flags win over the context.
+    ///
+    /// # Errors
+    /// A usage error for a context, an address or a file that is wrong.
+    pub(crate) fn open(global: &Global, output: Output) -> Result<Self, Failure> {
+        let contexts = Contexts::load()?;
+        // An explicit `--control` ignores the current context, including its credentials.
+        let cluster = match (&global.context, global.control.is_empty()) {
+            (None, false) => None,
+            (name, _) => contexts.cluster(name.as_deref())?,
+        };
+        let cluster = cluster.cloned().unwrap_or_default();
+        let mut urls = if global.control.is_empty() { cluster.control } else { global.control.clone() };
+        if urls.is_empty() {
+            urls.push(DEFAULT_CONTROL.to_owned());
+        }
+        let plaintext = if global.insecure { Plaintext::Anywhere } else { Plaintext::LoopbackOnly };
+        let trust = match global.ca_file.clone().or(cluster.ca_file) {
+            Some(path) => trusted(&path)?,
+            None => ServerTrust::None,
+        };
+        let proof =
+            Credential::of(global, SystemTime::now(), cluster.token_file, both(cluster.cert_file, cluster.key_file)?)?;
+        let dialer = Dialer::of_operator(&trust, proof.as_proof(), plaintext)
+            .map_err(|failure| Failure::usage(failure.to_string()))?;
+        let client = Rc::new(Client::new(&dialer, &urls)?);
+        let requests = Rc::new(RequestIds::new(global.request_id));
+        Ok(Self { client, output, timeout: global.timeout, freshness: Freshness::default(), requests })
+    }
+
+    /// A session with control nodes on this machine, in plaintext.
+    ///
+    /// # Errors
+    /// A usage error for an address that is none.
+    pub(crate) fn local(urls: &[String], output: Output, timeout: Duration) -> Result<Self, Failure> {
+        let dialer = Dialer::of_operator(&ServerTrust::None, OperatorProof::None, Plaintext::LoopbackOnly)
+            .map_err(|failure| Failure::usage(failure.to_string()))?;
+        let client = Rc::new(Client::new(&dialer, urls)?);
+        let requests = Rc::new(RequestIds::new(None));
+        Ok(Self { client, output, timeout, freshness: Freshness::default(), requests })
+    }
+
+    /// Returns a session whose reads follow `freshness`.
+    pub(crate) fn reading(&self, freshness: Freshness) -> Self {
+        Self { freshness, ..self.clone() }
+    }
+
+    /// Prints one thing that was read.
+    pub(crate) fn show(&self, value: &Value) {
+        self.output.one(value, self.client.stale().as_ref());
+    }
+
+    /// Prints a list that was read.
+    pub(crate) fn show_list(&self, columns: &[Column], items: &[Value], next_token: Option<&str>) {
+        self.output.list(columns, items, next_token, self.client.stale().as_ref());
+    }
+
+    /// One document.
+    pub(crate) async fn get(&self, noun: &Noun, ids: &[&str], show_value: ShowValue) -> Result<Stored, Failure> {
+        let message = GetRequest { show_value: show_value == ShowValue::Yes, ..GetRequest::default() };
+        Ok(self.get_by(noun, ids, message).await?.0)
+    }
+
+    /// Fetches one document, with the options in `message`.
+    pub(crate) async fn get_by(
+        &self,
+        noun: &Noun,
+        ids: &[&str],
+        message: GetRequest,
+    ) -> Result<(Stored, GetReply), Failure> {
+        let message = GetRequest { r#ref: Some(noun.named(ids)), stale: self.freshness.stale, ..message };
+        let mut reply = self
+            .client
+            .read(self.timeout, message, async |channel, request| config(channel).get(request).await)
+            .await?;
+        let missing = || Failure::not_found(format!("{} {} does not exist", noun.word, ids.join(" ")));
+        Ok((reply.stored.take().ok_or_else(missing)?, reply))
+    }
+
+    /// All documents below `parent`, whatever pages they come in.
+    pub(crate) async fn every(&self, noun: &Noun, parent: &str) -> Result<Vec<Stored>, Failure> {
+        let mut items = Vec::new();
+        let mut message = ListRequest {
+            kind: noun.kind.into(),
+            parent: vec![parent.to_owned()],
+            page_size: Some(PAGE_SIZE_MAX),
+            ..ListRequest::default()
+        };
+        loop {
+            let reply = self.list(message.clone()).await?;
+            items.extend(reply.items);
+            if reply.next_page_token.is_empty() {
+                return Ok(items);
+            }
+            message.page_token = Some(reply.next_page_token);
+        }
+    }
+
+    /// One page of documents.
+    pub(crate) async fn list(&self, message: ListRequest) -> Result<ListReply, Failure> {
+        let message = ListRequest { stale: self.freshness.stale, ..message };
+        self.client.read(self.timeout, message, async |channel, request| config(channel).list(request).await).await
+    }
+
+    /// Commits operations as one revision.
+    pub(crate) async fn change(&self, operations: Vec<operation::Kind>) -> Result<ChangeReply, Failure> {
+        let operations = operations.into_iter().map(|kind| Operation { kind: Some(kind) }).collect();
+        let message = ChangeRequest { request_id: self.requests.next(), operations };
+        let reply = self
+            .client
+            .call(self.timeout, message, async |channel, request| config(channel).change(request).await)
+            .await?;
+        self.output.warnings(&reply.diagnostics);
+        Ok(reply)
+    }
+
+    /// Resolves an ID or name to an ID.
+    ///
+    /// # Errors
+    /// `Exit::Failed` if there is no match, `Exit::Usage` if the name is ambiguous.
+    pub(crate) async fn id_of(&self, noun: &Noun, named: &str) -> Result<String, Failure> {
+        if noun.is_id(named) {
+            match self.get(noun, &[named], ShowValue::No).await {
+                Ok(_) => return Ok(named.to_owned()),
+                Err(failure) if failure.code == "not-found" => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        let message = ListRequest { kind: noun.kind.into(), name: Some(named.to_owned()), ..ListRequest::default() };
+        let found = self.list(message).await?.items;
+        let ids = found.iter().filter_map(id_of_stored).collect::<Vec<_>>();
+        match ids.as_slice() {
+            [] => {
+                let word = noun.word;
+                Err(Failure::not_found(format!("no {word} has the ID or name {named}; see `sluice {word} list`")))
+            }
+            [id] => Ok(id.clone()),
+            several => Err(Failure::new(
+                Exit::Usage,
+                "ambiguous",
+                format!(
+                    "{} {}s are named {named}; use one of these IDs: {}",
+                    several.len(),
+                    noun.word,
+                    several.join(", ")
+                ),
+            )),
+        }
+    }
+
+    /// Like `id_of`, but accepts the ID of a deleted resource, whose metrics and logs are retained.
+    pub(crate) async fn id_of_kept(&self, noun: &Noun, named: &str) -> Result<String, Failure> {
+        match self.id_of(noun, named).await {
+            Err(failure) if failure.code == "not-found" && noun.is_id(named) => Ok(named.to_owned()),
+            found => found,
+        }
+    }
+
+    /// Asks for confirmation. Without a terminal, `--yes` is required.
+    ///
+    /// # Errors
+    /// The change is not confirmed.
+    pub(crate) fn consent(&self, consent: Consent, what: &str) -> Result<(), Failure> {
+        if consent.yes {
+            return Ok(());
+        }
+        if !std::io::stdin().is_terminal() {
+            return Err(Failure::usage(format!("this will {what}; run the command again with --yes to confirm")));
+        }
+        let mut answer = String::new();
+        drop(write!(std::io::stderr(), "this will {what}; continue? [y/N] "));
+        drop(std::io::stderr().flush());
+        std::io::stdin().read_line(&mut answer).map_err(|failure| Failure::failed(failure.to_string()))?;
+        let is_given = matches!(answer.trim(), "y" | "Y" | "yes");
+        if is_given { Ok(()) } else { Err(Failure::failed("nothing was changed")) }
+    }
+}
+
+/// Whether the value of an API key is unsealed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ShowValue {
+    Yes,
+    No,
+}
+
+/// A client of the configuration calls.
+pub(crate) fn config(channel: Channel) -> ConfigClient<Channel> {
+    ConfigClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).max_encoding_message_size(ANSWER_BYTES_MAX)
+}
+
+/// The id that a stored document has within its parent.
+pub(crate) fn id_of_stored(stored: &Stored) -> Option<String> {
+    let Ref { ids, .. } = stored.r#ref.as_ref()?;
+    ids.last().cloned()
+}

@@ -1,0 +1,107 @@
+//! Detects an address that is not the admin port of the intended cluster.
+//!
+//! This is distinct from a control node that rejects a call or is down.
+
+use std::error::Error as _;
+
+use tonic::{Code, Status};
+
+use crate::error::words;
+
+/// The TLS error for a certificate that no trusted CA has signed.
+const UNKNOWN_ISSUER: &str = "UnknownIssuer";
+/// TLS alerts from other ports: the Raft port, and ports that serve HTTP.
+const OTHER_PORTS: [&str; 2] = ["CertificateRequired", "NoApplicationProtocol"];
+
+/// The reason why an address is not the admin port of the intended cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Elsewhere {
+    /// The server is not a control node, or this is another of its ports.
+    Port,
+    /// The server's certificate is not signed by the trusted CA.
+    Authority,
+}
+
+impl Elsewhere {
+    /// Classifies a status that cannot come from an admin port: it is not gRPC, the service is unknown, or the TLS
+    /// handshake failed.
+    pub(crate) fn of(status: &Status) -> Option<Self> {
+        let is_made_here = status.source().is_some();
+        let text = if is_made_here { words(status) } else { String::new() };
+        if text.contains(UNKNOWN_ISSUER) {
+            return Some(Self::Authority);
+        }
+        if OTHER_PORTS.iter().any(|alert| text.contains(alert)) {
+            return Some(Self::Port);
+        }
+        // A proxy returns this while the control nodes behind it are down.
+        if status.code() == Code::Unavailable {
+            return None;
+        }
+        let kind = status.metadata().get("content-type");
+        let is_grpc = kind.is_none_or(|kind| kind.as_encoded_bytes().starts_with(b"application/grpc"));
+        // A control node of another release names the missing method.
+        let is_ours = is_grpc && !(status.code() == Code::Unimplemented && status.message().is_empty());
+        (!is_ours).then_some(Self::Port)
+    }
+
+    /// The error code.
+    pub(crate) fn code(self) -> &'static str {
+        match self {
+            Self::Port => "not-a-control-node",
+            Self::Authority => "not-trusted",
+        }
+    }
+
+    /// The error message, with the fix.
+    pub(crate) fn advice(self, url: &str) -> String {
+        match self {
+            Self::Port => format!(
+                "{url} is not the admin port of a control node (7100 by default); check --control (SLUICE_CONTROL)"
+            ),
+            Self::Authority => format!(
+                "the certificate of {url} is not signed by the CA in --ca-file (SLUICE_CA_FILE); use that \
+                 cluster's ca.pem, or check --control (SLUICE_CONTROL)"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::ConnectError;
+
+    use super::*;
+
+    #[test]
+    fn what_another_port_answers_is_told_from_a_refusal() {
+        let answered = |kind: &'static str| {
+            let mut status = Status::internal("invalid compression flag: 123");
+            status.metadata_mut().insert("content-type", kind.parse().unwrap());
+            status
+        };
+        for elsewhere in [answered("application/json"), answered("text/plain"), Status::unimplemented("")] {
+            assert_eq!(Elsewhere::of(&elsewhere), Some(Elsewhere::Port), "{elsewhere:?}");
+        }
+        let unknown = Status::unimplemented("/x is not a method of this release");
+        for ours in [answered("application/grpc"), answered("application/grpc+proto"), Status::internal("x"), unknown] {
+            assert_eq!(Elsewhere::of(&ours), None, "{ours:?}");
+        }
+        let mut away = answered("text/html");
+        away = Status::with_metadata(Code::Unavailable, "502", away.metadata_mut().clone());
+        assert_eq!(Elsewhere::of(&away), None, "a proxy without a control node behind it");
+    }
+
+    #[test]
+    fn how_tls_ended_tells_a_wrong_port_from_a_wrong_ca() {
+        let ended = |words: &str| Status::from_error(Box::new(ConnectError(Box::new(std::io::Error::other(words)))));
+        for (words, expected) in [
+            ("received fatal alert: CertificateRequired", Some(Elsewhere::Port)),
+            ("tls handshake with a:7180: received fatal alert: NoApplicationProtocol", Some(Elsewhere::Port)),
+            ("invalid peer certificate: UnknownIssuer", Some(Elsewhere::Authority)),
+            ("connection reset", None),
+        ] {
+            assert_eq!(Elsewhere::of(&ended(words)), expected, "{words}");
+        }
+    }
+}

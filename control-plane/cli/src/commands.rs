@@ -1,0 +1,9 @@
+//! The subcommands, grouped by subject.
+
+pub(crate) mod access;
+pub(crate) mod admin;
+pub(crate) mod apis;
+pub(crate) mod apply;
+pub(crate) mod backends;
+pub(crate) mod local;
+pub(crate) mod monitoring;

@@ -1,0 +1,37 @@
+//! `iam`: users, roles, policies and access keys.
+
+mod access_key;
+mod policy;
+mod role;
+mod user;
+
+use clap::Subcommand;
+
+use crate::{client::session::Session, error::Failure};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Manage IAM policies, which grant permissions to users and roles
+    #[command(subcommand)]
+    Policy(policy::Command),
+    /// Manage IAM users, who sign requests with access keys
+    #[command(subcommand)]
+    User(user::Command),
+    /// Manage the access keys of IAM users
+    #[command(subcommand)]
+    AccessKey(access_key::Command),
+    /// Manage IAM roles and issue temporary access keys for them
+    #[command(subcommand)]
+    Role(role::Command),
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Policy(command) => command.run(session).await,
+            Self::User(command) => command.run(session).await,
+            Self::AccessKey(command) => command.run(session).await,
+            Self::Role(command) => command.run(session).await,
+        }
+    }
+}

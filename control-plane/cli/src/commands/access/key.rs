@@ -1,0 +1,214 @@
+//! `key`: API keys.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use serde_json::json;
+use sluice_identity::Channel;
+use sluice_proto::{
+    admin::{ImportCsvReply, ImportCsvRequest, ImportCsvResult, ImportCsvStart, import_csv_reply, import_csv_request},
+    model::{ApiKey, document},
+};
+use sluice_rpc::admin::keys_client::KeysClient;
+use tonic::{Status, Streaming};
+
+use crate::{
+    args::{Consent, Page, freshness::Freshness, patch::replace},
+    client::{
+        kinds::KEY,
+        session::{Session, ShowValue, id_of_stored},
+        streamed,
+    },
+    commands::access::related,
+    error::{Exit, Failure, diagnostic_json},
+    input::files,
+    output::{plural::counted, revision_json},
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create an API key and print its value; the value is generated unless --value-file is given
+    #[command(after_help = "\
+Examples:
+  sluice key create alice
+  sluice key create alice -o json | jq -r .value
+  sluice key create bob --value-file ./bob.key")]
+    Create {
+        /// Name of the API key; does not have to be unique
+        name: String,
+        /// File with the key value, 20 to 128 characters; - reads stdin
+        #[arg(long, value_name = "FILE")]
+        value_file: Option<PathBuf>,
+        /// Description
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        /// AWS Marketplace customer ID
+        #[arg(long, value_name = "ID")]
+        customer_id: Option<String>,
+    },
+    /// List API keys without their values
+    #[command(after_help = "Example:\n  sluice key list --all -o json")]
+    List(#[command(flatten)] Page),
+    /// Show an API key and its usage plans
+    #[command(after_help = "Example:\n  sluice key get alice --show-value")]
+    Get {
+        /// ID or name of the API key
+        key: String,
+        /// Also show the key value
+        #[arg(long)]
+        show_value: bool,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Enable a disabled API key
+    #[command(after_help = "Example:\n  sluice key enable alice")]
+    Enable {
+        /// ID or name of the API key
+        key: String,
+    },
+    /// Disable an API key, so that requests with it are rejected
+    #[command(after_help = "Example:\n  sluice key disable alice")]
+    Disable {
+        /// ID or name of the API key
+        key: String,
+    },
+    /// Delete an API key
+    #[command(after_help = "Example:\n  sluice key delete alice --yes")]
+    Delete {
+        /// ID or name of the API key
+        key: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Import keys from a CSV file in AWS's format: name,key,description,enabled,usageplanIds
+    #[command(after_help = "\
+If a key value exists already, enabled=false is applied and other differences are reported as warnings.
+Invalid rows are skipped and the exit status is 1. An interrupted import can be repeated.
+
+Examples:
+  sluice key import keys.csv
+  sluice key import keys.csv --overwrite")]
+    Import {
+        /// CSV file; - reads stdin
+        file: PathBuf,
+        /// Apply the whole row to existing keys: name, description, enabled and usage plans
+        #[arg(long)]
+        overwrite: bool,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Create { name, value_file, description, customer_id } => {
+                let value = value_file.map(files::token).transpose()?;
+                let key = ApiKey { name, value, description, customer_id, ..ApiKey::default() };
+                create(session, key).await
+            }
+            Self::List(page) => KEY.list(session, &[], &page).await,
+            Self::Get { key, show_value, freshness } => {
+                let session = &session.reading(freshness);
+                let show_value = if show_value { ShowValue::Yes } else { ShowValue::No };
+                related::get(session, &KEY, &session.id_of(&KEY, &key).await?, show_value, "plan").await
+            }
+            Self::Enable { key } => set_enabled(session, &key, "enabled", "true").await,
+            Self::Disable { key } => set_enabled(session, &key, "disabled", "false").await,
+            Self::Delete { key, consent } => {
+                KEY.delete(session, &[&session.id_of(&KEY, &key).await?], &key, consent).await
+            }
+            Self::Import { file, overwrite } => {
+                let start = ImportCsvStart { request_id: session.requests.next(), size: 0, overwrite };
+                import(session, &file, start).await
+            }
+        }
+    }
+}
+
+async fn create(session: &Session, key: ApiKey) -> Result<(), Failure> {
+    let reply = KEY.put_new(session, document::Kind::ApiKey(key)).await?;
+    let value = reply.results.iter().find_map(|stored| match stored.document.as_ref()?.kind.as_ref()? {
+        document::Kind::ApiKey(key) => key.value.clone(),
+        _ => None,
+    });
+    let id = reply.results.first().and_then(id_of_stored).unwrap_or_default();
+    KEY.print_changed(session, "created", reply);
+    if let (crate::output::Format::Table, Some(value)) = (session.output.format(), value) {
+        session.output.text(&format!("value {value}"));
+    }
+    session.output.unwritten_but(&format!(
+        "the key was created with ID {id}; show its value with `sluice key get {id} --show-value`"
+    ))
+}
+
+async fn set_enabled(session: &Session, key: &str, verb: &str, value: &str) -> Result<(), Failure> {
+    let id = session.id_of(&KEY, key).await?;
+    KEY.patch(session, verb, &[&id], vec![replace("enabled", value)]).await
+}
+
+async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart) -> Result<(), Failure> {
+    let bytes = bytes::Bytes::from(files::read(file)?);
+    let start = ImportCsvStart { size: bytes.len() as u64, ..start };
+    let bar = files::bar(session.output);
+    bar.set_message("rows");
+    bar.set_length(bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).count().saturating_sub(1) as u64);
+    let result = session
+        .client
+        .attempt(None, async |channel: Channel, _| {
+            let chunks = files::chunks(bytes.clone()).map(import_csv_request::Kind::Chunk);
+            let messages = std::iter::once(import_csv_request::Kind::Start(start.clone())).chain(chunks);
+            let stream = tokio_stream::iter(messages.map(|kind| ImportCsvRequest { kind: Some(kind) }));
+            imported(streamed(KeysClient::new(channel).import_csv(stream).await?)?, &bar).await
+        })
+        .await;
+    bar.finish_and_clear();
+    let result = result?;
+    report(session, &result)?;
+    if result.updated.is_none() && result.unchanged > 0 {
+        let message = "the control node runs a release that does not change existing keys; upgrade it and import again";
+        if start.overwrite {
+            return Err(Failure::failed(message));
+        }
+        session.output.note(&format!("warning: {message} to apply enabled=false"));
+    }
+    Ok(())
+}
+
+/// Follows the progress of an import to its result.
+async fn imported(
+    mut replies: Streaming<ImportCsvReply>,
+    bar: &indicatif::ProgressBar,
+) -> Result<ImportCsvResult, Status> {
+    while let Some(reply) = replies.message().await? {
+        match reply.kind {
+            Some(import_csv_reply::Kind::Result(result)) => return Ok(result),
+            Some(import_csv_reply::Kind::Progress(progress)) => bar.set_position(progress.rows_done),
+            None => {}
+        }
+    }
+    Err(Status::unavailable("the control node ended the import without a result"))
+}
+
+/// Rows fail one by one: the others are there, and the exit status says that some are not.
+fn report(session: &Session, result: &ImportCsvResult) -> Result<(), Failure> {
+    let ImportCsvResult { created, updated, unchanged, failed, diagnostics, revision } = result;
+    let updated = updated.unwrap_or(0);
+    let value = json!({
+        "created": created,
+        "updated": updated,
+        "unchanged": unchanged,
+        "failed": failed,
+        "diagnostics": diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>(),
+        "revision": revision.as_ref().map(revision_json),
+    });
+    let at = revision.as_ref().map(|revision| format!(" at revision {}", revision.number)).unwrap_or_default();
+    let keys = counted(usize::try_from(*created).unwrap_or(usize::MAX), "key");
+    let updated = if updated > 0 { format!(", {updated} updated") } else { String::new() };
+    session.output.either(&value, &format!("created {keys}{at}{updated}, {unchanged} unchanged, {failed} failed"));
+    if *failed == 0 {
+        session.output.warnings(diagnostics);
+        return Ok(());
+    }
+    let rows = counted(usize::try_from(*failed).unwrap_or(usize::MAX), "row");
+    let message = format!("could not import {rows}; the other rows were imported");
+    Err(Failure { diagnostics: diagnostics.clone(), ..Failure::new(Exit::Failed, "rows-failed", message) })
+}

@@ -1,0 +1,76 @@
+//! `plan get` and `key get`: prints a document with the first of its related documents and their count.
+
+use serde_json::{Value, json};
+use sluice_proto::{
+    admin::{GetReply, GetRequest},
+    model::Kind,
+};
+
+use crate::{
+    client::{
+        resource_kind::Noun,
+        session::{Session, ShowValue},
+    },
+    commands::access::enforcement::decided,
+    error::Failure,
+    output::Format,
+};
+
+/// Prints a document with its `related` documents, such as `key`. For a plan, also prints where its rate limit is
+/// enforced.
+pub(crate) async fn get(
+    session: &Session,
+    noun: &Noun,
+    id: &str,
+    show_value: ShowValue,
+    related: &str,
+) -> Result<(), Failure> {
+    let message = GetRequest { show_value: show_value == ShowValue::Yes, with_related: true, ..GetRequest::default() };
+    let (stored, reply) = session.get_by(noun, &[id], message).await?;
+    let mut value = noun.json(&stored);
+    let decided = if noun.kind == Kind::UsagePlan { decided(session, &value).await? } else { None };
+    if let Value::Object(fields) = &mut value {
+        let names = match session.output.format() {
+            Format::Table => in_words(&reply).into(),
+            Format::Json | Format::Yaml => {
+                fields.insert(format!("{related}Count"), reply.related_count.into());
+                reply.related.iter().map(|one| json!({"id": one.id, "name": one.name})).collect()
+            }
+        };
+        fields.insert(format!("{related}s"), names);
+        let enforcement = decided.map(|enforcement| match session.output.format() {
+            Format::Table => enforcement.to_string().into(),
+            Format::Json | Format::Yaml => enforcement.to_json(),
+        });
+        fields.extend(enforcement.map(|value| ("decided".to_owned(), value)));
+    }
+    session.show(&value);
+    Ok(())
+}
+
+/// `alice (k1), bob (k2) and 8 more`.
+fn in_words(reply: &GetReply) -> String {
+    let names = reply.related.iter().map(|one| format!("{} ({})", one.name, one.id)).collect::<Vec<_>>().join(", ");
+    match reply.related_count.saturating_sub(reply.related.len() as u64) {
+        0 => names,
+        more => format!("{names} and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::admin::Related;
+
+    use super::*;
+
+    #[test]
+    fn the_first_are_named_and_the_others_counted() {
+        let related =
+            vec![Related { id: "k1".into(), name: "alice".into() }, Related { id: "k2".into(), name: "bob".into() }];
+        let words =
+            |related_count| in_words(&GetReply { related: related.clone(), related_count, ..GetReply::default() });
+        assert_eq!(words(2), "alice (k1), bob (k2)");
+        assert_eq!(words(10), "alice (k1), bob (k2) and 8 more");
+        assert_eq!(in_words(&GetReply::default()), "");
+    }
+}

@@ -1,0 +1,282 @@
+//! `usage`: the used and remaining quota of API keys.
+
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::{Value, json};
+use sluice_proto::admin::{GrantUsageRequest, ListUsageReply, ListUsageRequest, UsageLine};
+use sluice_rpc::admin::usage_client::UsageClient;
+
+use crate::{
+    args::{Page, freshness::Freshness},
+    client::{
+        kinds::{KEY, PLAN},
+        resource_kind::pages,
+        session::Session,
+    },
+    error::Failure,
+    output,
+    output::{
+        Changed,
+        table::{Column, column},
+    },
+};
+
+const COLUMNS: [Column; 6] = [
+    column("DAY", "day"),
+    column("KEY", "keyId"),
+    column("NAME", "keyName"),
+    column("USED", "used"),
+    column("LOST", "lost"),
+    column("LEFT", "left"),
+];
+/// Lines of a page where all are wanted.
+const EXPORT_PAGE: u32 = 500;
+
+/// Which days, in UTC.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Days {
+    /// First day, in UTC [default: the same as --to]
+    #[arg(long, value_name = "2026-12-01")]
+    from: Option<String>,
+    /// Last day, in UTC [default: today]
+    #[arg(long, value_name = "2026-12-20")]
+    to: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    Csv,
+    Json,
+    Yaml,
+}
+
+/// How CSV output treats text that starts like a spreadsheet formula.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Formulas {
+    Escape,
+    Exact,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Show the daily usage of the API keys in a usage plan
+    #[command(after_help = "\
+Examples:
+  sluice usage get gold
+  sluice usage get gold --key alice --from 2026-12-01 --all")]
+    Get {
+        /// ID or name of the usage plan
+        plan: String,
+        /// Show only this API key (ID or name)
+        #[arg(long, value_name = "KEY")]
+        key: Option<String>,
+        #[command(flatten)]
+        days: Days,
+        #[command(flatten)]
+        page: Page,
+    },
+    /// Set the remaining quota of an API key for the current period
+    #[command(after_help = "Example:\n  sluice usage grant gold alice --remaining 1000")]
+    Grant {
+        /// ID or name of the usage plan
+        plan: String,
+        /// ID or name of the API key
+        key: String,
+        /// Number of requests that the key may still make
+        #[arg(long, value_parser = parse_remaining, allow_hyphen_values = true, value_name = "N")]
+        remaining: u64,
+    },
+    /// Export the daily usage of all API keys, for example for billing
+    #[command(after_help = "\
+Examples:
+  sluice usage export --from 2026-11-01 --to 2026-11-30 > november.csv
+  sluice usage export --plan gold --format json")]
+    Export {
+        /// Export only this usage plan (ID or name)
+        #[arg(long, value_name = "PLAN")]
+        plan: Option<String>,
+        #[command(flatten)]
+        days: Days,
+        /// Export format: CSV with a header row, one JSON object per line, or a YAML list [default: csv, or the format
+        /// of --output]
+        #[arg(long, value_enum)]
+        format: Option<Format>,
+        /// In CSV, prefix names that a spreadsheet would run as formulas with an apostrophe
+        #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+        escape_formulas: bool,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Get { plan, key, days, page } => {
+                get(&session.reading(page.freshness), &plan, key.as_deref(), &days, &page).await
+            }
+            Self::Grant { plan, key, remaining } => grant(session, &plan, &key, remaining).await,
+            Self::Export { plan, days, format, escape_formulas, freshness } => {
+                let format = format.unwrap_or(match session.output.format() {
+                    output::Format::Table => Format::Csv,
+                    output::Format::Json => Format::Json,
+                    output::Format::Yaml => Format::Yaml,
+                });
+                let formulas = if escape_formulas { Formulas::Escape } else { Formulas::Exact };
+                export(&session.reading(freshness), plan.as_deref(), &days, format, formulas).await
+            }
+        }
+    }
+}
+
+async fn get(session: &Session, plan: &str, key: Option<&str>, days: &Days, page: &Page) -> Result<(), Failure> {
+    let plan_id = session.id_of(&PLAN, plan).await?;
+    let key_id = match key {
+        Some(key) => Some(session.id_of(&KEY, key).await?),
+        None => None,
+    };
+    let message = days.of_plan(plan_id, key_id);
+    pages(session, &COLUMNS, page, async |page_size, page_token| {
+        let reply = list(session, ListUsageRequest { page_size, page_token, ..message.clone() }).await?;
+        Ok((reply.items.iter().map(line_json).collect(), reply.next_page_token))
+    })
+    .await
+}
+
+async fn grant(session: &Session, plan: &str, key: &str, remaining: u64) -> Result<(), Failure> {
+    let (plan_id, key_id) = (session.id_of(&PLAN, plan).await?, session.id_of(&KEY, key).await?);
+    let message = GrantUsageRequest { request_id: session.requests.next(), plan_id, key_id, remaining };
+    let reply = session
+        .client
+        .call(session.timeout, message, async |channel, request| UsageClient::new(channel).grant(request).await)
+        .await?;
+    let usage = reply.usage.unwrap_or_default();
+    let (document, left) = (line_json(&usage), usage.left.unwrap_or(remaining));
+    let what = format!("{left} requests of plan {plan} to api key {key}");
+    if left > remaining {
+        session.output.note(&format!(
+            "{left} requests remain instead of {remaining}, because data nodes have already reserved that many"
+        ));
+    }
+    session.output.changed(Changed { verb: "granted", what, document, revision: None });
+    Ok(())
+}
+
+/// All of it, page after page, as it comes.
+async fn export(
+    session: &Session,
+    plan: Option<&str>,
+    days: &Days,
+    format: Format,
+    formulas: Formulas,
+) -> Result<(), Failure> {
+    let plan_id = match plan {
+        Some(plan) => session.id_of(&PLAN, plan).await?,
+        None => String::new(),
+    };
+    if format == Format::Csv {
+        session.output.bytes(&csv(&["day", "planId", "plan", "keyId", "key", "used", "lost", "left"])?);
+    }
+    let mut message = ListUsageRequest { page_size: Some(EXPORT_PAGE), ..days.of_plan(plan_id, None) };
+    loop {
+        let reply = list(session, message.clone()).await?;
+        for line in &reply.items {
+            session.output.bytes(&exported(line, format, formulas)?);
+        }
+        if reply.next_page_token.is_empty() {
+            return Ok(());
+        }
+        message.page_token = Some(reply.next_page_token);
+    }
+}
+
+fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<u8>, Failure> {
+    if format != Format::Csv {
+        let mut value = line_json(line);
+        (value["planId"], value["planName"]) = (json!(line.plan_id), json!(line.plan_name));
+        // Concatenated single-item YAML lists form one list.
+        let text = if format == Format::Yaml { output::yaml(&json!([value])) } else { format!("{value}\n") };
+        return Ok(text.into_bytes());
+    }
+    let left = line.left.map(|left| left.to_string()).unwrap_or_default();
+    let (used, lost) = (line.used.to_string(), line.lost.to_string());
+    let mut record =
+        csv(&[&line.day, &line.plan_id, &line.plan_name, &line.key_id, &line.key_name, &used, &lost, &left])?;
+    if formulas == Formulas::Escape {
+        sluice_model::spreadsheet::escape_formulas(&mut record, 0, b',');
+    }
+    Ok(record)
+}
+
+fn csv(fields: &[&str]) -> Result<Vec<u8>, Failure> {
+    let mut writer = ::csv::Writer::from_writer(Vec::new());
+    let failed = |failure: String| Failure::failed(format!("cannot write a CSV record: {failure}"));
+    writer.write_record(fields).map_err(|failure| failed(failure.to_string()))?;
+    writer.into_inner().map_err(|failure| failed(failure.to_string()))
+}
+
+async fn list(session: &Session, message: ListUsageRequest) -> Result<ListUsageReply, Failure> {
+    let message = ListUsageRequest { stale: session.freshness.stale, ..message };
+    session
+        .client
+        .read(session.timeout, message, async |channel, request| {
+            UsageClient::new(channel).list(session.freshness.asked(request)).await
+        })
+        .await
+}
+
+impl Days {
+    fn of_plan(&self, plan_id: String, key_id: Option<String>) -> ListUsageRequest {
+        let (from, to) = (self.from.clone(), self.to.clone());
+        ListUsageRequest { plan_id, key_id, from, to, ..ListUsageRequest::default() }
+    }
+}
+
+/// Reads how many requests are to be left.
+fn parse_remaining(text: &str) -> Result<u64, String> {
+    let number = text.parse::<i64>().ok().and_then(|number| u64::try_from(number).ok());
+    number.ok_or_else(|| format!("expected a whole number from 0 to {}, found `{text}`", i64::MAX))
+}
+
+fn line_json(line: &UsageLine) -> Value {
+    let name = Some(&line.key_name).filter(|name| !name.is_empty());
+    json!({
+        "day": line.day,
+        "keyId": line.key_id,
+        "keyName": name,
+        "used": line.used,
+        "lost": line.lost,
+        "left": line.left,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_to_be_left_is_a_whole_number() {
+        assert_eq!((parse_remaining("0"), parse_remaining("1000")), (Ok(0), Ok(1_000)));
+        for text in ["-1", "1.5", "", "9223372036854775808"] {
+            assert!(parse_remaining(text).is_err_and(|message| message.contains(text)), "{text}");
+        }
+    }
+
+    #[test]
+    fn exported_lines_are_one_list_in_yaml() {
+        let lines = ["alice", "bob"].map(|name| UsageLine { key_name: name.into(), used: 7, ..UsageLine::default() });
+        let text: Vec<u8> =
+            lines.iter().flat_map(|line| exported(line, Format::Yaml, Formulas::Escape).unwrap()).collect();
+        let list: Value = serde_saphyr::from_str(str::from_utf8(&text).unwrap()).unwrap();
+        let of = |index: usize| (&list[index]["keyName"], &list[index]["used"]);
+        assert_eq!((of(0), of(1)), ((&json!("alice"), &json!(7)), (&json!("bob"), &json!(7))));
+    }
+
+    #[test]
+    fn formulas_are_escaped_in_csv_only() {
+        let line = UsageLine { plan_name: "@a,b".into(), key_name: "=1+1".into(), ..UsageLine::default() };
+        let text = |format, formulas| String::from_utf8(exported(&line, format, formulas).unwrap()).unwrap();
+        assert_eq!(text(Format::Csv, Formulas::Escape), ",,\"'@a,b\",,'=1+1,0,0,\n");
+        assert_eq!(text(Format::Csv, Formulas::Exact), ",,\"@a,b\",,=1+1,0,0,\n");
+        assert!(text(Format::Json, Formulas::Escape).contains("\"=1+1\""));
+    }
+}

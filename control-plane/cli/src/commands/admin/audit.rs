@@ -1,0 +1,116 @@
+//! `audit`: queries the audit trail.
+
+use std::{
+    cmp::Reverse,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use sluice_proto::admin::{AuditLine, ListAuditRequest};
+use sluice_rpc::admin::audit_client::AuditClient;
+
+use crate::{
+    args::{Page, duration},
+    client::{resource_kind::gathered, session::Session},
+    error::Failure,
+    output::table::{Column, column, time},
+};
+
+const COLUMNS: [Column; 8] = [
+    time("TIME", "date"),
+    column("ACTOR", "actor"),
+    column("ROLE", "role"),
+    column("FROM", "address"),
+    column("METHOD", "method"),
+    column("OUTCOME", "outcome"),
+    column("COUNT", "count"),
+    column("WHAT", "rows"),
+];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List changes, denied calls and reads of secrets, newest first
+    #[command(after_help = "\
+COUNT is the number of identical calls in an entry; only rejected calls are grouped. WHAT is empty if the
+caller's role does not permit the call.
+
+Examples:
+  sluice audit list --since 24h
+  sluice audit list --actor alice --method Config/Change --all -o json
+  sluice audit list --outcome denied")]
+    List(List),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    /// Show only calls within this time before now, such as 24h
+    #[arg(long, value_parser = duration::parse, value_name = "TIME")]
+    since: Option<Duration>,
+    /// Show only calls by this operator or node
+    #[arg(long, value_name = "NAME")]
+    actor: Option<String>,
+    /// Show only calls whose gRPC method name contains this text
+    #[arg(long, value_name = "TEXT")]
+    method: Option<String>,
+    /// Show only calls with this outcome: done, denied or an error code
+    #[arg(long, value_name = "OUTCOME")]
+    outcome: Option<String>,
+    #[command(flatten)]
+    page: Page,
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        let Self::List(wanted) = self;
+        list(&session.reading(wanted.page.freshness), &wanted).await
+    }
+}
+
+async fn list(session: &Session, wanted: &List) -> Result<(), Failure> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = wanted.since.map(|since| now.saturating_sub(since).as_millis());
+    let since_ms = since.map(|since| u64::try_from(since).unwrap_or(u64::MAX));
+    let (mut items, token) = gathered(&wanted.page, async |page_size, page_token| {
+        let message = ListAuditRequest {
+            since_ms,
+            actor: wanted.actor.clone(),
+            method: wanted.method.clone(),
+            outcome: wanted.outcome.clone(),
+            page_size,
+            page_token,
+            stale: session.freshness.stale,
+        };
+        let reply = session
+            .client
+            .read(session.timeout, message, async |channel, request| AuditClient::new(channel).list(request).await)
+            .await?;
+        Ok((reply.items.iter().map(line_json).collect(), reply.next_page_token))
+    })
+    .await?;
+    // Entries arrive in commit order, and rejected calls are committed a few seconds late.
+    items.sort_by_key(|item| Reverse(item["timeMs"].as_u64()));
+    session.show_list(&COLUMNS, &items, token.as_deref());
+    Ok(())
+}
+
+fn line_json(line: &AuditLine) -> Value {
+    let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let some = |number: u64| (number > 0).then_some(number);
+    json!({
+        "date": line.time_ms / 1000,
+        "timeMs": line.time_ms,
+        "actor": line.actor,
+        "role": line.role,
+        "address": line.address,
+        "takenBy": line.taken_by,
+        "method": line.method.trim_start_matches("/sluice.admin.v1."),
+        "rows": line.rows,
+        "moreRows": some(u64::from(line.more_rows)),
+        "requestId": text(&line.request_id),
+        "revisionNumber": some(line.number),
+        "outcome": line.outcome,
+        "count": line.count,
+        "dropped": some(line.dropped),
+    })
+}

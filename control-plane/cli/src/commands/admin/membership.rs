@@ -1,0 +1,135 @@
+//! Membership and leadership changes, shared by `cluster` and `node`.
+
+use std::time::Duration;
+
+use serde_json::json;
+use sluice_proto::admin::{DemoteRequest, MembersReply, PromoteRequest, RemoveNodeRequest, TransferLeaderRequest};
+use sluice_rpc::admin::cluster_client::ClusterClient;
+
+use crate::{
+    args::Consent,
+    client::session::Session,
+    commands::admin::{cluster::ask_status, node::Role},
+    error::{Exit, Failure, diagnostic_json},
+    output::Changed,
+};
+
+/// Bounds the deadline of a removal. The cluster rejects a longer drain timeout.
+const DRAIN_WAIT_MAX: Duration = Duration::from_secs(3 * 3_600);
+
+pub(crate) async fn promote(session: &Session, node: String) -> Result<(), Failure> {
+    let message = PromoteRequest { node };
+    let reply = session
+        .client
+        .call(session.timeout, message, async |channel, request| ClusterClient::new(channel).promote(request).await)
+        .await
+        .map_err(needing_a_majority)?;
+    print(session, "promoted", &reply);
+    Ok(())
+}
+
+pub(crate) async fn demote(session: &Session, node: String) -> Result<(), Failure> {
+    let message = DemoteRequest { node };
+    let reply = session
+        .client
+        .call(session.timeout, message, async |channel, request| ClusterClient::new(channel).demote(request).await)
+        .await
+        .map_err(needing_a_majority)?;
+    print(session, "demoted", &reply);
+    Ok(())
+}
+
+/// How a data node is drained before its removal.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct DrainOptions {
+    /// Remove the node immediately, without draining it; usage, metrics and logs that it has not reported are lost
+    #[arg(long)]
+    force: bool,
+    /// Remove the node anyway if it has not drained after this time
+    #[arg(long, default_value = "60s", value_parser = crate::args::duration::parse, value_name = "TIME", conflicts_with = "force")]
+    drain_timeout: Duration,
+}
+
+/// Removes a control node permanently, after confirmation.
+pub(crate) async fn remove_control_node(session: &Session, node: String, consent: Consent) -> Result<(), Failure> {
+    session.consent(consent, &format!("permanently remove control node {node} from the cluster"))?;
+    let message = RemoveNodeRequest { node, role: Some(Role::Control.name()), ..RemoveNodeRequest::default() };
+    remove(session, message, session.timeout).await
+}
+
+/// Drains a data node and removes it permanently, after confirmation.
+pub(crate) async fn remove_data_node(
+    session: &Session,
+    node: String,
+    DrainOptions { force, drain_timeout }: DrainOptions,
+    consent: Consent,
+) -> Result<(), Failure> {
+    session.consent(consent, &format!("permanently remove data node {node} from the cluster"))?;
+    let drain_timeout_ms = Some(u64::try_from(drain_timeout.as_millis()).unwrap_or(u64::MAX));
+    let message = RemoveNodeRequest { node, role: Some(Role::Data.name()), force, drain_timeout_ms };
+    if force {
+        return remove(session, message, session.timeout).await;
+    }
+    // Without a leader, fail after `--timeout` rather than after the much longer timeout below.
+    ask_status(session).await.map_err(needing_a_majority)?;
+    session.output.note(&format!("draining data node {} before its removal; `--force` skips this", message.node));
+    // The client gives the first control node half of the time.
+    remove(session, message, 2 * (drain_timeout.min(DRAIN_WAIT_MAX) + session.timeout)).await
+}
+
+async fn remove(session: &Session, message: RemoveNodeRequest, timeout: Duration) -> Result<(), Failure> {
+    let reply = session
+        .client
+        .call(timeout, message, async |channel, request| ClusterClient::new(channel).remove_node(request).await)
+        .await
+        .map_err(needing_a_majority)?;
+    print(session, "removed", &reply);
+    Ok(())
+}
+
+pub(crate) async fn transfer_leader(session: &Session, node: Option<String>) -> Result<(), Failure> {
+    // `from` makes a retry at the new leader a no-op.
+    let from = ask_status(session).await?.leader;
+    let message = TransferLeaderRequest { node, from: (from != 0).then_some(from) };
+    let reply = session
+        .client
+        .call(session.timeout, message, async |channel, request| {
+            ClusterClient::new(channel).transfer_leader(request).await
+        })
+        .await?;
+    let document = json!({"leader": reply.raft_id, "nodeId": reply.node_id, "term": reply.term});
+    let what = format!("control node {} (raft {})", reply.node_id, reply.raft_id);
+    session.output.changed(Changed { verb: "the leader is", what, document, revision: None });
+    Ok(())
+}
+
+/// Adds recovery advice to an error that is caused by the loss of quorum.
+fn needing_a_majority(failure: Failure) -> Failure {
+    let is_leaderless = ["no leader", "no confirmed leader"].iter().any(|why| failure.message.contains(why));
+    if failure.exit != Exit::Unknown || !is_leaderless {
+        return failure;
+    }
+    let hint = "membership changes require a majority of the voting control nodes, so start those that are down; \
+     if they are permanently lost, run `sluice cluster backup --stale FILE` and restore the backup \
+     into a new cluster";
+    Failure { message: format!("{}; {hint}", failure.message), ..failure }
+}
+
+fn print(session: &Session, verb: &str, reply: &MembersReply) {
+    session.output.warnings(&reply.warnings);
+    let document = json!({
+        "nodeId": reply.node_id,
+        "role": reply.role,
+        "state": reply.state,
+        "changed": !reply.unchanged,
+        "voters": reply.voters,
+        "warnings": reply.warnings.iter().map(diagnostic_json).collect::<Vec<_>>(),
+    });
+    let was = if reply.unchanged { ", unchanged" } else { "" };
+    let votes = match reply.role.as_str() {
+        "control" => format!("; voting control nodes: {}", reply.voters),
+        _ => String::new(),
+    };
+    let what = format!("{} node {} ({}{was}){votes}", reply.role, reply.node_id, reply.state);
+    session.output.changed(Changed { verb, what, document, revision: None });
+}

@@ -1,0 +1,8 @@
+//! Commands for APIs and their routes, deployments and stages.
+
+pub(crate) mod api;
+mod canary;
+pub(crate) mod deploy;
+pub(crate) mod deployment;
+pub(crate) mod route;
+pub(crate) mod stage;

@@ -1,0 +1,302 @@
+//! `api`: create, list, get, delete, import, export, deploy.
+
+mod export;
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use bytes::Bytes;
+use clap::{Subcommand, ValueEnum};
+use serde_json::{Value, json};
+use sluice_identity::Channel;
+use sluice_proto::{
+    admin::{
+        Deploy, ImportParameters, ImportReply, ImportRequest, ImportResult, ImportStart, import_reply, import_request,
+    },
+    model::{RestApi, document},
+};
+use sluice_rpc::admin::apis_client::ApisClient;
+use tonic::{Status, Streaming};
+
+use self::export::Export;
+use crate::{
+    args::{
+        Consent, Page,
+        freshness::Freshness,
+        parameters::{ParameterFlags, explain_if_unsupported},
+        patch, stage_name,
+    },
+    client::{
+        kinds::API,
+        rollout::Wait,
+        session::{Session, ShowValue},
+        streamed,
+    },
+    commands::{
+        admin::node::broken_on,
+        apis::{canary::Canary, deploy::deploy_and_tell},
+    },
+    error::{Failure, diagnostic_json},
+    input::files,
+    output::{plural::counted, revision_json},
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create an empty API
+    #[command(after_help = "Example:\n  sluice api create pets --description 'All about pets'")]
+    Create {
+        /// Name of the API; does not have to be unique
+        name: String,
+        /// API type; only `rest` is supported
+        #[arg(long, value_enum, default_value_t = ApiKind::Rest)]
+        kind: ApiKind,
+        /// Description
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+    },
+    /// List APIs
+    #[command(after_help = "Example:\n  sluice api list --all -o json")]
+    List(#[command(flatten)] Page),
+    /// Show an API, including any data nodes that still serve an older version of it and why
+    #[command(after_help = "Example:\n  sluice api get pets -o yaml")]
+    Get {
+        /// ID or name of the API
+        api: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Delete an API with its stages and deployments
+    #[command(after_help = "Example:\n  sluice api delete pets --yes")]
+    Delete {
+        /// ID or name of the API
+        api: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Import an API from an OpenAPI 3 or Swagger 2 file (JSON or YAML, optionally .gz or .zst); reports all errors in
+    /// the file at once
+    #[command(after_help = "\
+Examples:
+  sluice api import pets.yaml
+  sluice api import github.json.zst --backend http://127.0.0.1:9000
+  sluice api import pets.yaml --update pets --mode merge
+  sluice api import pets.yaml --parameter Pets.Arn=arn:aws:lambda:us-east-1:123456789012:function:pets")]
+    Import(#[command(flatten)] Import),
+    /// Export an API as OpenAPI or Swagger, including everything that `import` reads; prints JSON unless `-o yaml` is
+    /// given
+    #[command(after_help = "\
+Examples:
+  sluice api export pets -o yaml > pets.yaml
+  sluice api export pets --stage prod --format swagger --extensions integrations,authorizers")]
+    Export(#[command(flatten)] Export),
+    /// Create a deployment of an API and point a stage at it; creates the stage if it does not exist
+    #[command(after_help = "\
+Examples:
+  sluice api deploy pets --stage prod --description 'first release'
+  sluice api deploy pets --stage prod --variable backend=10.0.0.5:9000
+  sluice api deploy pets --stage prod --canary 5 --canary-variable backend=10.0.0.7:9000
+
+A canary serves a random share of the requests until you run `sluice stage promote` or `sluice stage
+rollback`.")]
+    Deploy {
+        /// ID or name of the API
+        api: String,
+        /// Name of the stage to deploy to
+        #[arg(long, value_parser = stage_name, value_name = "STAGE")]
+        stage: String,
+        /// Description of the deployment
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        /// Stage variable to set with the deployment; other variables of the stage are unchanged; may be repeated
+        #[arg(long, conflicts_with = "canary", value_parser = patch::variable, value_name = "NAME=VALUE")]
+        variable: Vec<(String, String)>,
+        #[command(flatten)]
+        canary: Canary,
+        #[command(flatten)]
+        wait: Wait,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ApiKind {
+    Rest,
+    Http,
+    Websocket,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Mode {
+    /// Keep the parts of the API that the file does not define
+    Merge,
+    /// Delete the parts of the API that the file does not define
+    Overwrite,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum BasePath {
+    /// Ignore the base path
+    Ignore,
+    /// Prepend the base path to every resource path
+    Prepend,
+    /// Prepend the base path without its first segment to every resource path
+    Split,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Import {
+    /// OpenAPI or Swagger file; - reads stdin
+    file: PathBuf,
+    /// Name of the API [default: the title in the file; with --update, the current name]
+    #[arg(long)]
+    name: Option<String>,
+    /// Update this API (ID or name) instead of creating one
+    #[arg(long, value_name = "API")]
+    update: Option<String>,
+    /// How to combine the file with the existing API [default: overwrite]
+    #[arg(long, value_enum, requires = "update")]
+    mode: Option<Mode>,
+    /// Proxy every operation without an integration to this URL
+    #[arg(long, value_name = "URL")]
+    backend: Option<String>,
+    /// How to treat the base path in the file's `servers` or `basePath` [default: ignore]
+    #[arg(long, value_enum)]
+    basepath: Option<BasePath>,
+    /// Fail without changing anything if the import produces a warning
+    #[arg(long)]
+    fail_on_warnings: bool,
+    #[command(flatten)]
+    parameters: ParameterFlags,
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Create { kind: ApiKind::Http | ApiKind::Websocket, .. } => {
+                Err(Failure::failed("this release supports only REST APIs; omit --kind or use --kind rest"))
+            }
+            Self::Create { name, description, .. } => {
+                let api = RestApi { name, description, ..RestApi::default() };
+                API.create(session, document::Kind::RestApi(api)).await
+            }
+            Self::List(page) => API.list(session, &[], &page).await,
+            Self::Get { api, freshness } => {
+                let session = &session.reading(freshness);
+                let api_id = session.id_of(&API, &api).await?;
+                let mut shown = API.json(&session.get(&API, &[&api_id], ShowValue::No).await?);
+                shown["brokenOn"] = broken_on(session, &api_id).await?;
+                session.show(&shown);
+                Ok(())
+            }
+            Self::Delete { api, consent } => {
+                API.delete(session, &[&session.id_of(&API, &api).await?], &api, consent).await
+            }
+            Self::Import(import) => import.run(session).await,
+            Self::Export(export) => export.run(session).await,
+            Self::Deploy { api, stage, description, variable, canary, wait } => {
+                let api_id = session.id_of(&API, &api).await?;
+                let variables = variable.into_iter().collect();
+                let what = Deploy { api_id, stage_name: stage, description, variables, ..Deploy::default() };
+                deploy_and_tell(session, canary.of(what), &wait).await
+            }
+        }
+    }
+}
+
+impl Import {
+    async fn run(self, session: &Session) -> Result<(), Failure> {
+        let api_id = match &self.update {
+            Some(api) => Some(session.id_of(&API, api).await?),
+            None => None,
+        };
+        let verb = if api_id.is_some() { "updated" } else { "created" };
+        let start = ImportStart {
+            name: self.name,
+            api_id,
+            mode: self.mode.map(word),
+            backend: self.backend,
+            basepath: self.basepath.map(word),
+            fail_on_warnings: self.fail_on_warnings,
+            ..ImportStart::default()
+        };
+        let result = import(session, &self.file, start, self.parameters.values()?).await?;
+        session.output.warnings(&result.diagnostics);
+        session.output.either(&imported_json(&result), &imported_text(verb, &result));
+        Ok(())
+    }
+}
+
+/// Returns the command-line spelling of a value.
+fn word(choice: impl ValueEnum) -> String {
+    choice.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
+/// Uploads a file for import. Fills in the request ID, file name and size of `start`.
+pub(crate) async fn import(
+    session: &Session,
+    file: &Path,
+    start: ImportStart,
+    parameters: BTreeMap<String, String>,
+) -> Result<ImportResult, Failure> {
+    let bytes = Bytes::from(files::read(file)?);
+    let start = ImportStart {
+        request_id: session.requests.next(),
+        file_name: file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default(),
+        size: bytes.len() as u64,
+        ..start
+    };
+    let bar = files::bar(session.output);
+    let result = session
+        .client
+        .attempt(None, async |channel: Channel, _| {
+            let start = import_request::Kind::Start(start.clone());
+            let parameters = (!parameters.is_empty()).then(|| ImportParameters { values: parameters.clone() });
+            let messages = std::iter::once(start)
+                .chain(parameters.map(import_request::Kind::Parameters))
+                .chain(files::chunks(bytes.clone()).map(import_request::Kind::Chunk));
+            let stream = tokio_stream::iter(messages.map(|kind| ImportRequest { kind: Some(kind) }));
+            let replies = streamed(ApisClient::new(channel).import(stream).await?)?;
+            imported(replies, &bar).await
+        })
+        .await;
+    bar.finish_and_clear();
+    result.map_err(explain_if_unsupported)
+}
+
+/// Follows the progress of an import to its result.
+async fn imported(mut replies: Streaming<ImportReply>, bar: &indicatif::ProgressBar) -> Result<ImportResult, Status> {
+    while let Some(reply) = replies.message().await? {
+        match reply.kind {
+            Some(import_reply::Kind::Result(result)) => return Ok(result),
+            Some(import_reply::Kind::Progress(progress)) => {
+                bar.set_message(progress.phase);
+                bar.set_length(progress.total);
+                bar.set_position(progress.done);
+            }
+            None => {}
+        }
+    }
+    Err(Status::unavailable("the control node ended the import without a result"))
+}
+
+fn imported_json(result: &ImportResult) -> Value {
+    json!({
+        "id": result.api_id,
+        "name": result.name,
+        "resources": result.resources,
+        "methods": result.methods,
+        "models": result.models,
+        "diagnostics": result.diagnostics.iter().map(diagnostic_json).collect::<Vec<_>>(),
+        "revision": result.revision.as_ref().map(revision_json),
+    })
+}
+
+fn imported_text(verb: &str, result: &ImportResult) -> String {
+    let ImportResult { api_id, name, resources, methods, models, revision, .. } = result;
+    let at = revision.as_ref().map(|revision| format!(" at revision {}", revision.number)).unwrap_or_default();
+    let count = |count: u32, noun| counted(usize::try_from(count).unwrap_or(usize::MAX), noun);
+    let (resources, methods) = (count(*resources, "resource"), count(*methods, "method"));
+    format!("{verb} api {api_id} ({name}){at}: {resources}, {methods}, {}", count(*models, "model"))
+}

@@ -1,0 +1,325 @@
+//! Commits a deployment, waits for the data nodes and prints the invoke URLs.
+//!
+//! Every printed URL works as it is. If a node needs the API's host name, a `curl` command is printed instead.
+//! Path-style URLs are printed only for loopback addresses, because data nodes reject them elsewhere by default.
+
+use std::{net::IpAddr, time::Instant};
+
+use serde_json::{Value, json};
+use sluice_proto::{
+    admin::{Deploy, operation},
+    model::Revision,
+};
+
+use crate::{
+    client::{
+        kinds::API,
+        rollout::{Served, Wait, nodes_json},
+        session::{Session, ShowValue},
+    },
+    error::Failure,
+    output::{document::stored_json, revision_json},
+};
+
+/// The hosts that names under `localhost` resolve to (RFC 6761, section 6.3).
+const LOCALHOST: [&str; 3] = ["127.0.0.1", "[::1]", "localhost"];
+/// The host name suffix that every data node accepts.
+const SUFFIX: &str = "execute-api.localhost";
+
+/// A change of what a stage serves.
+#[derive(Debug)]
+pub(crate) struct Step {
+    pub(crate) api_id: String,
+    pub(crate) stage: String,
+    pub(crate) operation: operation::Kind,
+    pub(crate) origin: Origin,
+}
+
+impl From<Deploy> for Step {
+    /// A new deployment for all requests.
+    fn from(deploy: Deploy) -> Self {
+        let (api_id, stage) = (deploy.api_id.clone(), deploy.stage_name.clone());
+        Self { api_id, stage, operation: operation::Kind::Deploy(deploy), origin: Origin::New }
+    }
+}
+
+/// Deploys and prints the result, even if the data nodes do not serve it in time.
+pub(crate) async fn deploy_and_tell(session: &Session, step: Step, wait: &Wait) -> Result<(), Failure> {
+    let (deployed, waited) = deploy(session, step, wait).await?;
+    session.output.either(&deployed.to_json(), &deployed.to_text());
+    session.output.warnings(&deployed.served.as_ref().map(Served::warnings).unwrap_or_default());
+    waited
+}
+
+/// Commits `step` and waits until it is served. Returns the deployment and the result of the wait.
+///
+/// # Errors
+/// The commit failed, or its outcome is unknown.
+pub(crate) async fn deploy(
+    session: &Session,
+    step: Step,
+    wait: &Wait,
+) -> Result<(Deployed, Result<(), Failure>), Failure> {
+    let began = Instant::now();
+    let Step { api_id, stage, operation, origin } = step;
+    let reply = session.change(vec![operation]).await?;
+    // The result is either the deployment or the stage that serves it.
+    let deployment_id = reply.results.iter().map(stored_json).find_map(|document| {
+        let field = |key: &str| document.get(key).and_then(Value::as_str).map(str::to_owned);
+        field("deploymentId").or_else(|| field("id"))
+    });
+    let deployment_id = deployment_id.unwrap_or_default();
+    let (served, waited) = match wait.served(session, reply.revision.as_ref(), &api_id).await {
+        Ok(served) => (served, Ok(())),
+        Err(failure) => (None, Err(failure)),
+    };
+    let milliseconds = began.elapsed().as_millis();
+    let is_private = is_private(session, &api_id).await;
+    let revision = reply.revision;
+    Ok((Deployed { origin, api_id, is_private, stage, deployment_id, revision, served, milliseconds }, waited))
+}
+
+/// Whether the API is private. Returns false if the API cannot be read.
+async fn is_private(session: &Session, api_id: &str) -> bool {
+    let Ok(api) = session.get(&API, &[api_id], ShowValue::No).await else { return false };
+    let types = &stored_json(&api)["endpointConfiguration"]["types"];
+    types.as_array().is_some_and(|types| types.iter().any(|kind| kind == "PRIVATE"))
+}
+
+/// Which deployment a stage is pointed at.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Origin {
+    New,
+    /// A new canary deployment for this percentage of requests.
+    Canary(f64),
+    /// An existing deployment. `way` describes the switch, and `from` is the ID of the replaced deployment.
+    Earlier {
+        way: String,
+        from: String,
+        /// What a rollback did with the stage variables, for JSON output.
+        variables: Option<Value>,
+    },
+}
+
+/// The result of a deployment.
+pub(crate) struct Deployed {
+    origin: Origin,
+    api_id: String,
+    is_private: bool,
+    stage: String,
+    deployment_id: String,
+    revision: Option<Revision>,
+    served: Option<Served>,
+    milliseconds: u128,
+}
+
+impl Deployed {
+    fn to_json(&self) -> Value {
+        let mut value = json!({
+            "apiId": self.api_id,
+            "stageName": self.stage,
+            "deploymentId": self.deployment_id,
+            "revision": self.revision.as_ref().map(revision_json),
+            "served": self.served.is_some(),
+            "milliseconds": u64::try_from(self.milliseconds).unwrap_or(u64::MAX),
+            "host": self.host(),
+            "nodes": self.served.as_ref().map_or_else(|| json!([]), |served| nodes_json(&served.nodes)),
+            "addresses": self.addresses(),
+        });
+        match &self.origin {
+            Origin::New => {}
+            Origin::Canary(percent) => value["percentTraffic"] = (*percent).into(),
+            Origin::Earlier { from, variables, .. } => {
+                value["previousDeploymentId"] = from.as_str().into();
+                if let Some(variables) = variables {
+                    value["variables"] = variables.clone();
+                }
+            }
+        }
+        value
+    }
+
+    fn to_text(&self) -> String {
+        let Self { api_id, stage, deployment_id, .. } = self;
+        let number = self.revision.as_ref().map_or(0, |revision| revision.number);
+        let mut text = match &self.origin {
+            Origin::New => {
+                format!("deployed api {api_id} to stage {stage}: deployment {deployment_id}, revision {number}")
+            }
+            Origin::Canary(percent) => format!(
+                "deployed api {api_id} to {percent} % of the requests of stage {stage}: deployment {deployment_id}, revision \
+                 {number}"
+            ),
+            Origin::Earlier { way, .. } => format!("pointed stage {stage} of api {api_id} {way}: revision {number}"),
+        };
+        if let Some(served) = &self.served {
+            let count = served.nodes.iter().filter(|node| node.state == "served").count();
+            let nodes = if count == 1 { "1 data node".to_owned() } else { format!("all {count} data nodes") };
+            text.push_str(&format!("\nserved by {nodes} after {} ms", self.milliseconds));
+        }
+        for line in self.addresses().into_iter().chain(self.calls()).chain(self.nowhere()) {
+            text.push_str("\n  ");
+            text.push_str(&line);
+        }
+        if self.is_private && self.served.is_some() && self.addresses_of_nodes().next().is_none() {
+            text.push_str("\nthe API is not reachable yet: it is private, and no data node sets --listen-private-http");
+        }
+        if self.elsewhere().next().is_some() {
+            let name = format!("http://{api_id}.execute-api.YOUR.DOMAIN/{stage}");
+            text.push_str(&format!("\nonce a wildcard DNS record points at your data nodes, clients can call {name}"));
+        }
+        text
+    }
+
+    /// The API's host name, which every data node accepts.
+    fn host(&self) -> String {
+        format!("{}.{SUFFIX}", self.api_id)
+    }
+
+    /// Invoke URLs of the nodes on this machine, by host name and by path.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let Self { api_id, stage, .. } = self;
+        let here = self.addresses_of_nodes().filter(|address| is_here(address));
+        let mut addresses: Vec<String> = Vec::new();
+        for address in here {
+            let (host, port) = address.rsplit_once(':').unwrap_or((address, "80"));
+            // Names under `localhost` do not reach other loopback addresses.
+            let by_host = format!("http://{}:{port}/{stage}", self.host());
+            if LOCALHOST.contains(&host) && !addresses.contains(&by_host) {
+                addresses.push(by_host);
+            }
+            addresses.push(format!("http://{address}/_aws/execute-api/{api_id}/{stage}"));
+        }
+        addresses
+    }
+
+    /// `curl` commands that reach remote nodes without a DNS record.
+    fn calls(&self) -> impl Iterator<Item = String> {
+        self.elsewhere().map(|address| format!("curl -H 'Host: {}' http://{address}/{}", self.host(), self.stage))
+    }
+
+    fn elsewhere(&self) -> impl Iterator<Item = &str> {
+        self.addresses_of_nodes().filter(|address| !is_here(address) && !is_every_interface(address))
+    }
+
+    /// Hints for nodes that advertise an unspecified address.
+    fn nowhere(&self) -> impl Iterator<Item = String> {
+        let nodes = self.addresses_of_nodes().filter(|address| is_every_interface(address));
+        let advice = if self.is_private {
+            "set --listen-private-http to a specific address of the node"
+        } else {
+            "set --advertise on the node"
+        };
+        nodes.map(move |address| format!("a data node advertises {address}, which clients cannot connect to; {advice}"))
+    }
+
+    /// HOST:PORT of each serving node: its private listener for a private API, otherwise its public one.
+    fn addresses_of_nodes(&self) -> impl Iterator<Item = &str> {
+        let nodes = self.served.iter().flat_map(|served| &served.nodes).filter(|node| node.state == "served");
+        let addresses = nodes.map(|node| if self.is_private { &node.private_address } else { &node.address });
+        let addresses = addresses.map(|address| address.trim_start_matches("http://").trim_end_matches('/'));
+        addresses.filter(|address| !address.is_empty())
+    }
+}
+
+fn is_here(address: &str) -> bool {
+    sluice_identity::is_loopback(host_of(address))
+}
+
+/// Whether the address is unspecified, such as 0.0.0.0.
+fn is_every_interface(address: &str) -> bool {
+    host_of(address).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+}
+
+fn host_of(address: &str) -> &str {
+    let (host, _) = address.rsplit_once(':').unwrap_or((address, ""));
+    host.trim_matches(['[', ']'])
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::admin::NodeServing;
+
+    use super::*;
+
+    fn deployed(nodes: &[(&str, &str)]) -> Deployed {
+        let node = |(address, state): &(&str, &str)| NodeServing {
+            address: (*address).into(),
+            state: (*state).into(),
+            ..NodeServing::default()
+        };
+        Deployed {
+            origin: Origin::New,
+            api_id: "abcdef1234".into(),
+            is_private: false,
+            stage: "prod".into(),
+            deployment_id: "d12345".into(),
+            revision: Some(Revision { generation: "g".into(), number: 9 }),
+            served: Some(Served { nodes: nodes.iter().map(node).collect(), controls_uncertain: Vec::new() }),
+            milliseconds: 12,
+        }
+    }
+
+    #[test]
+    fn a_deployment_on_this_machine_is_told_with_urls() {
+        let deployed = deployed(&[("127.0.0.1:8080", "served"), ("[::1]:8081", "served"), ("127.0.0.1:1", "gone")]);
+        assert_eq!(
+            deployed.to_text(),
+            "deployed api abcdef1234 to stage prod: deployment d12345, revision 9\n\
+             served by all 2 data nodes after 12 ms\n  \
+             http://abcdef1234.execute-api.localhost:8080/prod\n  \
+             http://127.0.0.1:8080/_aws/execute-api/abcdef1234/prod\n  \
+             http://abcdef1234.execute-api.localhost:8081/prod\n  \
+             http://[::1]:8081/_aws/execute-api/abcdef1234/prod"
+        );
+        assert_eq!(deployed.to_json()["revision"]["number"], 9);
+        assert_eq!(deployed.to_json()["addresses"].as_array().map(Vec::len), Some(4));
+    }
+
+    #[test]
+    fn a_private_api_is_called_where_its_callers_reach_a_node() {
+        let mut deployed = Deployed { is_private: true, ..deployed(&[("127.0.0.1:8080", "served")]) };
+        assert!(deployed.to_text().ends_with("it is private, and no data node sets --listen-private-http"));
+        deployed.served.as_mut().unwrap().nodes[0].private_address = "10.0.0.1:8090".into();
+        let call = "\n  curl -H 'Host: abcdef1234.execute-api.localhost' http://10.0.0.1:8090/prod\n";
+        assert!(deployed.to_text().contains(call), "{}", deployed.to_text());
+    }
+
+    #[test]
+    fn a_name_under_localhost_is_told_once_and_only_of_nodes_that_it_reaches() {
+        let addresses = deployed(&[("127.0.1.1:80", "served"), ("127.0.0.1:80", "served"), ("[::1]:80", "served")]);
+        let by_host = |address: &&String| address.contains("localhost");
+        assert_eq!(addresses.addresses().len(), 4);
+        assert_eq!(addresses.addresses().iter().filter(by_host).count(), 1);
+    }
+
+    #[test]
+    fn a_node_that_says_only_what_it_listens_on_is_told_to_say_where_it_is() {
+        for address in ["0.0.0.0:8080", "[::]:8080"] {
+            let text = deployed(&[(address, "served")]).to_text();
+            let last = text.lines().last().unwrap().trim();
+            assert_eq!(
+                last,
+                format!(
+                    "a data node advertises {address}, which clients cannot connect to; set --advertise on the node"
+                )
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_elsewhere_is_called_by_the_host_name_since_it_refuses_paths() {
+        let deployed = deployed(&[("10.0.0.1:8080", "served"), ("gateway.example.com:80", "served"), ("x:1", "gone")]);
+        assert_eq!(
+            deployed.to_text(),
+            "deployed api abcdef1234 to stage prod: deployment d12345, revision 9\n\
+             served by all 2 data nodes after 12 ms\n  \
+             curl -H 'Host: abcdef1234.execute-api.localhost' http://10.0.0.1:8080/prod\n  \
+             curl -H 'Host: abcdef1234.execute-api.localhost' http://gateway.example.com:80/prod\n\
+             once a wildcard DNS record points at your data nodes, clients can call \
+             http://abcdef1234.execute-api.YOUR.DOMAIN/prod"
+        );
+        let value = deployed.to_json();
+        assert_eq!((&value["addresses"], &value["host"]), (&json!([]), &json!("abcdef1234.execute-api.localhost")));
+    }
+}

@@ -1,0 +1,88 @@
+//! `deployment`: immutable snapshots of an API that stages serve.
+
+pub(crate) mod diff;
+
+use clap::Subcommand;
+use serde_json::Value;
+
+use self::diff::Diff;
+use crate::{
+    args::{Page, freshness::Freshness},
+    client::{
+        kinds::{API, DEPLOYMENT, STAGE},
+        session::{Session, ShowValue},
+    },
+    error::Failure,
+    output::document::stored_json,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the deployments of an API, newest first, with the stages that serve them
+    #[command(after_help = "Example:\n  sluice deployment list pets")]
+    List {
+        /// ID or name of the API
+        api: String,
+        #[command(flatten)]
+        page: Page,
+    },
+    /// Show a deployment
+    #[command(after_help = "Example:\n  sluice deployment get pets abc123")]
+    Get {
+        /// ID or name of the API
+        api: String,
+        /// ID of the deployment
+        deployment: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Compare a deployment with the current API or with another deployment
+    Diff(Diff),
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::List { api, page } => {
+                let session = &session.reading(page.freshness);
+                let api = session.id_of(&API, &api).await?;
+                let stages: Vec<_> = session.every(&STAGE, &api).await?.iter().map(stored_json).collect();
+                DEPLOYMENT.list_with(session, &[&api], &page, |deployment| served_by(&stages, deployment)).await
+            }
+            Self::Get { api, deployment, freshness } => {
+                let session = &session.reading(freshness);
+                let api = session.id_of(&API, &api).await?;
+                DEPLOYMENT.get(session, &[&api, &deployment], ShowValue::No).await
+            }
+            Self::Diff(diff) => diff.run(session).await,
+        }
+    }
+}
+
+/// A deployment with the names of the stages that serve it, canaries among them.
+fn served_by(stages: &[Value], mut deployment: Value) -> Value {
+    let id = deployment["id"].clone();
+    let serves = |stage: &&Value| stage["deploymentId"] == id || stage["canarySettings"]["deploymentId"] == id;
+    let names: Value = stages.iter().filter(serves).map(|stage| stage["stageName"].clone()).collect();
+    if let Value::Object(fields) = &mut deployment {
+        fields.insert("stages".to_owned(), names);
+    }
+    deployment
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn stages_and_canaries_mark_what_they_serve() {
+        let stages = [
+            json!({"stageName": "dev", "deploymentId": "v2"}),
+            json!({"stageName": "prod", "deploymentId": "v1", "canarySettings": {"deploymentId": "v2"}}),
+        ];
+        assert_eq!(served_by(&stages, json!({"id": "v2"}))["stages"], json!(["dev", "prod"]));
+        assert_eq!(served_by(&stages, json!({"id": "v0"}))["stages"], json!([]));
+    }
+}

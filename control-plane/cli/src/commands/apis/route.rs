@@ -1,0 +1,178 @@
+//! `route`: lists and updates the methods of an API by path and HTTP method.
+
+mod test_report;
+mod test_request;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use sluice_proto::{
+    admin::{ListRequest, ListRoutesRequest, Patch, PatchOperation, RouteLine, operation},
+    model::Kind,
+};
+use sluice_rpc::admin::apis_client::ApisClient;
+
+use self::test_request::Test;
+use crate::{
+    args::{Page, patch, patch::Assignment},
+    client::{
+        kinds::API,
+        resource_kind::{Noun, pages},
+        session::{Session, ShowValue, id_of_stored},
+    },
+    error::Failure,
+    output::{
+        Changed,
+        document::stored_json,
+        shell::quoted,
+        table::{Column, column},
+    },
+};
+
+const METHOD: Noun = Noun { kind: Kind::Method, word: "method", id_chars: None, columns: &[], absent: &[] };
+
+const COLUMNS: [Column; 7] = [
+    column("METHOD", "httpMethod"),
+    column("PATH", "path"),
+    column("INTEGRATION", "type"),
+    column("URI", "uri"),
+    column("VPC LINK", "connectionId"),
+    column("KEY", "apiKeyRequired"),
+    column("AUTHORIZATION", "authorizationType"),
+];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the routes of an API, sorted by path
+    #[command(after_help = "Example:\n  sluice route list pets --all")]
+    List {
+        /// ID or name of the API
+        api: String,
+        #[command(flatten)]
+        page: Page,
+    },
+    /// Send a test request and show each processing step, or show only which route matches
+    Test(Test),
+    /// Set or remove fields of a route; takes effect at the next deployment
+    #[command(after_help = "\
+PATH is an AWS patch path of the method without the leading slash, or a field path in the method's JSON.
+
+Examples:
+  sluice route set pets GET /pets apiKeyRequired=true
+  sluice route set pets GET '/pets/{id}' methodIntegration/timeoutInMillis=5000 operationName-")]
+    Set {
+        /// ID or name of the API
+        api: String,
+        /// HTTP method, or ANY
+        method: String,
+        /// Resource path, as `route list` shows it
+        path: String,
+        /// PATH=VALUE to set, PATH- to remove
+        #[arg(required = true, value_parser = patch::parse, value_name = "PATH=VALUE|PATH-")]
+        assignments: Vec<Assignment>,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::List { api, page } => list(session, &api, &page).await,
+            Self::Test(test) => test.run(session).await,
+            Self::Set { api, method, path, assignments } => {
+                let operations = assignments.into_iter().map(PatchOperation::from).collect();
+                set(session, &api, &method.to_ascii_uppercase(), &path, operations).await
+            }
+        }
+    }
+}
+
+async fn list(session: &Session, api: &str, page: &Page) -> Result<(), Failure> {
+    let session = &session.reading(page.freshness);
+    let api_id = session.id_of(&API, api).await?;
+    pages(session, &COLUMNS, page, async |page_size, page_token| {
+        let stale = session.freshness.stale;
+        let message = ListRoutesRequest { api_id: api_id.clone(), page_size, page_token, stale };
+        let reply = session
+            .client
+            .read(session.timeout, message, async |channel, request| {
+                ApisClient::new(channel).list_routes(request).await
+            })
+            .await?;
+        Ok((reply.items.iter().map(route_json).collect(), reply.next_page_token))
+    })
+    .await
+}
+
+async fn set(
+    session: &Session,
+    api: &str,
+    verb: &str,
+    path: &str,
+    operations: Vec<PatchOperation>,
+) -> Result<(), Failure> {
+    let unknown = || unknown(api, verb, path);
+    let api_id = session.id_of(&API, api).await?;
+    let resource = resource_at(session, &api_id, path).await?.ok_or_else(unknown)?;
+    let target = Some(METHOD.named(&[&api_id, &resource, verb]));
+    let patch = Patch { target, operations, expected_version: None };
+    let reply = session.change(vec![operation::Kind::Patch(patch)]).await;
+    let reply = reply.map_err(|failure| if failure.code == "not-found" { unknown() } else { failure })?;
+    let document = reply.results.first().map(stored_json).unwrap_or_default();
+    let what = format!("route {verb} {path} of api {api}");
+    session.output.changed(Changed { verb: "changed", what, document, revision: reply.revision });
+    session.output.note(&format!(
+        "the change takes effect at the next deployment: `sluice api deploy {} --stage STAGE`",
+        quoted(api)
+    ));
+    Ok(())
+}
+
+/// Checks that the API has the route, or the path if the method is empty.
+///
+/// # Errors
+/// `Exit::Failed` if it does not.
+pub(crate) async fn is_there(
+    session: &Session,
+    api: &str,
+    api_id: &str,
+    (verb, path): (&str, &str),
+) -> Result<(), Failure> {
+    let resource = resource_at(session, api_id, path).await?.ok_or_else(|| unknown(api, verb, path))?;
+    if verb.is_empty() {
+        return Ok(());
+    }
+    match session.get(&METHOD, &[api_id, &resource, verb], ShowValue::No).await {
+        Err(failure) if failure.code == "not-found" => Err(unknown(api, verb, path)),
+        found => found.map(drop),
+    }
+}
+
+/// The id of the resource that an API has at this path.
+async fn resource_at(session: &Session, api_id: &str, path: &str) -> Result<Option<String>, Failure> {
+    let (kind, parent, name) = (Kind::Resource.into(), vec![api_id.to_owned()], Some(path.to_owned()));
+    let found = session.list(ListRequest { kind, parent, name, ..ListRequest::default() }).await?.items;
+    Ok(found.first().and_then(id_of_stored))
+}
+
+fn unknown(api: &str, verb: &str, path: &str) -> Failure {
+    let route = format!("{verb} {path}");
+    Failure::not_found(format!(
+        "api {api} has no route {}: see `sluice route list {}`",
+        route.trim_start(),
+        quoted(api)
+    ))
+}
+
+/// A route as scripts see it.
+pub(crate) fn route_json(route: &RouteLine) -> Value {
+    json!({
+        "path": route.path,
+        "httpMethod": route.http_method,
+        "resourceId": route.resource_id,
+        "type": route.integration_type,
+        "uri": route.uri,
+        "connectionId": route.connection_id,
+        "apiKeyRequired": route.api_key_required,
+        "authorizationType": route.authorization_type,
+        "operationName": route.operation_name,
+    })
+}

@@ -1,0 +1,87 @@
+//! Sends the request of `route test` and prints each phase and the response.
+
+use std::{io::Read as _, path::Path, time::Duration};
+
+use serde_json::{Value, json};
+use sluice_proto::admin::{TestMethodReply, TestMethodRequest, TestStep};
+use sluice_rpc::admin::apis_client::ApisClient;
+
+use crate::{client::session::Session, error::Failure};
+
+/// How long a backend may take: AWS's default of 29 seconds, and the way there and back.
+const BACKEND_WITHIN: Duration = Duration::from_secs(32);
+
+/// Sends the test request and prints the result.
+pub(crate) async fn tested(session: &Session, message: TestMethodRequest) -> Result<(), Failure> {
+    let what = format!("{} {}", message.http_method, message.path);
+    let send = async |channel, request| ApisClient::new(channel).test_method(request).await;
+    let reply = session.client.once(session.timeout.max(BACKEND_WITHIN), message, send).await?;
+    session.output.either(&reply_json(&reply), &reply_text(&what, &reply));
+    Ok(())
+}
+
+/// The bytes of a file; - is stdin.
+pub(crate) fn bytes(path: &Path) -> Result<Vec<u8>, Failure> {
+    let read = if path.as_os_str() == "-" {
+        let mut all = Vec::new();
+        std::io::stdin().read_to_end(&mut all).map(|_| all)
+    } else {
+        std::fs::read(path)
+    };
+    read.map_err(|failure| Failure::file(path, &failure))
+}
+
+/// As AWS's TestInvokeMethod answers, with the steps as data.
+fn reply_json(reply: &TestMethodReply) -> Value {
+    let headers = reply.headers.iter().map(|header| json!({"name": header.name, "value": header.value}));
+    let steps = reply.steps.iter().map(|step| {
+        json!({
+            "phase": step.phase,
+            "what": step.what,
+            "text": step.text,
+            "fields": step.fields,
+            "atMicroseconds": step.at_us,
+        })
+    });
+    let refused = refusal(reply).map(|step| json!({"phase": step.phase, "reason": step.text}));
+    json!({
+        "status": reply.status,
+        "headers": headers.collect::<Vec<_>>(),
+        "body": String::from_utf8_lossy(&reply.body),
+        "bodyIsCut": reply.cut,
+        "latencyMicroseconds": reply.latency_us,
+        "refused": refused,
+        "steps": steps.collect::<Vec<_>>(),
+    })
+}
+
+/// Returns the step in which the gateway rejected the request, if any.
+fn refusal(reply: &TestMethodReply) -> Option<&TestStep> {
+    reply.steps.iter().rev().find(|step| step.what == "refused")
+}
+
+fn reply_text(what: &str, reply: &TestMethodReply) -> String {
+    let is_called = reply.steps.iter().any(|step| step.phase == "integrate" && step.what == "request");
+    let called = if is_called { "the backend was called" } else { "no backend was called" };
+    let refused = refusal(reply).map(|step| format!("rejected by {}: {}; ", step.phase, step.text)).unwrap_or_default();
+    let mut text = format!("{what}: {refused}{called}\n");
+    for step in &reply.steps {
+        let lines = step.text.lines().map(|line| format!("  {line}\n"));
+        text += &format!("\n{} {}, after {}\n{}", step.phase, step.what, ms(step.at_us), lines.collect::<String>());
+    }
+    text += &format!("\nresponse {}, after {}\n", reply.status, ms(reply.latency_us));
+    for header in &reply.headers {
+        text += &format!("  {}: {}\n", header.name, header.value);
+    }
+    if !reply.body.is_empty() {
+        let cut = if reply.cut { "\n  (truncated)" } else { "" };
+        let body = String::from_utf8_lossy(&reply.body);
+        let body: Vec<_> = body.lines().map(|line| format!("  {line}")).collect();
+        text += &format!("\n{}{cut}\n", body.join("\n"));
+    }
+    text.trim_end().to_owned()
+}
+
+fn ms(micros: u64) -> String {
+    format!("{:.1} ms", micros as f64 / 1e3)
+}

@@ -1,0 +1,158 @@
+//! `route test`: sends a test request, or with `--no-integrate` only matches its route.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::{Value, json};
+use sluice_proto::{
+    admin::{MatchRouteRequest, RouteMatch, TestHeader, TestMethodRequest},
+    model::RequestValidator,
+};
+use sluice_rpc::admin::apis_client::ApisClient;
+
+use crate::{
+    args::{freshness::Freshness, patch::variable, stage_name},
+    client::{
+        kinds::{API, KEY},
+        session::{Session, ShowValue},
+    },
+    commands::apis::route::{
+        route_json,
+        test_report::{bytes, tested},
+    },
+    error::{Exit, Failure},
+    output::{document::stored_json, marked, table},
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The request is matched by the same router that data nodes use. If no route matches, the exit status is 1 and
+the error gives the reason. A client would receive 403, or the status in the error if the path is invalid.
+
+The backend is called unless --no-integrate is given. As in a test invocation on AWS, authorization, API keys
+and limits are skipped unless --as-client is given.
+
+Examples:
+  sluice route test pets POST /pets --body pet.json --header 'x-tenant: a'
+  sluice route test pets GET /pets --stage prod --as-client --key alice
+  sluice route test pets GET /pets/7 --no-integrate                 # the current API
+  sluice route test pets GET /pets/7 --no-integrate --stage prod    # the deployed API")]
+pub(crate) struct Test {
+    /// ID or name of the API
+    api: String,
+    /// HTTP method of the request
+    method: String,
+    /// Request path after the stage name, as a client sends it
+    path: String,
+    /// Test the deployment of this stage, and that of its canary [default: the current API]
+    #[arg(long, value_parser = stage_name)]
+    stage: Option<String>,
+    /// Show the matching route without calling the backend
+    #[arg(long)]
+    no_integrate: bool,
+    /// File with the request body; - reads stdin
+    #[arg(long, value_name = "FILE", conflicts_with = "no_integrate")]
+    body: Option<PathBuf>,
+    /// Request header; may be repeated
+    #[arg(long = "header", value_parser = header, value_name = "NAME: VALUE", conflicts_with = "no_integrate")]
+    headers: Vec<(String, String)>,
+    /// Stage variable to set or override; may be repeated
+    #[arg(long = "variable", value_parser = variable, value_name = "NAME=VALUE", conflicts_with = "no_integrate")]
+    variables: Vec<(String, String)>,
+    /// Apply authorization, API keys and limits, as for a real client of the stage
+    #[arg(long, requires = "stage", conflicts_with_all = ["no_integrate", "variables"])]
+    as_client: bool,
+    /// ID or name of the API key to send; requires the admin role, because the key value is read
+    #[arg(long, requires = "as_client")]
+    key: Option<String>,
+    #[command(flatten)]
+    freshness: Freshness,
+}
+
+impl Test {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        if !self.no_integrate {
+            return self.request(session).await;
+        }
+        let session = &session.reading(self.freshness);
+        let message = MatchRouteRequest {
+            api_id: session.id_of(&API, &self.api).await?,
+            stage_name: self.stage,
+            http_method: self.method.to_ascii_uppercase(),
+            path: self.path,
+            stale: session.freshness.stale,
+        };
+        let send = async |channel, request| ApisClient::new(channel).match_route(request).await;
+        let found = session.client.read(session.timeout, message, send).await?.items;
+        if found.iter().all(|found| found.route.is_none()) {
+            let reasons: Vec<_> = found.into_iter().map(|found| found.reason).collect();
+            return Err(Failure::new(Exit::Failed, "no-route", reasons.join("; for the canary: ")));
+        }
+        let stale = session.client.stale();
+        session.output.mark(stale.as_ref());
+        let items: Vec<_> = found.iter().map(match_json).collect();
+        let text: Vec<_> = items.iter().map(table::fields).collect();
+        session.output.either(&marked(json!({"items": items}), stale.as_ref()), &text.join("\n\n"));
+        Ok(())
+    }
+
+    /// Sends the request.
+    async fn request(self, session: &Session) -> Result<(), Failure> {
+        let header = |(name, value)| TestHeader { name, value };
+        let mut headers: Vec<TestHeader> = self.headers.into_iter().map(header).collect();
+        if let Some(key) = &self.key {
+            let stored = session.get(&KEY, &[&session.id_of(&KEY, key).await?], ShowValue::Yes).await?;
+            let value = stored_json(&stored)["value"].as_str().unwrap_or_default().to_owned();
+            headers.push(TestHeader { name: "x-api-key".to_owned(), value });
+        }
+        let message = TestMethodRequest {
+            api_id: session.id_of(&API, &self.api).await?,
+            stage_name: self.stage,
+            http_method: self.method.to_ascii_uppercase(),
+            path: self.path,
+            headers,
+            body: self.body.as_deref().map(bytes).transpose()?.unwrap_or_default(),
+            stage_variables: self.variables.into_iter().collect(),
+            as_client: self.as_client,
+        };
+        tested(session, message).await
+    }
+}
+
+fn header(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once(':').ok_or("expected NAME: VALUE")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
+
+/// Formats the match in one deployment, omitting fields that do not apply.
+fn match_json(found: &RouteMatch) -> Value {
+    let mut shown = found.route.as_ref().map_or_else(|| json!({"reason": found.reason}), route_json);
+    let mut add = |field: &str, value: Value| shown[field] = value;
+    if found.route.is_some() {
+        add("pathParameters", json!(found.path_parameters));
+    }
+    if !found.vpc_link_id.is_empty() {
+        add("vpcLink", json!({"id": found.vpc_link_id, "name": found.vpc_link_name}));
+    }
+    if !found.authorizer.is_empty() {
+        add("authorizer", json!(found.authorizer));
+    }
+    if let Some(validator) = &found.request_validator {
+        add("requestValidator", validator_json(validator));
+    }
+    if !found.deployment_id.is_empty() {
+        add("deploymentId", json!(found.deployment_id));
+    }
+    if let Some(percent) = found.percent_traffic {
+        add("percentTraffic", json!(percent));
+    }
+    shown
+}
+
+fn validator_json(validator: &RequestValidator) -> Value {
+    json!({
+        "name": validator.name,
+        "validateRequestBody": validator.validate_request_body == Some(true),
+        "validateRequestParameters": validator.validate_request_parameters == Some(true),
+    })
+}

@@ -1,0 +1,131 @@
+//! `stage`: the stages of an API.
+
+mod flush_cache;
+mod rollback;
+
+use clap::Subcommand;
+use sluice_proto::admin::PatchOperation;
+
+use self::{flush_cache::FlushCache, rollback::Rollback};
+use crate::{
+    args::{Consent, Page, freshness::Freshness, patch, patch::Assignment, stage_name},
+    client::{
+        kinds::{API, STAGE},
+        session::{Session, ShowValue},
+    },
+    commands::apis::{canary::Promote, deployment::diff::changes_since},
+    error::Failure,
+    output::shell::quoted,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the stages of an API
+    #[command(after_help = "Example:\n  sluice stage list pets")]
+    List {
+        /// ID or name of the API
+        api: String,
+        #[command(flatten)]
+        page: Page,
+    },
+    /// Show a stage and the number of API changes that are not deployed to it
+    #[command(after_help = "Example:\n  sluice stage get pets prod -o yaml")]
+    Get {
+        /// ID or name of the API
+        api: String,
+        /// Name of the stage
+        #[arg(value_parser = stage_name)]
+        stage: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Set or remove fields of a stage
+    #[command(after_help = "\
+PATH is an AWS patch path without the leading slash, or a field path in the stage's JSON.
+
+If a method sets only a throttling rate or only a burst, it inherits the other value from */*. If */* does not
+set it either, it is derived so that the burst equals one second of the rate.
+
+Examples:
+  sluice stage set pets prod '*/*/throttling/rateLimit=100' '~1pets/GET/throttling/burstLimit=20'
+  sluice stage set pets prod variables/backend=b1 description-
+  sluice stage set pets prod 'accessLogSettings/format=$context.requestId $context.status'
+  sluice stage set pets prod redactedNames=x-patient-id,iban")]
+    Set {
+        /// ID or name of the API
+        api: String,
+        /// Name of the stage
+        #[arg(value_parser = stage_name)]
+        stage: String,
+        /// PATH=VALUE to set, PATH- to remove
+        #[arg(required = true, value_parser = patch::parse, value_name = "PATH=VALUE|PATH-")]
+        assignments: Vec<Assignment>,
+    },
+    /// Promote the canary of a stage, so that its deployment serves all requests
+    Promote(Promote),
+    /// Point a stage at its previous deployment or at another one; removes its canary
+    Rollback(Rollback),
+    /// Flush the response cache of a stage
+    FlushCache(FlushCache),
+    /// Delete a stage; its deployments are not deleted
+    #[command(after_help = "Example:\n  sluice stage delete pets prod --yes")]
+    Delete {
+        /// ID or name of the API
+        api: String,
+        /// Name of the stage
+        #[arg(value_parser = stage_name)]
+        stage: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::List { api, page } => {
+                let session = &session.reading(page.freshness);
+                STAGE.list(session, &[&session.id_of(&API, &api).await?], &page).await
+            }
+            Self::Get { api, stage, freshness } => {
+                let session = &session.reading(freshness);
+                get(session, &[&session.id_of(&API, &api).await?, &stage]).await
+            }
+            Self::Set { api, stage, assignments } => {
+                let operations = assignments.into_iter().map(PatchOperation::from).collect();
+                let changed =
+                    STAGE.patch(session, "changed", &[&session.id_of(&API, &api).await?, &stage], operations).await;
+                changed.map_err(|failure| to_be_deployed(failure, &api, &stage))
+            }
+            Self::Promote(promote) => promote.run(session).await,
+            Self::Rollback(rollback) => rollback.run(session).await,
+            Self::FlushCache(flush) => flush.run(session).await,
+            Self::Delete { api, stage, consent } => {
+                let called = format!("of api {api}");
+                STAGE.delete(session, &[&session.id_of(&API, &api).await?, &stage], &called, consent).await
+            }
+        }
+    }
+}
+
+/// Explains that a missing stage is created by a deployment.
+fn to_be_deployed(failure: Failure, api: &str, stage: &str) -> Failure {
+    if failure.code != "not-found" {
+        return failure;
+    }
+    let api = quoted(api);
+    let hint = format!(
+        "create it with `sluice api deploy {api} --stage {stage}`, and set variables with --variable \
+     NAME=VALUE"
+    );
+    Failure { message: format!("{}; {hint}", failure.message), ..failure }
+}
+
+async fn get(session: &Session, ids: &[&str; 2]) -> Result<(), Failure> {
+    let stored = session.get(&STAGE, ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, ids))?;
+    let mut shown = STAGE.json(&stored);
+    let deployment = shown["deploymentId"].as_str().unwrap_or_default();
+    shown["undeployedChanges"] = changes_since(session, ids[0], deployment).await?.into();
+    session.show(&shown);
+    Ok(())
+}

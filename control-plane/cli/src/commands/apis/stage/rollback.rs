@@ -1,0 +1,236 @@
+//! `stage rollback`: points a stage at an earlier deployment.
+//!
+//! Repeated rollbacks end at the first deployment and never return to one that was rolled back. The cluster stores only
+//! the previous deployment of each stage.
+
+mod variables;
+
+use clap::Args;
+use serde_json::{Value, json};
+use sluice_proto::admin::{Deploy, Patch, operation};
+
+use self::variables::{VariableChange, describe, undo_command};
+use crate::{
+    args::{
+        Consent,
+        patch::{remove, replace},
+        stage_name,
+    },
+    client::{
+        kinds::{API, DEPLOYMENT, STAGE},
+        resource_kind::Noun,
+        rollout::Wait,
+        session::{Session, ShowValue},
+    },
+    commands::apis::{
+        canary::canary_of,
+        deploy::{Origin, Step, deploy_and_tell},
+    },
+    error::{Exit, Failure},
+    output::{document::stored_json, timestamp::utc},
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Without --to, the stage returns to the deployment that it served before. Each further rollback goes to the
+next older deployment; use --to to move forward again. If the stage has a canary, the first rollback only
+removes the canary. A rollback never leaves a canary in place, and it fails if another client changes the
+stage's deployment at the same time.
+
+Stage variables keep their values. Use --restore-variables to undo those that changed together with the
+current deployment, such as the variables of a promoted canary.
+
+Examples:
+  sluice stage rollback pets prod --yes
+  sluice stage rollback pets prod --restore-variables --yes
+  sluice stage rollback pets prod --to abc123 --yes")]
+pub(crate) struct Rollback {
+    /// ID or name of the API
+    api: String,
+    /// Name of the stage
+    #[arg(value_parser = stage_name)]
+    stage: String,
+    /// Deployment to switch to; see `sluice deployment list` [default: the previous one; with a canary, the stage's
+    /// main deployment]
+    #[arg(long, value_name = "DEPLOYMENT")]
+    to: Option<String>,
+    /// Fail unless the stage currently serves this deployment [default: the one it serves when the command starts]
+    #[arg(long, value_name = "DEPLOYMENT")]
+    from: Option<String>,
+    /// Also restore the stage variables that changed together with the current deployment
+    #[arg(long)]
+    restore_variables: bool,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+impl Rollback {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        let Self { api, stage, to, from, restore_variables, consent, wait } = self;
+        let api_id = session.id_of(&API, &api).await?;
+        let ids = [api_id.as_str(), stage.as_str()];
+        let stored = session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, &ids))?;
+        let current = stored_json(&stored);
+        let Ends { from, to, canary } = ends(session, &api_id, &current, from, to).await?;
+        let target = to["id"].as_str().unwrap_or_default().to_owned();
+        // With a stale --from, the control node refuses the rollback.
+        let is_current = current["deploymentId"] == from;
+        let changes = if is_current { VariableChange::since(&current, &target) } else { Vec::new() };
+        let restores = restore_variables && !changes.is_empty();
+        let mut way = format!("at deployment {} instead of {}", in_words(&to), left(&from, &to, canary.as_deref()));
+        if restores {
+            way.push_str(&format!(", undoing the variable changes {}", describe(&changes)));
+        }
+        session.consent(consent, &format!("point stage {stage} of {api} {way}"))?;
+        let operation = if restores {
+            // One patch, so that no request sees the old deployment with the new variables.
+            let mut operations = vec![replace("deploymentId", &target)];
+            operations.extend(canary.is_some().then(|| remove("canarySettings")));
+            operations.extend(changes.iter().map(VariableChange::undo));
+            let expected_version = Some(stored.version);
+            operation::Kind::Patch(Patch { target: Some(STAGE.named(&ids)), operations, expected_version })
+        } else {
+            operation::Kind::Deploy(Deploy {
+                api_id: api_id.clone(),
+                stage_name: stage.clone(),
+                deployment_id: Some(target.clone()),
+                expected_deployment_id: Some(from.clone()),
+                ..Deploy::default()
+            })
+        };
+        let notice = (!restores && target != from).then(|| variables_notice(&api, &current, &changes)).flatten();
+        let repetition = format!("--from {from} --to {target}");
+        // A stage that only loses its canary leaves that one's deployment.
+        let left = canary.filter(|_| target == from).unwrap_or(from);
+        let changed: Vec<_> = changes.iter().map(VariableChange::to_json).collect();
+        let variables = Some(json!({"changed": changed, "restored": restores}));
+        let step = Step { api_id, stage, operation, origin: Origin::Earlier { way, from: left, variables } };
+        let result = deploy_and_tell(session, step, &wait).await;
+        let is_committed = result.as_ref().err().is_none_or(|failure| failure.exit == Exit::NotServed);
+        if let Some(notice) = notice.filter(|_| is_committed) {
+            session.output.note(&notice);
+        }
+        result.map_err(|failure| match failure.exit {
+            // A retry must not roll back a second time.
+            Exit::Unknown => Failure { message: format!("{}; add {repetition}", failure.message), ..failure },
+            _ => failure,
+        })
+    }
+}
+
+/// Explains that a rollback left the variables of `stage` unchanged; `None` if that cannot matter.
+fn variables_notice(api: &str, stage: &Value, changes: &[VariableChange]) -> Option<String> {
+    if changes.is_empty() {
+        let names: Vec<&str> = stage["variables"].as_object()?.keys().map(String::as_str).collect();
+        return Some(format!("note: stage variables keep their current values: {}", names.join(", ")));
+    }
+    Some(format!(
+        "warning: these stage variables changed with the deployment that was rolled back, and keep their new values: {}\n      \
+         hint: restore them with `{}`; --restore-variables does so as part of a rollback",
+        describe(changes),
+        undo_command(api, stage["stageName"].as_str().unwrap_or_default(), changes)
+    ))
+}
+
+/// Where a rollback begins and ends.
+struct Ends {
+    /// The deployment that the stage serves.
+    from: String,
+    /// The one it goes to.
+    to: Value,
+    /// The deployment of its canary, which ends.
+    canary: Option<String>,
+}
+
+/// Describes the deployments that the stage stops serving.
+fn left(from: &str, to: &Value, canary: Option<&str>) -> String {
+    match canary {
+        Some(canary) if to["id"] == from => format!("its canary {canary}"),
+        Some(canary) => format!("{from} and its canary {canary}"),
+        None => from.to_owned(),
+    }
+}
+
+/// The deployment that a stage serves, and the one it goes to: `to`, or the one before.
+async fn ends(
+    session: &Session,
+    api_id: &str,
+    stored: &Value,
+    from: Option<String>,
+    to: Option<String>,
+) -> Result<Ends, Failure> {
+    let one = async |noun: &Noun, id: &str| {
+        let ids = [api_id, id];
+        let found = session.get(noun, &ids, ShowValue::No).await;
+        found.map(|stored| stored_json(&stored)).map_err(|failure| noun.pointing(failure, &ids))
+    };
+    let text = |field: &str| stored.get(field).and_then(Value::as_str);
+    let from = from.unwrap_or_else(|| text("deploymentId").unwrap_or_default().to_owned());
+    let canary = canary_of(stored).map(str::to_owned);
+    if let Some(to) = to.or_else(|| canary.as_ref().map(|_| from.clone())) {
+        let to = one(&DEPLOYMENT, &to).await?;
+        return Ok(Ends { from, to, canary });
+    }
+    let deployments: Vec<_> = session.every(&DEPLOYMENT, api_id).await?.iter().map(stored_json).collect();
+    match before(&deployments, &from, text("previousDeploymentId")) {
+        Some(to) => Ok(Ends { from, to: to.clone(), canary }),
+        None => {
+            let stage = text("stageName").unwrap_or_default();
+            let hint = "choose one from `sluice deployment list` and pass it with --to";
+            Err(Failure::failed(format!(
+                "stage {stage} serves deployment {from}, and there is no earlier deployment; {hint}"
+            )))
+        }
+    }
+}
+
+/// `d12345 of 2026-11-21 08:30:00Z (first release)`.
+fn in_words(deployment: &Value) -> String {
+    let text = |field: &str| deployment.get(field).and_then(Value::as_str);
+    let created =
+        deployment.get("createdDate").and_then(Value::as_i64).map(|created| format!(" from {}", utc(created)));
+    let description = text("description").filter(|text| !text.is_empty()).map(|text| format!(" ({text})"));
+    [text("id").map(str::to_owned), created, description].into_iter().flatten().collect()
+}
+
+/// Returns the rollback target among `deployments` (newest first): the previously served one if it is older than
+/// `present`, otherwise the next older one.
+fn before<'a>(deployments: &'a [Value], present: &str, served_before: Option<&str>) -> Option<&'a Value> {
+    let place = deployments.iter().position(|deployment| deployment["id"] == present)?;
+    let older = &deployments[place + 1..];
+    older.iter().find(|deployment| served_before.is_some_and(|id| deployment["id"] == id)).or(older.first())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn going_back_again_and_again_ends_at_the_first_deployment() {
+        let made = [json!({"id": "v3"}), json!({"id": "v2"}), json!({"id": "v1"})];
+        let back = |present, served_before| before(&made, present, served_before).map(|found| found["id"].clone());
+        assert_eq!(back("v3", Some("v2")), Some("v2".into()));
+        assert_eq!(back("v2", Some("v3")), Some("v1".into()), "not to the one that it has left");
+        assert_eq!(back("v1", Some("v2")), None);
+        assert_eq!(back("v3", Some("v1")), Some("v1".into()), "v2 was another stage's");
+        assert_eq!(back("v3", Some("gone")), Some("v2".into()));
+    }
+
+    #[test]
+    fn what_a_stage_leaves_is_told_with_its_canary() {
+        let to = json!({"id": "v1"});
+        assert_eq!(left("v2", &to, None), "v2");
+        assert_eq!(left("v1", &to, Some("v2")), "its canary v2");
+        assert_eq!(left("v2", &to, Some("v3")), "v2 and its canary v3");
+    }
+
+    #[test]
+    fn a_deployment_is_known_by_its_time_and_description() {
+        let bare = json!({"id": "d12345"});
+        assert_eq!(in_words(&bare), "d12345");
+        let told = json!({"id": "d12345", "createdDate": 60, "description": "first release"});
+        assert_eq!(in_words(&told), "d12345 of 1970-01-01 00:01:00Z (first release)");
+    }
+}

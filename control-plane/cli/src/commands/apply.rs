@@ -1,0 +1,332 @@
+//! `apply`, `diff` and `get`: declarative configuration files.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::{Value, json};
+use sluice_model::{AwsAccount, ids::ACCOUNT_ID};
+use sluice_proto::{
+    admin::{ApplyReply, ApplyRequest, ExportReply, ExportRequest, Object, ObjectResult},
+    model::{Diagnostic, document},
+};
+
+use crate::{
+    args::{
+        Consent,
+        freshness::Freshness,
+        parameters::{ParameterFlags, explain_if_unsupported},
+    },
+    client::{
+        kinds::ACCOUNT,
+        session::{Session, ShowValue, config},
+    },
+    error::{Exit, Failure, diagnostic_json},
+    input::manifests::{Configuration, SourceFiles},
+    output::{
+        Format, marked, revision_json, table,
+        table::{Column, column},
+        yaml,
+    },
+};
+
+const COLUMNS: [Column; 4] =
+    [column("KIND", "kind"), column("NAME", "name"), column("EFFECT", "effect"), column("ID", "id")];
+
+/// Maximum number of objects that the confirmation prompt lists.
+const DELETED_SHOWN: usize = 20;
+
+/// The files to read.
+#[derive(Debug, Args)]
+pub(crate) struct Files {
+    /// Configuration file or directory; - reads stdin; may be repeated
+    #[arg(short = 'f', long = "file", required = true, value_name = "FILE|DIR|-")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    parameters: ParameterFlags,
+}
+
+impl Files {
+    async fn load(&self, session: &Session) -> Result<Configuration, Failure> {
+        let values = self.parameters.values()?;
+        let sources = SourceFiles::read(&self.files)?;
+        let account = if sources.needs_account() { aws_account(session).await? } else { AwsAccount::default() };
+        sources.resolve(values, account)
+    }
+}
+
+async fn aws_account(session: &Session) -> Result<AwsAccount, Failure> {
+    let stored = match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
+        Err(failure) if failure.code == "not-found" => None,
+        stored => stored?.document.and_then(|document| document.kind),
+    };
+    Ok(match stored {
+        Some(document::Kind::Account(account)) => AwsAccount::from_document(&account),
+        _ => AwsAccount::default(),
+    })
+}
+
+/// Ownership and pruning flags.
+#[derive(Debug, Args)]
+pub(crate) struct Ownership {
+    /// Record this owner on the objects that the files create, for use with --prune; use the same name in every run
+    #[arg(long, value_name = "NAME")]
+    owner: Option<String>,
+    /// Delete this owner's objects that the files no longer define
+    #[arg(long, requires = "owner")]
+    prune: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sluice apply -f pets.yaml
+  sluice apply -f config/ --dry-run
+  sluice apply -f config/ --parameter Stage=prod
+  sluice apply -f config/ --owner shop --prune --yes")]
+pub(crate) struct Apply {
+    #[command(flatten)]
+    files: Files,
+    #[command(flatten)]
+    ownership: Ownership,
+    /// Show what would change without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sluice diff -f pets.yaml
+  sluice diff -f config/ --owner shop --prune")]
+pub(crate) struct Diff {
+    #[command(flatten)]
+    files: Files,
+    #[command(flatten)]
+    ownership: Ownership,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sluice get RestApi pets -o yaml > pets.yaml
+  sluice get UsagePlan -o json")]
+pub(crate) struct Get {
+    /// Kind of object: RestApi, UsagePlan, ApiKey, VpcLink, Function, Credential, IamPolicy, IamUser, IamRole,
+    /// IamAccessKey, Alarm or Account
+    kind: String,
+    /// Name or ID of one object [default: all objects of the kind]
+    name: Option<String>,
+    #[command(flatten)]
+    freshness: Freshness,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Commit {
+    Yes,
+    No,
+}
+
+impl Apply {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        let Configuration { objects, warnings } = self.files.load(session).await?;
+        let commit = if self.dry_run { Commit::No } else { Commit::Yes };
+        if self.ownership.prune && commit == Commit::Yes && !self.consent.yes {
+            let planned = apply(session, objects.clone(), &self.ownership, Commit::No).await?;
+            if let Some(deleted) = deleted(&planned) {
+                session.consent(self.consent, &format!("delete {deleted}"))?;
+            }
+        }
+        let reply = apply(session, objects, &self.ownership, commit).await?;
+        print(session, reply, warnings);
+        Ok(())
+    }
+}
+
+impl Diff {
+    /// Exit status 1 means differences, so errors use 2 or more.
+    pub(crate) async fn run(self, session: &Session) -> Result<Exit, Failure> {
+        let compare = async {
+            let Configuration { objects, warnings } = self.files.load(session).await?;
+            Ok((apply(session, objects, &self.ownership, Commit::No).await?, warnings))
+        };
+        let (reply, warnings) = compare.await.map_err(|failure: Failure| match failure.exit {
+            Exit::Failed => Failure { exit: Exit::Usage, ..failure },
+            _ => failure,
+        })?;
+        let is_same = reply.objects.iter().all(|object| object.effect == "unchanged");
+        print(session, reply, warnings);
+        Ok(if is_same { Exit::Done } else { Exit::Failed })
+    }
+}
+
+async fn apply(
+    session: &Session,
+    objects: Vec<Object>,
+    ownership: &Ownership,
+    commit: Commit,
+) -> Result<ApplyReply, Failure> {
+    let (owner, prune) = (ownership.owner.clone(), ownership.prune);
+    let message = ApplyRequest { objects, owner, prune, ..ApplyRequest::default() };
+    let (client, timeout) = (&session.client, session.timeout);
+    let send = async |channel, request| config(channel).apply(request).await;
+    let reply = match commit {
+        Commit::Yes => {
+            client.call(timeout, ApplyRequest { request_id: session.requests.next(), ..message }, send).await
+        }
+        Commit::No => {
+            let message = ApplyRequest { dry_run: true, ..message };
+            let dry_run = async |channel, request| config(channel).dry_run(request).await;
+            match client.read(timeout, message.clone(), dry_run).await {
+                // Release 0.1.0 has only the dry run of `Apply`.
+                Err(failure) if failure.code == "unimplemented" => client.read(timeout, message, send).await,
+                reply => reply,
+            }
+        }
+    };
+    reply.map_err(explain_if_unsupported)
+}
+
+/// Describes the objects that an apply deletes, if any.
+fn deleted(reply: &ApplyReply) -> Option<String> {
+    let gone = reply.objects.iter().filter(|object| object.effect == "deleted");
+    let names: Vec<_> = gone.map(|object| format!("{} {}", object.kind, object.name)).collect();
+    let shown = names.iter().take(DELETED_SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");
+    match names.len() {
+        0 => None,
+        many if many > DELETED_SHOWN => Some(format!("{shown} and {} more", many - DELETED_SHOWN)),
+        _ => Some(shown),
+    }
+}
+
+fn print(session: &Session, mut reply: ApplyReply, file_warnings: Vec<Diagnostic>) {
+    reply.diagnostics.splice(..0, file_warnings);
+    session.output.warnings(&reply.diagnostics);
+    session.output.either(&reply_json(&reply), &reply_text(&reply));
+}
+
+fn reply_json(reply: &ApplyReply) -> Value {
+    json!({
+        "items": reply.objects.iter().map(object_json).collect::<Vec<_>>(),
+        "revision": reply.revision.as_ref().map(revision_json),
+        "diagnostics": reply.diagnostics.iter().map(|found: &Diagnostic| diagnostic_json(found)).collect::<Vec<_>>(),
+    })
+}
+
+fn object_json(object: &ObjectResult) -> Value {
+    json!({
+        "kind": object.kind,
+        "name": object.name,
+        "effect": object.effect,
+        // An object that does not exist yet has no ID.
+        "id": (!object.id.is_empty()).then_some(&object.id),
+        "differences": object.differences,
+    })
+}
+
+fn reply_text(reply: &ApplyReply) -> String {
+    let items = reply.objects.iter().map(object_json).collect::<Vec<_>>();
+    let mut text = table::lines(&COLUMNS, &items);
+    for object in reply.objects.iter().filter(|object| !object.differences.is_empty()) {
+        text.push_str(&format!("\n\n{} {}", object.kind, object.name));
+        for difference in &object.differences {
+            text.push_str("\n  ");
+            text.push_str(difference);
+        }
+    }
+    if let Some(revision) = &reply.revision {
+        text.push_str(&format!("\n\nrevision {}", revision.number));
+    }
+    text
+}
+
+impl Get {
+    /// Prints YAML unless JSON is requested, in the format that `apply` reads.
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        let mut objects = Vec::new();
+        let mut page_token = None;
+        loop {
+            let message = ExportRequest {
+                kind: self.kind.clone(),
+                name: self.name.clone(),
+                page_token,
+                stale: self.freshness.stale,
+                ..ExportRequest::default()
+            };
+            let reply: ExportReply = session
+                .client
+                .read(session.timeout, message, async |channel, request| config(channel).export(request).await)
+                .await?;
+            objects.extend(reply.objects);
+            if reply.next_page_token.is_empty() {
+                break;
+            }
+            page_token = Some(reply.next_page_token);
+        }
+        let stale = session.client.stale();
+        let documents = objects.iter().map(document).collect::<Result<Vec<_>, _>>()?;
+        match session.output.format() {
+            Format::Json => session.output.value(&marked(json!({"items": documents}), stale.as_ref())),
+            Format::Table | Format::Yaml => {
+                // Record the staleness in the file itself.
+                stale.iter().for_each(|stale| session.output.text(&format!("# {stale}")));
+                session.output.text(&yaml_documents(&documents));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An object as a document of a file.
+fn document(object: &Object) -> Result<Value, Failure> {
+    let spec: Value = serde_json::from_str(&object.spec_json).map_err(|failure| {
+        Failure::failed(format!(
+            "the control node returned invalid JSON for {} {}: {failure}",
+            object.kind, object.name
+        ))
+    })?;
+    Ok(json!({"kind": object.kind, "name": object.name, "spec": spec}))
+}
+
+fn yaml_documents(documents: &[Value]) -> String {
+    let texts = documents.iter().map(|document| yaml(document).trim_end().to_owned());
+    texts.collect::<Vec<_>>().join("\n---\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_get_writes_is_what_apply_reads() {
+        let object = |name: &str| Object {
+            kind: "UsagePlan".into(),
+            name: name.into(),
+            spec_json: r#"{"throttle":{"rateLimit":2.5,"burstLimit":1},"description":"a: b\n"}"#.into(),
+            ..Object::default()
+        };
+        let documents = [object("gold"), object("no")].iter().map(document).collect::<Result<Vec<_>, _>>().unwrap();
+        let file = tempfile::NamedTempFile::with_suffix(".yaml").unwrap();
+        std::fs::write(file.path(), yaml_documents(&documents)).unwrap();
+        let back = crate::input::manifests::tests::read(&[file.path().to_path_buf()]).unwrap();
+        assert_eq!(back.len(), 2);
+        for (object, name) in back.iter().zip(["gold", "no"]) {
+            assert_eq!((object.kind.as_str(), object.name.as_str()), ("UsagePlan", name));
+            assert_eq!(object.spec_json, r#"{"throttle":{"rateLimit":2.5,"burstLimit":1},"description":"a: b\n"}"#);
+        }
+    }
+
+    #[test]
+    fn differences_stand_below_their_object() {
+        let object = ObjectResult {
+            kind: "ApiKey".into(),
+            name: "alice".into(),
+            effect: "changed".into(),
+            id: "abc".into(),
+            differences: vec!["enabled: true -> false".into()],
+        };
+        let text = reply_text(&ApplyReply { objects: vec![object], ..ApplyReply::default() });
+        assert!(text.ends_with("\n\nApiKey alice\n  enabled: true -> false"), "{text}");
+    }
+}

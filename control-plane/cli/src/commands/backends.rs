@@ -1,0 +1,5 @@
+//! Commands for the backends of integrations: functions, VPC links and AWS credentials.
+
+pub(crate) mod credential;
+pub(crate) mod function;
+pub(crate) mod vpc_link;

@@ -1,0 +1,188 @@
+//! `credential`: AWS credentials that sign calls to AWS services.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use sluice_model::check::credential::SOURCES;
+use sluice_proto::{
+    admin::PatchOperation,
+    model::{Credential, Kind, document},
+};
+
+use crate::{
+    args::{
+        Consent, Page,
+        freshness::Freshness,
+        patch,
+        patch::{remove, replace},
+    },
+    client::{
+        resource_kind::Noun,
+        session::{Session, ShowValue},
+    },
+    error::Failure,
+    input::files,
+    output::table::column,
+};
+
+const CREDENTIAL: Noun = Noun {
+    kind: Kind::Credential,
+    word: "credential",
+    id_chars: None,
+    columns: &[
+        column("NAME", "name"),
+        column("ACCESS KEY", "accessKeyId"),
+        column("SOURCE", "credentialSource"),
+        column("PROFILE", "profile"),
+        column("ROLE", "roleArn"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create an AWS credential
+    #[command(after_help = "\
+Examples:
+  sluice credential create orders --access-key-id AKIAIOSFODNN7EXAMPLE --secret-access-key-file ./orders.secret
+  sluice credential create orders --source Ec2InstanceMetadata --role-arn arn:aws:iam::123456789012:role/orders
+  sluice credential create local --access-key-id test --secret-access-key-file ./any --endpoint dynamodb=http://127.0.0.1:8000")]
+    Create {
+        /// Name of the credential; must match the role name at the end of the ARN in an integration's `credentials`
+        name: String,
+        #[command(flatten)]
+        fields: Fields,
+    },
+    /// Update a credential; takes effect immediately in the stages that use it
+    #[command(after_help = "\
+Examples:
+  sluice credential set orders --access-key-id AKIAI44QH8DHBEXAMPLE --secret-access-key-file ./new.secret
+  sluice credential set orders --endpoint sqs.eu-west-1=none")]
+    Set {
+        /// Name of the credential
+        credential: String,
+        #[command(flatten)]
+        fields: Fields,
+    },
+    /// List credentials without their secrets
+    #[command(after_help = "Example:\n  sluice credential list")]
+    List(#[command(flatten)] Page),
+    /// Show a credential; its secrets are shown encrypted
+    #[command(after_help = "Example:\n  sluice credential get orders -o json")]
+    Get {
+        /// Name of the credential
+        credential: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Delete a credential that no stage or function uses
+    #[command(after_help = "Example:\n  sluice credential delete orders --yes")]
+    Delete {
+        /// Name of the credential
+        credential: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Fields {
+    /// AWS access key ID
+    #[arg(long, value_name = "ID", requires = "secret_access_key_file")]
+    access_key_id: Option<String>,
+    /// File with the secret access key; - reads stdin
+    #[arg(long, value_name = "FILE", requires = "access_key_id")]
+    secret_access_key_file: Option<PathBuf>,
+    /// File with the session token of a temporary access key
+    #[arg(long, value_name = "FILE", requires = "access_key_id")]
+    session_token_file: Option<PathBuf>,
+    /// Source from which each data node obtains its own access key
+    #[arg(long, value_parser = SOURCES, conflicts_with = "access_key_id")]
+    source: Option<String>,
+    /// Profile in the AWS credentials file on the data nodes
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["access_key_id", "source"])]
+    profile: Option<String>,
+    /// ARN of a role to assume with the access key
+    #[arg(long, value_name = "ARN")]
+    role_arn: Option<String>,
+    /// External ID that the role's trust policy requires
+    #[arg(long, value_name = "ID")]
+    external_id: Option<String>,
+    /// Custom endpoint for an AWS service, optionally in one region; a URL of `none` restores the AWS endpoint; may be
+    /// repeated
+    #[arg(long, value_parser = patch::variable, value_name = "SERVICE[.REGION]=URL")]
+    endpoint: Vec<(String, String)>,
+    /// Description
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Create { name, fields } => {
+                let credential = Credential { name, ..fields.document()? };
+                CREDENTIAL.create(session, document::Kind::Credential(credential)).await
+            }
+            Self::Set { credential, fields } => {
+                let found = session.get(&CREDENTIAL, &[&credential], ShowValue::No).await?;
+                let operations = fields.operations(&CREDENTIAL.json(&found))?;
+                if operations.is_empty() {
+                    return Err(Failure::usage("nothing to change; pass a flag such as --role-arn or --endpoint"));
+                }
+                CREDENTIAL.set(session, &[&credential], operations).await
+            }
+            Self::List(page) => CREDENTIAL.list(session, &[], &page).await,
+            Self::Get { credential, freshness } => {
+                CREDENTIAL.get(&session.reading(freshness), &[&credential], ShowValue::No).await
+            }
+            Self::Delete { credential, consent } => {
+                CREDENTIAL.delete(session, &[&credential], &credential, consent).await
+            }
+        }
+    }
+}
+
+impl Fields {
+    fn document(self) -> Result<Credential, Failure> {
+        Ok(Credential {
+            access_key_id: self.access_key_id,
+            secret_access_key: self.secret_access_key_file.map(files::token).transpose()?,
+            session_token: self.session_token_file.map(files::token).transpose()?,
+            credential_source: self.source,
+            profile: self.profile,
+            role_arn: self.role_arn,
+            external_id: self.external_id,
+            endpoints: self.endpoint.into_iter().filter(|(_, url)| url != "none").collect(),
+            description: self.description,
+            ..Credential::default()
+        })
+    }
+
+    /// Returns the operations that update the credential `found`. A new key or key source replaces the old one.
+    fn operations(self, found: &Value) -> Result<Vec<PatchOperation>, Failure> {
+        let unset: Vec<_> =
+            self.endpoint.iter().filter(|(_, url)| url == "none").map(|(name, _)| name.clone()).collect();
+        let new = self.document()?;
+        let mut operations: Vec<_> = unset.iter().map(|name| remove(format!("endpoints/{name}"))).collect();
+        operations.extend(new.endpoints.iter().map(|(name, url)| replace(format!("endpoints/{name}"), url)));
+        let source = [
+            ("accessKeyId", new.access_key_id),
+            ("secretAccessKey", new.secret_access_key),
+            ("sessionToken", new.session_token),
+            ("credentialSource", new.credential_source),
+            ("profile", new.profile),
+        ];
+        if source.iter().any(|(_, value)| value.is_some()) {
+            operations.extend(source.into_iter().filter_map(|(field, value)| match value {
+                Some(value) => Some(replace(field, value)),
+                None => found.get(field).map(|_| remove(field)),
+            }));
+        }
+        let others = [("roleArn", new.role_arn), ("externalId", new.external_id), ("description", new.description)];
+        operations.extend(others.into_iter().filter_map(|(field, value)| Some(replace(field, value?))));
+        Ok(operations)
+    }
+}

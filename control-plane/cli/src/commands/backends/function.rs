@@ -1,0 +1,202 @@
+//! `function`: functions that AWS and AWS_PROXY integrations call by name.
+
+mod archive;
+mod code;
+mod invoke;
+mod logs;
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Subcommand};
+use serde_json::Value;
+use sluice_model::limits;
+use sluice_proto::model::{Function, Kind, document};
+
+use self::code::Code;
+use crate::{
+    args::{
+        Consent, Page, duration,
+        freshness::Freshness,
+        patch::{remove, replace},
+    },
+    client::{
+        resource_kind::Noun,
+        session::{Session, ShowValue},
+    },
+    error::Failure,
+    output::table::column,
+};
+
+const FUNCTION: Noun = Noun {
+    kind: Kind::Function,
+    word: "function",
+    id_chars: None,
+    columns: &[
+        column("NAME", "functionName"),
+        column("ENDPOINT", "endpoint"),
+        column("RUNTIME", "runtime"),
+        column("TIMEOUT", "timeout"),
+        column("CREDENTIAL", "credential"),
+        column("DESCRIPTION", "description"),
+    ],
+    absent: &[],
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create a function that runs on the data nodes or at a remote endpoint
+    #[command(after_help = "\
+Examples:
+  sluice function create hello --directory /srv/hello --runtime nodejs20.x --handler index.handler
+  sluice function create hello --zip-file ./hello --runtime python3.12 --handler app.handler
+  sluice function create orders --endpoint http://10.0.0.5:9001 --function-timeout 10s
+  sluice function create orders --endpoint http://10.0.0.5:8080/2015-03-31/functions/function/invocations
+  sluice function create orders --endpoint https://lambda.eu-west-1.amazonaws.com --credential orders")]
+    #[command(group = ArgGroup::new("where").args(["directory", "zip_file", "endpoint"]).required(true).multiple(true))]
+    Create {
+        /// Name of the function; must match the name at the end of the function ARN in integrations
+        name: String,
+        /// URL of a server that implements the Lambda Invoke API; the invocation path is appended unless the URL
+        /// already ends with one
+        #[arg(long, value_name = "URL")]
+        endpoint: Option<String>,
+        /// Timeout of an invocation, 1s to 900s [default: 3s]
+        #[arg(long, value_parser = seconds, value_name = "TIME")]
+        function_timeout: Option<i32>,
+        /// Name of the AWS credential that signs invocations, as AWS Lambda requires
+        #[arg(long, value_name = "NAME")]
+        credential: Option<String>,
+        /// Description
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        #[command(flatten)]
+        code: Code,
+    },
+    /// Update a function; takes effect immediately in the stages that call it
+    #[command(after_help = "\
+Examples:
+  sluice function set orders --endpoint http://10.0.0.6:9001
+  sluice function set hello --memory-size 256 --variable TABLE=orders")]
+    Set {
+        /// Name of the function
+        function: String,
+        /// New URL of the Lambda Invoke API endpoint
+        #[arg(long, value_name = "URL")]
+        endpoint: Option<String>,
+        /// New timeout of an invocation, 1s to 900s
+        #[arg(long, value_parser = seconds, value_name = "TIME")]
+        function_timeout: Option<i32>,
+        /// New AWS credential that signs invocations; `none` disables signing
+        #[arg(long, value_name = "NAME")]
+        credential: Option<String>,
+        /// New description
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        #[command(flatten)]
+        code: Code,
+    },
+    /// Invoke a function with an event; a data node makes the call, as it does for an integration
+    #[command(after_help = "\
+Examples:
+  sluice function invoke hello --body event.json
+  echo '{\"name\": \"Ada\"}' | sluice function invoke hello --body -")]
+    Invoke {
+        /// Name of the function
+        function: String,
+        /// File with the JSON event; - reads stdin [default: {}]
+        #[arg(long, value_name = "FILE")]
+        body: Option<PathBuf>,
+    },
+    /// Show the recent output of a function that runs on the data nodes
+    #[command(after_help = "\
+Examples:
+  sluice function logs hello
+  sluice function logs hello --request 0193f1c2-7a5e-7c33-9d1f-2f1f0c7a9b10")]
+    Logs {
+        /// Name of the function
+        function: String,
+        /// Show only the output for this request ID (the x-amzn-RequestId response header)
+        #[arg(long, value_name = "ID")]
+        request: Option<String>,
+    },
+    /// List functions
+    #[command(after_help = "Example:\n  sluice function list")]
+    List(#[command(flatten)] Page),
+    /// Show a function
+    #[command(after_help = "Example:\n  sluice function get orders -o json")]
+    Get {
+        /// Name of the function
+        function: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Delete a function that no stage calls
+    #[command(after_help = "Example:\n  sluice function delete orders --yes")]
+    Delete {
+        /// Name of the function
+        function: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Create { name, endpoint, code, function_timeout, credential, description } => {
+                let (function_name, timeout, endpoint) = (name, function_timeout, endpoint.unwrap_or_default());
+                let function =
+                    Function { function_name, endpoint, timeout, credential, description, ..Function::default() };
+                FUNCTION.create(session, document::Kind::Function(code.of(function)?)).await
+            }
+            Self::Set { function, endpoint, code, function_timeout, credential, description } => {
+                let timeout = function_timeout.map(|seconds| seconds.to_string());
+                let is_unsigned = credential.as_deref() == Some("none");
+                let credential = credential.filter(|_| !is_unsigned);
+                let changed = [
+                    ("endpoint", endpoint),
+                    ("timeout", timeout),
+                    ("credential", credential),
+                    ("description", description),
+                ];
+                let changed = changed.into_iter().filter_map(|(field, value)| Some(replace(field, value?)));
+                let unsigned = is_unsigned.then(|| remove("credential"));
+                let operations: Vec<_> = changed.chain(unsigned).chain(code.changes()?).collect();
+                if operations.is_empty() {
+                    return Err(Failure::usage("nothing to change; `sluice function set --help` lists the flags"));
+                }
+                FUNCTION.set(session, &[&function], operations).await
+            }
+            Self::Invoke { function, body } => invoke::run(session, function, body.as_deref()).await,
+            Self::Logs { function, request } => logs::show(session, function, request.as_deref()).await,
+            Self::List(page) => FUNCTION.list_with(session, &[], &page, without_archive).await,
+            Self::Get { function, freshness } => {
+                let session = &session.reading(freshness);
+                let stored = session.get(&FUNCTION, &[&function], ShowValue::No).await?;
+                session.show(&without_archive(FUNCTION.json(&stored)));
+                Ok(())
+            }
+            Self::Delete { function, consent } => FUNCTION.delete(session, &[&function], &function, consent).await,
+        }
+    }
+}
+
+/// A function without the archive of its code: `sluice get Function NAME` has it.
+fn without_archive(mut function: Value) -> Value {
+    if let Some(code) = function.get_mut("code").and_then(Value::as_object_mut)
+        && let Some(archive) = code.remove("zipFile")
+    {
+        let bytes = archive.as_str().map(|text| text.len() / 4 * 3);
+        code.insert("codeSize".to_owned(), bytes.into());
+    }
+    function
+}
+
+/// A time as AWS takes it: whole seconds.
+fn seconds(text: &str) -> Result<i32, String> {
+    let time = duration::parse(text)?;
+    let seconds = i32::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0);
+    let (least, most) = (limits::FUNCTION_TIMEOUT_S_MIN, limits::FUNCTION_TIMEOUT_S_MAX);
+    let fits = seconds.filter(|seconds| (least..=most).contains(seconds));
+    fits.ok_or_else(|| format!("expected whole seconds from {least}s to {most}s"))
+}

@@ -1,0 +1,113 @@
+//! Validates the zip archive of a function, or builds it from a directory.
+
+use std::{
+    fs,
+    io::{Cursor, Seek, Write},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use sluice_model::limits::FUNCTION_ZIP_BYTES_MAX;
+use zip::{ZipArchive, ZipWriter, write::SimpleFileOptions};
+
+use crate::error::Failure;
+
+/// The archive in Base64, as documents hold it.
+///
+/// # Errors
+/// When a file cannot be read, or the archive is too large for a document.
+pub(super) fn encoded(path: &Path) -> Result<String, Failure> {
+    let archive = if path.is_dir() {
+        let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
+        add(&mut archive, path, "")?;
+        archive.finish().map_err(|failure| unwritten(path, &failure))?.into_inner()
+    } else {
+        let archive = fs::read(path).map_err(|failure| Failure::file(path, &failure))?;
+        check(path, &archive)?;
+        archive
+    };
+    if archive.len() > FUNCTION_ZIP_BYTES_MAX {
+        let (found, place) = (archive.len(), path.display());
+        return Err(Failure::failed(format!(
+            "the archive of {place} has {found} bytes, but the limit is {FUNCTION_ZIP_BYTES_MAX}; copy the \
+             code to every data node and use --directory"
+        )));
+    }
+    Ok(STANDARD.encode(archive))
+}
+
+/// Rejects an archive that data nodes would not unpack.
+fn check(path: &Path, archive: &[u8]) -> Result<(), Failure> {
+    let unread = |failure| Failure::failed(format!("{} is not a zip archive: {failure}", path.display()));
+    let mut archive = ZipArchive::new(Cursor::new(archive)).map_err(unread)?;
+    for index in 0..archive.len() {
+        let entry = archive.by_index_raw(index).map_err(unread)?;
+        if entry.is_symlink() || entry.enclosed_name().is_none() {
+            let (name, path) = (entry.name().unwrap_or_default(), path.display());
+            return Err(Failure::failed(format!(
+                "{name} in {path} is a symbolic link or points outside the archive; pass the directory instead, \
+                 in which case links are followed"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Adds the contents of a directory under `prefix`. Timestamps are omitted, so the archive is reproducible.
+fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str) -> Result<(), Failure> {
+    let listed = fs::read_dir(folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let mut entries = listed.map_err(|failure| Failure::file(folder, &failure))?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
+        let path = entry.path();
+        let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
+        // Follow links: the archive must not contain any.
+        let found = fs::metadata(&path).map_err(|failure| Failure::file(&path, &failure))?;
+        if found.is_dir() && entry.file_name() == "__pycache__" {
+            // Bytecode is specific to the local Python version.
+            continue;
+        }
+        if found.is_dir() {
+            add(archive, &path, &format!("{name}/"))?;
+            continue;
+        }
+        let bytes = fs::read(&path).map_err(|failure| Failure::file(&path, &failure))?;
+        let options = SimpleFileOptions::default().unix_permissions(found.permissions().mode() & 0o777);
+        archive.start_file(name, options).map_err(|failure| unwritten(&path, &failure))?;
+        archive.write_all(&bytes).map_err(|failure| Failure::file(&path, &failure))?;
+    }
+    Ok(())
+}
+
+fn unwritten(path: &Path, failure: &zip::result::ZipError) -> Failure {
+    Failure::failed(format!("cannot create an archive of {}: {failure}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_same_folder_is_the_same_archive_and_a_large_one_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join("lib")).unwrap();
+        fs::write(folder.path().join("lib/a.js"), "1").unwrap();
+        let first = encoded(folder.path()).unwrap();
+        fs::write(folder.path().join("lib/a.js"), "1").unwrap();
+        assert_eq!(encoded(folder.path()).unwrap(), first);
+        let file = folder.path().join("code.zip");
+        fs::write(&file, STANDARD.decode(&first).unwrap()).unwrap();
+        assert_eq!(encoded(&file).unwrap(), first);
+        fs::write(&file, "text").unwrap();
+        assert!(encoded(&file).unwrap_err().message.contains("is not a zip archive"));
+        let mut linked = ZipWriter::new(fs::File::create(&file).unwrap());
+        linked.add_symlink("passwords", "/etc/passwd", SimpleFileOptions::default()).unwrap();
+        linked.finish().unwrap();
+        assert!(encoded(&file).unwrap_err().message.contains("passwords of"));
+        let next = |number: &u32| Some(number.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
+        let noise = std::iter::successors(Some(1_u32), next).map(|number| number.to_be_bytes()[0]);
+        fs::write(folder.path().join("large"), noise.take(FUNCTION_ZIP_BYTES_MAX + 1).collect::<Vec<u8>>()).unwrap();
+        assert!(encoded(folder.path()).unwrap_err().message.contains("--directory"));
+    }
+}

@@ -1,0 +1,103 @@
+//! Flags of functions whose code runs on data nodes.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use sluice_proto::{
+    admin::PatchOperation,
+    model::{Environment, Function, FunctionCode},
+};
+
+use super::archive;
+use crate::{
+    args::patch::{remove, replace, variable},
+    error::Failure,
+};
+
+/// What data nodes run, and how.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Functions that run on the data nodes")]
+pub(crate) struct Code {
+    /// Directory with the code; must exist on every data node
+    #[arg(long, value_name = "DIR", conflicts_with = "endpoint")]
+    directory: Option<PathBuf>,
+    /// Zip archive with the code, or a directory to zip; stored in the cluster; at most 700 KiB
+    #[arg(long, value_name = "FILE|DIR", conflicts_with_all = ["endpoint", "directory"])]
+    zip_file: Option<PathBuf>,
+    /// Runtime, such as nodejs20.x, python3.12 or provided.al2023; other versions of these three are accepted
+    #[arg(long, value_name = "ID", conflicts_with = "endpoint")]
+    runtime: Option<String>,
+    /// Handler to call, as a file and a function name, such as index.handler
+    #[arg(long, value_name = "FILE.FUNCTION", conflicts_with = "endpoint")]
+    handler: Option<String>,
+    /// Environment variable; may be repeated
+    #[arg(long = "variable", value_name = "NAME=VALUE", value_parser = variable, conflicts_with = "endpoint")]
+    variables: Vec<(String, String)>,
+    /// Memory per process in MiB, 128 to 10240 [default: 128]
+    #[arg(long, value_name = "MIB", conflicts_with = "endpoint")]
+    memory_size: Option<i32>,
+    /// Maximum number of processes, and so of concurrent invocations, per data node, 1 to 1000 [default: 10]
+    #[arg(long, value_name = "N", conflicts_with = "endpoint")]
+    reserved_concurrent_executions: Option<i32>,
+    /// Number of processes to start in advance on each data node [default: 0]
+    #[arg(long, value_name = "N", conflicts_with = "endpoint")]
+    provisioned_concurrent_executions: Option<i32>,
+}
+
+impl Code {
+    /// Applies the flags to `function`.
+    ///
+    /// # Errors
+    /// The archive cannot be built.
+    pub(super) fn of(self, function: Function) -> Result<Function, Failure> {
+        let directory = self.directory.as_deref().map(whole_path).transpose()?;
+        let zip_file = self.zip_file.as_deref().map(archive::encoded).transpose()?;
+        let has_code = directory.is_some() || zip_file.is_some();
+        let code = FunctionCode { directory: directory.unwrap_or_default(), zip_file: zip_file.unwrap_or_default() };
+        let variables = self.variables.into_iter().collect();
+        Ok(Function {
+            code: has_code.then_some(code),
+            runtime: self.runtime.unwrap_or_default(),
+            handler: self.handler.unwrap_or_default(),
+            environment: Some(Environment { variables }).filter(|environment| !environment.variables.is_empty()),
+            memory_size: self.memory_size,
+            reserved_concurrent_executions: self.reserved_concurrent_executions,
+            provisioned_concurrent_executions: self.provisioned_concurrent_executions,
+            ..function
+        })
+    }
+
+    /// Returns a patch operation for each given flag.
+    ///
+    /// # Errors
+    /// The archive cannot be built.
+    pub(super) fn changes(self) -> Result<Vec<PatchOperation>, Failure> {
+        // A directory, an archive and an endpoint exclude each other.
+        let places = [("code/directory", self.zip_file.is_some()), ("code/zipFile", self.directory.is_some())];
+        let has_code = self.zip_file.is_some() || self.directory.is_some();
+        let others = places.into_iter().chain([("endpoint", has_code)]).filter(|(_, is_replaced)| *is_replaced);
+        let others: Vec<_> = others.map(|(field, _)| remove(field)).collect();
+        let number = |number: Option<i32>| number.map(|number| number.to_string());
+        let fields = [
+            ("code/directory", self.directory.as_deref().map(whole_path).transpose()?),
+            ("code/zipFile", self.zip_file.as_deref().map(archive::encoded).transpose()?),
+            ("runtime", self.runtime),
+            ("handler", self.handler),
+            ("memorySize", number(self.memory_size)),
+            ("reservedConcurrentExecutions", number(self.reserved_concurrent_executions)),
+            ("provisionedConcurrentExecutions", number(self.provisioned_concurrent_executions)),
+        ];
+        let fields = fields.into_iter().filter_map(|(field, value)| Some(replace(field, value?)));
+        let variables = self.variables.into_iter().map(|(name, value)| {
+            // `/` divides the fields of a path.
+            replace(format!("environment/variables/{}", name.replace('~', "~0").replace('/', "~1")), value)
+        });
+        Ok(others.into_iter().chain(fields).chain(variables).collect())
+    }
+}
+
+/// The path as it is from the root: where `sluice dev` runs, the data nodes are on this machine.
+fn whole_path(path: &Path) -> Result<String, Failure> {
+    let whole = std::path::absolute(path).map_err(|failure| Failure::usage(format!("--directory: {failure}")))?;
+    Ok(whole.to_string_lossy().into_owned())
+}

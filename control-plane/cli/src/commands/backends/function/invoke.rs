@@ -1,0 +1,32 @@
+//! `function invoke`: sends one event to a function.
+
+use std::{path::Path, time::Duration};
+
+use serde_json::{Value, json};
+use sluice_proto::admin::InvokeRequest;
+use sluice_rpc::admin::functions_client::FunctionsClient;
+
+use crate::{client::session::Session, error::Failure, input::files};
+
+/// The longest integration timeout, plus the round trip.
+const FUNCTION_WITHIN: Duration = Duration::from_secs(303);
+
+/// Prints the function's result. A function error fails the command.
+pub(super) async fn run(session: &Session, function_name: String, event: Option<&Path>) -> Result<(), Failure> {
+    let payload = event.map(files::read).transpose()?.map(sluice_model::text::decode_if_text).unwrap_or_default();
+    let message = InvokeRequest { function_name, payload };
+    let send = async |channel, request| FunctionsClient::new(channel).invoke(request).await;
+    let reply = session.client.once(session.timeout.max(FUNCTION_WITHIN), message, send).await?;
+    let text = String::from_utf8_lossy(&reply.payload);
+    if reply.failed {
+        return Err(Failure::failed(format!("the function failed (request {}): {text}", reply.request_id)));
+    }
+    let payload = serde_json::from_str::<Value>(&text).unwrap_or_else(|_| text.clone().into());
+    let shown = json!({
+        "payload": payload,
+        "requestId": reply.request_id,
+        "latencyMicroseconds": reply.latency_us,
+    });
+    session.output.either(&shown, &text);
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! `function logs`: the recent output of a function on all data nodes.
+
+use serde_json::{Value, json};
+use sluice_proto::admin::{GetLogEventsRequest, LogEvent};
+use sluice_rpc::admin::functions_client::FunctionsClient;
+
+use crate::{
+    client::session::Session,
+    error::Failure,
+    output::{escape::one_line, timestamp},
+};
+
+/// Prints the lines, the oldest first; of one request only where it is named.
+pub(super) async fn show(session: &Session, function_name: String, request: Option<&str>) -> Result<(), Failure> {
+    let message = GetLogEventsRequest { function_name };
+    let send = async |channel, request| FunctionsClient::new(channel).get_log_events(request).await;
+    let reply = session.client.read(session.timeout, message, send).await?;
+    let events = reply.events.iter().filter(|event| request.is_none_or(|id| event.request_id == id));
+    let items: Vec<Value> = events.clone().map(event_json).collect();
+    let mut lines: Vec<String> = events.map(line).collect();
+    lines.extend(reply.missing.iter().map(|node| format!("(data node {node} did not respond)")));
+    if lines.is_empty() {
+        lines.push("(no recent output)".to_owned());
+    }
+    session.output.either(&json!({"items": items, "missing": reply.missing}), &lines.join("\n"));
+    Ok(())
+}
+
+fn event_json(event: &LogEvent) -> Value {
+    json!({
+        "timestamp": event.timestamp,
+        "message": event.message,
+        "requestId": event.request_id,
+        "node": event.node_id,
+    })
+}
+
+fn line(event: &LogEvent) -> String {
+    let request_id = if event.request_id.is_empty() { "-" } else { &event.request_id };
+    format!(
+        "{}  {request_id}  {}",
+        timestamp::utc(i64::try_from(event.timestamp / 1_000).unwrap_or(i64::MAX)),
+        one_line(&event.message)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_function_writes_stays_one_line() {
+        let event = LogEvent { message: "a\r\u{1b}[2Kb".into(), ..LogEvent::default() };
+        assert_eq!(line(&event), "1970-01-01 00:00:00Z  -  a\\r\\u001b[2Kb");
+    }
+}

@@ -1,0 +1,135 @@
+//! `vpc-link`: pools of private backends that integrations name by `connectionId`.
+
+mod health_check;
+mod target_health;
+
+use clap::Subcommand;
+use sluice_model::{
+    ids::{SHORT_ID_CHARS, is_id},
+    target::{NotATarget, Target},
+};
+use sluice_proto::model::{VpcLink, document};
+
+use self::health_check::HealthCheckFlags;
+use crate::{
+    args::{Consent, Page, freshness::Freshness, patch::replace},
+    client::{
+        kinds::VPC_LINK,
+        session::{Session, ShowValue},
+    },
+    error::Failure,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create a VPC link
+    #[command(after_help = "\
+Examples:
+  sluice vpc-link create orders --target 10.0.0.5:8080 --target 10.0.0.6:8080
+  sluice vpc-link create orders --target orders.internal:8080 --id ab12cd
+  sluice vpc-link create orders --target _http._tcp.orders.internal
+  sluice vpc-link create orders --target orders.internal:8080 --health-check-path /health")]
+    Create {
+        /// Name of the VPC link; does not have to be unique
+        name: String,
+        /// Backend address or DNS name with a port, or the name of SRV records; may be repeated
+        #[arg(long = "target", required = true, value_parser = target, value_name = "HOST:PORT")]
+        targets: Vec<String>,
+        /// ID of the link, for example the one in an API exported from AWS [default: generated]
+        #[arg(long, value_parser = id)]
+        id: Option<String>,
+        /// Description
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        #[command(flatten)]
+        health_check: HealthCheckFlags,
+    },
+    /// Update a VPC link; takes effect immediately in the stages that use it
+    #[command(after_help = "\
+Examples:
+  sluice vpc-link set orders --target 10.0.0.6:8080 --target 10.0.0.7:8080
+  sluice vpc-link set orders --health-check-path /health --health-check-interval-seconds 10")]
+    Set {
+        /// ID or name of the VPC link
+        vpc_link: String,
+        /// Backend address, DNS name or SRV name; replaces all current targets; may be repeated
+        #[arg(long = "target", value_parser = target, value_name = "HOST:PORT")]
+        targets: Vec<String>,
+        /// New name
+        #[arg(long)]
+        name: Option<String>,
+        /// New description
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        #[command(flatten)]
+        health_check: HealthCheckFlags,
+    },
+    /// List VPC links
+    #[command(after_help = "Example:\n  sluice vpc-link list")]
+    List(#[command(flatten)] Page),
+    /// Show a VPC link
+    #[command(after_help = "\
+Examples:
+  sluice vpc-link get orders -o json
+  sluice vpc-link get orders --live")]
+    Get {
+        /// ID or name of the VPC link
+        vpc_link: String,
+        /// Show the current health of each target and the data node that checks it
+        #[arg(long, conflicts_with = "stale")]
+        live: bool,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Delete a VPC link that no stage uses
+    #[command(after_help = "Example:\n  sluice vpc-link delete orders --yes")]
+    Delete {
+        /// ID or name of the VPC link
+        vpc_link: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Create { name, targets, id, description, health_check } => {
+                let (id, health_check) = (id.unwrap_or_default(), health_check.document()?);
+                let link = VpcLink { id, name, description, target_arns: targets, health_check, ..VpcLink::default() };
+                VPC_LINK.create(session, document::Kind::VpcLink(link)).await
+            }
+            Self::Set { vpc_link, targets, name, description, health_check } => {
+                let targets = (!targets.is_empty()).then(|| serde_json::json!(targets).to_string());
+                let changed = [("targetArns", targets), ("name", name), ("description", description)];
+                let mut operations = health_check.operations()?;
+                operations.extend(changed.into_iter().filter_map(|(field, value)| Some(replace(field, value?))));
+                if operations.is_empty() {
+                    return Err(Failure::usage("nothing to change; `sluice vpc-link set --help` lists the flags"));
+                }
+                VPC_LINK.set(session, &[&session.id_of(&VPC_LINK, &vpc_link).await?], operations).await
+            }
+            Self::List(page) => VPC_LINK.list(session, &[], &page).await,
+            Self::Get { vpc_link, live: true, .. } => {
+                target_health::show(session, &session.id_of(&VPC_LINK, &vpc_link).await?).await
+            }
+            Self::Get { vpc_link, freshness, .. } => {
+                let session = &session.reading(freshness);
+                VPC_LINK.get(session, &[&session.id_of(&VPC_LINK, &vpc_link).await?], ShowValue::No).await
+            }
+            Self::Delete { vpc_link, consent } => {
+                VPC_LINK.delete(session, &[&session.id_of(&VPC_LINK, &vpc_link).await?], &vpc_link, consent).await
+            }
+        }
+    }
+}
+
+fn target(text: &str) -> Result<String, NotATarget> {
+    Target::parse(text).map(|target| target.to_string())
+}
+
+/// Parses a VPC link ID. It has AWS's length, which distinguishes it from a name.
+fn id(text: &str) -> Result<String, String> {
+    let fits = text.len() == SHORT_ID_CHARS && is_id(text);
+    fits.then(|| text.to_owned()).ok_or_else(|| format!("expected {SHORT_ID_CHARS} characters of a-z and 0-9"))
+}

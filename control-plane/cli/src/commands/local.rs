@@ -1,0 +1,7 @@
+//! Commands that need no existing cluster.
+
+pub(crate) mod completion;
+pub(crate) mod context;
+pub(crate) mod dev;
+pub(crate) mod echo;
+pub(crate) mod template;

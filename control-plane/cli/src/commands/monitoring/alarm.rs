@@ -1,0 +1,259 @@
+//! `alarm`: metric alarms and their webhook notifications.
+
+mod fields;
+
+use std::collections::BTreeSet;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use sluice_proto::{
+    admin::{AlarmActionLine, AlarmHistoryLine, AlarmLine, DescribeAlarmHistoryRequest, DescribeAlarmsRequest},
+    model::{Alarm, Document, Kind, document},
+};
+use sluice_rpc::admin::alarms_client::AlarmsClient;
+
+pub(crate) use self::fields::FLAGS;
+use self::fields::Fields;
+use crate::{
+    args::{Consent, Page, freshness::Freshness},
+    client::{
+        resource_kind::{Noun, pages},
+        session::Session,
+    },
+    error::Failure,
+    output::{
+        document::json as json_of,
+        table::{Column, column, time},
+    },
+};
+
+const ALARM: Noun = Noun { kind: Kind::Alarm, word: "alarm", id_chars: None, columns: &[], absent: &[] };
+
+const COLUMNS: [Column; 6] = [
+    column("NAME", "alarmName"),
+    column("STATE", "stateValue"),
+    time("SINCE", "stateUpdatedTimestamp"),
+    column("METRIC", "metricName"),
+    column("THRESHOLD", "threshold"),
+    column("DESCRIPTION", "alarmDescription"),
+];
+
+const HISTORY_COLUMNS: [Column; 7] = [
+    time("TIME", "timestamp"),
+    column("FROM", "oldStateValue"),
+    column("TO", "newStateValue"),
+    column("TOLD", "told"),
+    time("NEXT TRY", "nextTry"),
+    column("FAILURE", "failure"),
+    column("REASON", "stateReason"),
+];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create an alarm
+    #[command(after_help = "\
+Without --api, the alarm covers all requests in the cluster.
+
+Examples:
+  sluice alarm create pets-errors --api pets --stage prod --metric-name 5XXError --statistic Sum --threshold 10
+  sluice alarm create pets-slow --api pets --metric-name Latency --statistic p99 --threshold 500 --evaluation-periods 5 \\
+      --datapoints-to-alarm 3 --alarm-action https://hooks.example/sluice --signing-secret-file ./hook.secret")]
+    Create {
+        /// Name of the alarm
+        name: String,
+        #[command(flatten)]
+        fields: Fields,
+    },
+    /// Update an alarm; it keeps its state until the next period ends
+    #[command(
+        visible_alias = "update",
+        after_help = "\
+Examples:
+  sluice alarm set pets-errors --threshold 20 --period 5m
+  sluice alarm set pets-errors --stage none              # all stages of the API; --api none: all APIs
+  sluice alarm set pets-errors --actions-enabled false"
+    )]
+    Set {
+        /// Name of the alarm
+        alarm: String,
+        #[command(flatten)]
+        fields: Fields,
+    },
+    /// List alarms and their states
+    #[command(after_help = "Example:\n  sluice alarm list")]
+    List(#[command(flatten)] Page),
+    /// Show an alarm with its state, the reason and the last evaluated time; the signing secret is shown encrypted
+    #[command(after_help = "Example:\n  sluice alarm get pets-errors -o json")]
+    Get {
+        /// Name of the alarm
+        alarm: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// List the state changes of an alarm and their webhook deliveries, newest first
+    #[command(after_help = "\
+TOLD counts the delivered webhooks. FAILURE shows why a delivery failed, and NEXT TRY when it is retried.
+
+Example:
+  sluice alarm history pets-errors --all")]
+    History {
+        /// Name of the alarm
+        alarm: String,
+        #[command(flatten)]
+        page: Page,
+    },
+    /// Delete an alarm and its history
+    #[command(after_help = "Example:\n  sluice alarm delete pets-errors --yes")]
+    Delete {
+        /// Name of the alarm
+        alarm: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Create { name, fields } => {
+                let alarm = Alarm { alarm_name: name, ..fields.document(session).await? };
+                let alarm = Alarm {
+                    period: if alarm.period == 0 { 60 } else { alarm.period },
+                    evaluation_periods: alarm.evaluation_periods.max(1),
+                    ..alarm
+                };
+                ALARM.create(session, document::Kind::Alarm(alarm)).await
+            }
+            Self::Set { alarm, fields } => {
+                let operations = fields.operations(session).await?;
+                if operations.is_empty() {
+                    return Err(Failure::usage("nothing to change; pass a flag such as --threshold or --alarm-action"));
+                }
+                ALARM.set(session, &[&alarm], operations).await
+            }
+            Self::List(page) => list(&session.reading(page.freshness), &page).await,
+            Self::Get { alarm, freshness } => get(&session.reading(freshness), alarm).await,
+            Self::History { alarm, page } => history(&session.reading(page.freshness), &alarm, &page).await,
+            Self::Delete { alarm, consent } => ALARM.delete(session, &[&alarm], &alarm, consent).await,
+        }
+    }
+}
+
+async fn list(session: &Session, page: &Page) -> Result<(), Failure> {
+    pages(session, &COLUMNS, page, async |page_size, page_token| {
+        let message = DescribeAlarmsRequest { page_size, page_token, ..DescribeAlarmsRequest::default() };
+        let (items, next) = describe(session, message).await?;
+        Ok((items.into_iter().map(line_json).collect(), next))
+    })
+    .await
+}
+
+async fn get(session: &Session, alarm: String) -> Result<(), Failure> {
+    let message = DescribeAlarmsRequest { alarm_name: Some(alarm), ..DescribeAlarmsRequest::default() };
+    let (items, _) = describe(session, message).await?;
+    items.into_iter().for_each(|line| session.show(&line_json(line)));
+    Ok(())
+}
+
+async fn describe(session: &Session, message: DescribeAlarmsRequest) -> Result<(Vec<AlarmLine>, String), Failure> {
+    let message = DescribeAlarmsRequest { stale: session.freshness.stale, ..message };
+    let reply = session
+        .client
+        .read(session.timeout, message, async |channel, request| {
+            AlarmsClient::new(channel).describe(session.freshness.asked(request)).await
+        })
+        .await?;
+    Ok((reply.items, reply.next_page_token))
+}
+
+async fn history(session: &Session, alarm: &str, page: &Page) -> Result<(), Failure> {
+    pages(session, &HISTORY_COLUMNS, page, async |page_size, page_token| {
+        let (alarm_name, stale) = (alarm.to_owned(), session.freshness.stale);
+        let message = DescribeAlarmHistoryRequest { alarm_name, page_size, page_token, stale };
+        let reply = session
+            .client
+            .read(session.timeout, message, async |channel, request| {
+                AlarmsClient::new(channel).describe_history(session.freshness.asked(request)).await
+            })
+            .await?;
+        Ok((reply.items.into_iter().map(transition_json).collect(), reply.next_page_token))
+    })
+    .await
+}
+
+/// Returns the alarm's document and state, with AWS's field names.
+fn line_json(line: AlarmLine) -> Value {
+    let mut value = json_of(&Document { kind: line.alarm.map(document::Kind::Alarm) });
+    value["stateValue"] = line.state_value.into();
+    if line.state_updated_ms > 0 {
+        value["stateReason"] = line.state_reason.into();
+        value["stateUpdatedTimestamp"] = (line.state_updated_ms / 1_000).into();
+    }
+    if line.webhooks_dropped > 0 {
+        value["webhooksDropped"] = line.webhooks_dropped.into();
+    }
+    if line.judged_ms > 0 {
+        value["judgedTimestamp"] = (line.judged_ms / 1_000).into();
+    }
+    if !line.waits_for.is_empty() {
+        value["waitsFor"] = line.waits_for.into();
+    }
+    value
+}
+
+fn transition_json(line: AlarmHistoryLine) -> Value {
+    let delivered = line.actions.iter().filter(|action| action.outcome == "DELIVERED").count();
+    let told = (!line.actions.is_empty()).then(|| format!("{delivered} of {}", line.actions.len()));
+    let seconds = |ms: u64| (ms > 0).then_some(ms / 1_000);
+    let error = |action: &AlarmActionLine| Some(action.error.clone()).filter(|error| !error.is_empty());
+    // Errors name only the host, which several webhooks may share.
+    let failure = |action: &AlarmActionLine| Some(format!("{}: {}", action.url, error(action)?));
+    let failures: BTreeSet<String> = line.actions.iter().filter_map(failure).collect();
+    let failure = (!failures.is_empty()).then(|| failures.into_iter().collect::<Vec<_>>().join("; "));
+    let actions = line.actions.iter().map(|action| {
+        let timestamp = seconds(action.time_ms);
+        json!({"url": action.url, "outcome": action.outcome, "timestamp": timestamp, "error": error(action)})
+    });
+    json!({
+        "id": line.id,
+        "timestamp": line.time_ms / 1_000,
+        "periodEnd": line.period_end_ms / 1_000,
+        "oldStateValue": line.old_state_value,
+        "newStateValue": line.new_state_value,
+        "stateReason": line.reason,
+        "told": told,
+        "nextTry": seconds(line.next_try_ms),
+        "failure": failure,
+        "actions": actions.collect::<Vec<_>>(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_alarm_is_shown_without_a_time() {
+        let alarm = Some(Alarm { alarm_name: "a".into(), ..Alarm::default() });
+        let new = AlarmLine { alarm, state_value: "INSUFFICIENT_DATA".into(), ..AlarmLine::default() };
+        assert_eq!(line_json(new), json!({"alarmName": "a", "stateValue": "INSUFFICIENT_DATA"}));
+    }
+
+    #[test]
+    fn a_transition_says_why_someone_was_not_told_and_when_he_is() {
+        let action =
+            |url: &str, error: &str| AlarmActionLine { url: url.into(), error: error.into(), ..Default::default() };
+        let actions = vec![
+            action("http://a/1", "a answered 503"),
+            action("http://b", ""),
+            action("http://a/2", "a answered 503"),
+        ];
+        let shown = transition_json(AlarmHistoryLine { actions, next_try_ms: 61_500, ..AlarmHistoryLine::default() });
+        let failure = "http://a/1: a answered 503; http://a/2: a answered 503";
+        assert_eq!((&shown["failure"], &shown["nextTry"]), (&json!(failure), &json!(61)));
+        assert_eq!(
+            (&shown["actions"][0]["error"], &shown["actions"][1]["error"]),
+            (&json!("a answered 503"), &Value::Null)
+        );
+    }
+}

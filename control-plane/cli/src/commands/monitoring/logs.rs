@@ -1,0 +1,58 @@
+//! `logs`: access logs, execution logs and records of failed requests.
+
+mod disabled_hint;
+mod filter;
+mod line;
+mod query;
+mod request;
+mod status;
+mod tail;
+
+use clap::Subcommand;
+
+use crate::{client::session::Session, error::Failure};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Follow the access log of an API across all data nodes until Ctrl-C
+    #[command(after_help = "\
+Lines are printed in the stage's access log format. -o json adds the time, data node, stage and request ID.
+
+Examples:
+  sluice logs tail pets
+  sluice logs tail pets --stage prod --status 5xx
+  sluice logs tail pets --stage prod --execution --filter error")]
+    Tail(filter::Wanted),
+    /// Search the stored access log of an API
+    #[command(after_help = "\
+By default, prints the newest 1,000 lines of the last hour. With --since, prints the first 1,000 lines from
+that time. --all prints every matching line.
+
+Examples:
+  sluice logs query pets --stage prod --since 15m --status 404
+  sluice logs query pets --since 2026-12-24T08:00:00Z --until 2026-12-24T09:00:00Z --all | jq .ip
+  sluice logs query pets --request 0193f1c2-7a5e-7c33-9d1f-2f1f0c7a9b10 --execution")]
+    Query(query::Query),
+    /// Show how one request was handled and everything that was logged for it, on any data node
+    #[command(after_help = "\
+Every response has its request ID in the x-amzn-RequestId header. Data nodes record the details of recent
+requests that the gateway rejected or that ended with a 5xx status. For other requests, the command shows the
+lines that the stage and its function logged.
+
+Example:
+  sluice logs request 0193f1c2-7a5e-7c33-9d1f-2f1f0c7a9b10")]
+    Request {
+        /// Request ID (the x-amzn-RequestId response header)
+        id: String,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        match self {
+            Self::Tail(wanted) => tail::tail(session, &wanted).await,
+            Self::Query(query) => query.run(session).await,
+            Self::Request { id } => request::tell(session, id).await,
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Prints log lines: verbatim for table output, otherwise as one object per line.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    io::Write as _,
+};
+
+use serde_json::{Value, json};
+use sluice_proto::admin::LogLine;
+
+use crate::{
+    client::session::Session,
+    output::{Format, escape::printable, plural::counted, timestamp::utc_ms, yaml},
+};
+
+/// Prints a page of lines. JSON and YAML output include markers for lost lines.
+pub(super) fn print(session: &Session, lines: &[LogLine]) {
+    let printed = |line: &LogLine| match session.output.format() {
+        Format::Table if !is_one(line) => String::new(),
+        Format::Table => format!("{}\n", line.text),
+        Format::Json => format!("{}\n", object(line)),
+        Format::Yaml => yaml(&json!([object(line)])),
+    };
+    let text: String = lines.iter().map(printed).collect();
+    // Lines may contain untrusted function output.
+    session.output.bytes(printable(&text).as_bytes());
+}
+
+/// Whether this is a log line and not a marker for lost lines.
+pub(super) fn is_one(line: &LogLine) -> bool {
+    line.lost == 0 && !line.killed
+}
+
+/// Warns about unreachable nodes, in every output format.
+pub(super) fn warn_of(unreachable: &[String]) {
+    if !unreachable.is_empty() {
+        remark(&format!("no response from {}: lines stored only there are missing", unreachable.join(", ")));
+    }
+}
+
+/// Lines that were lost, by data node.
+#[derive(Debug, Default)]
+pub(super) struct Lost {
+    lines: BTreeMap<String, u64>,
+    /// When data nodes were killed.
+    killed: BTreeSet<(u64, String)>,
+}
+
+impl Lost {
+    /// Counts the losses that a page reports.
+    pub(super) fn add(&mut self, lines: &[LogLine]) {
+        for line in lines.iter().filter(|line| line.lost > 0) {
+            *self.lines.entry(line.node_id.clone()).or_default() += line.lost;
+        }
+        let killed = lines.iter().filter(|line| line.killed);
+        self.killed.extend(killed.map(|line| (line.time_ms, line.node_id.clone())));
+    }
+
+    /// Warns about the losses, in every output format.
+    pub(super) fn warn(&self) {
+        for (node_id, lines) in &self.lines {
+            let lines = counted(usize::try_from(*lines).unwrap_or(usize::MAX), "line");
+            remark(&format!("{lines} from {node_id} lost: its buffer for unreported logs was full"));
+        }
+        for (time_ms, node_id) in &self.killed {
+            let time = utc_ms(*time_ms);
+            remark(&format!("{node_id} was killed at {time}: any lines from its last 200 ms are missing"));
+        }
+    }
+}
+
+/// Prints a note on stderr, in every output format.
+pub(super) fn remark(text: &str) {
+    drop(writeln!(io::stderr(), "({text})"));
+}
+
+fn object(line: &LogLine) -> Value {
+    if line.killed {
+        return json!({ "time": utc_ms(line.time_ms), "node": line.node_id, "killed": true });
+    }
+    if line.lost > 0 {
+        return json!({
+            "time": utc_ms(line.time_ms),
+            "node": line.node_id,
+            "stage": line.stage,
+            "lostLines": line.lost,
+        });
+    }
+    json!({
+        "time": utc_ms(line.time_ms),
+        "node": line.node_id,
+        "stage": line.stage,
+        "requestId": line.request_id,
+        "message": line.text,
+    })
+}

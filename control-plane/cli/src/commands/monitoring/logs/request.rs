@@ -1,0 +1,253 @@
+//! `logs request`: shows the outcome and all log lines of one request.
+//!
+//! Data nodes hold records of failed requests and recent function output; control nodes store the logs. This module
+//! merges both sources and removes duplicates.
+
+use serde_json::{Value, json};
+use sluice_model::limits;
+use sluice_proto::{
+    admin::{DescribeRequestReply, DescribeRequestRequest, LogEvent, LogLine, QueryLogsRequest, RequestStory},
+    telemetry::Log,
+};
+use sluice_rpc::admin::apis_client::ApisClient;
+
+use super::{filter::page, line};
+use crate::{
+    client::session::Session,
+    error::Failure,
+    output::{escape::one_line, timestamp, timestamp::utc_ms},
+};
+
+/// The phases of a request, in their order.
+const PHASES: [&str; 8] =
+    ["route", "guard", "authorize", "admit", "validate", "map_request", "integrate", "map_response"];
+
+/// The gateway writes no line later than this after the access log line.
+const ENDED_MS: u64 = 1_000;
+/// A function may keep running this long after the response.
+const FUNCTION_MS_MAX: u64 = 1_000 * limits::FUNCTION_TIMEOUT_S_MAX.unsigned_abs() as u64;
+
+/// The log name for function output.
+const FUNCTION: &str = "function";
+
+/// A line that was written of the request.
+#[derive(Debug, PartialEq)]
+struct Told {
+    time_ms: u64,
+    /// The source: `access`, `execution` or `function`.
+    log: &'static str,
+    node_id: String,
+    message: String,
+}
+
+/// Prints the record of the request and its log lines in chronological order.
+pub(super) async fn tell(session: &Session, id: String) -> Result<(), Failure> {
+    let message = DescribeRequestRequest { request_id: id.clone() };
+    let send = async |channel, request| ApisClient::new(channel).describe_request(request).await;
+    let remembered = session.client.read(session.timeout, message, send).await;
+    let is_forgotten = matches!(&remembered, Err(failure) if failure.code == "not-found");
+    let mut wanted = QueryLogsRequest { request_id: id.clone(), ..QueryLogsRequest::default() };
+    if let Ok(DescribeRequestReply { story: Some(story), .. }) = &remembered {
+        wanted.api_id.clone_from(&story.api_id);
+    }
+    let access = kept(session, &wanted, Log::Access).await;
+    // The access log line is written last, so it bounds the search for the other lines.
+    if let Some(line) = access.as_ref().ok().and_then(|lines| lines.first()) {
+        (wanted.api_id, wanted.to_ms) = (line.api_id.clone(), Some(line.time_ms + ENDED_MS));
+    }
+    let execution = kept(session, &wanted, Log::Execution).await;
+    let late = later(session, &wanted).await;
+    let mut told = Vec::new();
+    // The access log line has the same timestamp as the execution log lines, and goes last.
+    for (name, lines) in [("execution", execution), ("execution", late), ("access", access)] {
+        match lines {
+            Ok(lines) => told.extend(lines.into_iter().map(|line| Told::of_line(name, line))),
+            Err(failure) => session.output.note(&format!("(cannot read the {name} log: {})", failure.message)),
+        }
+    }
+    let DescribeRequestReply { story, log_events } = match remembered {
+        Err(_) if is_forgotten && !told.is_empty() => DescribeRequestReply::default(),
+        remembered => remembered?,
+    };
+    remember(&mut told, log_events);
+    told.sort_by_key(|line| line.time_ms);
+    let lines: Vec<_> = told.iter().map(Told::to_json).collect();
+    let mut value = story.as_ref().map_or_else(|| json!({"requestId": id}), story_json);
+    value["lines"] = lines.into();
+    let texts = story.as_ref().map(story_text).into_iter().chain(told.iter().map(Told::to_text));
+    session.output.either(&value, &texts.collect::<Vec<_>>().join("\n"));
+    Ok(())
+}
+
+/// Fetches all lines of `log` that match the query.
+async fn kept(session: &Session, wanted: &QueryLogsRequest, log: Log) -> Result<Vec<LogLine>, Failure> {
+    let mut message = QueryLogsRequest { log: log.into(), ..wanted.clone() };
+    let mut lines = Vec::new();
+    loop {
+        let reply = page(session, message.clone()).await?;
+        lines.extend(reply.items);
+        if !reply.more {
+            line::warn_of(&reply.unreachable);
+            return Ok(lines);
+        }
+        message.page_token = Some(reply.next_page_token);
+    }
+}
+
+/// Fetches the first page of function output written after the response. Most requests have none.
+async fn later(session: &Session, wanted: &QueryLogsRequest) -> Result<Vec<LogLine>, Failure> {
+    let Some(from_ms) = wanted.to_ms else { return Ok(Vec::new()) };
+    let to_ms = Some(from_ms + FUNCTION_MS_MAX);
+    let message = QueryLogsRequest { log: Log::Execution.into(), from_ms, to_ms, ..wanted.clone() };
+    page(session, message).await.map(|reply| reply.items)
+}
+
+/// Merges in the function output that data nodes hold. It replaces duplicates from the control nodes, which may be
+/// incomplete.
+fn remember(told: &mut Vec<Told>, log_events: Vec<LogEvent>) {
+    let remembered: Vec<_> = log_events.into_iter().map(Told::of_event).collect();
+    let mut unmatched: Vec<_> = remembered.iter().collect();
+    told.retain(|line| {
+        let same = unmatched.iter().position(|other| *other == line);
+        same.map(|at| unmatched.remove(at)).is_none()
+    });
+    told.extend(remembered);
+}
+
+impl Told {
+    fn of_line(log: &'static str, line: LogLine) -> Self {
+        let LogLine { time_ms, node_id, request_id, text, .. } = line;
+        let of_function = text.strip_prefix(&format!("({request_id}) Function "));
+        match of_function.and_then(|text| text.split_once(": ")).filter(|_| log == "execution") {
+            Some((_, message)) => Self { time_ms, log: FUNCTION, node_id, message: message.to_owned() },
+            None => Self { time_ms, log, node_id, message: text },
+        }
+    }
+
+    fn of_event(event: LogEvent) -> Self {
+        Self { time_ms: event.timestamp, log: FUNCTION, node_id: event.node_id, message: event.message }
+    }
+
+    fn to_text(&self) -> String {
+        format!("{}  {:9}  {}", utc_ms(self.time_ms), self.log, one_line(&self.message))
+    }
+
+    fn to_json(&self) -> Value {
+        json!({"time": utc_ms(self.time_ms), "log": self.log, "node": self.node_id, "message": self.message})
+    }
+}
+
+fn story_json(story: &RequestStory) -> Value {
+    json!({
+        "requestId": story.request_id,
+        "node": story.node_id,
+        "timestamp": story.timestamp,
+        "client": story.client,
+        "httpMethod": story.http_method,
+        "host": story.host,
+        "path": story.path,
+        "apiId": story.api_id,
+        "stageName": story.stage_name,
+        "status": (story.status > 0).then_some(story.status),
+        "passed": passed(&story.phase),
+        "phase": story.phase,
+        "reason": story.reason,
+        "latencyMicroseconds": story.latency_us,
+        "authorizerLatencyMicroseconds": story.authorizer_latency_us,
+        "integrationLatencyMicroseconds": story.integration_latency_us,
+    })
+}
+
+fn story_text(story: &RequestStory) -> String {
+    let RequestStory { http_method, host, path, status, phase, reason, .. } = story;
+    let status = if *status == 0 { "the client disconnected".to_owned() } else { status.to_string() };
+    let ms = |micros: u64| format!("{:.1} ms", micros as f64 / 1e3);
+    let at = timestamp::utc(i64::try_from(story.timestamp / 1_000).unwrap_or(i64::MAX));
+    let mut lines = vec![format!("{http_method} {path} at {host}: {status} after {}, {at}", ms(story.latency_us))];
+    let passed = passed(phase);
+    if !passed.is_empty() {
+        lines.push(format!("passed {}", passed.join(", ")));
+    }
+    lines.push(format!("{phase}: {reason}"));
+    let taken = [("authorizer", story.authorizer_latency_us), ("integration", story.integration_latency_us)];
+    lines.extend(taken.into_iter().filter_map(|(who, micros)| Some(format!("the {who} took {}", ms(micros?)))));
+    if !story.api_id.is_empty() {
+        lines.push(format!("api {}, stage {}", story.api_id, story.stage_name));
+    }
+    lines.push(format!("from {}, handled by data node {}", story.client, story.node_id));
+    // The reason may contain untrusted text from functions and backends.
+    lines.iter().map(|line| one_line(line)).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the phases before `phase`.
+fn passed(phase: &str) -> &'static [&'static str] {
+    let place = PHASES.iter().position(|known| *known == phase);
+    &PHASES[..place.unwrap_or_default()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_story_is_told_in_the_order_of_its_phases() {
+        let story = RequestStory {
+            http_method: "GET".into(),
+            path: "/prod/admin".into(),
+            host: "abc.execute-api.localhost".into(),
+            status: 403,
+            phase: "authorize".into(),
+            reason: "the caller's policy: denied by statement 2".into(),
+            latency_us: 2_310,
+            authorizer_latency_us: Some(2_200),
+            api_id: "abc".into(),
+            stage_name: "prod".into(),
+            client: "192.0.2.7".into(),
+            node_id: "n1".into(),
+            ..RequestStory::default()
+        };
+        let told = "GET /prod/admin at abc.execute-api.localhost: 403 after 2.3 ms, 1970-01-01 00:00:00Z\n\
+                    passed route, guard\n\
+                    authorize: the caller's policy: denied by statement 2\n\
+                    the authorizer took 2.2 ms\n\
+                    api abc, stage prod\n\
+                    from 192.0.2.7, handled by data node n1";
+        assert_eq!(story_text(&story), told);
+        assert!(passed("gateway").is_empty(), "it came to no phase");
+    }
+
+    #[test]
+    fn what_a_function_has_written_is_told_once() {
+        let kept = |time_ms, text: &str| LogLine {
+            time_ms,
+            node_id: "n1".into(),
+            request_id: "id".into(),
+            text: text.into(),
+            ..LogLine::default()
+        };
+        let lines = [kept(1, "(id) Starting"), kept(2, "(id) Function shop: a: b"), kept(2, "(id) Function shop: d")];
+        let mut told: Vec<_> = lines.into_iter().map(|line| Told::of_line("execution", line)).collect();
+        let event = |timestamp, message: &str| LogEvent {
+            timestamp,
+            message: message.into(),
+            node_id: "n1".into(),
+            request_id: "id".into(),
+        };
+        remember(&mut told, vec![event(2, "c"), event(2, "d"), event(2, "d")]);
+        let told: Vec<_> = told.iter().map(|line| (line.time_ms, line.log, &*line.message)).collect();
+        let function = |message| (2, "function", message);
+        let gateway = (1, "execution", "(id) Starting");
+        assert_eq!(told, [gateway, function("a: b"), function("c"), function("d"), function("d")]);
+    }
+
+    #[test]
+    fn what_others_say_forges_no_line() {
+        let forged = "no\n2026-12-24 09:00:00.000Z  access     \u{1b}[2K200";
+        let story = RequestStory { phase: "integrate".into(), reason: forged.into(), ..RequestStory::default() };
+        let told = story_text(&story);
+        assert!(told.contains(r"no\n2026-12-24 09:00:00.000Z  access     \u001b[2K200"), "{told}");
+        let event = LogEvent { message: forged.into(), ..LogEvent::default() };
+        let line = Told::of_event(event).to_text();
+        assert!(line.ends_with(r"no\n2026-12-24 09:00:00.000Z  access     \u001b[2K200"), "{line}");
+    }
+}

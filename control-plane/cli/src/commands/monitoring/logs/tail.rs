@@ -1,0 +1,59 @@
+//! `logs tail`: follows a log across all data nodes.
+
+use std::time::Duration;
+
+use sluice_proto::admin::QueryLogsRequest;
+
+use super::{
+    disabled_hint,
+    filter::{Wanted, page},
+    line,
+};
+use crate::{
+    client::{kinds::API, session::Session},
+    error::Failure,
+    output::timestamp::now_ms,
+    signals::Signals,
+};
+
+/// What was written so long before is shown first.
+const BEFORE_MS: u64 = 10_000;
+/// Data nodes report every second.
+const EVERY: Duration = Duration::from_secs(1);
+/// The maximum page size, to keep up with busy stages.
+const PAGE_SIZE: u32 = 10_000;
+
+/// Follows the log until a signal arrives or stdout is closed.
+pub(super) async fn tail(session: &Session, wanted: &Wanted) -> Result<(), Failure> {
+    let mut signals = Signals::new()?;
+    tokio::select! {
+        followed = follow(session, wanted) => followed,
+        () = signals.stop() => Ok(()),
+    }
+}
+
+async fn follow(session: &Session, wanted: &Wanted) -> Result<(), Failure> {
+    let session = &session.knowing_names().await?;
+    let from_ms = now_ms().saturating_sub(BEFORE_MS);
+    // A deleted API produces no new lines.
+    let api_id = session.id_of(&API, &wanted.api).await?;
+    disabled_hint::explain(session, wanted, &api_id).await?;
+    let mut message = QueryLogsRequest { from_ms, page_size: Some(PAGE_SIZE), ..wanted.message(session).await? };
+    let mut unreachable = Vec::new();
+    while !session.output.is_closed() {
+        let reply = page(session, message.clone()).await?;
+        line::print(session, &reply.items);
+        let mut lost = line::Lost::default();
+        lost.add(&reply.items);
+        lost.warn();
+        if reply.unreachable != unreachable {
+            unreachable = reply.unreachable;
+            line::warn_of(&unreachable);
+        }
+        message.page_token = Some(reply.next_page_token);
+        if !reply.more {
+            tokio::time::sleep(EVERY).await;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,282 @@
+//! `metrics`: queries the request metrics that data nodes report.
+
+pub(crate) mod rows;
+
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use serde_json::json;
+use sluice_proto::{
+    admin::{GetMetricsReply, GetMetricsRequest},
+    telemetry,
+    telemetry::Variant,
+};
+use sluice_rpc::admin::metrics_client::MetricsClient;
+
+use self::rows::{Lines, Stat};
+use crate::{
+    args::{duration, stage_name, time_range::Span},
+    client::{
+        kinds::{API, KEY, STAGE},
+        resource_kind::Noun,
+        session::{Session, ShowValue},
+    },
+    commands::{admin::node, apis::route},
+    error::Failure,
+    output::{Format, flag_names::Flags, plural::counted, timestamp::now_ms},
+};
+
+/// 20,000 points, with room for names.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// Maps field names in errors to flags.
+pub(crate) const FLAGS: Flags = &[
+    ("keyId", "--key"),
+    ("pageSize", "--page-size"),
+    ("pageToken", "--next-token"),
+    ("percentiles", "--stat"),
+    ("periodS", "--period"),
+    ("spanMs", "--since"),
+    ("by", "--by"),
+    ("variant", "--canary"),
+];
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Metrics are retained at 1-second resolution for 1 hour, 1-minute resolution for 15 days, 5-minute resolution
+for 63 days and 1-hour resolution for 15 months.
+
+Examples:
+  sluice metrics
+  sluice metrics pets --stage prod --since 24h
+  sluice metrics pets --route 'GET /pets/{id}' --period 1m --stat rate,p50,p99.9
+  sluice metrics pets --stage prod --by canary --since 10m
+  sluice metrics --by key --since 15d -o json
+  sluice metrics --by target --since 5m")]
+pub(crate) struct Metrics {
+    /// ID or name of the API [default: all]
+    api: Option<String>,
+    /// Count only requests to this stage
+    #[arg(long, value_parser = stage_name, value_name = "STAGE", requires = "api")]
+    stage: Option<String>,
+    /// Count only requests to this route, as `route list` shows it; a path alone selects all of its methods
+    #[arg(long, value_parser = parse_route, value_name = "'GET /PATH'", requires = "api", conflicts_with = "key")]
+    route: Option<Route>,
+    /// Count only requests with this API key (ID or name)
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
+    /// Count only canary requests (true) or only other requests (false)
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    canary: Option<bool>,
+    /// Count only requests handled by the data node with this ID
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    #[command(flatten)]
+    span: Span,
+    /// Print one row per interval of this length, for at most 1440 intervals
+    #[arg(long, value_parser = duration::parse, value_name = "TIME")]
+    period: Option<Duration>,
+    /// Dimension to group by [default: api; stage if an API is given; method if a stage or route is given]
+    #[arg(long, value_enum, value_name = "WHAT")]
+    by: Option<By>,
+    /// Statistics to show: request counts (sum), requests per second (rate), cache hits and misses (cache), or
+    /// latencies in milliseconds
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "STAT[,STAT...]", default_value = "sum,p50,p99")]
+    stat: Vec<Stat>,
+    /// Fetch all pages
+    #[arg(long, conflicts_with = "next_token")]
+    all: bool,
+    /// Number of rows per page, or of time series with --period, 1 to 500
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=500), value_name = "N")]
+    page_size: Option<u32>,
+    /// Continue from the `nextToken` of the previous page
+    #[arg(long, value_name = "TOKEN")]
+    next_token: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum By {
+    Total,
+    Api,
+    Stage,
+    Method,
+    Key,
+    Node,
+    /// Separate each stage's canary from its main deployment
+    Canary,
+    /// Group by VPC link target
+    Target,
+}
+
+/// A path, and a verb or any.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Route {
+    method: String,
+    resource: String,
+}
+
+impl Metrics {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        let session = &session.knowing_names().await?;
+        let request = self.request(session).await?;
+        let mut reply = get(session, request.clone()).await?;
+        if !reply.supports_variants && (self.canary.is_some() || self.by == Some(By::Canary)) {
+            return Err(Failure::failed("the control node is too old to report metrics by canary; upgrade it"));
+        }
+        while self.all && !reply.next_page_token.is_empty() {
+            let next =
+                get(session, GetMetricsRequest { page_token: Some(reply.next_page_token), ..request.clone() }).await?;
+            reply = GetMetricsReply { items: [reply.items, next.items].concat(), ..next };
+        }
+        if reply.items.is_empty() {
+            self.is_there(session, &request.api_id).await?;
+        }
+        let lines = Lines::of(session, &request, &self.stat, &reply.items).await;
+        let token = Some(reply.next_page_token).filter(|token| !token.is_empty());
+        if session.output.format() != Format::Table {
+            session.output.value(&json!({
+                "items": lines.items,
+                "nextToken": token,
+                "unreachable": reply.unreachable,
+                "missingFrames": reply.missing_frames,
+            }));
+            return Ok(());
+        }
+        session.output.list(&lines.columns, &lines.items, token.as_deref(), None);
+        if lines.items.is_empty() {
+            session
+                .output
+                .note("no matching requests in this time range; run `sluice metrics` to see which APIs had traffic");
+        }
+        if !reply.unreachable.is_empty() {
+            let who = reply.unreachable.join(", ");
+            session.output.note(&format!("{who} did not respond: metrics stored only there are missing"));
+        }
+        if reply.missing_frames > 0 {
+            let missing = counted(usize::try_from(reply.missing_frames).unwrap_or(usize::MAX), "report");
+            session
+                .output
+                .note(&format!("{missing} from data nodes missing (lost or still in transit); each covers one second"));
+        }
+        Ok(())
+    }
+
+    /// Distinguishes a misspelled filter from one that matches no requests.
+    ///
+    /// # Errors
+    /// `Exit::Failed` if the data node, API, stage or route does not exist.
+    async fn is_there(&self, session: &Session, api_id: &str) -> Result<(), Failure> {
+        if let Some(node) = &self.node {
+            node::is_there(session, node).await?;
+        }
+        let Some(api) = &self.api else { return Ok(()) };
+        session.id_of(&API, api).await?;
+        if let Some(stage) = &self.stage {
+            let ids = [api_id, stage];
+            session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, &ids))?;
+        }
+        match &self.route {
+            Some(Route { method, resource }) => {
+                route::is_there(session, api, api_id, (method.as_str(), resource.as_str())).await
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn request(&self, session: &Session) -> Result<GetMetricsRequest, Failure> {
+        let span = self.span.range(now_ms())?;
+        let api_id = id_of(session, &API, self.api.as_deref()).await?;
+        let key_id = id_of(session, &KEY, self.key.as_deref()).await?;
+        let Route { method, resource } = self.route.clone().unwrap_or_default();
+        let by = self.by.unwrap_or(match (&self.api, &self.stage, &self.route) {
+            (None, ..) => By::Api,
+            (Some(_), None, None) => By::Stage,
+            _ if self.key.is_some() => By::Stage,
+            _ => By::Method,
+        });
+        let whole = |period: Duration| {
+            let seconds = u32::try_from(period.as_secs()).ok();
+            let seconds = seconds.filter(|seconds| *seconds > 0 && period.subsec_millis() == 0);
+            seconds.ok_or_else(|| Failure::usage("--period: expected whole seconds, such as 10s, 1m or 1h"))
+        };
+        let variant = match self.canary {
+            None => Variant::Unspecified,
+            Some(false) => Variant::Main,
+            Some(true) => Variant::Canary,
+        };
+        Ok(GetMetricsRequest {
+            variant: variant.into(),
+            api_id,
+            stage: self.stage.clone().unwrap_or_default(),
+            resource,
+            method,
+            key_id,
+            node_id: self.node.clone().unwrap_or_default(),
+            // The same for all pages.
+            to_ms: Some(span.end),
+            span_ms: span.end - span.start,
+            period_s: self.period.map(whole).transpose()?.unwrap_or(0),
+            by: telemetry::By::from(by).into(),
+            percentiles: self.stat.iter().filter_map(|stat| stat.percentile()).collect(),
+            page_size: self.page_size,
+            page_token: self.next_token.clone(),
+        })
+    }
+}
+
+impl From<By> for telemetry::By {
+    fn from(by: By) -> Self {
+        match by {
+            By::Total => Self::Nothing,
+            By::Api => Self::Api,
+            By::Stage => Self::Stage,
+            By::Method => Self::Method,
+            By::Key => Self::Key,
+            By::Node => Self::Node,
+            By::Canary => Self::Canary,
+            By::Target => Self::Target,
+        }
+    }
+}
+
+/// Asks for metrics.
+pub(crate) async fn get(session: &Session, message: GetMetricsRequest) -> Result<GetMetricsReply, Failure> {
+    let send = async |channel, request| {
+        MetricsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).get(request).await
+    };
+    session.client.read(session.timeout, message, send).await
+}
+
+/// Resolves an optional ID or name. Returns an empty string for `None`.
+async fn id_of(session: &Session, noun: &Noun, named: Option<&str>) -> Result<String, Failure> {
+    match named {
+        Some(named) => session.id_of_kept(noun, named).await,
+        None => Ok(String::new()),
+    }
+}
+
+/// Reads `GET /pets/{id}`, or a path.
+fn parse_route(text: &str) -> Result<Route, String> {
+    let (method, resource) = text.split_once(' ').unwrap_or(("", text));
+    let is_verb = method.bytes().all(|byte| byte.is_ascii_alphabetic());
+    if !resource.starts_with('/') || !is_verb {
+        return Err(
+            "expected an HTTP method and a path as `route list` shows them, such as 'GET /pets/{id}'".to_owned()
+        );
+    }
+    Ok(Route { method: method.to_ascii_uppercase(), resource: resource.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_route_is_a_path_with_or_without_a_verb() {
+        let read = |text| parse_route(text).map(|route| (route.method, route.resource)).ok();
+        assert_eq!(read("get /pets/{id}"), Some(("GET".into(), "/pets/{id}".into())));
+        assert_eq!(read("/a b"), None, "what stands before a space is a verb");
+        assert_eq!(read("/"), Some((String::new(), "/".into())));
+        assert_eq!(read("GET pets"), None);
+    }
+}

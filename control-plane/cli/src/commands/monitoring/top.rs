@@ -1,0 +1,173 @@
+//! `top`: a live dashboard of the cluster's traffic.
+
+mod poll;
+mod screen;
+
+use std::{io, io::IsTerminal as _, time::Duration};
+
+use clap::Args;
+use ratatui::{
+    DefaultTerminal, Terminal,
+    backend::TestBackend,
+    crossterm::{
+        event,
+        event::{Event, KeyCode, KeyEvent, KeyModifiers},
+    },
+};
+use tokio::time::Instant;
+
+use self::{
+    poll::{Seen, Watch},
+    screen::{draw, height},
+};
+use crate::{args::duration, client::session::Session, error::Failure, output::Format, signals::Signals};
+
+/// Data nodes report every second.
+const EVERY: Duration = Duration::from_secs(1);
+/// How often keys are looked for.
+const KEYS_EVERY: Duration = Duration::from_millis(50);
+/// Columns where the output is no terminal.
+const COLUMNS: u16 = 120;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Press q, Esc or Ctrl-C to quit. Latencies are in milliseconds. The solid part of a bar is the median, and the
+whole bar is the 99th percentile. Use `sluice metrics` for scripts and for past data.
+
+Examples:
+  sluice top
+  sluice top pets --span 1m
+  sluice top --once | head -20")]
+pub(crate) struct Top {
+    /// ID or name of the API to show [default: all]
+    api: Option<String>,
+    /// Time window over which rates and latencies are computed
+    #[arg(long, value_parser = duration::parse, value_name = "TIME", default_value = "10s")]
+    span: Duration,
+    /// Print one snapshot as text and exit; the default if stdout is not a terminal
+    #[arg(long)]
+    once: bool,
+}
+
+impl Top {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+        if session.output.format() != Format::Table {
+            return Err(Failure::usage(
+                "`top` supports only table output; use `sluice metrics -o json` for the same figures",
+            ));
+        }
+        let mut watch = Watch::new(session, self.api.as_deref(), self.span).await?;
+        if self.once || !io::stdout().is_terminal() {
+            session.output.text(&page(&watch.look().await?));
+            return Ok(());
+        }
+        let mut signals = Signals::new()?;
+        // Poll before switching screens, so that a connection error stays visible.
+        let first = watch.look().await?;
+        let terminal = ratatui::try_init().map_err(|error| broken(&error))?;
+        let ended = tokio::select! {
+            ended = show(terminal, watch, first) => ended,
+            () = signals.stop() => Ok(()),
+        };
+        ratatui::restore();
+        ended
+    }
+}
+
+/// Refreshes the screen until the user quits. Polling errors are displayed and retried.
+async fn show(mut terminal: DefaultTerminal, mut watch: Watch<'_>, first: Seen) -> Result<(), Failure> {
+    let mut seen = first;
+    loop {
+        terminal.draw(|frame| draw(frame, &seen)).map_err(|error| broken(&error))?;
+        let next = Instant::now() + EVERY;
+        while Instant::now() < next {
+            tokio::time::sleep(KEYS_EVERY).await;
+            while event::poll(Duration::ZERO).map_err(|error| broken(&error))? {
+                match event::read().map_err(|error| broken(&error))? {
+                    Event::Key(key) if ends(key) => return Ok(()),
+                    Event::Resize(..) => drop(terminal.draw(|frame| draw(frame, &seen))),
+                    _ => {}
+                }
+            }
+        }
+        match watch.look().await {
+            Ok(news) => seen = news,
+            Err(failure) => seen.trouble = Some(failure.message),
+        }
+    }
+}
+
+fn ends(key: KeyEvent) -> bool {
+    let is_interrupt = key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL);
+    is_interrupt || matches!(key.code, KeyCode::Char('q') | KeyCode::Esc)
+}
+
+fn broken(error: &io::Error) -> Failure {
+    Failure::failed(format!("cannot draw on the terminal: {error}; use `--once` for plain text"))
+}
+
+/// The same screen as text, as high as what is on it.
+fn page(seen: &Seen) -> String {
+    let Ok(mut terminal) = Terminal::new(TestBackend::new(COLUMNS, height(seen)));
+    let Ok(drawn) = terminal.draw(|frame| draw(frame, seen));
+    let symbols: Vec<_> = drawn.buffer.content().iter().map(|cell| cell.symbol()).collect();
+    let mut lines: Vec<_> = symbols.chunks(COLUMNS.into()).map(|line| line.concat().trim_end().to_owned()).collect();
+    // There may be nothing above the rates.
+    lines.dedup_by(|line, before| line.is_empty() && before.is_empty());
+    lines.join("\n").trim_end().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        poll::{Row, Total},
+        *,
+    };
+
+    #[test]
+    fn a_page_has_what_is_going_on() {
+        let row = |labels: [&str; 2], rate, p99| Row {
+            labels: labels.map(str::to_owned).into(),
+            rate,
+            client_errors: 1.0,
+            p50_ms: 2.0,
+            p99_ms: p99,
+            ..Row::default()
+        };
+        let seen = Seen {
+            cluster: "cluster c1".to_owned(),
+            total: Total { rates: vec![10, 40, 120], now: row(["", ""], 120.4, 9.0) },
+            nodes: vec![row(["d1", "10.0.0.4:8080"], 60.0, 9.0)],
+            routes: vec![row(["pets prod", "GET /pets/{id}"], 100.0, 8.0), row(["pets prod", "GET /pets"], 20.4, 80.0)],
+            keys: vec![row(["alice", ""], 5.0, 1.0)],
+            trouble: Some("c3 did not answer".to_owned()),
+        };
+        let page = page(&seen);
+        for part in ["cluster c1", "120.4", "GET /pets/{id}", "alice", "d1", "c3 did not answer", "80"] {
+            assert!(page.contains(part), "{part} in\\n{page}");
+        }
+        let bar = |route| page.lines().find(|line| line.contains(route)).map_or(0, |line| line.matches('░').count());
+        assert!(bar("GET /pets ") > bar("GET /pets/{id}"), "{page}");
+    }
+
+    #[test]
+    fn a_page_has_all_rows_and_no_empty_room_between_them() {
+        let rows = |what: &'static str| {
+            (0..30).map(move |nth| Row { labels: vec![format!("{what}{nth}."); 2], ..Row::default() })
+        };
+        let (nodes, routes, keys) = (rows("node").collect(), rows("route").collect(), rows("key").collect());
+        let seen = Seen { nodes, routes, keys, ..Seen::default() };
+        for seen in [Seen::default(), seen] {
+            let page = page(&seen);
+            assert!(!page.contains("\n\n\n"), "{page}");
+            for row in seen.nodes.iter().chain(&seen.routes).chain(&seen.keys) {
+                assert!(page.contains(&row.labels[0]), "{} in\n{page}", row.labels[0]);
+            }
+        }
+    }
+
+    #[test]
+    fn nothing_going_on_is_a_page_too() {
+        assert!(page(&Seen::default()).contains("no requests"));
+    }
+}

@@ -1,0 +1,124 @@
+//! The screen of `top`.
+
+use ratatui::{
+    Frame,
+    layout::{Constraint, Layout, Rect},
+    style::{Color, Modifier, Style},
+    text::Line,
+    widgets::{Paragraph, Row as TableRow, Sparkline, Table},
+};
+
+use super::poll::{Row, Seen};
+
+/// Cells of a bar of latencies.
+const BAR: usize = 24;
+/// Lines of the lists of nodes and keys, with their heads, where there is no room for all.
+const NODES: u16 = 9;
+const KEYS: u16 = 9;
+
+const HEAD: Style = Style::new().add_modifier(Modifier::BOLD);
+const TROUBLE: Style = Style::new().fg(Color::Red);
+
+/// Lines of each part, from top to bottom, where there is room for all of it.
+fn heights(seen: &Seen) -> [u16; 5] {
+    // Add the header and a separator line.
+    let list = |rows: &[Row]| u16::try_from(rows.len()).unwrap_or(u16::MAX).saturating_add(2);
+    [3, 4, list(&seen.nodes), list(&seen.routes), if seen.keys.is_empty() { 0 } else { list(&seen.keys) }]
+}
+
+/// Lines that all of it takes.
+pub(super) fn height(seen: &Seen) -> u16 {
+    heights(seen).into_iter().fold(0, u16::saturating_add)
+}
+
+/// Draws all of it, as far as there is room: what comes last is left out first.
+pub(super) fn draw(frame: &mut Frame<'_>, seen: &Seen) {
+    let [head, rates, mut nodes, _, mut keys] = heights(seen);
+    if height(seen) > frame.area().height {
+        (nodes, keys) = (nodes.min(NODES), keys.min(KEYS));
+    }
+    let [head, rates, nodes, routes, keys] = Layout::vertical([
+        Constraint::Length(head),
+        Constraint::Length(rates),
+        Constraint::Length(nodes),
+        Constraint::Fill(1),
+        Constraint::Length(keys),
+    ])
+    .areas(frame.area());
+    let now = &seen.total.now;
+    let line = format!(
+        "{} requests a second   4xx {}   5xx {}   throttled {}   p50 {} ms   p99 {} ms",
+        number(now.rate),
+        number(now.client_errors),
+        number(now.server_errors),
+        number(now.throttled),
+        number(now.p50_ms),
+        number(now.p99_ms),
+    );
+    let line = if now.rate > 0.0 { line } else { "no requests".to_owned() };
+    let trouble = Line::styled(seen.trouble.as_deref().unwrap_or_default(), TROUBLE);
+    frame.render_widget(Paragraph::new(vec![Line::raw(&seen.cluster), Line::styled(line, HEAD), trouble]), head);
+    let newest = seen.total.rates.len().saturating_sub(rates.width.into());
+    frame.render_widget(Sparkline::default().data(&seen.total.rates[newest..]), rates);
+    let longest = seen.routes.iter().map(|row| row.p99_ms).fold(0.0, f64::max);
+    of_nodes(frame, nodes, &seen.nodes);
+    of_routes(frame, routes, &seen.routes, longest);
+    of_keys(frame, keys, &seen.keys);
+}
+
+fn of_nodes(frame: &mut Frame<'_>, area: Rect, rows: &[Row]) {
+    let lines = rows.iter().map(|row| {
+        let own = [row.connections.to_string(), number(row.cpu_percent), row.resident_mib.to_string()];
+        [row.labels[..1].to_vec(), rates(row), own.to_vec()].concat()
+    });
+    let heads = ["NODE", "PER SECOND", "4XX", "5XX", "THROTTLED", "P50", "P99", "CONNECTIONS", "CPU %", "MEMORY MIB"];
+    table(frame, area, (&heads, &[14, 10, 8, 8, 9, 8, 8, 11, 6, 10]), lines);
+}
+
+fn of_routes(frame: &mut Frame<'_>, area: Rect, rows: &[Row], longest: f64) {
+    let lines = rows.iter().map(|row| [row.labels.clone(), rates(row), vec![bar(row, longest)]].concat());
+    let heads = ["STAGE", "ROUTE", "PER SECOND", "4XX", "5XX", "THROTTLED", "P50", "P99", "LATENCY"];
+    table(frame, area, (&heads, &[18, 26, 10, 6, 6, 9, 7, 7, BAR as u16]), lines);
+}
+
+fn of_keys(frame: &mut Frame<'_>, area: Rect, rows: &[Row]) {
+    let lines = rows.iter().map(|row| [row.labels[..1].to_vec(), rates(row)].concat());
+    table(
+        frame,
+        area,
+        (&["KEY", "PER SECOND", "4XX", "5XX", "THROTTLED", "P50", "P99"], &[30, 10, 8, 8, 9, 8, 8]),
+        lines,
+    );
+}
+
+fn table(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    (heads, widths): (&[&'static str], &[u16]),
+    lines: impl Iterator<Item = Vec<String>>,
+) {
+    let widths = widths.iter().map(|width| Constraint::Length(*width));
+    let heads = TableRow::new(heads.iter().copied()).style(HEAD);
+    frame.render_widget(Table::new(lines.map(TableRow::new), widths).header(heads), area);
+}
+
+fn rates(row: &Row) -> Vec<String> {
+    [row.rate, row.client_errors, row.server_errors, row.throttled, row.p50_ms, row.p99_ms].map(number).into()
+}
+
+/// The median in full, the rest up to the 99th percentile; `longest` takes all cells.
+fn bar(row: &Row, longest: f64) -> String {
+    let cells = |ms: f64| if longest > 0.0 { (ms / longest * BAR as f64).round() as usize } else { 0 };
+    let (full, all) = (cells(row.p50_ms), cells(row.p99_ms));
+    format!("{}{}", "█".repeat(full), "░".repeat(all.saturating_sub(full)))
+}
+
+/// Three digits, or as many as there are before the point.
+fn number(number: f64) -> String {
+    match number {
+        0.0 => "0".to_owned(),
+        small if small < 10.0 => format!("{small:.2}"),
+        usual if usual < 1_000.0 => format!("{usual:.1}"),
+        large => format!("{large:.0}"),
+    }
+}

@@ -1,0 +1,277 @@
+//! Converts configuration files to objects. A file is YAML or JSON, with documents that have `kind`, `name` and `spec`.
+//!
+//! Resolves everything that only this machine knows: CloudFormation parameters, `valueFrom` secrets, and the file that
+//! `openapi` names. The problems of all files are reported together. The cluster validates the specs.
+
+mod expectation;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use serde_json::{Map, Value};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics};
+use sluice_openapi::{
+    source,
+    source::{Parameters, Resolver, Substitution, Syntax, Tree, outline},
+};
+use sluice_proto::{admin::Object, model};
+
+use self::expectation::{ConfigurationFile, Rejection};
+use crate::{error::Failure, input::files, output::plural::counted};
+
+/// Endings of the files of a folder that hold configuration.
+const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
+/// The fields of a document.
+const KEYS: [&str; 3] = ["kind", "name", "spec"];
+
+/// The text of the files to apply.
+pub(crate) struct SourceFiles {
+    /// The arguments of `-f`, for messages.
+    arguments: String,
+    files: Vec<(PathBuf, String)>,
+}
+
+/// The contents of the files, ready to send.
+#[derive(Debug)]
+pub(crate) struct Configuration {
+    pub(crate) objects: Vec<Object>,
+    pub(crate) warnings: Vec<model::Diagnostic>,
+}
+
+impl SourceFiles {
+    /// Reads files and directories; `-` is stdin.
+    ///
+    /// # Errors
+    /// A file is unreadable, too large, or not text.
+    pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
+        let mut texts = Vec::new();
+        for path in paths {
+            for file in files(path)? {
+                let text = files::read_text(&file)?;
+                texts.push((file, text));
+            }
+        }
+        let arguments = paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ");
+        Ok(Self { arguments, files: texts })
+    }
+
+    /// Whether the files may use a pseudo parameter, and so need the cluster's account ID and region.
+    pub(crate) fn needs_account(&self) -> bool {
+        self.files.iter().any(|(_, text)| text.contains("AWS::"))
+    }
+
+    /// Parses the files and resolves their references.
+    ///
+    /// # Errors
+    /// Every problem, with its file and field.
+    pub(crate) fn resolve(
+        self,
+        values: BTreeMap<String, String>,
+        account: AwsAccount,
+    ) -> Result<Configuration, Failure> {
+        let parsed: Vec<_> = self.files.iter().map(|(path, text)| (path, parse(text))).collect();
+        let trees = parsed.iter().flat_map(|(_, documents)| documents.iter().flatten());
+        let declared = declared_account(trees, &Parameters::new(values.clone(), account.clone()));
+        let parameters = Parameters::new(values, declared.unwrap_or(account));
+        let mut reader =
+            Reader { resolver: Resolver::new(&parameters), objects: Vec::new(), problems: Diagnostics::new() };
+        for (path, documents) in parsed {
+            reader.file(path, documents);
+        }
+        let mut diagnostics = reader.resolver.finish();
+        diagnostics.absorb("", reader.problems);
+        if diagnostics.has_errors() {
+            let count = diagnostics.iter().filter(|one| one.is_error()).count() + diagnostics.omitted();
+            let failure = Failure::failed(format!("{} in the files; nothing was changed", counted(count, "problem")));
+            return Err(Failure { diagnostics: diagnostics.into_messages(), code: "invalid".to_owned(), ..failure });
+        }
+        if reader.objects.is_empty() {
+            let expected = "expected documents with kind, name and spec in .yaml, .yml or .json files";
+            return Err(Failure::failed(format!("{}: {expected}, found none", self.arguments)));
+        }
+        Ok(Configuration { objects: reader.objects, warnings: diagnostics.into_messages() })
+    }
+}
+
+fn parse(text: &str) -> Result<Vec<Tree<'_>>, Rejection> {
+    outline::check(text, Syntax::Yaml, &mut ConfigurationFile::default())?;
+    Ok(source::documents(text)?)
+}
+
+/// Returns the account that the files set. Pseudo parameters follow it, so that a second `apply` changes nothing.
+fn declared_account<'t, 'a: 't>(
+    documents: impl Iterator<Item = &'t Tree<'a>>,
+    parameters: &Parameters,
+) -> Option<AwsAccount> {
+    let mut objects = documents.flat_map(|tree| tree.get("items").map_or(std::slice::from_ref(tree), Tree::items));
+    let account = objects.find(|tree| tree.get("kind").and_then(Tree::as_str) == Some("Account"))?;
+    // Errors are reported when the document is resolved together with the others.
+    let (account, _) = Resolver::new(parameters).resolve_partially(account.clone(), "");
+    let field = |name: &str| account["spec"][name].as_str().map(str::to_owned);
+    let document = model::Account { account_id: field("accountId"), region: field("region"), ..Default::default() };
+    Some(AwsAccount::from_document(&document))
+}
+
+/// The files of a folder, by name; anything else is itself.
+fn files(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_path_buf()]);
+    }
+    let list = || std::fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>();
+    let mut found = list().map_err(|failure| Failure::file(path, &failure))?;
+    found.retain(|file| {
+        file.is_file() && file.extension().is_some_and(|ending| ENDINGS.iter().any(|known| ending == *known))
+    });
+    found.sort();
+    Ok(found)
+}
+
+struct Reader<'p> {
+    resolver: Resolver<'p>,
+    objects: Vec<Object>,
+    problems: Diagnostics,
+}
+
+impl Reader<'_> {
+    fn file(&mut self, path: &Path, documents: Result<Vec<Tree<'_>>, Rejection>) {
+        let (shown, folder) = (path.display().to_string(), path.parent().unwrap_or(Path::new("")));
+        let documents = documents.unwrap_or_else(|Rejection(message)| {
+            self.problem(&shown, message, "expected YAML or JSON documents with kind, name and spec");
+            Vec::new()
+        });
+        for (index, tree) in documents.into_iter().enumerate() {
+            let source = format!("{shown}[{index}]");
+            let (document, is_complete) = self.resolver.resolve_partially(tree, &source);
+            // An incomplete document is still read, because its `openapi` file may lack further parameters. Its own
+            // problems may be the result of the placeholders, so they are discarded.
+            let earlier = (!is_complete).then(|| std::mem::take(&mut self.problems));
+            self.document(folder, &source, document);
+            earlier.into_iter().for_each(|earlier| self.problems = earlier);
+        }
+    }
+
+    /// One document, or a list of them as `get -o json` writes it.
+    fn document(&mut self, folder: &Path, source: &str, document: Value) {
+        let mut fields = match document {
+            Value::Null => return,
+            Value::Object(fields) => fields,
+            _ => return self.problem(source, "expected a mapping with kind, name and spec".to_owned(), ""),
+        };
+        if let (false, Some(Value::Array(items))) = (fields.contains_key("kind"), fields.get_mut("items")) {
+            for (index, item) in std::mem::take(items).into_iter().enumerate() {
+                self.document(folder, &format!("{source}.items[{index}]"), item);
+            }
+            return;
+        }
+        let (kind, name) = (self.text(source, &mut fields, "kind"), self.text(source, &mut fields, "name"));
+        let mut spec = match fields.remove("spec") {
+            None | Some(Value::Null) => Map::new(),
+            Some(Value::Object(spec)) => spec,
+            Some(_) => return self.problem(&format!("{source}.spec"), "expected a mapping".to_owned(), ""),
+        };
+        for key in fields.keys() {
+            let message = format!("unknown field `{key}`");
+            self.problem(&format!("{source}.{key}"), message, "a document has kind, name and spec");
+        }
+        self.secrets(folder, &format!("{source}.spec"), &mut spec);
+        let openapi = self.openapi(folder, source, &mut spec);
+        if let (Some(kind), Some(name)) = (kind, name) {
+            let spec_json = Value::Object(spec).to_string();
+            self.objects.push(Object { kind, name, spec_json, openapi, source: source.to_owned() });
+        }
+    }
+
+    fn text(&mut self, source: &str, fields: &mut Map<String, Value>, key: &str) -> Option<String> {
+        match fields.remove(key) {
+            Some(Value::String(text)) if !text.is_empty() => Some(text),
+            _ => {
+                self.problem(
+                    &format!("{source}.{key}"),
+                    "expected a non-empty string".to_owned(),
+                    "every document has a kind and a name",
+                );
+                None
+            }
+        }
+    }
+
+    /// Returns the text of the `openapi` file, and adds the parameters that it uses to the spec.
+    fn openapi(&mut self, folder: &Path, source: &str, spec: &mut Map<String, Value>) -> Option<String> {
+        let at = format!("{source}.spec.openapi");
+        if spec.contains_key("parameters") {
+            let message = "unknown field `parameters`".to_owned();
+            self.problem(&format!("{source}.spec.parameters"), message, "pass values with --parameter NAME=VALUE");
+        }
+        let Value::String(file) = spec.remove("openapi")? else {
+            self.problem(&at, "expected a file name".to_owned(), "the path is relative to this file");
+            return None;
+        };
+        let text = self.resolved(&at, files::read_text(&folder.join(&file)).map_err(|failure| failure.message))?;
+        let at = format!("{source}.openapi");
+        if let Substitution::Needed(values) =
+            sluice_openapi::check_references(text.as_bytes(), &file, &at, &mut self.resolver)
+        {
+            spec.insert("parameters".to_owned(), Value::from_iter(values));
+        }
+        Some(text)
+    }
+
+    /// Puts the secret in the place of every `valueFrom`.
+    fn secrets(&mut self, folder: &Path, at: &str, fields: &mut Map<String, Value>) {
+        if let Some(reference) = fields.remove("valueFrom") {
+            let at = format!("{at}.valueFrom");
+            let value = secret(folder, &reference);
+            if fields.contains_key("value") {
+                self.problem(&at, "expected value or valueFrom, found both".to_owned(), "remove one of them");
+            } else if let Some(value) = self.resolved(&at, value) {
+                fields.insert("value".to_owned(), value.into());
+            }
+        }
+        for (key, value) in fields.iter_mut() {
+            self.secrets_below(folder, &format!("{at}.{key}"), value);
+        }
+    }
+
+    fn secrets_below(&mut self, folder: &Path, at: &str, value: &mut Value) {
+        match value {
+            // A mapping with only `valueFrom` is replaced by the secret's text.
+            Value::Object(fields) if fields.len() == 1 && fields.contains_key("valueFrom") => {
+                if let Some(text) = self.resolved(&format!("{at}.valueFrom"), secret(folder, &fields["valueFrom"])) {
+                    *value = text.into();
+                }
+            }
+            Value::Object(fields) => self.secrets(folder, at, fields),
+            Value::Array(items) => {
+                for (index, item) in items.iter_mut().enumerate() {
+                    self.secrets_below(folder, &format!("{at}[{index}]"), item);
+                }
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        }
+    }
+
+    fn resolved(&mut self, at: &str, value: Result<String, String>) -> Option<String> {
+        value.map_err(|message| self.problem(at, message, "")).ok()
+    }
+
+    fn problem(&mut self, at: &str, message: String, hint: &str) {
+        self.problems.push(Diagnostic::error("invalid", at, message).hint(hint));
+    }
+}
+
+fn secret(folder: &Path, reference: &Value) -> Result<String, String> {
+    let entries = reference.as_object().map(|fields| fields.iter().collect::<Vec<_>>()).unwrap_or_default();
+    match entries.as_slice() {
+        [(key, Value::String(name))] if *key == "env" => {
+            std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))
+        }
+        [(key, Value::String(file))] if *key == "file" => {
+            files::text(folder.join(file)).map_err(|failure| failure.message)
+        }
+        _ => Err("expected {env: NAME} or {file: PATH}".to_owned()),
+    }
+}

@@ -1,0 +1,61 @@
+//! Replaces field names in the control plane's errors with the flags that set them. JSON output keeps the field names.
+
+use sluice_proto::model::Diagnostic;
+
+use crate::error::Failure;
+
+/// Pairs of field name and flag. A name must come before any name that is a prefix of it.
+pub(crate) type Flags = &'static [(&'static str, &'static str)];
+
+/// Replaces field names in an error with flags.
+pub(crate) fn in_failure(flags: Flags, failure: &Failure) -> Failure {
+    let diagnostics = failure.diagnostics.iter().map(|diagnostic| in_diagnostic(flags, diagnostic)).collect();
+    Failure { message: in_words(flags, &failure.message), diagnostics, ..failure.clone() }
+}
+
+/// Replaces field names in a diagnostic with flags.
+pub(crate) fn in_diagnostic(flags: Flags, diagnostic: &Diagnostic) -> Diagnostic {
+    let Diagnostic { at, message, hint, .. } = diagnostic;
+    let flag = flags.iter().find_map(|(field, flag)| {
+        let rest = at.strip_prefix(field)?;
+        (rest.is_empty() || rest.starts_with(['[', '.'])).then(|| format!("{flag}{rest}"))
+    });
+    Diagnostic {
+        at: flag.unwrap_or_else(|| at.clone()),
+        message: in_words(flags, message),
+        hint: in_words(flags, hint),
+        ..diagnostic.clone()
+    }
+}
+
+/// Replaces field names in a text. All-lowercase names are skipped, because they may be ordinary words.
+fn in_words(flags: Flags, text: &str) -> String {
+    let is_name = |field: &str| field.contains(|letter: char| letter.is_ascii_uppercase());
+    let named = flags.iter().filter(|(field, _)| is_name(field));
+    named.fold(text.to_owned(), |text, (field, flag)| text.replace(field, flag))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::monitoring::{alarm, metrics};
+
+    #[test]
+    fn people_are_told_of_flags() {
+        for (flags, at, message, expected) in [
+            (metrics::FLAGS, "periodS", "expected a multiple of 60 s", "--period: expected a multiple of 60 s"),
+            (alarm::FLAGS, "dimensions", "expected ApiId beside it", "--api: expected --api beside it"),
+            (alarm::FLAGS, "dimensions[\"Stage\"]", "there is none", "--stage: there is none"),
+            (alarm::FLAGS, "alarmActions[1]", "found it again", "--alarm-action[1]: found it again"),
+            (alarm::FLAGS, "period", "a period: set treatMissingData", "--period: a period: set --treat-missing-data"),
+            (&[], "treatMissingData", "expected ApiId", "treatMissingData: expected ApiId"),
+        ] {
+            let found = Diagnostic { at: at.into(), message: message.into(), ..Diagnostic::default() };
+            let failure = Failure { diagnostics: vec![found], ..Failure::failed(format!("{at}: {message}")) };
+            let told = in_failure(flags, &failure);
+            let Diagnostic { at, message, .. } = &told.diagnostics[0];
+            assert_eq!(format!("{at}: {message}"), expected);
+            assert!(told.message.contains(message), "or it would be said twice: {}", told.message);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Renders JSON as tables.
+//!
+//! Every result is JSON first, with AWS's field names. A table is a view of that JSON, so the two always agree.
+
+use comfy_table::{ContentArrangement, Table, presets};
+use serde_json::Value;
+
+use crate::output::timestamp::utc;
+
+/// One column.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Column {
+    title: &'static str,
+    /// Names of fields, outermost first, joined by dots.
+    path: &'static str,
+    show: Show,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Show {
+    Plain,
+    /// Seconds since the epoch.
+    Time,
+    /// Requests a second.
+    Rate,
+    /// How many there are.
+    Count,
+}
+
+/// A column that shows a field as it is.
+pub(crate) const fn column(title: &'static str, path: &'static str) -> Column {
+    Column { title, path, show: Show::Plain }
+}
+
+/// A column that shows seconds since the epoch as a date.
+pub(crate) const fn time(title: &'static str, path: &'static str) -> Column {
+    Column { title, path, show: Show::Time }
+}
+
+/// A column that shows requests a second, or an hour where they are few.
+pub(crate) const fn rate(title: &'static str, path: &'static str) -> Column {
+    Column { title, path, show: Show::Rate }
+}
+
+/// A column that shows how many elements a list has.
+pub(crate) const fn count(title: &'static str, path: &'static str) -> Column {
+    Column { title, path, show: Show::Count }
+}
+
+/// Many things, one a line.
+pub(crate) fn lines(columns: &[Column], items: &[Value]) -> String {
+    let mut table = plain();
+    table.set_header(columns.iter().map(|column| column.title));
+    for item in items {
+        table.add_row(columns.iter().map(|column| cell(column, item)));
+    }
+    text(table)
+}
+
+/// One thing, a field a line; what is nested has dotted names.
+pub(crate) fn fields(value: &Value) -> String {
+    let mut rows = Vec::new();
+    flatten(String::new(), value, &mut rows);
+    let mut table = plain();
+    for (name, value) in rows {
+        table.add_row([name, value]);
+    }
+    text(table)
+}
+
+fn plain() -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+    table
+}
+
+fn text(mut table: Table) -> String {
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
+}
+
+fn cell(column: &Column, item: &Value) -> String {
+    let found = field(item, column.path);
+    match (column.show, found) {
+        (Show::Count, found) => found.and_then(Value::as_array).map_or(0, Vec::len).to_string(),
+        (Show::Plain | Show::Time | Show::Rate, None | Some(Value::Null)) => "-".to_owned(),
+        (Show::Time, Some(value)) => value.as_i64().map_or_else(|| plain_text(value), utc),
+        (Show::Rate, Some(value)) => value.as_f64().map_or_else(|| plain_text(value), rate_text),
+        (Show::Plain, Some(value)) => plain_text(value),
+    }
+}
+
+fn rate_text(per_s: f64) -> String {
+    let (number, unit) = if per_s > 0.0 && per_s < 1.0 { (per_s * 3_600.0, 'h') } else { (per_s, 's') };
+    format!("{}/{unit}", (number * 1_000.0).round() / 1_000.0)
+}
+
+/// What a path leads to; a name may have dots itself, as `p99.9`.
+fn field<'v>(value: &'v Value, path: &str) -> Option<&'v Value> {
+    let below = || path.split_once('.').and_then(|(name, rest)| field(value.get(name)?, rest));
+    value.get(path).or_else(below)
+}
+
+fn plain_text(value: &Value) -> String {
+    match value {
+        Value::String(text) if text.is_empty() => "-".to_owned(),
+        Value::String(text) => text.replace(['\n', '\r', '\t'], " "),
+        Value::Array(items) if items.is_empty() => "-".to_owned(),
+        // Show 100.0 as 100.
+        Value::Number(number) => number.to_string().trim_end_matches(".0").to_owned(),
+        Value::Null => "-".to_owned(),
+        Value::Bool(true) => "yes".to_owned(),
+        Value::Bool(false) => "no".to_owned(),
+        Value::Array(items) => items.iter().map(plain_text).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
+
+fn flatten(prefix: String, value: &Value, rows: &mut Vec<(String, String)>) {
+    match value {
+        Value::Object(object) if !object.is_empty() || prefix.is_empty() => {
+            for (key, value) in object {
+                let name = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
+                flatten(name, value, rows);
+            }
+        }
+        Value::Array(items) if items.iter().any(Value::is_object) => {
+            for (index, value) in items.iter().enumerate() {
+                flatten(format!("{prefix}[{index}]"), value, rows);
+            }
+        }
+        // AWS uses both suffixes for seconds since the epoch.
+        Value::Number(number) if prefix.ends_with("Date") || prefix.ends_with("Timestamp") => {
+            rows.push((prefix, number.as_i64().map_or_else(|| number.to_string(), utc)));
+        }
+        Value::Number(number) if prefix.ends_with("rateLimit") || prefix.ends_with("RateLimit") => {
+            rows.push((prefix, number.as_f64().map_or_else(|| number.to_string(), rate_text)));
+        }
+        other => rows.push((prefix, plain_text(other))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn lists_are_aligned_columns() {
+        let columns = [
+            column("ID", "id"),
+            time("CREATED", "createdDate"),
+            count("STAGES", "stages"),
+            rate("RATE", "throttle.rateLimit"),
+            column("ON", "enabled"),
+        ];
+        let items = [
+            json!({"id": "abc", "createdDate": 0, "stages": [1, 2], "throttle": {"rateLimit": 1.5}, "enabled": true}),
+            json!({"id": "a\nb", "stages": [], "throttle": {"rateLimit": 1.0 / 3600.0}, "enabled": []}),
+        ];
+        let shown = lines(&columns, &items);
+        let words = shown.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join("|")).collect::<Vec<_>>();
+        assert_eq!(words, ["ID|CREATED|STAGES|RATE|ON", "abc|1970-01-01|00:00:00Z|2|1.5/s|yes", "a|b|-|0|1/h|-"]);
+    }
+
+    #[test]
+    fn one_thing_is_a_field_a_line() {
+        let shown = fields(
+            &json!({"id": "abc", "createdDate": 60, "judgedTimestamp": 61, "throttle": {"rateLimit": 5}, "types": ["A", "B"], "stages": [{"apiId": "x"}]}),
+        );
+        let words = shown.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect::<Vec<_>>();
+        assert_eq!(
+            words,
+            [
+                "id abc",
+                "createdDate 1970-01-01 00:01:00Z",
+                "judgedTimestamp 1970-01-01 00:01:01Z",
+                "throttle.rateLimit 5/s",
+                "types A,B",
+                "stages[0].apiId x"
+            ]
+        );
+    }
+}
