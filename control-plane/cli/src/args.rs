@@ -77,7 +77,7 @@ pub(crate) struct Page {
 
 /// The flag that confirms an irreversible change.
 #[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Consent {
+pub(crate) struct Confirmation {
     /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub(crate) yes: bool,

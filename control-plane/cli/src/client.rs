@@ -29,19 +29,19 @@ use tokio::{sync::OnceCell, time::Instant};
 use tonic::{Code, ConnectError, Request, Response, Status, Streaming};
 
 use self::{
-    call_error::{Excuses, Unanswered},
-    probe::first_answering,
-    retry::{Interruption, Round},
-    wrong_endpoint::Elsewhere,
+    call_error::{AttemptErrors, CallError},
+    probe::first_responding,
+    retry::{RetryState, Round},
+    wrong_endpoint::WrongEndpoint,
 };
-use crate::{error::Failure, output::stale::Stale};
+use crate::{error::CliError, output::stale::Stale};
 
 /// Connections to the control nodes. Calls go first to the node that responded last.
 pub(crate) struct Client {
     nodes: Vec<(String, Channel)>,
     preferred: Cell<usize>,
     /// Set once the nodes have been probed.
-    is_sought: OnceCell<()>,
+    probed: OnceCell<()>,
     stale: RefCell<Option<Stale>>,
 }
 
@@ -50,15 +50,15 @@ impl Client {
     ///
     /// # Errors
     /// A URL is invalid, or plaintext to it is not allowed.
-    pub(crate) fn new(dialer: &Dialer, urls: &[String]) -> Result<Self, Failure> {
+    pub(crate) fn new(dialer: &Dialer, urls: &[String]) -> Result<Self, CliError> {
         let channel = |url: &String| {
             let channel = dialer.channel(url, NodeRole::Control, Purpose::Admin);
-            channel.map(|channel| (url.clone(), channel)).map_err(|failure| Failure::usage(failure.to_string()))
+            channel.map(|channel| (url.clone(), channel)).map_err(|failure| CliError::usage(failure.to_string()))
         };
         Ok(Self {
             nodes: urls.iter().map(channel).collect::<Result<_, _>>()?,
             preferred: Cell::new(0),
-            is_sought: OnceCell::new(),
+            probed: OnceCell::new(),
             stale: RefCell::default(),
         })
     }
@@ -72,8 +72,8 @@ impl Client {
         limit: Duration,
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
-    ) -> Result<R, Failure> {
-        self.unary(limit, message, send).await.map_err(Unanswered::of_a_change)
+    ) -> Result<R, CliError> {
+        self.unary(limit, message, send).await.map_err(CallError::into_write_error)
     }
 
     /// Makes a read-only unary call, with retries until `limit`.
@@ -85,8 +85,8 @@ impl Client {
         limit: Duration,
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
-    ) -> Result<R, Failure> {
-        self.unary(limit, message, send).await.map_err(Unanswered::of_a_read)
+    ) -> Result<R, CliError> {
+        self.unary(limit, message, send).await.map_err(CallError::into_read_error)
     }
 
     /// Makes a unary call that is not idempotent. Fails over only if the previous node did not execute it.
@@ -98,10 +98,10 @@ impl Client {
         limit: Duration,
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
-    ) -> Result<R, Failure> {
+    ) -> Result<R, CliError> {
         let deadline = Instant::now() + limit;
-        self.seek_answering().await;
-        let mut excuses = Excuses::default();
+        self.select_responding_node().await;
+        let mut errors = AttemptErrors::default();
         for turn in 0..self.nodes.len() {
             let (url, channel) = &self.nodes[(self.preferred.get() + turn) % self.nodes.len()];
             let left = deadline.saturating_duration_since(Instant::now());
@@ -109,14 +109,14 @@ impl Client {
             request.set_timeout(left);
             match within(Some(left), send(channel.clone(), request)).await {
                 Ok(response) => return Ok(response.into_inner()),
-                Err(status) => match Elsewhere::of(&status) {
-                    Some(elsewhere) => excuses.stray(url, elsewhere),
-                    None if is_undone(&status) => excuses.take(status),
-                    None => return Err(Unanswered::Refused(status).of_a_change()),
+                Err(status) => match WrongEndpoint::of(&status) {
+                    Some(reason) => errors.wrong_endpoint(url, reason),
+                    None if was_not_executed(&status) => errors.take(status),
+                    None => return Err(CallError::Rejected(status).into_write_error()),
                 },
             }
         }
-        Err(self.gave_up(excuses).of_a_read())
+        Err(self.gave_up(errors).into_read_error())
     }
 
     async fn unary<Q: Clone, R>(
@@ -124,7 +124,7 @@ impl Client {
         limit: Duration,
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
-    ) -> Result<R, Unanswered> {
+    ) -> Result<R, CallError> {
         self.rounds(Some(limit), async |channel, left| {
             let mut request = Request::new(message.clone());
             if let Some(left) = left {
@@ -152,63 +152,63 @@ impl Client {
         &self,
         limit: Option<Duration>,
         one: impl AsyncFn(Channel, Option<Duration>) -> Result<R, Status>,
-    ) -> Result<R, Failure> {
-        self.rounds(limit, one).await.map_err(Unanswered::of_a_change)
+    ) -> Result<R, CliError> {
+        self.rounds(limit, one).await.map_err(CallError::into_write_error)
     }
 
     async fn rounds<R>(
         &self,
         limit: Option<Duration>,
         one: impl AsyncFn(Channel, Option<Duration>) -> Result<R, Status>,
-    ) -> Result<R, Unanswered> {
+    ) -> Result<R, CallError> {
         let deadline = limit.map(|limit| Instant::now() + limit);
-        self.seek_answering().await;
-        let mut interruption = Interruption::default();
-        let mut excuses = Excuses::default();
+        self.select_responding_node().await;
+        let mut retries = RetryState::default();
+        let mut errors = AttemptErrors::default();
         loop {
-            let (mut round, mut strays) = (Round::Unreachable, 0);
+            let (mut round, mut wrong_endpoints) = (Round::Unreachable, 0);
             for turn in 0..self.nodes.len() {
                 let index = (self.preferred.get() + turn) % self.nodes.len();
-                let Some(share) = self.share(deadline) else { return Err(self.gave_up(excuses)) };
+                let Some(share) = self.share(deadline) else { return Err(self.gave_up(errors)) };
                 match within(share, one(self.nodes[index].1.clone(), share)).await {
-                    Ok(answer) => {
+                    Ok(response) => {
                         self.preferred.set(index);
-                        return Ok(answer);
+                        return Ok(response);
                     }
-                    Err(status) => match Elsewhere::of(&status) {
-                        Some(elsewhere) => {
-                            strays += 1;
-                            excuses.stray(&self.nodes[index].0, elsewhere);
+                    Err(status) => match WrongEndpoint::of(&status) {
+                        Some(reason) => {
+                            wrong_endpoints += 1;
+                            errors.wrong_endpoint(&self.nodes[index].0, reason);
                         }
-                        None if !is_worth_repeating(&status) => return Err(Unanswered::Refused(status)),
+                        None if !is_retryable(&status) => return Err(CallError::Rejected(status)),
                         None => {
-                            interruption.failed();
+                            retries.failed();
                             if status.source().is_none() {
                                 round = Round::Reached;
                             }
-                            excuses.take(status);
+                            errors.take(status);
                         }
                     },
                 }
             }
-            if strays == self.nodes.len() && excuses.are_of_strays_only() {
-                return Err(self.gave_up(excuses));
+            if wrong_endpoints == self.nodes.len() && errors.only_wrong_endpoints() {
+                return Err(self.gave_up(errors));
             }
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            let Some(pause) = interruption.pause(round, left) else { return Err(self.gave_up(excuses)) };
+            let Some(pause) = retries.pause(round, left) else { return Err(self.gave_up(errors)) };
             tokio::time::sleep(pause).await;
         }
     }
 
     /// Before the first call, selects a node that responds.
-    async fn seek_answering(&self) {
+    async fn select_responding_node(&self) {
         let seek = async || {
             if self.nodes.len() > 1 {
-                let found = first_answering(self.nodes.iter().map(|(_, channel)| channel.clone())).await;
+                let found = first_responding(self.nodes.iter().map(|(_, channel)| channel.clone())).await;
                 self.preferred.set(found.unwrap_or_default());
             }
         };
-        self.is_sought.get_or_init(seek).await;
+        self.probed.get_or_init(seek).await;
     }
 
     /// Returns the timeout for one attempt, or `None` after the deadline. With several nodes, an attempt gets half of
@@ -220,9 +220,9 @@ impl Client {
         (!left.is_zero()).then_some(Some(share))
     }
 
-    fn gave_up(&self, excuses: Excuses) -> Unanswered {
+    fn gave_up(&self, errors: AttemptErrors) -> CallError {
         let urls = self.nodes.iter().map(|(url, _)| url.as_str()).collect::<Vec<_>>().join(", ");
-        Unanswered::GaveUp { urls, excuses }
+        CallError::GaveUp { urls, errors }
     }
 }
 
@@ -230,7 +230,7 @@ impl Client {
 pub(crate) fn streamed<T>(response: Response<Streaming<T>>) -> Result<Streaming<T>, Status> {
     let mut status = Status::internal("the server did not send a gRPC response");
     response.metadata().clone_into(status.metadata_mut());
-    if Elsewhere::of(&status).is_some() { Err(status) } else { Ok(response.into_inner()) }
+    if WrongEndpoint::of(&status).is_some() { Err(status) } else { Ok(response.into_inner()) }
 }
 
 async fn within<R>(share: Option<Duration>, call: impl Future<Output = Result<R, Status>>) -> Result<R, Status> {
@@ -243,7 +243,7 @@ async fn within<R>(share: Option<Duration>, call: impl Future<Output = Result<R,
 }
 
 /// Whether the node certainly did not execute the call.
-fn is_undone(status: &Status) -> bool {
+fn was_not_executed(status: &Status) -> bool {
     has_cause::<ConnectError>(status) || code_of(status) == "unavailable"
 }
 
@@ -253,7 +253,7 @@ fn code_of(status: &Status) -> String {
 }
 
 /// Whether a retry, on this node or another, may succeed.
-fn is_worth_repeating(status: &Status) -> bool {
+fn is_retryable(status: &Status) -> bool {
     match (code_of(status).as_str(), status.code()) {
         ("not-leader" | "unavailable" | "outcome-unknown", _) => true,
         ("", Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled) => true,
@@ -280,13 +280,13 @@ mod tests {
     async fn an_unknown_outcome_is_asked_of_the_next_node_and_a_refusal_is_not() {
         let client = client(&["http://127.0.0.1:1", "http://127.0.0.1:2"]);
         let tried = Cell::new(0);
-        let answer = client
+        let response = client
             .attempt(Some(Duration::from_secs(60)), async |_, _| {
                 tried.set(tried.get() + 1);
                 if tried.get() < 4 { Err(Status::unavailable("electing")) } else { Ok(tried.get()) }
             })
             .await;
-        assert_eq!(answer, Ok(4));
+        assert_eq!(response, Ok(4));
         let refused = client
             .attempt::<()>(Some(Duration::from_secs(60)), async |_, _| {
                 tried.set(tried.get() + 1);
@@ -298,21 +298,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_address_that_is_no_control_nodes_does_not_keep_the_others_from_being_asked() {
-        let stray = || {
+        let wrong_endpoint = || {
             let mut status = Status::internal("invalid compression flag: 123");
             status.metadata_mut().insert("content-type", MetadataValue::from_static("application/json"));
             status
         };
         let one_of_two = client(&["http://127.0.0.1:1", "http://127.0.0.1:2"]);
         let tried = Cell::new(0);
-        let answer = one_of_two.attempt(None, async |_, _| {
+        let response = one_of_two.attempt(None, async |_, _| {
             tried.set(tried.get() + 1);
-            if tried.get() == 1 { Err(stray()) } else { Ok(()) }
+            if tried.get() == 1 { Err(wrong_endpoint()) } else { Ok(()) }
         });
-        assert_eq!(answer.await, Ok(()));
+        assert_eq!(response.await, Ok(()));
         let after_a_change = one_of_two.attempt::<()>(Some(Duration::from_secs(9)), async |_, _| {
             tried.set(tried.get() + 1);
-            if tried.get() % 2 == 0 { Err(stray()) } else { Err(Status::deadline_exceeded("late")) }
+            if tried.get() % 2 == 0 { Err(wrong_endpoint()) } else { Err(Status::deadline_exceeded("late")) }
         });
         let message = after_a_change.await.unwrap_err().message;
         assert!(message.contains("it is unknown whether the change was applied"), "{message}");

@@ -31,7 +31,7 @@ impl From<Exit> for ExitCode {
 
 /// The error of a command.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Failure {
+pub(crate) struct CliError {
     pub(crate) exit: Exit,
     /// Stable, kebab-case.
     pub(crate) code: String,
@@ -39,7 +39,7 @@ pub(crate) struct Failure {
     pub(crate) diagnostics: Vec<Diagnostic>,
 }
 
-impl Failure {
+impl CliError {
     pub(crate) fn new(exit: Exit, code: &str, message: impl Into<String>) -> Self {
         Self { exit, code: code.to_owned(), message: message.into(), diagnostics: Vec::new() }
     }
@@ -97,7 +97,7 @@ pub(crate) fn diagnostic_text(diagnostic: &Diagnostic) -> String {
     format!("{severity}:{place} {message} [{code}]{hint}")
 }
 
-impl Failure {
+impl CliError {
     /// Converts a gRPC status.
     pub(crate) fn of(status: &Status) -> Self {
         let details = ErrorDetails::decode(status.details()).unwrap_or_default();
@@ -152,7 +152,7 @@ pub(crate) fn words(status: &Status) -> String {
 }
 
 /// Prints a clap error, as JSON if `-o json` was given. Help and version output are not errors.
-pub(crate) fn refused_by_parser(refused: &clap::Error, arguments: impl Iterator<Item = OsString>) -> ExitCode {
+pub(crate) fn report_parse_error(refused: &clap::Error, arguments: impl Iterator<Item = OsString>) -> ExitCode {
     if !refused.use_stderr() {
         // A closed pipe (`sluice --help | head`) is no error.
         drop(refused.print());
@@ -161,7 +161,7 @@ pub(crate) fn refused_by_parser(refused: &clap::Error, arguments: impl Iterator<
     if wants_json(arguments) {
         let text = refused.to_string();
         let message = text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
-        let failure = Failure::usage(message);
+        let failure = CliError::usage(message);
         drop(writeln!(std::io::stderr(), "{}", failure.to_json()));
     } else {
         drop(refused.print());
@@ -216,19 +216,19 @@ mod tests {
         };
         let details = ErrorDetails { code: "invalid".into(), diagnostics: vec![diagnostic], ..ErrorDetails::default() };
         let status = Status::with_details(Code::InvalidArgument, "not valid", details.encode_to_vec().into());
-        let failure = Failure::of(&status);
+        let failure = CliError::of(&status);
         assert_eq!(
             failure.to_text(),
             "error: not valid\n  error: stage.name: expected a name [invalid]\n      hint: give one"
         );
-        let repeating = Failure { message: "stage.name: expected a name (and 1 more)".to_owned(), ..failure.clone() };
+        let repeating = CliError { message: "stage.name: expected a name (and 1 more)".to_owned(), ..failure.clone() };
         assert_eq!(repeating.to_text(), "error: stage.name: expected a name [invalid]\n      hint: give one");
         assert_eq!(failure.to_json()["error"]["diagnostics"][0]["at"], "stage.name");
     }
 
     #[test]
     fn a_status_without_details_is_named_by_its_grpc_code() {
-        let failure = Failure::of(&Status::permission_denied("no"));
+        let failure = CliError::of(&Status::permission_denied("no"));
         assert_eq!((failure.code.as_str(), failure.exit), ("permission-denied", Exit::Failed));
     }
 

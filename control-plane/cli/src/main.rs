@@ -25,7 +25,7 @@ use crate::{
     cli::{Cli, Command, without_empty_variables},
     client::session::Session,
     commands::monitoring::{alarm, metrics},
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::{Output, flag_names::Flags},
 };
 
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     sluice_data::launch_if_asked();
     let cli = match without_empty_variables(Cli::command()).try_get_matches().and_then(|matches| Cli::of(&matches)) {
         Ok(cli) => cli,
-        Err(refused) => return error::refused_by_parser(&refused, std::env::args_os()),
+        Err(refused) => return error::report_parse_error(&refused, std::env::args_os()),
     };
     let output = Output::new(cli.global.output).with_flags(cli.command.flags());
     match run(cli, output) {
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli, output: Output) -> Result<Exit, Failure> {
+fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
     let mut runtime = match cli.command {
         Command::Echo(_) | Command::Dev(_) => tokio::runtime::Builder::new_multi_thread(),
         _ => tokio::runtime::Builder::new_current_thread(),
@@ -60,7 +60,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, Failure> {
     let runtime = runtime
         .enable_all()
         .build()
-        .map_err(|failure| Failure::failed(format!("cannot start the async runtime: {failure}")))?;
+        .map_err(|failure| CliError::failed(format!("cannot start the async runtime: {failure}")))?;
     runtime.block_on(async {
         match cli.command {
             Command::Dev(command) => command.run(output).await.map(|()| Exit::Done),
@@ -73,7 +73,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, Failure> {
             Command::Template(command) => command.run(output).map(|()| Exit::Done),
             command => {
                 let session = Session::open(&cli.global, output)?;
-                command.ask(&session).await.map_err(|failure| session.requests.with_repetition(failure))
+                command.ask(&session).await.map_err(|failure| session.requests.with_retry_hint(failure))
             }
         }
     })
@@ -90,7 +90,7 @@ impl Command {
     }
 
     /// Runs a command that needs a cluster.
-    async fn ask(self, session: &Session) -> Result<Exit, Failure> {
+    async fn ask(self, session: &Session) -> Result<Exit, CliError> {
         match self {
             Self::Api(command) => command.run(session).await?,
             Self::Deployment(command) => command.run(session).await?,

@@ -26,7 +26,7 @@ use serde_json::{Map, Value, json};
 use sluice_proto::model::{Diagnostic, Revision};
 
 use self::{escape::printable, flag_names::Flags, plural::counted, stale::Stale, table::Column};
-use crate::error::{Exit, Failure, diagnostic_text};
+use crate::error::{CliError, Exit, diagnostic_text};
 
 /// Maximum number of warnings in table output.
 const WARNINGS_SHOWN: usize = 12;
@@ -162,12 +162,12 @@ impl Output {
     }
 
     /// Returns an error if output was lost.
-    pub(crate) fn unwritten(self) -> Option<Failure> {
+    pub(crate) fn unwritten(self) -> Option<CliError> {
         UNWRITTEN.get().map(|problem| unwritten(problem, "any changes that the command made remain in effect"))
     }
 
     /// Fails if output was lost. `made` says what was created and how to recover it.
-    pub(crate) fn unwritten_but(self, made: &str) -> Result<(), Failure> {
+    pub(crate) fn check_written(self, made: &str) -> Result<(), CliError> {
         UNWRITTEN.get().map_or(Ok(()), |problem| Err(unwritten(problem, made)))
     }
 
@@ -189,7 +189,7 @@ impl Output {
     }
 
     /// Why the command failed, on stderr.
-    pub(crate) fn failure(self, failure: &Failure) {
+    pub(crate) fn failure(self, failure: &CliError) {
         let text = match self.format {
             Format::Json => failure.to_json().to_string(),
             Format::Table | Format::Yaml => flag_names::in_failure(self.flags, failure).to_text(),
@@ -198,9 +198,9 @@ impl Output {
     }
 }
 
-fn unwritten(problem: &str, done: &str) -> Failure {
+fn unwritten(problem: &str, done: &str) -> CliError {
     let message = format!("the output could not be written: {problem}; {done}");
-    Failure::new(Exit::Failed, "output-not-written", message)
+    CliError::new(Exit::Failed, "output-not-written", message)
 }
 
 /// Returns the error of a write, unless it is a closed pipe.

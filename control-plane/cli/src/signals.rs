@@ -2,7 +2,7 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// SIGTERM and SIGINT.
 pub(crate) struct Signals {
@@ -15,9 +15,9 @@ impl Signals {
     ///
     /// # Errors
     /// When the system refuses.
-    pub(crate) fn new() -> Result<Self, Failure> {
+    pub(crate) fn new() -> Result<Self, CliError> {
         let take = |kind| {
-            signal(kind).map_err(|failure| Failure::failed(format!("cannot install signal handlers: {failure}")))
+            signal(kind).map_err(|failure| CliError::failed(format!("cannot install signal handlers: {failure}")))
         };
         Ok(Self { terminate: take(SignalKind::terminate())?, interrupt: take(SignalKind::interrupt())? })
     }

@@ -15,7 +15,7 @@ pub(crate) struct Freshness {
 
 impl Freshness {
     /// With `--stale`, marks a request so that the node handles it locally instead of forwarding it to the leader.
-    pub(crate) fn asked<Q>(self, mut request: Request<Q>) -> Request<Q> {
+    pub(crate) fn annotate<Q>(self, mut request: Request<Q>) -> Request<Q> {
         if self.stale {
             request.metadata_mut().insert(LOCAL_METADATA, MetadataValue::from_static("1"));
         }

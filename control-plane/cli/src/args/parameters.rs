@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 
-use crate::{args::patch, error::Failure};
+use crate::{args::patch, error::CliError};
 
 #[derive(Debug, Args)]
 pub(crate) struct ParameterFlags {
@@ -18,11 +18,11 @@ impl ParameterFlags {
     ///
     /// # Errors
     /// A usage error if a name has two different values.
-    pub(crate) fn values(&self) -> Result<BTreeMap<String, String>, Failure> {
+    pub(crate) fn values(&self) -> Result<BTreeMap<String, String>, CliError> {
         let mut values = BTreeMap::new();
         for (name, value) in &self.parameter {
             if values.insert(name.clone(), value.clone()).is_some_and(|earlier| earlier != *value) {
-                return Err(Failure::usage(format!("--parameter {name} is given twice with different values")));
+                return Err(CliError::usage(format!("--parameter {name} is given twice with different values")));
             }
         }
         Ok(values)
@@ -32,7 +32,7 @@ impl ParameterFlags {
 /// Explains the error with which a control node of release 0.1.0 rejects parameters. Other errors pass unchanged.
 ///
 /// An import sends them as a message that 0.1.0 does not know, and `apply` as a field that it does not know.
-pub(crate) fn explain_if_unsupported(failure: Failure) -> Failure {
+pub(crate) fn explain_if_unsupported(failure: CliError) -> CliError {
     let is_unsupported = failure.diagnostics.iter().any(|diagnostic| {
         diagnostic.at == "chunk" || (diagnostic.code == "unknown-field" && diagnostic.at.ends_with(SPEC_FIELD_PATH))
     });
@@ -41,7 +41,7 @@ pub(crate) fn explain_if_unsupported(failure: Failure) -> Failure {
     }
     let message = "the control node is too old to resolve CloudFormation parameters in an API description; \
         upgrade the cluster, or write the values into the file; nothing was changed";
-    Failure { message: message.to_owned(), diagnostics: Vec::new(), ..failure }
+    CliError { message: message.to_owned(), diagnostics: Vec::new(), ..failure }
 }
 
 const SPEC_FIELD_PATH: &str = "].spec.parameters";
@@ -68,7 +68,7 @@ mod tests {
             ("unknown-field", "api.yaml[0].spec.other", false),
         ] {
             let diagnostic = Diagnostic { code: code.into(), at: at.into(), ..Diagnostic::default() };
-            let failure = explain_if_unsupported(Failure { diagnostics: vec![diagnostic], ..Failure::failed("") });
+            let failure = explain_if_unsupported(CliError { diagnostics: vec![diagnostic], ..CliError::failed("") });
             assert_eq!(failure.message.contains("too old"), is_explained, "{at}");
         }
     }

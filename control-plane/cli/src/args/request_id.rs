@@ -6,7 +6,7 @@ use std::cell::Cell;
 
 use uuid::Uuid;
 
-use crate::error::{Exit, Failure};
+use crate::error::{CliError, Exit};
 
 /// Ids for the changes of one command.
 #[derive(Debug)]
@@ -33,13 +33,13 @@ impl RequestIds {
     }
 
     /// Adds the `--request-id` for a retry to an error with an unknown outcome.
-    pub(crate) fn with_repetition(&self, failure: Failure) -> Failure {
+    pub(crate) fn with_retry_hint(&self, failure: CliError) -> CliError {
         // Retrying with an expired ID would fail again.
         if failure.exit != Exit::Unknown || failure.code == "request-too-old" || self.taken.get() == 0 {
             return failure;
         }
         let message = format!("{}; repeat the same command with --request-id {}", failure.message, self.first);
-        Failure { message, ..failure }
+        CliError { message, ..failure }
     }
 }
 
@@ -73,15 +73,15 @@ mod tests {
 
     #[test]
     fn only_a_change_whose_outcome_is_not_known_says_how_to_repeat_it() {
-        let failure = |exit, code: &str| Failure::new(exit, code, "no answer");
+        let failure = |exit, code: &str| CliError::new(exit, code, "no answer");
         let ids = RequestIds::new(Some(parse(ID).unwrap()));
         let unknown = failure(Exit::Unknown, "unavailable");
-        assert_eq!(ids.with_repetition(unknown.clone()), unknown, "nothing was to be changed");
+        assert_eq!(ids.with_retry_hint(unknown.clone()), unknown, "nothing was to be changed");
         drop(ids.next());
-        let said = ids.with_repetition(unknown).message;
+        let said = ids.with_retry_hint(unknown).message;
         assert_eq!(said, format!("no answer; repeat the same command with --request-id {ID}"));
         for known in [failure(Exit::Failed, "invalid"), failure(Exit::Unknown, "request-too-old")] {
-            assert_eq!(ids.with_repetition(known.clone()), known);
+            assert_eq!(ids.with_retry_hint(known.clone()), known);
         }
     }
 

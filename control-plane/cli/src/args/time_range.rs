@@ -4,7 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use clap::Args;
 
-use crate::{args::duration, error::Failure, output::timestamp};
+use crate::{args::duration, error::CliError, output::timestamp};
 
 /// Length of the time range without `--since`, in milliseconds.
 const SPAN_MS: u64 = 3_600_000;
@@ -26,7 +26,7 @@ impl Span {
     ///
     /// # Errors
     /// A usage error for one that would end before it begins.
-    pub(crate) fn range(self, now_ms: u64) -> Result<Range<u64>, Failure> {
+    pub(crate) fn range(self, now_ms: u64) -> Result<Range<u64>, CliError> {
         let to_ms = self.until.map_or(now_ms, |until| until.at_ms(now_ms));
         let from_ms = self.since.map_or(to_ms.saturating_sub(SPAN_MS), |since| since.at_ms(now_ms));
         if from_ms < to_ms {
@@ -34,7 +34,7 @@ impl Span {
         }
         let end = if self.until.is_some() { "--until" } else { "now" };
         let (since, until) = (timestamp::utc_ms(from_ms), timestamp::utc_ms(to_ms));
-        Err(Failure::usage(format!("--since: expected a time before {end} ({until}), found {since}")))
+        Err(CliError::usage(format!("--since: expected a time before {end} ({until}), found {since}")))
     }
 }
 

@@ -6,23 +6,23 @@ use sluice_identity::has_cause;
 use tonic::{ConnectError, Status, TimeoutExpired};
 
 use crate::{
-    client::wrong_endpoint::Elsewhere,
-    error::{Exit, Failure},
+    client::wrong_endpoint::WrongEndpoint,
+    error::{CliError, Exit},
 };
 
 /// A failed call.
-pub(crate) enum Unanswered {
+pub(crate) enum CallError {
     /// A node rejected it.
-    Refused(Status),
+    Rejected(Status),
     /// No node completed it in time.
-    GaveUp { urls: String, excuses: Excuses },
+    GaveUp { urls: String, errors: AttemptErrors },
 }
 
 /// The errors of all attempts of a call.
 #[derive(Default)]
-pub(crate) struct Excuses {
+pub(crate) struct AttemptErrors {
     /// The last error that a control node returned.
-    said: Option<Status>,
+    returned: Option<Status>,
     /// The last connection error or timeout.
     silent: Option<Status>,
     /// Whether a request was sent and may have been executed.
@@ -30,10 +30,10 @@ pub(crate) struct Excuses {
     /// Whether an established connection broke.
     is_broken: bool,
     /// The first address that is not an admin port of the cluster.
-    stray: Option<(String, Elsewhere)>,
+    wrong_endpoint: Option<(String, WrongEndpoint)>,
 }
 
-impl Excuses {
+impl AttemptErrors {
     pub(crate) fn take(&mut self, status: Status) {
         // tonic's timeout means that the node hangs, not that the connection broke.
         let status = if has_cause::<TimeoutExpired>(&status) {
@@ -47,53 +47,54 @@ impl Excuses {
         self.is_broken |= is_sent && status.source().is_some();
         // A status with a source was generated locally. Only control nodes attach details.
         if status.source().is_none() && !status.details().is_empty() {
-            self.said = Some(status);
+            self.returned = Some(status);
         } else {
             self.silent = Some(status);
         }
     }
 
     /// Records that `url` is not an admin port of the cluster.
-    pub(crate) fn stray(&mut self, url: &str, elsewhere: Elsewhere) {
-        self.stray.get_or_insert_with(|| (url.to_owned(), elsewhere));
+    pub(crate) fn wrong_endpoint(&mut self, url: &str, reason: WrongEndpoint) {
+        self.wrong_endpoint.get_or_insert_with(|| (url.to_owned(), reason));
     }
 
     /// Whether every attempt reached a wrong endpoint.
-    pub(crate) fn are_of_strays_only(&self) -> bool {
-        self.stray.is_some() && self.said.is_none() && self.silent.is_none()
+    pub(crate) fn only_wrong_endpoints(&self) -> bool {
+        self.wrong_endpoint.is_some() && self.returned.is_none() && self.silent.is_none()
     }
 
-    fn into_failure(self) -> Failure {
+    fn into_failure(self) -> CliError {
         let timeout = || Status::deadline_exceeded("no control node responded in time");
-        Failure::of(&self.said.or(self.silent).unwrap_or_else(timeout))
+        CliError::of(&self.returned.or(self.silent).unwrap_or_else(timeout))
     }
 }
 
-impl Unanswered {
+impl CallError {
     /// Converts the error of a write, whose outcome is unknown unless it was never sent.
-    pub(crate) fn of_a_change(self) -> Failure {
+    pub(crate) fn into_write_error(self) -> CliError {
         self.into_failure("; it is unknown whether the change was applied")
     }
 
     /// Converts the error of a read.
-    pub(crate) fn of_a_read(self) -> Failure {
+    pub(crate) fn into_read_error(self) -> CliError {
         self.into_failure("")
     }
 
-    fn into_failure(self, what_to_do: &str) -> Failure {
+    fn into_failure(self, what_to_do: &str) -> CliError {
         match self {
-            Self::Refused(status) => {
-                let failure = Failure::of(&status);
+            Self::Rejected(status) => {
+                let failure = CliError::of(&status);
                 let what_to_do = if failure.exit == Exit::Unknown { what_to_do } else { "" };
-                Failure { message: format!("{}{what_to_do}", failure.message), ..failure }
+                CliError { message: format!("{}{what_to_do}", failure.message), ..failure }
             }
-            Self::GaveUp { urls, excuses } => {
-                let stray = excuses.stray.as_ref().map(|(url, elsewhere)| (elsewhere.code(), elsewhere.advice(url)));
-                if let Some((code, advice)) = stray.as_ref().filter(|_| excuses.are_of_strays_only()) {
-                    return Failure::new(Exit::Unknown, code, advice);
+            Self::GaveUp { urls, errors } => {
+                let wrong_endpoint =
+                    errors.wrong_endpoint.as_ref().map(|(url, reason)| (reason.code(), reason.advice(url)));
+                if let Some((code, advice)) = wrong_endpoint.as_ref().filter(|_| errors.only_wrong_endpoints()) {
+                    return CliError::new(Exit::Unknown, code, advice);
                 }
-                let Excuses { is_sent, is_broken, .. } = excuses;
-                let cause = excuses.into_failure();
+                let AttemptErrors { is_sent, is_broken, .. } = errors;
+                let cause = errors.into_failure();
                 let message = if is_broken {
                     let scheme = "if the cluster uses TLS, use https:// and pass --ca-file; otherwise ";
                     let scheme = if urls.contains("http://") { scheme } else { "" };
@@ -106,9 +107,9 @@ impl Unanswered {
                     let hint = "check that one is running and that --control (SLUICE_CONTROL) is correct";
                     format!("{urls}: no control node can be reached: {}; {hint}", cause.message)
                 };
-                let advice = stray.map(|(_, advice)| advice);
+                let advice = wrong_endpoint.map(|(_, advice)| advice);
                 let message = [Some(message), advice].into_iter().flatten().collect::<Vec<_>>().join("; ");
-                Failure { exit: Exit::Unknown, message, ..cause }
+                CliError { exit: Exit::Unknown, message, ..cause }
             }
         }
     }
@@ -125,15 +126,15 @@ mod tests {
         Status::from_error(Box::new(ConnectError(Box::new(refused))))
     }
 
-    fn gave_up(excuses: impl IntoIterator<Item = Status>) -> Unanswered {
-        let mut taken = Excuses::default();
-        excuses.into_iter().for_each(|status| taken.take(status));
-        Unanswered::GaveUp { urls: "http://a:1".to_owned(), excuses: taken }
+    fn gave_up(errors: impl IntoIterator<Item = Status>) -> CallError {
+        let mut taken = AttemptErrors::default();
+        errors.into_iter().for_each(|status| taken.take(status));
+        CallError::GaveUp { urls: "http://a:1".to_owned(), errors: taken }
     }
 
     #[test]
     fn what_was_never_sent_was_not_done() {
-        let failure = gave_up([unsent(), unsent()]).of_a_change();
+        let failure = gave_up([unsent(), unsent()]).into_write_error();
         assert_eq!(failure.exit, Exit::Unknown);
         assert!(failure.message.contains("no control node can be reached"), "{}", failure.message);
         assert!(!failure.message.contains("whether"), "{}", failure.message);
@@ -144,38 +145,38 @@ mod tests {
         let hangs = || Status::from_error(Box::new(TimeoutExpired(())));
         let expected =
             "http://a:1: the control node did not respond in time; it is unknown whether the change was applied";
-        assert_eq!(gave_up([unsent(), hangs()]).of_a_change().message, expected);
+        assert_eq!(gave_up([unsent(), hangs()]).into_write_error().message, expected);
     }
 
     #[test]
     fn only_a_change_has_an_outcome_that_is_not_known() {
-        let broken = || Unanswered::Refused(Status::internal("out of order"));
-        assert_eq!(broken().of_a_change().message, "out of order; it is unknown whether the change was applied");
-        assert_eq!(broken().of_a_read().message, "out of order");
-        let refused = Unanswered::Refused(Status::permission_denied("no"));
-        assert_eq!(refused.of_a_change().message, "no");
+        let broken = || CallError::Rejected(Status::internal("out of order"));
+        assert_eq!(broken().into_write_error().message, "out of order; it is unknown whether the change was applied");
+        assert_eq!(broken().into_read_error().message, "out of order");
+        let refused = CallError::Rejected(Status::permission_denied("no"));
+        assert_eq!(refused.into_write_error().message, "no");
     }
 
     #[test]
     fn an_address_that_leads_elsewhere_is_named_with_what_to_correct() {
-        for (elsewhere, expected) in [
-            (Elsewhere::Port, "http://a:8080 is not the admin port of a control node"),
-            (Elsewhere::Authority, "the certificate of http://a:8080 is not signed by the CA in --ca-file"),
+        for (reason, expected) in [
+            (WrongEndpoint::Port, "http://a:8080 is not the admin port of a control node"),
+            (WrongEndpoint::Authority, "the certificate of http://a:8080 is not signed by the CA in --ca-file"),
         ] {
-            let mut excuses = Excuses::default();
-            excuses.stray("http://a:8080", elsewhere);
-            let failure = Unanswered::GaveUp { urls: "http://a:8080".to_owned(), excuses }.of_a_read();
+            let mut errors = AttemptErrors::default();
+            errors.wrong_endpoint("http://a:8080", reason);
+            let failure = CallError::GaveUp { urls: "http://a:8080".to_owned(), errors }.into_read_error();
             assert!(failure.message.starts_with(expected), "{}", failure.message);
         }
     }
 
     #[test]
     fn what_a_node_said_goes_before_the_silence_of_others() {
-        let said = Status::with_details(Code::Unavailable, "no leader", bytes::Bytes::from_static(&[10, 1, 120]));
-        let failure = gave_up([said.clone(), unsent(), Status::deadline_exceeded("late")]).of_a_change();
+        let returned = Status::with_details(Code::Unavailable, "no leader", bytes::Bytes::from_static(&[10, 1, 120]));
+        let failure = gave_up([returned.clone(), unsent(), Status::deadline_exceeded("late")]).into_write_error();
         let expected = "http://a:1: no leader; it is unknown whether the change was applied";
         assert_eq!((failure.exit, failure.message.as_str()), (Exit::Unknown, expected));
-        let failure = gave_up([said, unsent()]).of_a_read();
+        let failure = gave_up([returned, unsent()]).into_read_error();
         assert_eq!(failure.message, "http://a:1: no leader");
     }
 }

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// All contexts and the name of the current one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,14 +44,14 @@ impl Contexts {
     ///
     /// # Errors
     /// The file is unreadable or invalid.
-    pub(crate) fn load() -> Result<Self, Failure> {
+    pub(crate) fn load() -> Result<Self, CliError> {
         let Some(path) = path() else { return Ok(Self::default()) };
         match std::fs::File::open(&path).and_then(sluice_model::text::read) {
             Ok(text) => {
-                toml::from_str(&text).map_err(|failure| Failure::usage(format!("{}: {failure}", path.display())))
+                toml::from_str(&text).map_err(|failure| CliError::usage(format!("{}: {failure}", path.display())))
             }
             Err(failure) if failure.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(failure) => Err(Failure::file(&path, &failure)),
+            Err(failure) => Err(CliError::file(&path, &failure)),
         }
     }
 
@@ -59,24 +59,25 @@ impl Contexts {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub(crate) fn save(&self) -> Result<(), Failure> {
-        let path = path()
-            .ok_or_else(|| Failure::failed("cannot locate the configuration directory; set HOME or XDG_CONFIG_HOME"))?;
-        let text = toml::to_string(self).map_err(|failure| Failure::failed(failure.to_string()))?;
+    pub(crate) fn save(&self) -> Result<(), CliError> {
+        let path = path().ok_or_else(|| {
+            CliError::failed("cannot locate the configuration directory; set HOME or XDG_CONFIG_HOME")
+        })?;
+        let text = toml::to_string(self).map_err(|failure| CliError::failed(failure.to_string()))?;
         let beside = path.with_extension("toml.new");
         let write = || {
             std::fs::create_dir_all(path.parent().unwrap_or(&path))?;
             std::fs::write(&beside, text)?;
             std::fs::rename(&beside, &path)
         };
-        write().map_err(|failure| Failure::file(&path, &failure))
+        write().map_err(|failure| CliError::file(&path, &failure))
     }
 
     /// Returns the named context, or else the current one.
     ///
     /// # Errors
     /// The context does not exist.
-    pub(crate) fn cluster(&self, name: Option<&str>) -> Result<Option<&Cluster>, Failure> {
+    pub(crate) fn cluster(&self, name: Option<&str>) -> Result<Option<&Cluster>, CliError> {
         let Some(name) = name.or(self.current.as_deref()) else { return Ok(None) };
         self.contexts.get(name).map(Some).ok_or_else(|| {
             let known = self.contexts.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
@@ -85,7 +86,7 @@ impl Contexts {
             } else {
                 format!("available contexts: {known}")
             };
-            Failure::usage(format!("no context is named {name}; {known}"))
+            CliError::usage(format!("no context is named {name}; {known}"))
         })
     }
 }

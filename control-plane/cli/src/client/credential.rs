@@ -10,7 +10,7 @@ use sluice_identity::{Credentials, Dialer, OperatorProof, Plaintext, Secret, Ser
 
 use crate::{
     args::Global,
-    error::{Exit, Failure},
+    error::{CliError, Exit},
 };
 
 /// The credential that the operator presents to control nodes.
@@ -36,14 +36,14 @@ impl Credential {
         now: SystemTime,
         token_of_context: Option<PathBuf>,
         certificate_of_context: Option<(PathBuf, PathBuf)>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let given = global.cert_file.clone().zip(global.key_file.clone());
         let own = given.is_some() || global.token_file.is_some();
         let (certificate, token) = match own {
             true => (given, global.token_file.clone()),
             false => (certificate_of_context, token_of_context),
         };
-        let secret = |path: PathBuf| read_secret(&path).map_err(|failure| Failure::failed(failure.to_string()));
+        let secret = |path: PathBuf| read_secret(&path).map_err(|failure| CliError::failed(failure.to_string()));
         match (certificate, token) {
             (Some((certificate, key)), _) => {
                 let certificate_pem = read_pem(&certificate)?;
@@ -66,10 +66,10 @@ impl Credential {
 }
 
 /// Validates the certificate locally, because a failed TLS handshake does not report the reason.
-fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemTime) -> Result<(), Failure> {
+fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemTime) -> Result<(), CliError> {
     let file = certificate.0.display();
     let credentials = Credentials::new(certificate.1, key.1.clone()).map_err(|failure| {
-        Failure::usage(format!(
+        CliError::usage(format!(
             "cannot use the operator certificate in {file} with the key in {}: {failure}",
             key.0.display()
         ))
@@ -81,7 +81,7 @@ fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemT
              certificate NAME`",
             validity.until_text()
         );
-        return Err(Failure::new(Exit::Failed, "unauthenticated", message));
+        return Err(CliError::new(Exit::Failed, "unauthenticated", message));
     }
     Ok(())
 }
@@ -90,27 +90,27 @@ fn check(certificate: (&Path, &str), key: (&Path, &Secret<String>), now: SystemT
 ///
 /// # Errors
 /// The file is unreadable or not a certificate.
-pub(crate) fn trusted(path: &Path) -> Result<ServerTrust, Failure> {
+pub(crate) fn trusted(path: &Path) -> Result<ServerTrust, CliError> {
     let trust = ServerTrust::Ca(read_pem(path)?);
     // Without a credential, only an invalid CA certificate can fail here.
     Dialer::of_operator(&trust, OperatorProof::None, Plaintext::LoopbackOnly)
-        .map_err(|failure| Failure::usage(format!("{}: {failure}", path.display())))?;
+        .map_err(|failure| CliError::usage(format!("{}: {failure}", path.display())))?;
     Ok(trust)
 }
 
-fn read_pem(path: &Path) -> Result<String, Failure> {
-    File::open(path).and_then(sluice_model::text::read).map_err(|error| Failure::file(path, &error))
+fn read_pem(path: &Path) -> Result<String, CliError> {
+    File::open(path).and_then(sluice_model::text::read).map_err(|error| CliError::file(path, &error))
 }
 
 /// Pairs the certificate and key of a context.
 ///
 /// # Errors
 /// Only one of them is set.
-pub(crate) fn both(certificate: Option<PathBuf>, key: Option<PathBuf>) -> Result<Option<(PathBuf, PathBuf)>, Failure> {
+pub(crate) fn both(certificate: Option<PathBuf>, key: Option<PathBuf>) -> Result<Option<(PathBuf, PathBuf)>, CliError> {
     match (certificate, key) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
-        _ => Err(Failure::usage("the context sets only one of cert-file and key-file; set both or neither")),
+        _ => Err(CliError::usage("the context sets only one of cert-file and key-file; set both or neither")),
     }
 }
 

@@ -4,11 +4,11 @@ use sluice_model::ids::{API_ID_CHARS, KEY_ID_CHARS, SHORT_ID_CHARS};
 use sluice_proto::model::Kind;
 
 use crate::{
-    client::resource_kind::Noun,
+    client::resource_kind::ResourceKind,
     output::table::{column, count, rate, time},
 };
 
-pub(crate) const API: Noun = Noun {
+pub(crate) const API: ResourceKind = ResourceKind {
     kind: Kind::RestApi,
     word: "api",
     id_chars: Some(API_ID_CHARS),
@@ -21,7 +21,7 @@ pub(crate) const API: Noun = Noun {
     absent: &[],
 };
 
-pub(crate) const DEPLOYMENT: Noun = Noun {
+pub(crate) const DEPLOYMENT: ResourceKind = ResourceKind {
     kind: Kind::Deployment,
     word: "deployment",
     id_chars: Some(SHORT_ID_CHARS),
@@ -34,7 +34,7 @@ pub(crate) const DEPLOYMENT: Noun = Noun {
     absent: &[],
 };
 
-pub(crate) const STAGE: Noun = Noun {
+pub(crate) const STAGE: ResourceKind = ResourceKind {
     kind: Kind::Stage,
     word: "stage",
     id_chars: None,
@@ -49,7 +49,7 @@ pub(crate) const STAGE: Noun = Noun {
     absent: &[],
 };
 
-pub(crate) const KEY: Noun = Noun {
+pub(crate) const KEY: ResourceKind = ResourceKind {
     kind: Kind::ApiKey,
     word: "key",
     id_chars: Some(KEY_ID_CHARS),
@@ -63,7 +63,7 @@ pub(crate) const KEY: Noun = Noun {
     absent: &[("enabled", true)],
 };
 
-pub(crate) const PLAN: Noun = Noun {
+pub(crate) const PLAN: ResourceKind = ResourceKind {
     kind: Kind::UsagePlan,
     word: "plan",
     id_chars: Some(SHORT_ID_CHARS),
@@ -80,7 +80,7 @@ pub(crate) const PLAN: Noun = Noun {
     absent: &[],
 };
 
-pub(crate) const VPC_LINK: Noun = Noun {
+pub(crate) const VPC_LINK: ResourceKind = ResourceKind {
     kind: Kind::VpcLink,
     word: "vpc-link",
     id_chars: Some(SHORT_ID_CHARS),
@@ -93,5 +93,5 @@ pub(crate) const VPC_LINK: Noun = Noun {
     absent: &[],
 };
 
-pub(crate) const ACCOUNT: Noun =
-    Noun { kind: Kind::Account, word: "account", id_chars: None, columns: &[], absent: &[] };
+pub(crate) const ACCOUNT: ResourceKind =
+    ResourceKind { kind: Kind::Account, word: "account", id_chars: None, columns: &[], absent: &[] };

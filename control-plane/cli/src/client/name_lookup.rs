@@ -9,20 +9,20 @@ use sluice_proto::{admin::ListRequest, model::Kind};
 use crate::{
     args::freshness::Freshness,
     client::session::Session,
-    error::{Exit, Failure},
+    error::{CliError, Exit},
 };
 
 /// How long to wait for a leader. Long enough to try two control nodes.
-const CONFIRMED_WITHIN: Duration = Duration::from_millis(1_500);
+const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 impl Session {
     /// Returns a session for resolving names. Without a leader, it uses stale reads and prints a warning.
     ///
     /// # Errors
     /// No control node responds.
-    pub(crate) async fn knowing_names(&self) -> Result<Self, Failure> {
+    pub(crate) async fn for_name_lookup(&self) -> Result<Self, CliError> {
         let smallest = ListRequest { kind: Kind::Account.into(), page_size: Some(1), ..ListRequest::default() };
-        let hurried = Self { timeout: self.timeout.min(CONFIRMED_WITHIN), ..self.clone() };
+        let hurried = Self { timeout: self.timeout.min(LEADER_TIMEOUT), ..self.clone() };
         match hurried.list(smallest.clone()).await {
             Err(failure) if failure.exit == Exit::Unknown => {}
             // Any other error also occurs in the query itself, which reports it.

@@ -9,27 +9,27 @@ use sluice_identity::Channel;
 use sluice_proto::{admin::ListRequest, model::Kind};
 use tokio::time::timeout;
 
-use crate::client::{session::config, wrong_endpoint::Elsewhere};
+use crate::client::{session::config, wrong_endpoint::WrongEndpoint};
 
 /// Delay before the next node is probed, unless the previous probe has already failed.
 const HEAD_START: Duration = Duration::from_millis(300);
 /// How long to wait after the last probe has started.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the index of the first channel that responds.
-pub(crate) async fn first_answering(channels: impl Iterator<Item = Channel>) -> Option<usize> {
-    let mut asked = FuturesUnordered::new();
+pub(crate) async fn first_responding(channels: impl Iterator<Item = Channel>) -> Option<usize> {
+    let mut probes = FuturesUnordered::new();
     let mut wait = HEAD_START;
     let mut channels = channels.enumerate().peekable();
     while let Some((index, channel)) = channels.next() {
-        asked.push(async move { answers(channel).await.then_some(index) });
+        probes.push(async move { responds(channel).await.then_some(index) });
         if channels.peek().is_none() {
-            wait = PATIENCE;
+            wait = PROBE_TIMEOUT;
         }
         let first = async {
-            while let Some(answer) = asked.next().await {
-                if answer.is_some() {
-                    return answer;
+            while let Some(index) = probes.next().await {
+                if index.is_some() {
+                    return index;
                 }
             }
             None
@@ -42,12 +42,12 @@ pub(crate) async fn first_answering(channels: impl Iterator<Item = Channel>) -> 
 }
 
 /// Whether a control node responds, even if with an error.
-async fn answers(channel: Channel) -> bool {
+async fn responds(channel: Channel) -> bool {
     let message = ListRequest { kind: Kind::Account.into(), page_size: Some(1), stale: true, ..ListRequest::default() };
     match config(channel).list(message).await {
         Ok(_) => true,
         // A status with a source was generated locally.
-        Err(status) => status.source().is_none() && Elsewhere::of(&status).is_none(),
+        Err(status) => status.source().is_none() && WrongEndpoint::of(&status).is_none(),
     }
 }
 
@@ -87,7 +87,7 @@ mod tests {
         let [_hangs, refuses] = listeners;
         tokio::spawn(refuse(refuses));
         let nobody = || to("http://127.0.0.1:1");
-        assert_eq!(first_answering([nobody(), to(&urls[0]), nobody(), to(&urls[1])].into_iter()).await, Some(3));
-        assert_eq!(first_answering([nobody(), nobody()].into_iter()).await, None);
+        assert_eq!(first_responding([nobody(), to(&urls[0]), nobody(), to(&urls[1])].into_iter()).await, Some(3));
+        assert_eq!(first_responding([nobody(), nobody()].into_iter()).await, None);
     }
 }

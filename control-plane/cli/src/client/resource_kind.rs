@@ -7,15 +7,15 @@ use sluice_proto::{
 };
 
 use crate::{
-    args::{Consent, Page},
+    args::{Confirmation, Page},
     client::session::{Session, ShowValue, id_of_stored},
-    error::Failure,
+    error::CliError,
     output::{Changed, document::stored_json, table::Column},
 };
 
 /// A kind of document, with its name and table columns in the CLI.
 #[derive(Debug)]
-pub(crate) struct Noun {
+pub(crate) struct ResourceKind {
     pub(crate) kind: Kind,
     pub(crate) word: &'static str,
     /// Length of its IDs, or `None` if it is identified by name.
@@ -25,7 +25,7 @@ pub(crate) struct Noun {
     pub(crate) absent: &'static [(&'static str, bool)],
 }
 
-impl Noun {
+impl ResourceKind {
     /// The reference to one of them.
     pub(crate) fn named(&self, ids: &[&str]) -> Ref {
         Ref { kind: self.kind.into(), ids: ids.iter().map(|id| (*id).to_owned()).collect() }
@@ -49,7 +49,7 @@ impl Noun {
     }
 
     /// Prints one page, or all of them.
-    pub(crate) async fn list(&self, session: &Session, parent: &[&str], page: &Page) -> Result<(), Failure> {
+    pub(crate) async fn list(&self, session: &Session, parent: &[&str], page: &Page) -> Result<(), CliError> {
         self.list_with(session, parent, page, |item| item).await
     }
 
@@ -60,7 +60,7 @@ impl Noun {
         parent: &[&str],
         page: &Page,
         shown: impl Fn(Value) -> Value,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let session = &session.reading(page.freshness);
         let parent = parent.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
         pages(session, self.columns, page, async |page_size, page_token| {
@@ -78,31 +78,32 @@ impl Noun {
     }
 
     /// Prints one.
-    pub(crate) async fn get(&self, session: &Session, ids: &[&str], show_value: ShowValue) -> Result<(), Failure> {
-        let stored = session.get(self, ids, show_value).await.map_err(|failure| self.pointing(failure, ids))?;
+    pub(crate) async fn get(&self, session: &Session, ids: &[&str], show_value: ShowValue) -> Result<(), CliError> {
+        let stored = session.get(self, ids, show_value).await.map_err(|failure| self.with_list_hint(failure, ids))?;
         session.show(&self.json(&stored));
         Ok(())
     }
 
     /// Adds the matching `list` command to a not-found error.
-    pub(crate) fn pointing(&self, failure: Failure, ids: &[&str]) -> Failure {
+    pub(crate) fn with_list_hint(&self, failure: CliError, ids: &[&str]) -> CliError {
         match (failure.code.as_str(), ids) {
-            ("not-found", [parent, _]) => {
-                Failure { message: format!("{}: see `sluice {} list {parent}`", failure.message, self.word), ..failure }
-            }
+            ("not-found", [parent, _]) => CliError {
+                message: format!("{}: see `sluice {} list {parent}`", failure.message, self.word),
+                ..failure
+            },
             _ => failure,
         }
     }
 
     /// Creates one and prints it.
-    pub(crate) async fn create(&self, session: &Session, document: document::Kind) -> Result<(), Failure> {
+    pub(crate) async fn create(&self, session: &Session, document: document::Kind) -> Result<(), CliError> {
         let reply = self.put_new(session, document).await?;
         self.print_changed(session, "created", reply);
         Ok(())
     }
 
     /// Creates one.
-    pub(crate) async fn put_new(&self, session: &Session, document: document::Kind) -> Result<ChangeReply, Failure> {
+    pub(crate) async fn put_new(&self, session: &Session, document: document::Kind) -> Result<ChangeReply, CliError> {
         let document = Some(Document { kind: Some(document) });
         // Version 0: it must not exist yet.
         session.change(vec![operation::Kind::Put(Put { document, expected_version: Some(0) })]).await
@@ -115,10 +116,10 @@ impl Noun {
         verb: &str,
         ids: &[&str],
         operations: Vec<PatchOperation>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let patch = Patch { target: Some(self.named(ids)), operations, expected_version: None };
         let reply = session.change(vec![operation::Kind::Patch(patch)]).await;
-        let reply = reply.map_err(|failure| self.pointing(failure, ids))?;
+        let reply = reply.map_err(|failure| self.with_list_hint(failure, ids))?;
         self.print_changed(session, verb, reply);
         Ok(())
     }
@@ -129,14 +130,14 @@ impl Noun {
         session: &Session,
         ids: &[&str],
         named: &str,
-        consent: Consent,
-    ) -> Result<(), Failure> {
+        consent: Confirmation,
+    ) -> Result<(), CliError> {
         let id = ids.last().copied().unwrap_or_default();
         let what = if named == id { format!("{} {id}", self.word) } else { format!("{} {id} ({named})", self.word) };
         session.consent(consent, &format!("delete {what}"))?;
         let delete = Delete { target: Some(self.named(ids)), expected_version: None };
         let reply = session.change(vec![operation::Kind::Delete(delete)]).await;
-        let reply = reply.map_err(|failure| self.pointing(failure, ids))?;
+        let reply = reply.map_err(|failure| self.with_list_hint(failure, ids))?;
         let document = json!({"deleted": {"kind": self.word, "ids": ids}});
         session.output.changed(Changed { verb: "deleted", what, document, revision: reply.revision });
         Ok(())
@@ -148,7 +149,7 @@ impl Noun {
         session: &Session,
         ids: &[&str],
         operations: Vec<PatchOperation>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let value = self.json(&session.get(self, ids, ShowValue::No).await?);
         let is_there = |path: &str| path.split('/').try_fold(&value, |value, field| value.get(field)).is_some();
         let operations: Vec<_> =
@@ -174,14 +175,14 @@ impl Noun {
     }
 }
 
-/// Prints a list that comes in pages, as [`gathered`] takes them.
+/// Prints a list that comes in pages, as [`fetch_pages`] takes them.
 pub(crate) async fn pages(
     session: &Session,
     columns: &[Column],
     page: &Page,
-    fetch: impl AsyncFn(Option<u32>, Option<String>) -> Result<(Vec<Value>, String), Failure>,
-) -> Result<(), Failure> {
-    let (items, token) = gathered(page, fetch).await?;
+    fetch: impl AsyncFn(Option<u32>, Option<String>) -> Result<(Vec<Value>, String), CliError>,
+) -> Result<(), CliError> {
+    let (items, token) = fetch_pages(page, fetch).await?;
     session.show_list(columns, &items, token.as_deref());
     Ok(())
 }
@@ -189,10 +190,10 @@ pub(crate) async fn pages(
 /// Fetches the requested page, or all pages, and returns the items with the next token.
 ///
 /// `fetch` takes a page size and token. It returns the items and the next token, which is empty on the last page.
-pub(crate) async fn gathered(
+pub(crate) async fn fetch_pages(
     page: &Page,
-    fetch: impl AsyncFn(Option<u32>, Option<String>) -> Result<(Vec<Value>, String), Failure>,
-) -> Result<(Vec<Value>, Option<String>), Failure> {
+    fetch: impl AsyncFn(Option<u32>, Option<String>) -> Result<(Vec<Value>, String), CliError>,
+) -> Result<(Vec<Value>, Option<String>), CliError> {
     let mut items = Vec::new();
     let mut token = page.next_token.clone();
     loop {

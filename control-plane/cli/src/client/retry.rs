@@ -13,17 +13,17 @@ const UNREACHABLE_ROUNDS: u32 = 4;
 const ROUNDS_MAX: u32 = 35;
 /// A call without a timeout is not retried later than this after its first failure. A control node may itself wait 30
 /// seconds for a leader.
-const REPEATED_WITHIN: Duration = Duration::from_secs(25);
+const RETRY_WINDOW: Duration = Duration::from_secs(25);
 /// Failures at most this far apart belong to one outage. Twice the time that a control node waits for a leader.
-const CLOSELY: Duration = Duration::from_secs(60);
+const OUTAGE_GAP: Duration = Duration::from_secs(60);
 /// Maximum number of outages per call. A call that meets more may be causing them.
-const INTERRUPTIONS_MAX: u32 = 8;
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const OUTAGES_MAX: u32 = 8;
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The retry state of a call during its current outage.
 #[derive(Debug, Default)]
-pub(crate) struct Interruption {
+pub(crate) struct RetryState {
     since: Option<Instant>,
     last: Option<Instant>,
     rounds: u32,
@@ -39,11 +39,11 @@ pub(crate) enum Round {
     Unreachable,
 }
 
-impl Interruption {
+impl RetryState {
     /// Records a failed attempt.
     pub(crate) fn failed(&mut self) {
         let now = Instant::now();
-        if self.last.is_none_or(|last| now.duration_since(last) > CLOSELY) {
+        if self.last.is_none_or(|last| now.duration_since(last) > OUTAGE_GAP) {
             *self = Self { since: Some(now), count: self.count + 1, ..Self::default() };
         }
         self.last = Some(now);
@@ -52,16 +52,15 @@ impl Interruption {
     /// Returns the backoff after a round in which all nodes failed, or `None` to give up. `left` is the call's
     /// remaining time, if it has a timeout.
     pub(crate) fn pause(&mut self, round: Round, left: Option<Duration>) -> Option<Duration> {
-        let pause = (FIRST_PAUSE * (1 << self.rounds.min(10))).min(LONGEST_PAUSE);
+        let pause = (BACKOFF_MIN * (1 << self.rounds.min(10))).min(BACKOFF_MAX);
         self.rounds += 1;
         self.unreachable_rounds = if round == Round::Reached { 0 } else { self.unreachable_rounds + 1 };
         let is_over = match left {
             Some(left) => left.is_zero(),
-            None => self.since.is_some_and(|since| since.elapsed() >= REPEATED_WITHIN),
+            None => self.since.is_some_and(|since| since.elapsed() >= RETRY_WINDOW),
         };
-        let is_hopeless = self.unreachable_rounds >= UNREACHABLE_ROUNDS
-            || self.rounds >= ROUNDS_MAX
-            || self.count >= INTERRUPTIONS_MAX;
+        let is_hopeless =
+            self.unreachable_rounds >= UNREACHABLE_ROUNDS || self.rounds >= ROUNDS_MAX || self.count >= OUTAGES_MAX;
         (!is_over && !is_hopeless).then(|| left.map_or(pause, |left| left.min(pause)))
     }
 }

@@ -14,7 +14,7 @@ use sluice_rpc::admin::fleet_client::FleetClient;
 
 use crate::{
     client::session::Session,
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::plural::counted,
 };
 
@@ -63,12 +63,12 @@ impl Wait {
         session: &Session,
         revision: Option<&Revision>,
         api_id: &str,
-    ) -> Result<Option<Served>, Failure> {
+    ) -> Result<Option<Served>, CliError> {
         let (true, Some(revision)) = (self.wait, revision) else { return Ok(None) };
         let deadline = Instant::now() + self.wait_timeout;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let reply = ask(session, revision, api_id, left).await.map_err(|failure| Failure {
+            let reply = ask(session, revision, api_id, left).await.map_err(|failure| CliError {
                 exit: Exit::NotServed,
                 message: format!(
                     "committed, but could not confirm that the data nodes serve the change: {}",
@@ -88,7 +88,7 @@ impl Wait {
     }
 }
 
-async fn ask(session: &Session, revision: &Revision, api_id: &str, left: Duration) -> Result<WaitReply, Failure> {
+async fn ask(session: &Session, revision: &Revision, api_id: &str, left: Duration) -> Result<WaitReply, CliError> {
     let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     let message = WaitRequest { revision: Some(revision.clone()), timeout_ms, api_ids: vec![api_id.to_owned()] };
     session
@@ -97,7 +97,7 @@ async fn ask(session: &Session, revision: &Revision, api_id: &str, left: Duratio
         .await
 }
 
-fn not_served(reply: &WaitReply) -> Failure {
+fn not_served(reply: &WaitReply) -> CliError {
     let without = reply.nodes.iter().filter(|node| node.state != "served" && node.state != "gone");
     let mut diagnostics = without.map(node_diagnostic).collect::<Vec<_>>();
     let served = reply.nodes.iter().filter(|node| node.state == "served").count();
@@ -110,7 +110,7 @@ fn not_served(reply: &WaitReply) -> Failure {
         (all, _) => format!("committed, but served by only {served} of {}", counted(all, "data node")),
     };
     diagnostics.extend(reply.controls_uncertain.iter().map(|control| uncertain(*control, "error")));
-    Failure { diagnostics, ..Failure::new(Exit::NotServed, "not-served", message) }
+    CliError { diagnostics, ..CliError::new(Exit::NotServed, "not-served", message) }
 }
 
 /// Explains why the leader does not confirm a revision that all known data nodes serve.

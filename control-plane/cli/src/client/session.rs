@@ -16,20 +16,20 @@ use sluice_proto::{
 use sluice_rpc::admin::config_client::ConfigClient;
 
 use crate::{
-    args::{Consent, Global, freshness::Freshness, request_id::RequestIds},
+    args::{Confirmation, Global, freshness::Freshness, request_id::RequestIds},
     client::{
         Client,
         contexts::Contexts,
         credential::{Credential, both, trusted},
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
     },
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::{Output, table::Column},
 };
 
 const DEFAULT_CONTROL: &str = "http://127.0.0.1:7100";
 /// Maximum response size: one page of the largest documents.
-pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// What every command needs.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl Session {
     ///
     /// # Errors
     /// A usage error for a context, an address or a file that is wrong.
-    pub(crate) fn open(global: &Global, output: Output) -> Result<Self, Failure> {
+    pub(crate) fn open(global: &Global, output: Output) -> Result<Self, CliError> {
         let contexts = Contexts::load()?;
         // An explicit `--control` ignores the current context, including its credentials.
         let cluster = match (&global.context, global.control.is_empty()) {
@@ -67,7 +67,7 @@ impl Session {
         let proof =
             Credential::of(global, SystemTime::now(), cluster.token_file, both(cluster.cert_file, cluster.key_file)?)?;
         let dialer = Dialer::of_operator(&trust, proof.as_proof(), plaintext)
-            .map_err(|failure| Failure::usage(failure.to_string()))?;
+            .map_err(|failure| CliError::usage(failure.to_string()))?;
         let client = Rc::new(Client::new(&dialer, &urls)?);
         let requests = Rc::new(RequestIds::new(global.request_id));
         Ok(Self { client, output, timeout: global.timeout, freshness: Freshness::default(), requests })
@@ -77,9 +77,9 @@ impl Session {
     ///
     /// # Errors
     /// A usage error for an address that is none.
-    pub(crate) fn local(urls: &[String], output: Output, timeout: Duration) -> Result<Self, Failure> {
+    pub(crate) fn local(urls: &[String], output: Output, timeout: Duration) -> Result<Self, CliError> {
         let dialer = Dialer::of_operator(&ServerTrust::None, OperatorProof::None, Plaintext::LoopbackOnly)
-            .map_err(|failure| Failure::usage(failure.to_string()))?;
+            .map_err(|failure| CliError::usage(failure.to_string()))?;
         let client = Rc::new(Client::new(&dialer, urls)?);
         let requests = Rc::new(RequestIds::new(None));
         Ok(Self { client, output, timeout, freshness: Freshness::default(), requests })
@@ -101,32 +101,37 @@ impl Session {
     }
 
     /// One document.
-    pub(crate) async fn get(&self, noun: &Noun, ids: &[&str], show_value: ShowValue) -> Result<Stored, Failure> {
+    pub(crate) async fn get(
+        &self,
+        resource_kind: &ResourceKind,
+        ids: &[&str],
+        show_value: ShowValue,
+    ) -> Result<Stored, CliError> {
         let message = GetRequest { show_value: show_value == ShowValue::Yes, ..GetRequest::default() };
-        Ok(self.get_by(noun, ids, message).await?.0)
+        Ok(self.get_by(resource_kind, ids, message).await?.0)
     }
 
     /// Fetches one document, with the options in `message`.
     pub(crate) async fn get_by(
         &self,
-        noun: &Noun,
+        resource_kind: &ResourceKind,
         ids: &[&str],
         message: GetRequest,
-    ) -> Result<(Stored, GetReply), Failure> {
-        let message = GetRequest { r#ref: Some(noun.named(ids)), stale: self.freshness.stale, ..message };
+    ) -> Result<(Stored, GetReply), CliError> {
+        let message = GetRequest { r#ref: Some(resource_kind.named(ids)), stale: self.freshness.stale, ..message };
         let mut reply = self
             .client
             .read(self.timeout, message, async |channel, request| config(channel).get(request).await)
             .await?;
-        let missing = || Failure::not_found(format!("{} {} does not exist", noun.word, ids.join(" ")));
+        let missing = || CliError::not_found(format!("{} {} does not exist", resource_kind.word, ids.join(" ")));
         Ok((reply.stored.take().ok_or_else(missing)?, reply))
     }
 
     /// All documents below `parent`, whatever pages they come in.
-    pub(crate) async fn every(&self, noun: &Noun, parent: &str) -> Result<Vec<Stored>, Failure> {
+    pub(crate) async fn every(&self, resource_kind: &ResourceKind, parent: &str) -> Result<Vec<Stored>, CliError> {
         let mut items = Vec::new();
         let mut message = ListRequest {
-            kind: noun.kind.into(),
+            kind: resource_kind.kind.into(),
             parent: vec![parent.to_owned()],
             page_size: Some(PAGE_SIZE_MAX),
             ..ListRequest::default()
@@ -142,13 +147,13 @@ impl Session {
     }
 
     /// One page of documents.
-    pub(crate) async fn list(&self, message: ListRequest) -> Result<ListReply, Failure> {
+    pub(crate) async fn list(&self, message: ListRequest) -> Result<ListReply, CliError> {
         let message = ListRequest { stale: self.freshness.stale, ..message };
         self.client.read(self.timeout, message, async |channel, request| config(channel).list(request).await).await
     }
 
     /// Commits operations as one revision.
-    pub(crate) async fn change(&self, operations: Vec<operation::Kind>) -> Result<ChangeReply, Failure> {
+    pub(crate) async fn change(&self, operations: Vec<operation::Kind>) -> Result<ChangeReply, CliError> {
         let operations = operations.into_iter().map(|kind| Operation { kind: Some(kind) }).collect();
         let message = ChangeRequest { request_id: self.requests.next(), operations };
         let reply = self
@@ -163,30 +168,31 @@ impl Session {
     ///
     /// # Errors
     /// `Exit::Failed` if there is no match, `Exit::Usage` if the name is ambiguous.
-    pub(crate) async fn id_of(&self, noun: &Noun, named: &str) -> Result<String, Failure> {
-        if noun.is_id(named) {
-            match self.get(noun, &[named], ShowValue::No).await {
+    pub(crate) async fn id_of(&self, resource_kind: &ResourceKind, named: &str) -> Result<String, CliError> {
+        if resource_kind.is_id(named) {
+            match self.get(resource_kind, &[named], ShowValue::No).await {
                 Ok(_) => return Ok(named.to_owned()),
                 Err(failure) if failure.code == "not-found" => {}
                 Err(failure) => return Err(failure),
             }
         }
-        let message = ListRequest { kind: noun.kind.into(), name: Some(named.to_owned()), ..ListRequest::default() };
+        let message =
+            ListRequest { kind: resource_kind.kind.into(), name: Some(named.to_owned()), ..ListRequest::default() };
         let found = self.list(message).await?.items;
         let ids = found.iter().filter_map(id_of_stored).collect::<Vec<_>>();
         match ids.as_slice() {
             [] => {
-                let word = noun.word;
-                Err(Failure::not_found(format!("no {word} has the ID or name {named}; see `sluice {word} list`")))
+                let word = resource_kind.word;
+                Err(CliError::not_found(format!("no {word} has the ID or name {named}; see `sluice {word} list`")))
             }
             [id] => Ok(id.clone()),
-            several => Err(Failure::new(
+            several => Err(CliError::new(
                 Exit::Usage,
                 "ambiguous",
                 format!(
                     "{} {}s are named {named}; use one of these IDs: {}",
                     several.len(),
-                    noun.word,
+                    resource_kind.word,
                     several.join(", ")
                 ),
             )),
@@ -194,9 +200,9 @@ impl Session {
     }
 
     /// Like `id_of`, but accepts the ID of a deleted resource, whose metrics and logs are retained.
-    pub(crate) async fn id_of_kept(&self, noun: &Noun, named: &str) -> Result<String, Failure> {
-        match self.id_of(noun, named).await {
-            Err(failure) if failure.code == "not-found" && noun.is_id(named) => Ok(named.to_owned()),
+    pub(crate) async fn id_of_retained(&self, resource_kind: &ResourceKind, named: &str) -> Result<String, CliError> {
+        match self.id_of(resource_kind, named).await {
+            Err(failure) if failure.code == "not-found" && resource_kind.is_id(named) => Ok(named.to_owned()),
             found => found,
         }
     }
@@ -205,19 +211,19 @@ impl Session {
     ///
     /// # Errors
     /// The change is not confirmed.
-    pub(crate) fn consent(&self, consent: Consent, what: &str) -> Result<(), Failure> {
+    pub(crate) fn consent(&self, consent: Confirmation, what: &str) -> Result<(), CliError> {
         if consent.yes {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
-            return Err(Failure::usage(format!("this will {what}; run the command again with --yes to confirm")));
+            return Err(CliError::usage(format!("this will {what}; run the command again with --yes to confirm")));
         }
         let mut answer = String::new();
         drop(write!(std::io::stderr(), "this will {what}; continue? [y/N] "));
         drop(std::io::stderr().flush());
-        std::io::stdin().read_line(&mut answer).map_err(|failure| Failure::failed(failure.to_string()))?;
+        std::io::stdin().read_line(&mut answer).map_err(|failure| CliError::failed(failure.to_string()))?;
         let is_given = matches!(answer.trim(), "y" | "Y" | "yes");
-        if is_given { Ok(()) } else { Err(Failure::failed("nothing was changed")) }
+        if is_given { Ok(()) } else { Err(CliError::failed("nothing was changed")) }
     }
 }
 
@@ -230,7 +236,9 @@ pub(crate) enum ShowValue {
 
 /// A client of the configuration calls.
 pub(crate) fn config(channel: Channel) -> ConfigClient<Channel> {
-    ConfigClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).max_encoding_message_size(ANSWER_BYTES_MAX)
+    ConfigClient::new(channel)
+        .max_decoding_message_size(RESPONSE_BYTES_MAX)
+        .max_encoding_message_size(RESPONSE_BYTES_MAX)
 }
 
 /// The id that a stored document has within its parent.

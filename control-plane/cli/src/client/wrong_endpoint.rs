@@ -15,14 +15,14 @@ const OTHER_PORTS: [&str; 2] = ["CertificateRequired", "NoApplicationProtocol"];
 
 /// The reason why an address is not the admin port of the intended cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Elsewhere {
+pub(crate) enum WrongEndpoint {
     /// The server is not a control node, or this is another of its ports.
     Port,
     /// The server's certificate is not signed by the trusted CA.
     Authority,
 }
 
-impl Elsewhere {
+impl WrongEndpoint {
     /// Classifies a status that cannot come from an admin port: it is not gRPC, the service is unknown, or the TLS
     /// handshake failed.
     pub(crate) fn of(status: &Status) -> Option<Self> {
@@ -80,28 +80,28 @@ mod tests {
             status.metadata_mut().insert("content-type", kind.parse().unwrap());
             status
         };
-        for elsewhere in [answered("application/json"), answered("text/plain"), Status::unimplemented("")] {
-            assert_eq!(Elsewhere::of(&elsewhere), Some(Elsewhere::Port), "{elsewhere:?}");
+        for reason in [answered("application/json"), answered("text/plain"), Status::unimplemented("")] {
+            assert_eq!(WrongEndpoint::of(&reason), Some(WrongEndpoint::Port), "{reason:?}");
         }
         let unknown = Status::unimplemented("/x is not a method of this release");
         for ours in [answered("application/grpc"), answered("application/grpc+proto"), Status::internal("x"), unknown] {
-            assert_eq!(Elsewhere::of(&ours), None, "{ours:?}");
+            assert_eq!(WrongEndpoint::of(&ours), None, "{ours:?}");
         }
         let mut away = answered("text/html");
         away = Status::with_metadata(Code::Unavailable, "502", away.metadata_mut().clone());
-        assert_eq!(Elsewhere::of(&away), None, "a proxy without a control node behind it");
+        assert_eq!(WrongEndpoint::of(&away), None, "a proxy without a control node behind it");
     }
 
     #[test]
     fn how_tls_ended_tells_a_wrong_port_from_a_wrong_ca() {
         let ended = |words: &str| Status::from_error(Box::new(ConnectError(Box::new(std::io::Error::other(words)))));
         for (words, expected) in [
-            ("received fatal alert: CertificateRequired", Some(Elsewhere::Port)),
-            ("tls handshake with a:7180: received fatal alert: NoApplicationProtocol", Some(Elsewhere::Port)),
-            ("invalid peer certificate: UnknownIssuer", Some(Elsewhere::Authority)),
+            ("received fatal alert: CertificateRequired", Some(WrongEndpoint::Port)),
+            ("tls handshake with a:7180: received fatal alert: NoApplicationProtocol", Some(WrongEndpoint::Port)),
+            ("invalid peer certificate: UnknownIssuer", Some(WrongEndpoint::Authority)),
             ("connection reset", None),
         ] {
-            assert_eq!(Elsewhere::of(&ended(words)), expected, "{words}");
+            assert_eq!(WrongEndpoint::of(&ended(words)), expected, "{words}");
         }
     }
 }

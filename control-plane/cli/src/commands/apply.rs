@@ -12,7 +12,7 @@ use sluice_proto::{
 
 use crate::{
     args::{
-        Consent,
+        Confirmation,
         freshness::Freshness,
         parameters::{ParameterFlags, explain_if_unsupported},
     },
@@ -20,7 +20,7 @@ use crate::{
         kinds::ACCOUNT,
         session::{Session, ShowValue, config},
     },
-    error::{Exit, Failure, diagnostic_json},
+    error::{CliError, Exit, diagnostic_json},
     input::manifests::{Configuration, SourceFiles},
     output::{
         Format, marked, revision_json, table,
@@ -46,7 +46,7 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    async fn load(&self, session: &Session) -> Result<Configuration, Failure> {
+    async fn load(&self, session: &Session) -> Result<Configuration, CliError> {
         let values = self.parameters.values()?;
         let sources = SourceFiles::read(&self.files)?;
         let account = if sources.needs_account() { aws_account(session).await? } else { AwsAccount::default() };
@@ -54,7 +54,7 @@ impl Files {
     }
 }
 
-async fn aws_account(session: &Session) -> Result<AwsAccount, Failure> {
+async fn aws_account(session: &Session) -> Result<AwsAccount, CliError> {
     let stored = match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
         Err(failure) if failure.code == "not-found" => None,
         stored => stored?.document.and_then(|document| document.kind),
@@ -92,7 +92,7 @@ pub(crate) struct Apply {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    consent: Consent,
+    consent: Confirmation,
 }
 
 #[derive(Debug, Args)]
@@ -129,7 +129,7 @@ enum Commit {
 }
 
 impl Apply {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Configuration { objects, warnings } = self.files.load(session).await?;
         let commit = if self.dry_run { Commit::No } else { Commit::Yes };
         if self.ownership.prune && commit == Commit::Yes && !self.consent.yes {
@@ -146,13 +146,13 @@ impl Apply {
 
 impl Diff {
     /// Exit status 1 means differences, so errors use 2 or more.
-    pub(crate) async fn run(self, session: &Session) -> Result<Exit, Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
         let compare = async {
             let Configuration { objects, warnings } = self.files.load(session).await?;
             Ok((apply(session, objects, &self.ownership, Commit::No).await?, warnings))
         };
-        let (reply, warnings) = compare.await.map_err(|failure: Failure| match failure.exit {
-            Exit::Failed => Failure { exit: Exit::Usage, ..failure },
+        let (reply, warnings) = compare.await.map_err(|failure: CliError| match failure.exit {
+            Exit::Failed => CliError { exit: Exit::Usage, ..failure },
             _ => failure,
         })?;
         let is_same = reply.objects.iter().all(|object| object.effect == "unchanged");
@@ -166,7 +166,7 @@ async fn apply(
     objects: Vec<Object>,
     ownership: &Ownership,
     commit: Commit,
-) -> Result<ApplyReply, Failure> {
+) -> Result<ApplyReply, CliError> {
     let (owner, prune) = (ownership.owner.clone(), ownership.prune);
     let message = ApplyRequest { objects, owner, prune, ..ApplyRequest::default() };
     let (client, timeout) = (&session.client, session.timeout);
@@ -243,7 +243,7 @@ fn reply_text(reply: &ApplyReply) -> String {
 
 impl Get {
     /// Prints YAML unless JSON is requested, in the format that `apply` reads.
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let mut objects = Vec::new();
         let mut page_token = None;
         loop {
@@ -279,9 +279,9 @@ impl Get {
 }
 
 /// An object as a document of a file.
-fn document(object: &Object) -> Result<Value, Failure> {
+fn document(object: &Object) -> Result<Value, CliError> {
     let spec: Value = serde_json::from_str(&object.spec_json).map_err(|failure| {
-        Failure::failed(format!(
+        CliError::failed(format!(
             "the control node returned invalid JSON for {} {}: {failure}",
             object.kind, object.name
         ))

@@ -10,7 +10,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressStyle};
 use sluice_model::limits::IMPORT_BYTES_MAX;
 
-use crate::{error::Failure, output::Output};
+use crate::{error::CliError, output::Output};
 
 /// Bytes of one chunk; a few fill the connection's window.
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// When it cannot be read, or is larger than an import may be.
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
     let mut bytes = Vec::new();
     // Read one extra byte to detect an oversized file.
     let most = u64::try_from(IMPORT_BYTES_MAX).unwrap_or(u64::MAX).saturating_add(1);
@@ -30,9 +30,9 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     } else {
         std::fs::File::open(path).and_then(|file| file.take(most).read_to_end(&mut bytes))
     };
-    read.map_err(|failure| Failure::file(path, &failure))?;
+    read.map_err(|failure| CliError::file(path, &failure))?;
     if bytes.len() > IMPORT_BYTES_MAX {
-        return Err(Failure::failed(format!(
+        return Err(CliError::failed(format!(
             "{}: the file exceeds the limit of {IMPORT_BYTES_MAX} bytes",
             path.display()
         )));
@@ -44,9 +44,9 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 ///
 /// # Errors
 /// Those of [`read`], or the file is not text.
-pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
+pub(crate) fn read_text(path: &Path) -> Result<String, CliError> {
     let bytes = read(path)?;
-    match sluice_model::text::decode(&bytes).map_err(|error| Failure::file(path, &error.into()))? {
+    match sluice_model::text::decode(&bytes).map_err(|error| CliError::file(path, &error.into()))? {
         // Plain UTF-8 needs no copy.
         Cow::Borrowed(text) if text.len() == bytes.len() => Ok(String::from_utf8(bytes).unwrap_or_default()),
         text => Ok(text.into_owned()),
@@ -57,7 +57,7 @@ pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
 ///
 /// # Errors
 /// Those of [`read_text`].
-pub(crate) fn text(file: PathBuf) -> Result<String, Failure> {
+pub(crate) fn text(file: PathBuf) -> Result<String, CliError> {
     Ok(read_text(&file)?.trim_end_matches('\n').to_owned())
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn text(file: PathBuf) -> Result<String, Failure> {
 ///
 /// # Errors
 /// Those of [`read_text`].
-pub(crate) fn token(file: PathBuf) -> Result<String, Failure> {
+pub(crate) fn token(file: PathBuf) -> Result<String, CliError> {
     Ok(read_text(&file)?.trim().to_owned())
 }
 

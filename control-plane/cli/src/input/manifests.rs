@@ -21,7 +21,7 @@ use sluice_openapi::{
 use sluice_proto::{admin::Object, model};
 
 use self::expectation::{ConfigurationFile, Rejection};
-use crate::{error::Failure, input::files, output::plural::counted};
+use crate::{error::CliError, input::files, output::plural::counted};
 
 /// Endings of the files of a folder that hold configuration.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
@@ -47,7 +47,7 @@ impl SourceFiles {
     ///
     /// # Errors
     /// A file is unreadable, too large, or not text.
-    pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
+    pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
         let mut texts = Vec::new();
         for path in paths {
             for file in files(path)? {
@@ -72,7 +72,7 @@ impl SourceFiles {
         self,
         values: BTreeMap<String, String>,
         account: AwsAccount,
-    ) -> Result<Configuration, Failure> {
+    ) -> Result<Configuration, CliError> {
         let parsed: Vec<_> = self.files.iter().map(|(path, text)| (path, parse(text))).collect();
         let trees = parsed.iter().flat_map(|(_, documents)| documents.iter().flatten());
         let declared = declared_account(trees, &Parameters::new(values.clone(), account.clone()));
@@ -86,12 +86,12 @@ impl SourceFiles {
         diagnostics.absorb("", reader.problems);
         if diagnostics.has_errors() {
             let count = diagnostics.iter().filter(|one| one.is_error()).count() + diagnostics.omitted();
-            let failure = Failure::failed(format!("{} in the files; nothing was changed", counted(count, "problem")));
-            return Err(Failure { diagnostics: diagnostics.into_messages(), code: "invalid".to_owned(), ..failure });
+            let failure = CliError::failed(format!("{} in the files; nothing was changed", counted(count, "problem")));
+            return Err(CliError { diagnostics: diagnostics.into_messages(), code: "invalid".to_owned(), ..failure });
         }
         if reader.objects.is_empty() {
             let expected = "expected documents with kind, name and spec in .yaml, .yml or .json files";
-            return Err(Failure::failed(format!("{}: {expected}, found none", self.arguments)));
+            return Err(CliError::failed(format!("{}: {expected}, found none", self.arguments)));
         }
         Ok(Configuration { objects: reader.objects, warnings: diagnostics.into_messages() })
     }
@@ -117,12 +117,12 @@ fn declared_account<'t, 'a: 't>(
 }
 
 /// The files of a folder, by name; anything else is itself.
-fn files(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn files(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
     }
     let list = || std::fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>();
-    let mut found = list().map_err(|failure| Failure::file(path, &failure))?;
+    let mut found = list().map_err(|failure| CliError::file(path, &failure))?;
     found.retain(|file| {
         file.is_file() && file.extension().is_some_and(|ending| ENDINGS.iter().any(|known| ending == *known))
     });

@@ -2,15 +2,15 @@
 
 use sluice_proto::model::Diagnostic;
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// Pairs of field name and flag. A name must come before any name that is a prefix of it.
 pub(crate) type Flags = &'static [(&'static str, &'static str)];
 
 /// Replaces field names in an error with flags.
-pub(crate) fn in_failure(flags: Flags, failure: &Failure) -> Failure {
+pub(crate) fn in_failure(flags: Flags, failure: &CliError) -> CliError {
     let diagnostics = failure.diagnostics.iter().map(|diagnostic| in_diagnostic(flags, diagnostic)).collect();
-    Failure { message: in_words(flags, &failure.message), diagnostics, ..failure.clone() }
+    CliError { message: in_words(flags, &failure.message), diagnostics, ..failure.clone() }
 }
 
 /// Replaces field names in a diagnostic with flags.
@@ -51,7 +51,7 @@ mod tests {
             (&[], "treatMissingData", "expected ApiId", "treatMissingData: expected ApiId"),
         ] {
             let found = Diagnostic { at: at.into(), message: message.into(), ..Diagnostic::default() };
-            let failure = Failure { diagnostics: vec![found], ..Failure::failed(format!("{at}: {message}")) };
+            let failure = CliError { diagnostics: vec![found], ..CliError::failed(format!("{at}: {message}")) };
             let told = in_failure(flags, &failure);
             let Diagnostic { at, message, .. } = &told.diagnostics[0];
             assert_eq!(format!("{at}: {message}"), expected);

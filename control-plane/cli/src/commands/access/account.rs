@@ -15,7 +15,7 @@ use crate::{
         session::{Session, ShowValue},
     },
     commands::access::plan::Limits,
-    error::Failure,
+    error::CliError,
 };
 
 /// The flag value that removes a setting.
@@ -60,7 +60,7 @@ pub(crate) struct Set {
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Get(freshness) => {
                 let session = &session.reading(freshness);
@@ -78,7 +78,7 @@ impl Command {
 }
 
 impl Set {
-    async fn run(self, session: &Session) -> Result<(), Failure> {
+    async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self { account_id, region, rate, burst, user_pool, redact } = self;
         let limits = Limits::new(rate, burst);
         let mut operations = limits.operations("throttleSettings");
@@ -94,13 +94,13 @@ impl Set {
         }));
         if redact.iter().flatten().any(|name| name.trim().is_empty()) {
             // Usually an unset shell variable.
-            return Err(Failure::usage("--redact contains an empty name; use `--redact none` to clear the list"));
+            return Err(CliError::usage("--redact contains an empty name; use `--redact none` to clear the list"));
         }
         let trimmed = |names: Vec<String>| names.iter().map(|name| name.trim().to_owned()).collect();
         let redacted: Option<Vec<_>> = redact.map(trimmed).map(|names| if names == [NONE] { vec![] } else { names });
         operations.extend(redacted.iter().map(|names| patch::replace("redactedNames", names.join(","))));
         if operations.is_empty() {
-            return Err(Failure::usage("expected --account-id, --region, --rate, --burst, --user-pool or --redact"));
+            return Err(CliError::usage("expected --account-id, --region, --rate, --burst, --user-pool or --redact"));
         }
         match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
             Ok(_) => ACCOUNT.set(session, &[ACCOUNT_ID], operations).await,

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 use sluice_limit::Rule;
 
-use crate::{client::session::Session, commands::admin::cluster::ask_status, error::Failure};
+use crate::{client::session::Session, commands::admin::cluster::cluster_status, error::CliError};
 
 /// Where the rate limit of a plan is enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,11 +24,11 @@ pub(crate) enum Enforcement {
 ///
 /// # Errors
 /// The number of data nodes cannot be read.
-pub(crate) async fn decided(session: &Session, plan: &Value) -> Result<Option<Enforcement>, Failure> {
+pub(crate) async fn decided(session: &Session, plan: &Value) -> Result<Option<Enforcement>, CliError> {
     if plan.get("throttle").is_none() {
         return Ok(None);
     }
-    let nodes = ask_status(session).await?.data_nodes;
+    let nodes = cluster_status(session).await?.data_nodes;
     Ok(Enforcement::from_plan(plan, nodes))
 }
 

@@ -7,7 +7,7 @@ mod user;
 
 use clap::Subcommand;
 
-use crate::{client::session::Session, error::Failure};
+use crate::{client::session::Session, error::CliError};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -26,7 +26,7 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Policy(command) => command.run(session).await,
             Self::User(command) => command.run(session).await,

@@ -13,14 +13,14 @@ use sluice_rpc::admin::keys_client::KeysClient;
 use tonic::{Status, Streaming};
 
 use crate::{
-    args::{Consent, Page, freshness::Freshness, patch::replace},
+    args::{Confirmation, Page, freshness::Freshness, patch::replace},
     client::{
         kinds::KEY,
         session::{Session, ShowValue, id_of_stored},
         streamed,
     },
     commands::access::related,
-    error::{Exit, Failure, diagnostic_json},
+    error::{CliError, Exit, diagnostic_json},
     input::files,
     output::{plural::counted, revision_json},
 };
@@ -78,7 +78,7 @@ Examples:
         /// ID or name of the API key
         key: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
     /// Import keys from a CSV file in AWS's format: name,key,description,enabled,usageplanIds
     #[command(after_help = "\
@@ -98,7 +98,7 @@ Examples:
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, value_file, description, customer_id } => {
                 let value = value_file.map(files::token).transpose()?;
@@ -124,7 +124,7 @@ impl Command {
     }
 }
 
-async fn create(session: &Session, key: ApiKey) -> Result<(), Failure> {
+async fn create(session: &Session, key: ApiKey) -> Result<(), CliError> {
     let reply = KEY.put_new(session, document::Kind::ApiKey(key)).await?;
     let value = reply.results.iter().find_map(|stored| match stored.document.as_ref()?.kind.as_ref()? {
         document::Kind::ApiKey(key) => key.value.clone(),
@@ -135,17 +135,17 @@ async fn create(session: &Session, key: ApiKey) -> Result<(), Failure> {
     if let (crate::output::Format::Table, Some(value)) = (session.output.format(), value) {
         session.output.text(&format!("value {value}"));
     }
-    session.output.unwritten_but(&format!(
+    session.output.check_written(&format!(
         "the key was created with ID {id}; show its value with `sluice key get {id} --show-value`"
     ))
 }
 
-async fn set_enabled(session: &Session, key: &str, verb: &str, value: &str) -> Result<(), Failure> {
+async fn set_enabled(session: &Session, key: &str, verb: &str, value: &str) -> Result<(), CliError> {
     let id = session.id_of(&KEY, key).await?;
     KEY.patch(session, verb, &[&id], vec![replace("enabled", value)]).await
 }
 
-async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart) -> Result<(), Failure> {
+async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart) -> Result<(), CliError> {
     let bytes = bytes::Bytes::from(files::read(file)?);
     let start = ImportCsvStart { size: bytes.len() as u64, ..start };
     let bar = files::bar(session.output);
@@ -166,7 +166,7 @@ async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart
     if result.updated.is_none() && result.unchanged > 0 {
         let message = "the control node runs a release that does not change existing keys; upgrade it and import again";
         if start.overwrite {
-            return Err(Failure::failed(message));
+            return Err(CliError::failed(message));
         }
         session.output.note(&format!("warning: {message} to apply enabled=false"));
     }
@@ -189,7 +189,7 @@ async fn imported(
 }
 
 /// Rows fail one by one: the others are there, and the exit status says that some are not.
-fn report(session: &Session, result: &ImportCsvResult) -> Result<(), Failure> {
+fn report(session: &Session, result: &ImportCsvResult) -> Result<(), CliError> {
     let ImportCsvResult { created, updated, unchanged, failed, diagnostics, revision } = result;
     let updated = updated.unwrap_or(0);
     let value = json!({
@@ -210,5 +210,5 @@ fn report(session: &Session, result: &ImportCsvResult) -> Result<(), Failure> {
     }
     let rows = counted(usize::try_from(*failed).unwrap_or(usize::MAX), "row");
     let message = format!("could not import {rows}; the other rows were imported");
-    Err(Failure { diagnostics: diagnostics.clone(), ..Failure::new(Exit::Failed, "rows-failed", message) })
+    Err(CliError { diagnostics: diagnostics.clone(), ..CliError::new(Exit::Failed, "rows-failed", message) })
 }

@@ -12,10 +12,10 @@ use sluice_proto::{
     model::{ThrottleSettings, UsagePlan, document},
 };
 
-use self::{enforcement_flags::Manner, quota::QuotaFlags};
+use self::{enforcement_flags::EnforcementFlags, quota::QuotaFlags};
 use crate::{
     args::{
-        Consent, Page,
+        Confirmation, Page,
         freshness::Freshness,
         patch::{add, remove, replace},
         rate::{Limit, parse_burst, parse_rate},
@@ -26,7 +26,7 @@ use crate::{
         session::{Session, ShowValue},
     },
     commands::access::{enforcement::decided, related},
-    error::Failure,
+    error::CliError,
     output::document::stored_json,
 };
 
@@ -72,7 +72,7 @@ Examples:
         #[command(flatten)]
         quota: QuotaFlags,
         #[command(flatten)]
-        manner: Manner,
+        enforcement_flags: EnforcementFlags,
     },
     /// Update the limits, name or description of a usage plan
     #[command(after_help = "\
@@ -93,7 +93,7 @@ Examples:
         #[command(flatten)]
         quota: QuotaFlags,
         #[command(flatten)]
-        manner: Manner,
+        enforcement_flags: EnforcementFlags,
     },
     /// Add a stage to a usage plan, so that the plan's API keys can call it
     #[command(after_help = "\
@@ -126,7 +126,7 @@ Examples:
         #[arg(long, value_parser = parse_method, value_name = "\"GET /pets\"")]
         method: Option<MethodName>,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
     /// Add an API key to a usage plan
     #[command(after_help = "Example:\n  sluice plan add-key gold alice")]
@@ -144,7 +144,7 @@ Examples:
         /// ID or name of the API key
         key: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
     /// List usage plans
     #[command(after_help = "Example:\n  sluice plan list")]
@@ -169,17 +169,17 @@ Examples:
         /// ID or name of the usage plan
         plan: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
-            Self::Create { name, description, limits, quota, manner } => {
+            Self::Create { name, description, limits, quota, enforcement_flags } => {
                 let (throttle, quota) = (limits.throttle(), quota.settings()?);
                 let mut plan = UsagePlan { name, description, throttle, quota, ..UsagePlan::default() };
-                manner.put_into(&mut plan);
+                enforcement_flags.put_into(&mut plan);
                 let reply = PLAN.put_new(session, document::Kind::UsagePlan(plan)).await?;
                 let document = reply.results.first().map(stored_json).unwrap_or_default();
                 PLAN.print_changed(session, "created", reply);
@@ -189,13 +189,13 @@ impl Command {
                 }
                 Ok(())
             }
-            Self::Set { plan, name, description, limits, quota, manner } => {
+            Self::Set { plan, name, description, limits, quota, enforcement_flags } => {
                 let mut operations = limits.operations("throttle");
-                operations.extend(manner.operations());
+                operations.extend(enforcement_flags.operations());
                 operations.extend(name.map(|name| replace("name", name)));
                 operations.extend(description.map(|text| replace("description", text)));
                 if operations.is_empty() && quota.is_empty() {
-                    return Err(Failure::usage("nothing to change; `sluice plan set --help` lists the flags"));
+                    return Err(CliError::usage("nothing to change; `sluice plan set --help` lists the flags"));
                 }
                 let plan = session.id_of(&PLAN, &plan).await?;
                 if !quota.is_empty() {
@@ -224,7 +224,12 @@ impl Command {
 }
 
 /// Attaches the stage if necessary, and sets the limits of the method.
-async fn attach(session: &Session, at: &PlanStage, method: Option<&MethodName>, limits: Limits) -> Result<(), Failure> {
+async fn attach(
+    session: &Session,
+    at: &PlanStage,
+    method: Option<&MethodName>,
+    limits: Limits,
+) -> Result<(), CliError> {
     let (plan, stage) = at.ids(session).await?;
     let mut operations = Vec::new();
     if method.is_none() || !is_attached(session, &plan, &stage).await? {
@@ -233,7 +238,7 @@ async fn attach(session: &Session, at: &PlanStage, method: Option<&MethodName>, 
     if let Some(method) = method {
         let found = limits.operations(&method.path_in(&stage));
         if found.is_empty() {
-            return Err(Failure::usage("--method requires --rate or --burst"));
+            return Err(CliError::usage("--method requires --rate or --burst"));
         }
         operations.extend(found);
     }
@@ -245,12 +250,12 @@ async fn detach(
     session: &Session,
     at: &PlanStage,
     method: Option<&MethodName>,
-    consent: Consent,
-) -> Result<(), Failure> {
+    consent: Confirmation,
+) -> Result<(), CliError> {
     let (id, named) = at.ids(session).await?;
     let PlanStage { plan, api, stage } = at;
     if !is_attached(session, &id, &named).await? {
-        return Err(Failure::not_found(format!("stage {stage} of api {api} is not attached to plan {plan}")));
+        return Err(CliError::not_found(format!("stage {stage} of api {api} is not attached to plan {plan}")));
     }
     let operation = match method {
         Some(method) => remove(method.path_in(&named)),
@@ -266,7 +271,7 @@ async fn detach(
     PLAN.patch(session, "detached", &[&id], vec![operation]).await
 }
 
-async fn is_attached(session: &Session, plan: &str, stage: &str) -> Result<bool, Failure> {
+async fn is_attached(session: &Session, plan: &str, stage: &str) -> Result<bool, CliError> {
     let plan = stored_json(&session.get(&PLAN, &[plan], ShowValue::No).await?);
     let stages = plan.get("apiStages").and_then(|stages| stages.as_array()).into_iter().flatten();
     let named = |each: &Value| Some(format!("{}:{}", each.get("apiId")?.as_str()?, each.get("stage")?.as_str()?));
@@ -275,7 +280,7 @@ async fn is_attached(session: &Session, plan: &str, stage: &str) -> Result<bool,
 
 impl PlanStage {
     /// The plan's id, and the stage as AWS names it: `api:stage`.
-    async fn ids(&self, session: &Session) -> Result<(String, String), Failure> {
+    async fn ids(&self, session: &Session) -> Result<(String, String), CliError> {
         let plan = session.id_of(&PLAN, &self.plan).await?;
         let api = session.id_of(&API, &self.api).await?;
         Ok((plan, format!("{api}:{}", self.stage)))

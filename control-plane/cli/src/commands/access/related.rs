@@ -8,11 +8,11 @@ use sluice_proto::{
 
 use crate::{
     client::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
     commands::access::enforcement::decided,
-    error::Failure,
+    error::CliError,
     output::Format,
 };
 
@@ -20,15 +20,15 @@ use crate::{
 /// enforced.
 pub(crate) async fn get(
     session: &Session,
-    noun: &Noun,
+    resource_kind: &ResourceKind,
     id: &str,
     show_value: ShowValue,
     related: &str,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let message = GetRequest { show_value: show_value == ShowValue::Yes, with_related: true, ..GetRequest::default() };
-    let (stored, reply) = session.get_by(noun, &[id], message).await?;
-    let mut value = noun.json(&stored);
-    let decided = if noun.kind == Kind::UsagePlan { decided(session, &value).await? } else { None };
+    let (stored, reply) = session.get_by(resource_kind, &[id], message).await?;
+    let mut value = resource_kind.json(&stored);
+    let decided = if resource_kind.kind == Kind::UsagePlan { decided(session, &value).await? } else { None };
     if let Value::Object(fields) = &mut value {
         let names = match session.output.format() {
             Format::Table => in_words(&reply).into(),

@@ -12,7 +12,7 @@ use crate::{
         resource_kind::pages,
         session::Session,
     },
-    error::Failure,
+    error::CliError,
     output,
     output::{
         Changed,
@@ -109,7 +109,7 @@ Examples:
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Get { plan, key, days, page } => {
                 get(&session.reading(page.freshness), &plan, key.as_deref(), &days, &page).await
@@ -128,7 +128,7 @@ impl Command {
     }
 }
 
-async fn get(session: &Session, plan: &str, key: Option<&str>, days: &Days, page: &Page) -> Result<(), Failure> {
+async fn get(session: &Session, plan: &str, key: Option<&str>, days: &Days, page: &Page) -> Result<(), CliError> {
     let plan_id = session.id_of(&PLAN, plan).await?;
     let key_id = match key {
         Some(key) => Some(session.id_of(&KEY, key).await?),
@@ -142,7 +142,7 @@ async fn get(session: &Session, plan: &str, key: Option<&str>, days: &Days, page
     .await
 }
 
-async fn grant(session: &Session, plan: &str, key: &str, remaining: u64) -> Result<(), Failure> {
+async fn grant(session: &Session, plan: &str, key: &str, remaining: u64) -> Result<(), CliError> {
     let (plan_id, key_id) = (session.id_of(&PLAN, plan).await?, session.id_of(&KEY, key).await?);
     let message = GrantUsageRequest { request_id: session.requests.next(), plan_id, key_id, remaining };
     let reply = session
@@ -168,7 +168,7 @@ async fn export(
     days: &Days,
     format: Format,
     formulas: Formulas,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let plan_id = match plan {
         Some(plan) => session.id_of(&PLAN, plan).await?,
         None => String::new(),
@@ -189,7 +189,7 @@ async fn export(
     }
 }
 
-fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<u8>, Failure> {
+fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<u8>, CliError> {
     if format != Format::Csv {
         let mut value = line_json(line);
         (value["planId"], value["planName"]) = (json!(line.plan_id), json!(line.plan_name));
@@ -207,19 +207,19 @@ fn exported(line: &UsageLine, format: Format, formulas: Formulas) -> Result<Vec<
     Ok(record)
 }
 
-fn csv(fields: &[&str]) -> Result<Vec<u8>, Failure> {
+fn csv(fields: &[&str]) -> Result<Vec<u8>, CliError> {
     let mut writer = ::csv::Writer::from_writer(Vec::new());
-    let failed = |failure: String| Failure::failed(format!("cannot write a CSV record: {failure}"));
+    let failed = |failure: String| CliError::failed(format!("cannot write a CSV record: {failure}"));
     writer.write_record(fields).map_err(|failure| failed(failure.to_string()))?;
     writer.into_inner().map_err(|failure| failed(failure.to_string()))
 }
 
-async fn list(session: &Session, message: ListUsageRequest) -> Result<ListUsageReply, Failure> {
+async fn list(session: &Session, message: ListUsageRequest) -> Result<ListUsageReply, CliError> {
     let message = ListUsageRequest { stale: session.freshness.stale, ..message };
     session
         .client
         .read(session.timeout, message, async |channel, request| {
-            UsageClient::new(channel).list(session.freshness.asked(request)).await
+            UsageClient::new(channel).list(session.freshness.annotate(request)).await
         })
         .await
 }

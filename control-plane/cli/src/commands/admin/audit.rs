@@ -12,8 +12,8 @@ use sluice_rpc::admin::audit_client::AuditClient;
 
 use crate::{
     args::{Page, duration},
-    client::{resource_kind::gathered, session::Session},
-    error::Failure,
+    client::{resource_kind::fetch_pages, session::Session},
+    error::CliError,
     output::table::{Column, column, time},
 };
 
@@ -61,17 +61,17 @@ pub(crate) struct List {
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self::List(wanted) = self;
         list(&session.reading(wanted.page.freshness), &wanted).await
     }
 }
 
-async fn list(session: &Session, wanted: &List) -> Result<(), Failure> {
+async fn list(session: &Session, wanted: &List) -> Result<(), CliError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let since = wanted.since.map(|since| now.saturating_sub(since).as_millis());
     let since_ms = since.map(|since| u64::try_from(since).unwrap_or(u64::MAX));
-    let (mut items, token) = gathered(&wanted.page, async |page_size, page_token| {
+    let (mut items, token) = fetch_pages(&wanted.page, async |page_size, page_token| {
         let message = ListAuditRequest {
             since_ms,
             actor: wanted.actor.clone(),

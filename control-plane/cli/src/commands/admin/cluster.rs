@@ -15,10 +15,10 @@ use sluice_rpc::admin::cluster_client::ClusterClient;
 
 use self::{backup::Backup, restore::Restore};
 use crate::{
-    args::{Consent, Page, duration, freshness::Freshness},
+    args::{Confirmation, Page, duration, freshness::Freshness},
     client::{resource_kind::pages, session::Session},
     commands::admin::{membership, node::Role},
-    error::{Failure, diagnostic_json},
+    error::{CliError, diagnostic_json},
     output::{
         Changed, marked, table,
         table::{Column, column, time},
@@ -82,7 +82,7 @@ pub(crate) enum Command {
         /// ID, address or Raft ID of the control node
         node: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
     /// Transfer leadership to another control node
     #[command(after_help = "Example:\n  sluice cluster transfer-leader 10.0.0.2:7101")]
@@ -118,12 +118,12 @@ pub(crate) enum Token {
         /// ID of the token
         id: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Status { freshness, digest } => status(&session.reading(freshness), digest).await,
             Self::RotateKey { wait_timeout } => rotate_key::run(session, wait_timeout).await,
@@ -141,20 +141,20 @@ impl Command {
 }
 
 /// Fetches the cluster status.
-pub(crate) async fn ask_status(session: &Session) -> Result<StatusReply, Failure> {
+pub(crate) async fn cluster_status(session: &Session) -> Result<StatusReply, CliError> {
     ask(session, StatusRequest { stale: session.freshness.stale, ..StatusRequest::default() }).await
 }
 
-async fn ask(session: &Session, message: StatusRequest) -> Result<StatusReply, Failure> {
+async fn ask(session: &Session, message: StatusRequest) -> Result<StatusReply, CliError> {
     session
         .client
         .read(session.timeout, message, async |channel, request| {
-            ClusterClient::new(channel).status(session.freshness.asked(request)).await
+            ClusterClient::new(channel).status(session.freshness.annotate(request)).await
         })
         .await
 }
 
-async fn status(session: &Session, digest: bool) -> Result<(), Failure> {
+async fn status(session: &Session, digest: bool) -> Result<(), CliError> {
     let reply = ask(session, StatusRequest { stale: session.freshness.stale, digest }).await?;
     let stale = session.client.stale();
     let members = reply.members.iter().map(member_json).collect::<Vec<_>>();
@@ -214,7 +214,7 @@ fn member_json(member: &Member) -> Value {
     })
 }
 
-async fn create_token(session: &Session, role: Role, ttl: Duration) -> Result<(), Failure> {
+async fn create_token(session: &Session, role: Role, ttl: Duration) -> Result<(), CliError> {
     let ttl_seconds = Some(ttl.as_secs().max(1));
     let message = CreateTokenRequest { request_id: session.requests.next(), role: role.name(), ttl_seconds };
     let reply = session
@@ -229,10 +229,10 @@ async fn create_token(session: &Session, role: Role, ttl: Duration) -> Result<()
     // The token alone on stdout, so that it can be sent to a file.
     session.output.either(&value, &reply.token);
     let (id, what) = (&reply.id, "the token was created but cannot be shown again");
-    session.output.unwritten_but(&format!("{what}; run `sluice cluster token revoke {id}` and create another"))
+    session.output.check_written(&format!("{what}; run `sluice cluster token revoke {id}` and create another"))
 }
 
-async fn list_tokens(session: &Session, page: &Page) -> Result<(), Failure> {
+async fn list_tokens(session: &Session, page: &Page) -> Result<(), CliError> {
     pages(session, &TOKENS, page, async |page_size, page_token| {
         let message = ListTokensRequest { page_size, page_token, stale: session.freshness.stale };
         let reply = session
@@ -256,7 +256,7 @@ fn token_json(token: &TokenLine) -> Value {
     })
 }
 
-async fn revoke_token(session: &Session, id: &str, consent: Consent) -> Result<(), Failure> {
+async fn revoke_token(session: &Session, id: &str, consent: Confirmation) -> Result<(), CliError> {
     session.consent(consent, &format!("revoke token {id}"))?;
     let message = RevokeTokenRequest { request_id: session.requests.next(), id: id.to_owned() };
     session

@@ -7,34 +7,34 @@ use sluice_proto::admin::{DemoteRequest, MembersReply, PromoteRequest, RemoveNod
 use sluice_rpc::admin::cluster_client::ClusterClient;
 
 use crate::{
-    args::Consent,
+    args::Confirmation,
     client::session::Session,
-    commands::admin::{cluster::ask_status, node::Role},
-    error::{Exit, Failure, diagnostic_json},
+    commands::admin::{cluster::cluster_status, node::Role},
+    error::{CliError, Exit, diagnostic_json},
     output::Changed,
 };
 
 /// Bounds the deadline of a removal. The cluster rejects a longer drain timeout.
 const DRAIN_WAIT_MAX: Duration = Duration::from_secs(3 * 3_600);
 
-pub(crate) async fn promote(session: &Session, node: String) -> Result<(), Failure> {
+pub(crate) async fn promote(session: &Session, node: String) -> Result<(), CliError> {
     let message = PromoteRequest { node };
     let reply = session
         .client
         .call(session.timeout, message, async |channel, request| ClusterClient::new(channel).promote(request).await)
         .await
-        .map_err(needing_a_majority)?;
+        .map_err(with_quorum_hint)?;
     print(session, "promoted", &reply);
     Ok(())
 }
 
-pub(crate) async fn demote(session: &Session, node: String) -> Result<(), Failure> {
+pub(crate) async fn demote(session: &Session, node: String) -> Result<(), CliError> {
     let message = DemoteRequest { node };
     let reply = session
         .client
         .call(session.timeout, message, async |channel, request| ClusterClient::new(channel).demote(request).await)
         .await
-        .map_err(needing_a_majority)?;
+        .map_err(with_quorum_hint)?;
     print(session, "demoted", &reply);
     Ok(())
 }
@@ -51,7 +51,11 @@ pub(crate) struct DrainOptions {
 }
 
 /// Removes a control node permanently, after confirmation.
-pub(crate) async fn remove_control_node(session: &Session, node: String, consent: Consent) -> Result<(), Failure> {
+pub(crate) async fn remove_control_node(
+    session: &Session,
+    node: String,
+    consent: Confirmation,
+) -> Result<(), CliError> {
     session.consent(consent, &format!("permanently remove control node {node} from the cluster"))?;
     let message = RemoveNodeRequest { node, role: Some(Role::Control.name()), ..RemoveNodeRequest::default() };
     remove(session, message, session.timeout).await
@@ -62,8 +66,8 @@ pub(crate) async fn remove_data_node(
     session: &Session,
     node: String,
     DrainOptions { force, drain_timeout }: DrainOptions,
-    consent: Consent,
-) -> Result<(), Failure> {
+    consent: Confirmation,
+) -> Result<(), CliError> {
     session.consent(consent, &format!("permanently remove data node {node} from the cluster"))?;
     let drain_timeout_ms = Some(u64::try_from(drain_timeout.as_millis()).unwrap_or(u64::MAX));
     let message = RemoveNodeRequest { node, role: Some(Role::Data.name()), force, drain_timeout_ms };
@@ -71,25 +75,25 @@ pub(crate) async fn remove_data_node(
         return remove(session, message, session.timeout).await;
     }
     // Without a leader, fail after `--timeout` rather than after the much longer timeout below.
-    ask_status(session).await.map_err(needing_a_majority)?;
+    cluster_status(session).await.map_err(with_quorum_hint)?;
     session.output.note(&format!("draining data node {} before its removal; `--force` skips this", message.node));
     // The client gives the first control node half of the time.
     remove(session, message, 2 * (drain_timeout.min(DRAIN_WAIT_MAX) + session.timeout)).await
 }
 
-async fn remove(session: &Session, message: RemoveNodeRequest, timeout: Duration) -> Result<(), Failure> {
+async fn remove(session: &Session, message: RemoveNodeRequest, timeout: Duration) -> Result<(), CliError> {
     let reply = session
         .client
         .call(timeout, message, async |channel, request| ClusterClient::new(channel).remove_node(request).await)
         .await
-        .map_err(needing_a_majority)?;
+        .map_err(with_quorum_hint)?;
     print(session, "removed", &reply);
     Ok(())
 }
 
-pub(crate) async fn transfer_leader(session: &Session, node: Option<String>) -> Result<(), Failure> {
+pub(crate) async fn transfer_leader(session: &Session, node: Option<String>) -> Result<(), CliError> {
     // `from` makes a retry at the new leader a no-op.
-    let from = ask_status(session).await?.leader;
+    let from = cluster_status(session).await?.leader;
     let message = TransferLeaderRequest { node, from: (from != 0).then_some(from) };
     let reply = session
         .client
@@ -104,7 +108,7 @@ pub(crate) async fn transfer_leader(session: &Session, node: Option<String>) -> 
 }
 
 /// Adds recovery advice to an error that is caused by the loss of quorum.
-fn needing_a_majority(failure: Failure) -> Failure {
+fn with_quorum_hint(failure: CliError) -> CliError {
     let is_leaderless = ["no leader", "no confirmed leader"].iter().any(|why| failure.message.contains(why));
     if failure.exit != Exit::Unknown || !is_leaderless {
         return failure;
@@ -112,7 +116,7 @@ fn needing_a_majority(failure: Failure) -> Failure {
     let hint = "membership changes require a majority of the voting control nodes, so start those that are down; \
      if they are permanently lost, run `sluice cluster backup --stale FILE` and restore the backup \
      into a new cluster";
-    Failure { message: format!("{}; {hint}", failure.message), ..failure }
+    CliError { message: format!("{}; {hint}", failure.message), ..failure }
 }
 
 fn print(session: &Session, verb: &str, reply: &MembersReply) {

@@ -9,10 +9,10 @@ use sluice_rpc::admin::fleet_client::FleetClient;
 
 use self::drain::WaitFor;
 use crate::{
-    args::{Consent, Page, freshness::Freshness},
+    args::{Confirmation, Page, freshness::Freshness},
     client::{resource_kind::pages, session::Session},
     commands::admin::membership,
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::table::{Column, column},
 };
 
@@ -84,12 +84,12 @@ pub(crate) enum Command {
         #[command(flatten)]
         drain: membership::DrainOptions,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::List { role, page } => {
                 let session = &session.reading(page.freshness);
@@ -112,12 +112,12 @@ impl Command {
 }
 
 /// One page of the nodes.
-pub(crate) async fn list_nodes(session: &Session, message: ListNodesRequest) -> Result<ListNodesReply, Failure> {
+pub(crate) async fn list_nodes(session: &Session, message: ListNodesRequest) -> Result<ListNodesReply, CliError> {
     let message = ListNodesRequest { stale: session.freshness.stale, ..message };
     session
         .client
         .read(session.timeout, message, async |channel, request| {
-            FleetClient::new(channel).list_nodes(session.freshness.asked(request)).await
+            FleetClient::new(channel).list_nodes(session.freshness.annotate(request)).await
         })
         .await
 }
@@ -130,7 +130,7 @@ fn is_named(node: &NodeLine, named: &str) -> bool {
 }
 
 /// All nodes of a role, or of any.
-async fn every(session: &Session, role: Option<Role>) -> Result<Vec<NodeLine>, Failure> {
+async fn every(session: &Session, role: Option<Role>) -> Result<Vec<NodeLine>, CliError> {
     let mut message = ListNodesRequest { role: role.map(Role::name), ..ListNodesRequest::default() };
     let mut nodes = Vec::new();
     loop {
@@ -147,7 +147,7 @@ async fn every(session: &Session, role: Option<Role>) -> Result<Vec<NodeLine>, F
 ///
 /// # Errors
 /// `Exit::Failed`, with the IDs that exist.
-pub(crate) async fn is_there(session: &Session, id: &str) -> Result<(), Failure> {
+pub(crate) async fn ensure_exists(session: &Session, id: &str) -> Result<(), CliError> {
     let nodes = every(session, Some(Role::Data)).await?;
     if nodes.iter().any(|node| node.id == id) {
         return Ok(());
@@ -158,15 +158,15 @@ pub(crate) async fn is_there(session: &Session, id: &str) -> Result<(), Failure>
     } else {
         format!("the data nodes are {}", ids.join(", "))
     };
-    Err(Failure::not_found(format!("no data node has the ID {id}; {there_are}")))
+    Err(CliError::not_found(format!("no data node has the ID {id}; {there_are}")))
 }
 
-async fn get(session: &Session, named: &str) -> Result<(), Failure> {
+async fn get(session: &Session, named: &str) -> Result<(), CliError> {
     let mut found = every(session, None).await?;
     found.retain(|node| is_named(node, named));
     match found.as_slice() {
         [] => {
-            Err(Failure::not_found(format!("no node has the ID, address or Raft ID {named}; see `sluice node list`")))
+            Err(CliError::not_found(format!("no node has the ID, address or Raft ID {named}; see `sluice node list`")))
         }
         [node] => {
             session.show(&node_json(node, session.freshness));
@@ -175,7 +175,7 @@ async fn get(session: &Session, named: &str) -> Result<(), Failure> {
         several => {
             let ids = several.iter().map(|node| node.id.as_str()).collect::<Vec<_>>().join(", ");
             let message = format!("several nodes have the address {named}; use one of these IDs: {ids}");
-            Err(Failure::new(Exit::Usage, "ambiguous", message))
+            Err(CliError::new(Exit::Usage, "ambiguous", message))
         }
     }
 }
@@ -212,7 +212,7 @@ fn broken_json(broken: &BrokenOnNode) -> Value {
 }
 
 /// Lists the data nodes that serve an older version of the API because they cannot compile the current one.
-pub(crate) async fn broken_on(session: &Session, api_id: &str) -> Result<Value, Failure> {
+pub(crate) async fn broken_on(session: &Session, api_id: &str) -> Result<Value, CliError> {
     let mut found = Vec::new();
     let mut page_token = None;
     loop {

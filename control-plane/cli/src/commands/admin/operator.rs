@@ -18,9 +18,9 @@ use sluice_proto::admin::{
 use sluice_rpc::admin::operators_client::OperatorsClient;
 
 use crate::{
-    args::{Consent, Page, duration, freshness::Freshness},
+    args::{Confirmation, Page, duration, freshness::Freshness},
     client::{resource_kind::pages, session::Session},
-    error::Failure,
+    error::CliError,
     output::{
         Changed,
         table::{Column, column, time},
@@ -97,7 +97,7 @@ Examples:
         /// Name of the operator
         name: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
     /// Issue a new token for an operator; the previous token is revoked immediately
     #[command(after_help = "Example:\n  sluice operator rotate alice --token-file-out alice.token")]
@@ -129,7 +129,7 @@ Example:
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, role, ttl, token_file_out } => create(session, name, role, ttl, token_file_out).await,
             Self::List(page) => list(&session.reading(page.freshness), &page).await,
@@ -151,7 +151,7 @@ async fn create(
     role: Role,
     ttl: Option<Duration>,
     file: Option<PathBuf>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let message = CreateOperatorRequest {
         request_id: session.requests.next(),
         name,
@@ -162,26 +162,26 @@ async fn create(
         .client
         .call(session.timeout, message, async |channel, request| OperatorsClient::new(channel).create(request).await)
         .await?;
-    hand_over(session, "created", &reply.operator.unwrap_or_default(), &reply.token, file.as_deref())
+    print_token(session, "created", &reply.operator.unwrap_or_default(), &reply.token, file.as_deref())
 }
 
-async fn rotate(session: &Session, name: String, file: Option<PathBuf>) -> Result<(), Failure> {
+async fn rotate(session: &Session, name: String, file: Option<PathBuf>) -> Result<(), CliError> {
     let message = RotateOperatorRequest { request_id: session.requests.next(), name };
     let reply = session
         .client
         .call(session.timeout, message, async |channel, request| OperatorsClient::new(channel).rotate(request).await)
         .await?;
-    hand_over(session, "rotated", &reply.operator.unwrap_or_default(), &reply.token, file.as_deref())
+    print_token(session, "rotated", &reply.operator.unwrap_or_default(), &reply.token, file.as_deref())
 }
 
 /// Writes a new token to a file, or alone to stdout so that it can be redirected.
-fn hand_over(
+fn print_token(
     session: &Session,
     verb: &str,
     operator: &OperatorLine,
     token: &str,
     file: Option<&Path>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (name, role) = (&operator.name, &operator.role);
     let lost = format!(
         "the token of {name} was created but cannot be shown again; issue another with `sluice operator \
@@ -189,7 +189,7 @@ fn hand_over(
     );
     let mut document = operator_json(operator);
     if let Some(file) = file {
-        write_secret(file, token).map_err(|failure| Failure::failed(format!("{failure}; {lost}")))?;
+        write_secret(file, token).map_err(|failure| CliError::failed(format!("{failure}; {lost}")))?;
         document["tokenFile"] = json!(file);
         let what = format!("operator {name} ({role}), token in {}", file.display());
         session.output.changed(Changed { verb, what, document, revision: None });
@@ -198,10 +198,10 @@ fn hand_over(
     session.output.note(&format!("{verb} operator {name} ({role}); its token is shown only once"));
     document["token"] = json!(token);
     session.output.either(&document, token);
-    session.output.unwritten_but(&lost)
+    session.output.check_written(&lost)
 }
 
-async fn list(session: &Session, page: &Page) -> Result<(), Failure> {
+async fn list(session: &Session, page: &Page) -> Result<(), CliError> {
     pages(session, &COLUMNS, page, async |page_size, page_token| {
         let stale = session.freshness.stale;
         let reply = ask(session, ListOperatorsRequest { name: None, page_size, page_token, stale }).await?;
@@ -210,7 +210,7 @@ async fn list(session: &Session, page: &Page) -> Result<(), Failure> {
     .await
 }
 
-async fn get(session: &Session, name: String) -> Result<(), Failure> {
+async fn get(session: &Session, name: String) -> Result<(), CliError> {
     let stale = session.freshness.stale;
     let reply = ask(session, ListOperatorsRequest { name: Some(name), stale, ..Default::default() }).await?;
     session.show(&reply.items.first().map_or(Value::Null, operator_json));
@@ -220,14 +220,14 @@ async fn get(session: &Session, name: String) -> Result<(), Failure> {
 async fn ask(
     session: &Session,
     message: ListOperatorsRequest,
-) -> Result<sluice_proto::admin::ListOperatorsReply, Failure> {
+) -> Result<sluice_proto::admin::ListOperatorsReply, CliError> {
     session
         .client
         .read(session.timeout, message, async |channel, request| OperatorsClient::new(channel).list(request).await)
         .await
 }
 
-async fn delete(session: &Session, name: String, consent: Consent) -> Result<(), Failure> {
+async fn delete(session: &Session, name: String, consent: Confirmation) -> Result<(), CliError> {
     session.consent(consent, &format!("delete operator {name} and revoke its token and certificate"))?;
     let message = DeleteOperatorRequest { request_id: session.requests.next(), name: name.clone() };
     session
@@ -245,8 +245,8 @@ async fn certify(
     ttl: Duration,
     certificate_file: &Path,
     key_file: &Path,
-) -> Result<(), Failure> {
-    let failed = |failure: sluice_identity::IdentityFailure| Failure::failed(failure.to_string());
+) -> Result<(), CliError> {
+    let failed = |failure: sluice_identity::IdentityFailure| CliError::failed(failure.to_string());
     let (key_pem, csr_pem) = certificate_request().map_err(failed)?;
     let message = CertifyOperatorRequest {
         request_id: session.requests.next(),

@@ -23,7 +23,7 @@ use tonic::{Status, Streaming};
 use self::export::Export;
 use crate::{
     args::{
-        Consent, Page,
+        Confirmation, Page,
         freshness::Freshness,
         parameters::{ParameterFlags, explain_if_unsupported},
         patch, stage_name,
@@ -36,9 +36,9 @@ use crate::{
     },
     commands::{
         admin::node::broken_on,
-        apis::{canary::Canary, deploy::deploy_and_tell},
+        apis::{canary::Canary, deploy::deploy_and_print},
     },
-    error::{Failure, diagnostic_json},
+    error::{CliError, diagnostic_json},
     input::files,
     output::{plural::counted, revision_json},
 };
@@ -74,7 +74,7 @@ pub(crate) enum Command {
         /// ID or name of the API
         api: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
     /// Import an API from an OpenAPI 3 or Swagger 2 file (JSON or YAML, optionally .gz or .zst); reports all errors in
     /// the file at once
@@ -172,10 +172,10 @@ pub(crate) struct Import {
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { kind: ApiKind::Http | ApiKind::Websocket, .. } => {
-                Err(Failure::failed("this release supports only REST APIs; omit --kind or use --kind rest"))
+                Err(CliError::failed("this release supports only REST APIs; omit --kind or use --kind rest"))
             }
             Self::Create { name, description, .. } => {
                 let api = RestApi { name, description, ..RestApi::default() };
@@ -199,14 +199,14 @@ impl Command {
                 let api_id = session.id_of(&API, &api).await?;
                 let variables = variable.into_iter().collect();
                 let what = Deploy { api_id, stage_name: stage, description, variables, ..Deploy::default() };
-                deploy_and_tell(session, canary.of(what), &wait).await
+                deploy_and_print(session, canary.of(what), &wait).await
             }
         }
     }
 }
 
 impl Import {
-    async fn run(self, session: &Session) -> Result<(), Failure> {
+    async fn run(self, session: &Session) -> Result<(), CliError> {
         let api_id = match &self.update {
             Some(api) => Some(session.id_of(&API, api).await?),
             None => None,
@@ -239,7 +239,7 @@ pub(crate) async fn import(
     file: &Path,
     start: ImportStart,
     parameters: BTreeMap<String, String>,
-) -> Result<ImportResult, Failure> {
+) -> Result<ImportResult, CliError> {
     let bytes = Bytes::from(files::read(file)?);
     let start = ImportStart {
         request_id: session.requests.next(),

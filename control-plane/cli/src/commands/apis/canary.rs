@@ -18,8 +18,8 @@ use crate::{
         rollout::Wait,
         session::{Session, ShowValue},
     },
-    commands::apis::deploy::{Origin, Step, deploy_and_tell},
-    error::Failure,
+    commands::apis::deploy::{Origin, Step, deploy_and_print},
+    error::CliError,
     output::{document::stored_json, shell::quoted},
 };
 
@@ -72,16 +72,17 @@ pub(crate) struct Promote {
 }
 
 impl Promote {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self { api, stage, wait } = self;
         let api_id = session.id_of(&API, &api).await?;
         let ids = [api_id.as_str(), stage.as_str()];
-        let stored = session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, &ids))?;
+        let stored =
+            session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.with_list_hint(failure, &ids))?;
         let shown = stored_json(&stored);
         let Some(canary) = canary_of(&shown) else {
             let api = quoted(&api);
             let hint = format!("create one with `sluice api deploy {api} --stage {stage} --canary PERCENT`");
-            return Err(Failure::failed(format!("stage {stage} has no canary: {hint}")));
+            return Err(CliError::failed(format!("stage {stage} has no canary: {hint}")));
         };
         let from = shown["deploymentId"].as_str().unwrap_or_default().to_owned();
         let way = format!("at its canary deployment {canary} instead of {from}");
@@ -94,7 +95,7 @@ impl Promote {
         let expected_version = Some(stored.version);
         let operation = operation::Kind::Patch(Patch { target: Some(STAGE.named(&ids)), operations, expected_version });
         let origin = Origin::Earlier { way, from, variables: None };
-        deploy_and_tell(session, Step { operation, origin, api_id: api_id.clone(), stage: stage.clone() }, &wait).await
+        deploy_and_print(session, Step { operation, origin, api_id: api_id.clone(), stage: stage.clone() }, &wait).await
     }
 }
 

@@ -17,7 +17,7 @@ use crate::{
         rollout::{Served, Wait, nodes_json},
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     output::{document::stored_json, revision_json},
 };
 
@@ -44,7 +44,7 @@ impl From<Deploy> for Step {
 }
 
 /// Deploys and prints the result, even if the data nodes do not serve it in time.
-pub(crate) async fn deploy_and_tell(session: &Session, step: Step, wait: &Wait) -> Result<(), Failure> {
+pub(crate) async fn deploy_and_print(session: &Session, step: Step, wait: &Wait) -> Result<(), CliError> {
     let (deployed, waited) = deploy(session, step, wait).await?;
     session.output.either(&deployed.to_json(), &deployed.to_text());
     session.output.warnings(&deployed.served.as_ref().map(Served::warnings).unwrap_or_default());
@@ -59,7 +59,7 @@ pub(crate) async fn deploy(
     session: &Session,
     step: Step,
     wait: &Wait,
-) -> Result<(Deployed, Result<(), Failure>), Failure> {
+) -> Result<(Deployed, Result<(), CliError>), CliError> {
     let began = Instant::now();
     let Step { api_id, stage, operation, origin } = step;
     let reply = session.change(vec![operation]).await?;

@@ -12,7 +12,7 @@ use crate::{
         kinds::{API, DEPLOYMENT, STAGE},
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     output::document::stored_json,
 };
 
@@ -41,7 +41,7 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::List { api, page } => {
                 let session = &session.reading(page.freshness);

@@ -16,10 +16,10 @@ use crate::{
     args::{Page, patch, patch::Assignment},
     client::{
         kinds::API,
-        resource_kind::{Noun, pages},
+        resource_kind::{ResourceKind, pages},
         session::{Session, ShowValue, id_of_stored},
     },
-    error::Failure,
+    error::CliError,
     output::{
         Changed,
         document::stored_json,
@@ -28,7 +28,8 @@ use crate::{
     },
 };
 
-const METHOD: Noun = Noun { kind: Kind::Method, word: "method", id_chars: None, columns: &[], absent: &[] };
+const METHOD: ResourceKind =
+    ResourceKind { kind: Kind::Method, word: "method", id_chars: None, columns: &[], absent: &[] };
 
 const COLUMNS: [Column; 7] = [
     column("METHOD", "httpMethod"),
@@ -73,7 +74,7 @@ Examples:
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::List { api, page } => list(session, &api, &page).await,
             Self::Test(test) => test.run(session).await,
@@ -85,7 +86,7 @@ impl Command {
     }
 }
 
-async fn list(session: &Session, api: &str, page: &Page) -> Result<(), Failure> {
+async fn list(session: &Session, api: &str, page: &Page) -> Result<(), CliError> {
     let session = &session.reading(page.freshness);
     let api_id = session.id_of(&API, api).await?;
     pages(session, &COLUMNS, page, async |page_size, page_token| {
@@ -108,7 +109,7 @@ async fn set(
     verb: &str,
     path: &str,
     operations: Vec<PatchOperation>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let unknown = || unknown(api, verb, path);
     let api_id = session.id_of(&API, api).await?;
     let resource = resource_at(session, &api_id, path).await?.ok_or_else(unknown)?;
@@ -130,12 +131,12 @@ async fn set(
 ///
 /// # Errors
 /// `Exit::Failed` if it does not.
-pub(crate) async fn is_there(
+pub(crate) async fn ensure_exists(
     session: &Session,
     api: &str,
     api_id: &str,
     (verb, path): (&str, &str),
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let resource = resource_at(session, api_id, path).await?.ok_or_else(|| unknown(api, verb, path))?;
     if verb.is_empty() {
         return Ok(());
@@ -147,15 +148,15 @@ pub(crate) async fn is_there(
 }
 
 /// The id of the resource that an API has at this path.
-async fn resource_at(session: &Session, api_id: &str, path: &str) -> Result<Option<String>, Failure> {
+async fn resource_at(session: &Session, api_id: &str, path: &str) -> Result<Option<String>, CliError> {
     let (kind, parent, name) = (Kind::Resource.into(), vec![api_id.to_owned()], Some(path.to_owned()));
     let found = session.list(ListRequest { kind, parent, name, ..ListRequest::default() }).await?.items;
     Ok(found.first().and_then(id_of_stored))
 }
 
-fn unknown(api: &str, verb: &str, path: &str) -> Failure {
+fn unknown(api: &str, verb: &str, path: &str) -> CliError {
     let route = format!("{verb} {path}");
-    Failure::not_found(format!(
+    CliError::not_found(format!(
         "api {api} has no route {}: see `sluice route list {}`",
         route.trim_start(),
         quoted(api)

@@ -8,13 +8,13 @@ use sluice_proto::admin::PatchOperation;
 
 use self::{flush_cache::FlushCache, rollback::Rollback};
 use crate::{
-    args::{Consent, Page, freshness::Freshness, patch, patch::Assignment, stage_name},
+    args::{Confirmation, Page, freshness::Freshness, patch, patch::Assignment, stage_name},
     client::{
         kinds::{API, STAGE},
         session::{Session, ShowValue},
     },
     commands::apis::{canary::Promote, deployment::diff::changes_since},
-    error::Failure,
+    error::CliError,
     output::shell::quoted,
 };
 
@@ -76,12 +76,12 @@ Examples:
         #[arg(value_parser = stage_name)]
         stage: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::List { api, page } => {
                 let session = &session.reading(page.freshness);
@@ -95,7 +95,7 @@ impl Command {
                 let operations = assignments.into_iter().map(PatchOperation::from).collect();
                 let changed =
                     STAGE.patch(session, "changed", &[&session.id_of(&API, &api).await?, &stage], operations).await;
-                changed.map_err(|failure| to_be_deployed(failure, &api, &stage))
+                changed.map_err(|failure| with_deploy_hint(failure, &api, &stage))
             }
             Self::Promote(promote) => promote.run(session).await,
             Self::Rollback(rollback) => rollback.run(session).await,
@@ -109,7 +109,7 @@ impl Command {
 }
 
 /// Explains that a missing stage is created by a deployment.
-fn to_be_deployed(failure: Failure, api: &str, stage: &str) -> Failure {
+fn with_deploy_hint(failure: CliError, api: &str, stage: &str) -> CliError {
     if failure.code != "not-found" {
         return failure;
     }
@@ -118,11 +118,11 @@ fn to_be_deployed(failure: Failure, api: &str, stage: &str) -> Failure {
         "create it with `sluice api deploy {api} --stage {stage}`, and set variables with --variable \
      NAME=VALUE"
     );
-    Failure { message: format!("{}; {hint}", failure.message), ..failure }
+    CliError { message: format!("{}; {hint}", failure.message), ..failure }
 }
 
-async fn get(session: &Session, ids: &[&str; 2]) -> Result<(), Failure> {
-    let stored = session.get(&STAGE, ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, ids))?;
+async fn get(session: &Session, ids: &[&str; 2]) -> Result<(), CliError> {
+    let stored = session.get(&STAGE, ids, ShowValue::No).await.map_err(|failure| STAGE.with_list_hint(failure, ids))?;
     let mut shown = STAGE.json(&stored);
     let deployment = shown["deploymentId"].as_str().unwrap_or_default();
     shown["undeployedChanges"] = changes_since(session, ids[0], deployment).await?.into();

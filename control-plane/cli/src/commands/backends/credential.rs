@@ -12,21 +12,21 @@ use sluice_proto::{
 
 use crate::{
     args::{
-        Consent, Page,
+        Confirmation, Page,
         freshness::Freshness,
         patch,
         patch::{remove, replace},
     },
     client::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     input::files,
     output::table::column,
 };
 
-const CREDENTIAL: Noun = Noun {
+const CREDENTIAL: ResourceKind = ResourceKind {
     kind: Kind::Credential,
     word: "credential",
     id_chars: None,
@@ -83,7 +83,7 @@ Examples:
         /// Name of the credential
         credential: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
@@ -120,7 +120,7 @@ pub(crate) struct Fields {
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, fields } => {
                 let credential = Credential { name, ..fields.document()? };
@@ -130,7 +130,7 @@ impl Command {
                 let found = session.get(&CREDENTIAL, &[&credential], ShowValue::No).await?;
                 let operations = fields.operations(&CREDENTIAL.json(&found))?;
                 if operations.is_empty() {
-                    return Err(Failure::usage("nothing to change; pass a flag such as --role-arn or --endpoint"));
+                    return Err(CliError::usage("nothing to change; pass a flag such as --role-arn or --endpoint"));
                 }
                 CREDENTIAL.set(session, &[&credential], operations).await
             }
@@ -146,7 +146,7 @@ impl Command {
 }
 
 impl Fields {
-    fn document(self) -> Result<Credential, Failure> {
+    fn document(self) -> Result<Credential, CliError> {
         Ok(Credential {
             access_key_id: self.access_key_id,
             secret_access_key: self.secret_access_key_file.map(files::token).transpose()?,
@@ -162,7 +162,7 @@ impl Fields {
     }
 
     /// Returns the operations that update the credential `found`. A new key or key source replaces the old one.
-    fn operations(self, found: &Value) -> Result<Vec<PatchOperation>, Failure> {
+    fn operations(self, found: &Value) -> Result<Vec<PatchOperation>, CliError> {
         let unset: Vec<_> =
             self.endpoint.iter().filter(|(_, url)| url == "none").map(|(name, _)| name.clone()).collect();
         let new = self.document()?;

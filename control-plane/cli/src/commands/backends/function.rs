@@ -15,19 +15,19 @@ use sluice_proto::model::{Function, Kind, document};
 use self::code::Code;
 use crate::{
     args::{
-        Consent, Page, duration,
+        Confirmation, Page, duration,
         freshness::Freshness,
         patch::{remove, replace},
     },
     client::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     output::table::column,
 };
 
-const FUNCTION: Noun = Noun {
+const FUNCTION: ResourceKind = ResourceKind {
     kind: Kind::Function,
     word: "function",
     id_chars: None,
@@ -136,12 +136,12 @@ Examples:
         /// Name of the function
         function: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, endpoint, code, function_timeout, credential, description } => {
                 let (function_name, timeout, endpoint) = (name, function_timeout, endpoint.unwrap_or_default());
@@ -163,7 +163,7 @@ impl Command {
                 let unsigned = is_unsigned.then(|| remove("credential"));
                 let operations: Vec<_> = changed.chain(unsigned).chain(code.changes()?).collect();
                 if operations.is_empty() {
-                    return Err(Failure::usage("nothing to change; `sluice function set --help` lists the flags"));
+                    return Err(CliError::usage("nothing to change; `sluice function set --help` lists the flags"));
                 }
                 FUNCTION.set(session, &[&function], operations).await
             }

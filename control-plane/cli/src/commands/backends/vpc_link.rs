@@ -12,12 +12,12 @@ use sluice_proto::model::{VpcLink, document};
 
 use self::health_check::HealthCheckFlags;
 use crate::{
-    args::{Consent, Page, freshness::Freshness, patch::replace},
+    args::{Confirmation, Page, freshness::Freshness, patch::replace},
     client::{
         kinds::VPC_LINK,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
 };
 
 #[derive(Debug, Subcommand)]
@@ -87,12 +87,12 @@ Examples:
         /// ID or name of the VPC link
         vpc_link: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, targets, id, description, health_check } => {
                 let (id, health_check) = (id.unwrap_or_default(), health_check.document()?);
@@ -105,7 +105,7 @@ impl Command {
                 let mut operations = health_check.operations()?;
                 operations.extend(changed.into_iter().filter_map(|(field, value)| Some(replace(field, value?))));
                 if operations.is_empty() {
-                    return Err(Failure::usage("nothing to change; `sluice vpc-link set --help` lists the flags"));
+                    return Err(CliError::usage("nothing to change; `sluice vpc-link set --help` lists the flags"));
                 }
                 VPC_LINK.set(session, &[&session.id_of(&VPC_LINK, &vpc_link).await?], operations).await
             }

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::{
     client::contexts::Contexts,
-    error::Failure,
+    error::CliError,
     output::{
         Output,
         table::{Column, column},
@@ -28,7 +28,7 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    pub(crate) fn run(self, output: Output) -> Result<(), Failure> {
+    pub(crate) fn run(self, output: Output) -> Result<(), CliError> {
         let mut contexts = Contexts::load()?;
         match self {
             Self::List => {

@@ -19,12 +19,12 @@ use serde_json::{Value, json};
 use self::{
     import::Import,
     layout::Layout,
-    node::{How, Node, Spec},
+    node::{Node, RunMode, Spec},
     ports::Series,
 };
 use crate::{
     client::session::Session,
-    error::Failure,
+    error::CliError,
     output::{Format, Output},
     signals::Signals,
 };
@@ -81,21 +81,21 @@ fn data_nodes(text: &str) -> Result<usize, String> {
 }
 
 impl Dev {
-    pub(crate) async fn run(self, output: Output) -> Result<(), Failure> {
+    pub(crate) async fn run(self, output: Output) -> Result<(), CliError> {
         self.import.check()?;
         let mut signals = Signals::new()?;
         let temporary = self.ephemeral.then(tempfile::tempdir).transpose();
         let temporary =
-            temporary.map_err(|failure| Failure::failed(format!("cannot create a temporary directory: {failure}")))?;
+            temporary.map_err(|failure| CliError::failed(format!("cannot create a temporary directory: {failure}")))?;
         let folder = temporary.as_ref().map_or(self.data_dir.as_path(), |folder| folder.path()).to_path_buf();
         let series = if self.ports.is_some() { Series::Free } else { Series::Documented };
         let layout = Layout::open(&folder, self.control_nodes, self.data_nodes, series)?;
-        let how = if self.processes { How::Process } else { How::InProcess };
-        if how == How::InProcess {
+        let mode = if self.processes { RunMode::Process } else { RunMode::InProcess };
+        if mode == RunMode::InProcess {
             sluice_telemetry::init_tracing(sluice_telemetry::LogFormat::Text, &self.log)
-                .map_err(|failure| Failure::usage(failure.to_string()))?;
+                .map_err(|failure| CliError::usage(failure.to_string()))?;
         }
-        let mut cluster = Cluster { nodes: Vec::new(), how, log: self.log.clone() };
+        let mut cluster = Cluster { nodes: Vec::new(), mode, log: self.log.clone() };
         let outcome = tokio::select! {
             // Nothing is lost with either: nodes that were started are in `cluster` and are stopped below.
             outcome = cluster.serve(&layout, &self.import, output) => outcome,
@@ -113,13 +113,13 @@ impl Dev {
 /// The running nodes.
 struct Cluster {
     nodes: Vec<Node>,
-    how: How,
+    mode: RunMode,
     log: String,
 }
 
 impl Cluster {
     /// Starts the nodes, prints `ready` and runs until the cluster fails.
-    async fn serve(&mut self, layout: &Layout, import: &Import, output: Output) -> Result<(), Failure> {
+    async fn serve(&mut self, layout: &Layout, import: &Import, output: Output) -> Result<(), CliError> {
         let session = Session::local(&layout.admin_urls(), output, CALL)?;
         for spec in layout.control_nodes() {
             let is_new = spec.is_new()?;
@@ -134,27 +134,27 @@ impl Cluster {
         }
         self.unless_ended(ready::all(&session, layout)).await?;
         let imported = import.run(&session, layout).await?;
-        self.say_ready(layout, imported, output);
+        self.print_ready(layout, imported, output);
         self.ended(output).await
     }
 
-    async fn start(&mut self, spec: Spec) -> Result<(), Failure> {
-        let node = Node::start(spec, self.how, &self.log).await?;
+    async fn start(&mut self, spec: Spec) -> Result<(), CliError> {
+        let node = Node::start(spec, self.mode, &self.log).await?;
         self.nodes.push(node);
         Ok(())
     }
 
     /// Waits for `readiness`, unless a node ends before.
-    async fn unless_ended(&mut self, readiness: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    async fn unless_ended(&mut self, readiness: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
         let ended = select_all(self.nodes.iter_mut().map(|node| Box::pin(node.ended())));
         tokio::select! {
             // Both only watch: dropping one loses nothing.
             readiness = readiness => readiness,
-            (ended, ..) = ended => Err(Failure::failed(ended)),
+            (ended, ..) = ended => Err(CliError::failed(ended)),
         }
     }
 
-    fn say_ready(&self, layout: &Layout, imported: Option<Value>, output: Output) {
+    fn print_ready(&self, layout: &Layout, imported: Option<Value>, output: Output) {
         let pids = self.nodes.iter().filter_map(|node| Some((node.name(), node.pid()?))).collect::<BTreeMap<_, _>>();
         let mut value = json!({
             "ready": true,
@@ -178,17 +178,17 @@ impl Cluster {
     }
 
     /// Waits for nodes to exit. The exit of a child process is reported; that of an in-process node is fatal.
-    async fn ended(&mut self, output: Output) -> Result<(), Failure> {
+    async fn ended(&mut self, output: Output) -> Result<(), CliError> {
         let mut watched = self.nodes.iter_mut().map(|node| Box::pin(node.ended())).collect::<Vec<_>>();
         while !watched.is_empty() {
             let (ended, _, others) = select_all(watched).await;
-            if self.how == How::InProcess {
-                return Err(Failure::failed(ended));
+            if self.mode == RunMode::InProcess {
+                return Err(CliError::failed(ended));
             }
             output.note(&ended);
             watched = others;
         }
-        Err(Failure::failed("all nodes have exited"))
+        Err(CliError::failed("all nodes have exited"))
     }
 
     /// Stops data nodes first, so that they finish their requests while the control plane is still up.

@@ -17,7 +17,7 @@ use hyper_util::{
 use serde_json::{Map, Value, json};
 use tokio::{net::TcpListener, task::JoinSet};
 
-use crate::{args::duration, error::Failure, output::Output, signals::Signals};
+use crate::{args::duration, error::CliError, output::Output, signals::Signals};
 
 /// Maximum request body size. Larger bodies get a 413.
 const BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -52,8 +52,8 @@ fn parse_status(text: &str) -> Result<StatusCode, String> {
 }
 
 impl Echo {
-    pub(crate) async fn run(self, output: Output) -> Result<(), Failure> {
-        let cannot = |failure: std::io::Error| Failure::failed(format!("cannot listen on {}: {failure}", self.listen));
+    pub(crate) async fn run(self, output: Output) -> Result<(), CliError> {
+        let cannot = |failure: std::io::Error| CliError::failed(format!("cannot listen on {}: {failure}", self.listen));
         let mut signals = Signals::new()?;
         let listener = TcpListener::bind(self.listen).await.map_err(cannot)?;
         let url = format!("http://{}", listener.local_addr().map_err(cannot)?);

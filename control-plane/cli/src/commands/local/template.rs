@@ -13,7 +13,7 @@ use sluice_proto::model::Diagnostic;
 use sluice_template::{Budget, Mistake, Sample, Stopped, Template};
 
 use crate::{
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     input::files,
     output::Output,
 };
@@ -54,7 +54,7 @@ pub(crate) struct Render {
 }
 
 impl Command {
-    pub(crate) fn run(self, output: Output) -> Result<(), Failure> {
+    pub(crate) fn run(self, output: Output) -> Result<(), CliError> {
         let Self::Render(command) = self;
         let rendered = command.rendered()?;
         output.bytes(rendered.as_bytes());
@@ -63,10 +63,10 @@ impl Command {
 }
 
 impl Render {
-    fn rendered(&self) -> Result<String, Failure> {
+    fn rendered(&self) -> Result<String, CliError> {
         let from_stdin = [Some(&self.template), self.body.as_ref()].into_iter().flatten().filter(|path| is_stdin(path));
         if from_stdin.count() > 1 {
-            return Err(Failure::usage("the template and the body cannot both be read from stdin"));
+            return Err(CliError::usage("the template and the body cannot both be read from stdin"));
         }
         let template = files::read_text(&self.template)?;
         let told = json!({
@@ -75,19 +75,19 @@ impl Render {
             "context": self.context.as_deref().map(Path::new).map(object).transpose()?,
             "stageVariables": self.stage_variables.as_deref().map(object).transpose()?,
         });
-        let sample = Sample::from_json(&told.to_string()).map_err(Failure::usage)?;
+        let sample = Sample::from_json(&told.to_string()).map_err(CliError::usage)?;
         let name = self.template.display().to_string();
         let template = Template::parse(&template).map_err(|mistakes| refused(&name, &mistakes))?;
         template.render(&mut sample.exchange(), Budget::default()).map_err(|stopped| match stopped {
-            Stopped::Steps => Failure::failed(format!("{name}: rendering exceeds the gateway's step limit")),
-            Stopped::Bytes => Failure::failed(format!("{name}: rendering exceeds the gateway's memory limit")),
-            Stopped::Depth => Failure::failed(format!("{name}: blocks are nested deeper than the gateway allows")),
+            Stopped::Steps => CliError::failed(format!("{name}: rendering exceeds the gateway's step limit")),
+            Stopped::Bytes => CliError::failed(format!("{name}: rendering exceeds the gateway's memory limit")),
+            Stopped::Depth => CliError::failed(format!("{name}: blocks are nested deeper than the gateway allows")),
             Stopped::Failed(mistake) => refused(&name, &[mistake]),
         })
     }
 }
 
-fn refused(name: &str, mistakes: &[Mistake]) -> Failure {
+fn refused(name: &str, mistakes: &[Mistake]) -> CliError {
     let diagnostics = mistakes.iter().map(|Mistake { line, column, message }| Diagnostic {
         code: "template-invalid".to_owned(),
         at: format!("{name}:{line}:{column}"),
@@ -95,7 +95,7 @@ fn refused(name: &str, mistakes: &[Mistake]) -> Failure {
         severity: "error".to_owned(),
         ..Diagnostic::default()
     });
-    let mut failure = Failure::new(Exit::Failed, "template-invalid", format!("cannot render {name}"));
+    let mut failure = CliError::new(Exit::Failed, "template-invalid", format!("cannot render {name}"));
     failure.diagnostics = diagnostics.collect();
     failure
 }
@@ -105,18 +105,18 @@ fn is_stdin(path: &Path) -> bool {
 }
 
 /// Reads a request body without decoding it, so that the template sees what a client would send.
-fn exact_body(path: &Path) -> Result<String, Failure> {
+fn exact_body(path: &Path) -> Result<String, CliError> {
     let read = if is_stdin(path) {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text).map(|_| text)
     } else {
         std::fs::read_to_string(path)
     };
-    read.map_err(|failure| Failure::file(path, &failure))
+    read.map_err(|failure| CliError::file(path, &failure))
 }
 
-fn object(path: &Path) -> Result<Value, Failure> {
-    let expected = |found: String| Failure::usage(format!("{}: expected a JSON object, {found}", path.display()));
+fn object(path: &Path) -> Result<Value, CliError> {
+    let expected = |found: String| CliError::usage(format!("{}: expected a JSON object, {found}", path.display()));
     match serde_json::from_str(&files::read_text(path)?) {
         Ok(value @ Value::Object(_)) => Ok(value),
         Ok(_) => Err(expected("found a different JSON type".to_owned())),
@@ -128,7 +128,7 @@ fn object(path: &Path) -> Result<Value, Failure> {
 mod tests {
     use super::*;
 
-    fn render(template: &str, body: &str) -> Result<String, Failure> {
+    fn render(template: &str, body: &str) -> Result<String, CliError> {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str, text: &str| {
             let path = folder.path().join(name);

@@ -15,19 +15,20 @@ use sluice_rpc::admin::alarms_client::AlarmsClient;
 pub(crate) use self::fields::FLAGS;
 use self::fields::Fields;
 use crate::{
-    args::{Consent, Page, freshness::Freshness},
+    args::{Confirmation, Page, freshness::Freshness},
     client::{
-        resource_kind::{Noun, pages},
+        resource_kind::{ResourceKind, pages},
         session::Session,
     },
-    error::Failure,
+    error::CliError,
     output::{
         document::json as json_of,
         table::{Column, column, time},
     },
 };
 
-const ALARM: Noun = Noun { kind: Kind::Alarm, word: "alarm", id_chars: None, columns: &[], absent: &[] };
+const ALARM: ResourceKind =
+    ResourceKind { kind: Kind::Alarm, word: "alarm", id_chars: None, columns: &[], absent: &[] };
 
 const COLUMNS: [Column; 6] = [
     column("NAME", "alarmName"),
@@ -108,12 +109,12 @@ Example:
         /// Name of the alarm
         alarm: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, fields } => {
                 let alarm = Alarm { alarm_name: name, ..fields.document(session).await? };
@@ -127,7 +128,9 @@ impl Command {
             Self::Set { alarm, fields } => {
                 let operations = fields.operations(session).await?;
                 if operations.is_empty() {
-                    return Err(Failure::usage("nothing to change; pass a flag such as --threshold or --alarm-action"));
+                    return Err(CliError::usage(
+                        "nothing to change; pass a flag such as --threshold or --alarm-action",
+                    ));
                 }
                 ALARM.set(session, &[&alarm], operations).await
             }
@@ -139,7 +142,7 @@ impl Command {
     }
 }
 
-async fn list(session: &Session, page: &Page) -> Result<(), Failure> {
+async fn list(session: &Session, page: &Page) -> Result<(), CliError> {
     pages(session, &COLUMNS, page, async |page_size, page_token| {
         let message = DescribeAlarmsRequest { page_size, page_token, ..DescribeAlarmsRequest::default() };
         let (items, next) = describe(session, message).await?;
@@ -148,32 +151,32 @@ async fn list(session: &Session, page: &Page) -> Result<(), Failure> {
     .await
 }
 
-async fn get(session: &Session, alarm: String) -> Result<(), Failure> {
+async fn get(session: &Session, alarm: String) -> Result<(), CliError> {
     let message = DescribeAlarmsRequest { alarm_name: Some(alarm), ..DescribeAlarmsRequest::default() };
     let (items, _) = describe(session, message).await?;
     items.into_iter().for_each(|line| session.show(&line_json(line)));
     Ok(())
 }
 
-async fn describe(session: &Session, message: DescribeAlarmsRequest) -> Result<(Vec<AlarmLine>, String), Failure> {
+async fn describe(session: &Session, message: DescribeAlarmsRequest) -> Result<(Vec<AlarmLine>, String), CliError> {
     let message = DescribeAlarmsRequest { stale: session.freshness.stale, ..message };
     let reply = session
         .client
         .read(session.timeout, message, async |channel, request| {
-            AlarmsClient::new(channel).describe(session.freshness.asked(request)).await
+            AlarmsClient::new(channel).describe(session.freshness.annotate(request)).await
         })
         .await?;
     Ok((reply.items, reply.next_page_token))
 }
 
-async fn history(session: &Session, alarm: &str, page: &Page) -> Result<(), Failure> {
+async fn history(session: &Session, alarm: &str, page: &Page) -> Result<(), CliError> {
     pages(session, &HISTORY_COLUMNS, page, async |page_size, page_token| {
         let (alarm_name, stale) = (alarm.to_owned(), session.freshness.stale);
         let message = DescribeAlarmHistoryRequest { alarm_name, page_size, page_token, stale };
         let reply = session
             .client
             .read(session.timeout, message, async |channel, request| {
-                AlarmsClient::new(channel).describe_history(session.freshness.asked(request)).await
+                AlarmsClient::new(channel).describe_history(session.freshness.annotate(request)).await
             })
             .await?;
         Ok((reply.items.into_iter().map(transition_json).collect(), reply.next_page_token))

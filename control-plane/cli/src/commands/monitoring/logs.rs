@@ -10,7 +10,7 @@ mod tail;
 
 use clap::Subcommand;
 
-use crate::{client::session::Session, error::Failure};
+use crate::{client::session::Session, error::CliError};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -22,7 +22,7 @@ Examples:
   sluice logs tail pets
   sluice logs tail pets --stage prod --status 5xx
   sluice logs tail pets --stage prod --execution --filter error")]
-    Tail(filter::Wanted),
+    Tail(filter::LogFilter),
     /// Search the stored access log of an API
     #[command(after_help = "\
 By default, prints the newest 1,000 lines of the last hour. With --since, prints the first 1,000 lines from
@@ -48,11 +48,11 @@ Example:
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
-            Self::Tail(wanted) => tail::tail(session, &wanted).await,
+            Self::Tail(filter) => tail::tail(session, &filter).await,
             Self::Query(query) => query.run(session).await,
-            Self::Request { id } => request::tell(session, id).await,
+            Self::Request { id } => request::show(session, id).await,
         }
     }
 }

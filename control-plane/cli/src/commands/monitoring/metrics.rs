@@ -18,16 +18,16 @@ use crate::{
     args::{duration, stage_name, time_range::Span},
     client::{
         kinds::{API, KEY, STAGE},
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
     commands::{admin::node, apis::route},
-    error::Failure,
+    error::CliError,
     output::{Format, flag_names::Flags, plural::counted, timestamp::now_ms},
 };
 
 /// 20,000 points, with room for names.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Maps field names in errors to flags.
 pub(crate) const FLAGS: Flags = &[
@@ -116,12 +116,12 @@ struct Route {
 }
 
 impl Metrics {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
-        let session = &session.knowing_names().await?;
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
+        let session = &session.for_name_lookup().await?;
         let request = self.request(session).await?;
         let mut reply = get(session, request.clone()).await?;
         if !reply.supports_variants && (self.canary.is_some() || self.by == Some(By::Canary)) {
-            return Err(Failure::failed("the control node is too old to report metrics by canary; upgrade it"));
+            return Err(CliError::failed("the control node is too old to report metrics by canary; upgrade it"));
         }
         while self.all && !reply.next_page_token.is_empty() {
             let next =
@@ -129,7 +129,7 @@ impl Metrics {
             reply = GetMetricsReply { items: [reply.items, next.items].concat(), ..next };
         }
         if reply.items.is_empty() {
-            self.is_there(session, &request.api_id).await?;
+            self.ensure_exists(session, &request.api_id).await?;
         }
         let lines = Lines::of(session, &request, &self.stat, &reply.items).await;
         let token = Some(reply.next_page_token).filter(|token| !token.is_empty());
@@ -165,25 +165,25 @@ impl Metrics {
     ///
     /// # Errors
     /// `Exit::Failed` if the data node, API, stage or route does not exist.
-    async fn is_there(&self, session: &Session, api_id: &str) -> Result<(), Failure> {
+    async fn ensure_exists(&self, session: &Session, api_id: &str) -> Result<(), CliError> {
         if let Some(node) = &self.node {
-            node::is_there(session, node).await?;
+            node::ensure_exists(session, node).await?;
         }
         let Some(api) = &self.api else { return Ok(()) };
         session.id_of(&API, api).await?;
         if let Some(stage) = &self.stage {
             let ids = [api_id, stage];
-            session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, &ids))?;
+            session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.with_list_hint(failure, &ids))?;
         }
         match &self.route {
             Some(Route { method, resource }) => {
-                route::is_there(session, api, api_id, (method.as_str(), resource.as_str())).await
+                route::ensure_exists(session, api, api_id, (method.as_str(), resource.as_str())).await
             }
             None => Ok(()),
         }
     }
 
-    async fn request(&self, session: &Session) -> Result<GetMetricsRequest, Failure> {
+    async fn request(&self, session: &Session) -> Result<GetMetricsRequest, CliError> {
         let span = self.span.range(now_ms())?;
         let api_id = id_of(session, &API, self.api.as_deref()).await?;
         let key_id = id_of(session, &KEY, self.key.as_deref()).await?;
@@ -197,7 +197,7 @@ impl Metrics {
         let whole = |period: Duration| {
             let seconds = u32::try_from(period.as_secs()).ok();
             let seconds = seconds.filter(|seconds| *seconds > 0 && period.subsec_millis() == 0);
-            seconds.ok_or_else(|| Failure::usage("--period: expected whole seconds, such as 10s, 1m or 1h"))
+            seconds.ok_or_else(|| CliError::usage("--period: expected whole seconds, such as 10s, 1m or 1h"))
         };
         let variant = match self.canary {
             None => Variant::Unspecified,
@@ -240,17 +240,17 @@ impl From<By> for telemetry::By {
 }
 
 /// Asks for metrics.
-pub(crate) async fn get(session: &Session, message: GetMetricsRequest) -> Result<GetMetricsReply, Failure> {
+pub(crate) async fn get(session: &Session, message: GetMetricsRequest) -> Result<GetMetricsReply, CliError> {
     let send = async |channel, request| {
-        MetricsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).get(request).await
+        MetricsClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).get(request).await
     };
     session.client.read(session.timeout, message, send).await
 }
 
 /// Resolves an optional ID or name. Returns an empty string for `None`.
-async fn id_of(session: &Session, noun: &Noun, named: Option<&str>) -> Result<String, Failure> {
+async fn id_of(session: &Session, resource_kind: &ResourceKind, named: Option<&str>) -> Result<String, CliError> {
     match named {
-        Some(named) => session.id_of_kept(noun, named).await,
+        Some(named) => session.id_of_retained(resource_kind, named).await,
         None => Ok(String::new()),
     }
 }

@@ -17,10 +17,10 @@ use ratatui::{
 use tokio::time::Instant;
 
 use self::{
-    poll::{Seen, Watch},
+    poll::{Dashboard, Poller},
     screen::{draw, height},
 };
-use crate::{args::duration, client::session::Session, error::Failure, output::Format, signals::Signals};
+use crate::{args::duration, client::session::Session, error::CliError, output::Format, signals::Signals};
 
 /// Data nodes report every second.
 const EVERY: Duration = Duration::from_secs(1);
@@ -50,23 +50,23 @@ pub(crate) struct Top {
 }
 
 impl Top {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         if session.output.format() != Format::Table {
-            return Err(Failure::usage(
+            return Err(CliError::usage(
                 "`top` supports only table output; use `sluice metrics -o json` for the same figures",
             ));
         }
-        let mut watch = Watch::new(session, self.api.as_deref(), self.span).await?;
+        let mut poller = Poller::new(session, self.api.as_deref(), self.span).await?;
         if self.once || !io::stdout().is_terminal() {
-            session.output.text(&page(&watch.look().await?));
+            session.output.text(&page(&poller.poll().await?));
             return Ok(());
         }
         let mut signals = Signals::new()?;
         // Poll before switching screens, so that a connection error stays visible.
-        let first = watch.look().await?;
+        let first = poller.poll().await?;
         let terminal = ratatui::try_init().map_err(|error| broken(&error))?;
         let ended = tokio::select! {
-            ended = show(terminal, watch, first) => ended,
+            ended = show(terminal, poller, first) => ended,
             () = signals.stop() => Ok(()),
         };
         ratatui::restore();
@@ -75,24 +75,24 @@ impl Top {
 }
 
 /// Refreshes the screen until the user quits. Polling errors are displayed and retried.
-async fn show(mut terminal: DefaultTerminal, mut watch: Watch<'_>, first: Seen) -> Result<(), Failure> {
-    let mut seen = first;
+async fn show(mut terminal: DefaultTerminal, mut poller: Poller<'_>, first: Dashboard) -> Result<(), CliError> {
+    let mut dashboard = first;
     loop {
-        terminal.draw(|frame| draw(frame, &seen)).map_err(|error| broken(&error))?;
+        terminal.draw(|frame| draw(frame, &dashboard)).map_err(|error| broken(&error))?;
         let next = Instant::now() + EVERY;
         while Instant::now() < next {
             tokio::time::sleep(KEYS_EVERY).await;
             while event::poll(Duration::ZERO).map_err(|error| broken(&error))? {
                 match event::read().map_err(|error| broken(&error))? {
                     Event::Key(key) if ends(key) => return Ok(()),
-                    Event::Resize(..) => drop(terminal.draw(|frame| draw(frame, &seen))),
+                    Event::Resize(..) => drop(terminal.draw(|frame| draw(frame, &dashboard))),
                     _ => {}
                 }
             }
         }
-        match watch.look().await {
-            Ok(news) => seen = news,
-            Err(failure) => seen.trouble = Some(failure.message),
+        match poller.poll().await {
+            Ok(news) => dashboard = news,
+            Err(failure) => dashboard.trouble = Some(failure.message),
         }
     }
 }
@@ -102,14 +102,14 @@ fn ends(key: KeyEvent) -> bool {
     is_interrupt || matches!(key.code, KeyCode::Char('q') | KeyCode::Esc)
 }
 
-fn broken(error: &io::Error) -> Failure {
-    Failure::failed(format!("cannot draw on the terminal: {error}; use `--once` for plain text"))
+fn broken(error: &io::Error) -> CliError {
+    CliError::failed(format!("cannot draw on the terminal: {error}; use `--once` for plain text"))
 }
 
 /// The same screen as text, as high as what is on it.
-fn page(seen: &Seen) -> String {
-    let Ok(mut terminal) = Terminal::new(TestBackend::new(COLUMNS, height(seen)));
-    let Ok(drawn) = terminal.draw(|frame| draw(frame, seen));
+fn page(dashboard: &Dashboard) -> String {
+    let Ok(mut terminal) = Terminal::new(TestBackend::new(COLUMNS, height(dashboard)));
+    let Ok(drawn) = terminal.draw(|frame| draw(frame, dashboard));
     let symbols: Vec<_> = drawn.buffer.content().iter().map(|cell| cell.symbol()).collect();
     let mut lines: Vec<_> = symbols.chunks(COLUMNS.into()).map(|line| line.concat().trim_end().to_owned()).collect();
     // There may be nothing above the rates.
@@ -134,7 +134,7 @@ mod tests {
             p99_ms: p99,
             ..Row::default()
         };
-        let seen = Seen {
+        let dashboard = Dashboard {
             cluster: "cluster c1".to_owned(),
             total: Total { rates: vec![10, 40, 120], now: row(["", ""], 120.4, 9.0) },
             nodes: vec![row(["d1", "10.0.0.4:8080"], 60.0, 9.0)],
@@ -142,7 +142,7 @@ mod tests {
             keys: vec![row(["alice", ""], 5.0, 1.0)],
             trouble: Some("c3 did not answer".to_owned()),
         };
-        let page = page(&seen);
+        let page = page(&dashboard);
         for part in ["cluster c1", "120.4", "GET /pets/{id}", "alice", "d1", "c3 did not answer", "80"] {
             assert!(page.contains(part), "{part} in\\n{page}");
         }
@@ -156,11 +156,11 @@ mod tests {
             (0..30).map(move |nth| Row { labels: vec![format!("{what}{nth}."); 2], ..Row::default() })
         };
         let (nodes, routes, keys) = (rows("node").collect(), rows("route").collect(), rows("key").collect());
-        let seen = Seen { nodes, routes, keys, ..Seen::default() };
-        for seen in [Seen::default(), seen] {
-            let page = page(&seen);
+        let dashboard = Dashboard { nodes, routes, keys, ..Dashboard::default() };
+        for dashboard in [Dashboard::default(), dashboard] {
+            let page = page(&dashboard);
             assert!(!page.contains("\n\n\n"), "{page}");
-            for row in seen.nodes.iter().chain(&seen.routes).chain(&seen.keys) {
+            for row in dashboard.nodes.iter().chain(&dashboard.routes).chain(&dashboard.keys) {
                 assert!(page.contains(&row.labels[0]), "{} in\n{page}", row.labels[0]);
             }
         }
@@ -168,6 +168,6 @@ mod tests {
 
     #[test]
     fn nothing_going_on_is_a_page_too() {
-        assert!(page(&Seen::default()).contains("no requests"));
+        assert!(page(&Dashboard::default()).contains("no requests"));
     }
 }

@@ -2,12 +2,12 @@
 
 use super::*;
 
-fn read_with(paths: &[PathBuf], values: &[(&str, &str)]) -> Result<Configuration, Failure> {
+fn read_with(paths: &[PathBuf], values: &[(&str, &str)]) -> Result<Configuration, CliError> {
     let values = values.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     SourceFiles::read(paths)?.resolve(values, AwsAccount::default())
 }
 
-pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Object>, Failure> {
+pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Object>, CliError> {
     Ok(read_with(paths, &[])?.objects)
 }
 

@@ -7,19 +7,19 @@ use sluice_proto::{
 };
 
 use crate::{
-    args::{Consent, Page, patch::replace},
+    args::{Confirmation, Page, patch::replace},
     client::{
-        resource_kind::{Noun, pages},
+        resource_kind::{ResourceKind, pages},
         session::{Session, id_of_stored},
     },
-    error::Failure,
+    error::CliError,
     output::{
         Format,
         table::{column, time},
     },
 };
 
-const ACCESS_KEY: Noun = Noun {
+const ACCESS_KEY: ResourceKind = ResourceKind {
     kind: Kind::IamAccessKey,
     word: "access key",
     id_chars: None,
@@ -72,12 +72,12 @@ Examples:
         /// ID of the access key
         id: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { user } => create(session, user).await,
             Self::List { user, page } => list(session, user.as_deref(), &page).await,
@@ -92,7 +92,7 @@ impl Command {
     }
 }
 
-async fn create(session: &Session, user_name: String) -> Result<(), Failure> {
+async fn create(session: &Session, user_name: String) -> Result<(), CliError> {
     let status = Some("Active".to_owned());
     let key = IamAccessKey { user_name, status, ..IamAccessKey::default() };
     let reply = ACCESS_KEY.put_new(session, document::Kind::IamAccessKey(key)).await?;
@@ -112,10 +112,10 @@ async fn create(session: &Session, user_name: String) -> Result<(), Failure> {
         // The response to a retried call contains only the encrypted secret.
         None => session.output.note(&lost),
     }
-    session.output.unwritten_but(&lost)
+    session.output.check_written(&lost)
 }
 
-async fn list(session: &Session, user: Option<&str>, page: &Page) -> Result<(), Failure> {
+async fn list(session: &Session, user: Option<&str>, page: &Page) -> Result<(), CliError> {
     let session = &session.reading(page.freshness);
     pages(session, ACCESS_KEY.columns, page, async |page_size, page_token| {
         let message = ListRequest { kind: ACCESS_KEY.kind.into(), page_size, page_token, ..ListRequest::default() };

@@ -6,17 +6,17 @@ use clap::Subcommand;
 use sluice_proto::model::{IamPolicy, Kind, document};
 
 use crate::{
-    args::{Consent, Page, freshness::Freshness, patch::replace},
+    args::{Confirmation, Page, freshness::Freshness, patch::replace},
     client::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     input::files,
     output::table::{column, time},
 };
 
-const POLICY: Noun = Noun {
+const POLICY: ResourceKind = ResourceKind {
     kind: Kind::IamPolicy,
     word: "policy",
     id_chars: None,
@@ -68,12 +68,12 @@ Examples:
         /// Name of the policy
         policy: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, file, description } => {
                 let policy_document = files::text(file)?;

@@ -11,22 +11,22 @@ use sluice_rpc::admin::iam_client::IamClient;
 
 use crate::{
     args::{
-        Consent, Page, duration,
+        Confirmation, Page, duration,
         freshness::Freshness,
         patch::{add, remove_from, replace},
     },
     client::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     output::{
         table::{column, time},
         timestamp::utc,
     },
 };
 
-const ROLE: Noun = Noun {
+const ROLE: ResourceKind = ResourceKind {
     kind: Kind::IamRole,
     word: "role",
     id_chars: None,
@@ -116,12 +116,12 @@ Examples:
         /// Name of the role
         role: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, policies, max_session_duration, description } => {
                 let (role_name, attached_policies) = (name, policies);
@@ -152,7 +152,7 @@ async fn assume(
     role_name: String,
     role_session_name: String,
     duration: Option<i32>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let message = AssumeRoleRequest { role_name, role_session_name, duration_seconds: duration.unwrap_or_default() };
     let reply = session
         .client

@@ -5,19 +5,19 @@ use sluice_proto::model::{IamUser, Kind, document};
 
 use crate::{
     args::{
-        Consent, Page,
+        Confirmation, Page,
         freshness::Freshness,
         patch::{add, remove_from},
     },
     client::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     output::table::{column, time},
 };
 
-const USER: Noun = Noun {
+const USER: ResourceKind = ResourceKind {
     kind: Kind::IamUser,
     word: "user",
     id_chars: None,
@@ -72,12 +72,12 @@ Examples:
         /// Name of the user
         user: String,
         #[command(flatten)]
-        consent: Consent,
+        consent: Confirmation,
     },
 }
 
 impl Command {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, policies } => {
                 let user = IamUser { user_name: name, attached_policies: policies, ..IamUser::default() };

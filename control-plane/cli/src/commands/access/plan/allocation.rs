@@ -7,7 +7,7 @@ use sluice_rpc::admin::usage_client::UsageClient;
 use crate::{
     args::Page,
     client::{resource_kind::pages, session::Session},
-    error::Failure,
+    error::CliError,
     output::table::{Column, column},
 };
 
@@ -24,7 +24,7 @@ const COLUMNS: [Column; 8] = [
 
 /// Prints one row per active key and data node, and one for the unallocated remainder. Methods with their own limits
 /// get separate rows.
-pub(crate) async fn show(session: &Session, plan_id: &str) -> Result<(), Failure> {
+pub(crate) async fn show(session: &Session, plan_id: &str) -> Result<(), CliError> {
     let all = Page { all: true, ..Page::default() };
     pages(session, &COLUMNS, &all, async |page_size, page_token| {
         let message = ListHoldingsRequest { plan_id: plan_id.to_owned(), page_size, page_token };

@@ -32,7 +32,7 @@ enum OnUnavailable {
 
 /// The enforcement flags of a plan.
 #[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Manner {
+pub(crate) struct EnforcementFlags {
     /// How to enforce the rate limit when a data node has used up its share and the leader may have more
     #[arg(long, value_enum)]
     mode: Option<Mode>,
@@ -44,7 +44,7 @@ pub(crate) struct Manner {
     quota_on_unavailable: Option<OnUnavailable>,
 }
 
-impl Manner {
+impl EnforcementFlags {
     /// Puts what was chosen into a new plan.
     pub(crate) fn put_into(self, plan: &mut UsagePlan) {
         plan.mode = name(self.mode);

@@ -7,20 +7,21 @@ use sluice_proto::{
 };
 
 use crate::{
-    args::Consent,
+    args::Confirmation,
     client::{
         kinds::{KEY, PLAN},
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::Session,
     },
-    error::Failure,
+    error::CliError,
     output::{Changed, document::stored_json},
 };
 
-const PLAN_KEY: Noun = Noun { kind: Kind::UsagePlanKey, word: "membership", id_chars: None, columns: &[], absent: &[] };
+const PLAN_KEY: ResourceKind =
+    ResourceKind { kind: Kind::UsagePlanKey, word: "membership", id_chars: None, columns: &[], absent: &[] };
 
 /// Adds a key to a plan. Succeeds if it is already there.
-pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), Failure> {
+pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), CliError> {
     let (plan_id, key_id) = ids(session, plan, key).await?;
     let member = UsagePlanKey { plan_id: plan_id.clone(), key_id: key_id.clone(), ..UsagePlanKey::default() };
     let reply = match PLAN_KEY.put_new(session, document::Kind::UsagePlanKey(member)).await {
@@ -39,13 +40,13 @@ pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), 
 }
 
 /// Takes a key out of a plan, after consent.
-pub(crate) async fn remove(session: &Session, plan: &str, key: &str, consent: Consent) -> Result<(), Failure> {
+pub(crate) async fn remove(session: &Session, plan: &str, key: &str, consent: Confirmation) -> Result<(), CliError> {
     let (plan_id, key_id) = ids(session, plan, key).await?;
     session.consent(consent, &format!("remove key {key} from plan {plan}"))?;
     let delete = Delete { target: Some(PLAN_KEY.named(&[&plan_id, &key_id])), expected_version: None };
     let reply = session.change(vec![operation::Kind::Delete(delete)]).await;
     let reply = reply.map_err(|failure| match failure.code.as_str() {
-        "not-found" => Failure { message: format!("key {key} is not in plan {plan}"), ..failure },
+        "not-found" => CliError { message: format!("key {key} is not in plan {plan}"), ..failure },
         _ => failure,
     })?;
     let document = json!({"deleted": {"kind": PLAN_KEY.word, "ids": [plan_id, key_id]}});
@@ -54,6 +55,6 @@ pub(crate) async fn remove(session: &Session, plan: &str, key: &str, consent: Co
     Ok(())
 }
 
-async fn ids(session: &Session, plan: &str, key: &str) -> Result<(String, String), Failure> {
+async fn ids(session: &Session, plan: &str, key: &str) -> Result<(String, String), CliError> {
     Ok((session.id_of(&PLAN, plan).await?, session.id_of(&KEY, key).await?))
 }

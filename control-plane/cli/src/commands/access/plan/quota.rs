@@ -8,7 +8,7 @@ use crate::{
         patch::{remove, replace},
         rate::Limit,
     },
-    error::Failure,
+    error::CliError,
 };
 
 /// The quota of a plan.
@@ -34,10 +34,10 @@ impl QuotaFlags {
     ///
     /// # Errors
     /// A usage error for an offset of no quota.
-    pub(crate) fn settings(self) -> Result<Option<QuotaSettings>, Failure> {
+    pub(crate) fn settings(self) -> Result<Option<QuotaSettings>, CliError> {
         match (self.quota.and_then(Limit::value), self.quota_offset) {
             (None, None) => Ok(None),
-            (None, Some(_)) => Err(Failure::usage("--quota-offset requires --quota")),
+            (None, Some(_)) => Err(CliError::usage("--quota-offset requires --quota")),
             (Some(Quota { limit, period }), offset) => {
                 Ok(Some(QuotaSettings { limit: Some(limit), offset, period: Some(period.to_owned()) }))
             }

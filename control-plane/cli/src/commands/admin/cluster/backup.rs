@@ -21,7 +21,7 @@ use tonic::Status;
 
 use crate::{
     client::{session::Session, streamed},
-    error::Failure,
+    error::CliError,
     input::files,
     output::{plural::counted, timestamp::utc},
 };
@@ -53,7 +53,7 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         if self.verify {
             let summary = verified(&self.file)?;
             session
@@ -75,14 +75,14 @@ impl Backup {
     }
 
     /// Writes a temporary file, verifies it and renames it.
-    async fn to_file(&self, session: &Session) -> Result<Summary, Failure> {
+    async fn to_file(&self, session: &Session) -> Result<Summary, CliError> {
         let begun = partial(&self.file)?;
-        let failure = |error: io::Error| Failure::file(&begun, &error);
+        let failure = |error: io::Error| CliError::file(&begun, &error);
         let written = async {
             receive(session, self.stale, &mut || Ok(Box::new(create(&begun)?) as Box<dyn Write>)).await?;
             let summary = verified(&begun)?;
             File::open(&begun).and_then(|file| file.sync_all()).map_err(failure)?;
-            fs::rename(&begun, &self.file).map_err(|error| Failure::file(&self.file, &error))?;
+            fs::rename(&begun, &self.file).map_err(|error| CliError::file(&self.file, &error))?;
             Ok(summary)
         };
         let written = written.await;
@@ -99,9 +99,9 @@ impl Backup {
 }
 
 /// Returns the temporary path for `file`, in the same directory.
-fn partial(file: &Path) -> Result<PathBuf, Failure> {
+fn partial(file: &Path) -> Result<PathBuf, CliError> {
     let mut name =
-        file.file_name().ok_or_else(|| Failure::usage("the backup path must end in a file name"))?.to_owned();
+        file.file_name().ok_or_else(|| CliError::usage("the backup path must end in a file name"))?.to_owned();
     name.push(".partial");
     Ok(file.with_file_name(name))
 }
@@ -116,7 +116,7 @@ async fn receive(
     session: &Session,
     stale: bool,
     begin: &mut dyn FnMut() -> io::Result<Box<dyn Write>>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let bar = files::bar(session.output);
     bar.set_message("bytes");
     let begin = std::cell::RefCell::new(begin);
@@ -140,10 +140,10 @@ async fn receive(
 }
 
 /// Reads and verifies a whole backup.
-pub(crate) fn verified(file: &Path) -> Result<Summary, Failure> {
-    let opened = File::open(file).map_err(|error| Failure::file(file, &error))?;
+pub(crate) fn verified(file: &Path) -> Result<Summary, CliError> {
+    let opened = File::open(file).map_err(|error| CliError::file(file, &error))?;
     let read = Reader::open(BufReader::new(opened)).and_then(Reader::verify);
-    read.map_err(|damage| Failure::failed(format!("{}: {damage}", file.display())))
+    read.map_err(|damage| CliError::failed(format!("{}: {damage}", file.display())))
 }
 
 pub(crate) fn described(file: &Path, summary: &Summary) -> String {

@@ -20,10 +20,10 @@ use sluice_rpc::admin::backups_client::BackupsClient;
 use tonic::{Status, Streaming};
 
 use crate::{
-    args::Consent,
+    args::Confirmation,
     client::{session::Session, streamed},
     commands::admin::cluster::backup::{described, verified},
-    error::{Failure, diagnostic_json},
+    error::{CliError, diagnostic_json},
     input::files,
     output::{plural::counted, revision_json, timestamp, timestamp::utc},
 };
@@ -70,7 +70,7 @@ pub(crate) struct Restore {
     #[arg(long)]
     list: bool,
     #[command(flatten)]
-    consent: Consent,
+    consent: Confirmation,
 }
 
 /// Which earlier revision is meant.
@@ -93,21 +93,21 @@ fn earlier(text: &str) -> Result<Earlier, String> {
 }
 
 impl Restore {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         if self.list {
             return list(session).await;
         }
         match (self.to, &self.file) {
             (Some(to), _) => self.rewind(session, to).await,
             (None, Some(file)) => self.take_file(session, file).await,
-            (None, None) => Err(Failure::usage("expected a backup file, --to or --list")),
+            (None, None) => Err(CliError::usage("expected a backup file, --to or --list")),
         }
     }
 
-    async fn take_file(&self, session: &Session, file: &Path) -> Result<(), Failure> {
+    async fn take_file(&self, session: &Session, file: &Path) -> Result<(), CliError> {
         let summary = verified(file)?;
         let cluster_key = self.cluster_key()?;
-        self.ask(session, &described(file, &summary))?;
+        self.confirm(session, &described(file, &summary))?;
         let digest = summary.end.digest.to_vec();
         let start = RestoreStart {
             request_id: session.requests.next(),
@@ -134,19 +134,19 @@ impl Restore {
                  from a backup of another cluster",
             );
         }
-        tell(session, &file.display().to_string(), &result);
+        print_result(session, &file.display().to_string(), &result);
         Ok(())
     }
 
-    async fn rewind(&self, session: &Session, to: Earlier) -> Result<(), Failure> {
+    async fn rewind(&self, session: &Session, to: Earlier) -> Result<(), CliError> {
         let (to, what) = match to {
             Earlier::Number(number) => (rewind_request::To::Number(number), format!("revision {number}")),
             Earlier::Time(time_ms) => {
-                (rewind_request::To::TimeMs(time_ms), format!("what they were at {}", said(time_ms)))
+                (rewind_request::To::TimeMs(time_ms), format!("what they were at {}", timestamp_text(time_ms)))
             }
         };
         let cluster_key = self.cluster_key()?;
-        self.ask(session, &what)?;
+        self.confirm(session, &what)?;
         let message = RewindRequest { request_id: session.requests.next(), to: Some(to), cluster_key };
         let bar = files::bar(session.output);
         let result = session
@@ -157,22 +157,22 @@ impl Restore {
             })
             .await;
         bar.finish_and_clear();
-        tell(session, &what, &result?);
+        print_result(session, &what, &result?);
         Ok(())
     }
 
     /// Reads `--cluster-key-file`. Returns an empty string without it.
-    fn cluster_key(&self) -> Result<String, Failure> {
+    fn cluster_key(&self) -> Result<String, CliError> {
         let Some(path) = &self.cluster_key_file else { return Ok(String::new()) };
-        Ok(read_secret(path).map_err(|failure| Failure::failed(failure.to_string()))?.expose().clone())
+        Ok(read_secret(path).map_err(|failure| CliError::failed(failure.to_string()))?.expose().clone())
     }
 
-    fn ask(&self, session: &Session, with: &str) -> Result<(), Failure> {
+    fn confirm(&self, session: &Session, with: &str) -> Result<(), CliError> {
         session.consent(self.consent, &format!("replace all APIs, stages, plans and keys of the cluster with {with}"))
     }
 }
 
-async fn list(session: &Session) -> Result<(), Failure> {
+async fn list(session: &Session) -> Result<(), CliError> {
     let reply = session
         .client
         .read(session.timeout, HistoryRequest {}, async |channel, request| {
@@ -187,8 +187,8 @@ async fn list(session: &Session) -> Result<(), Failure> {
         "control node {node_id} can restore revisions {} to {} (from {} to {})",
         number(&from),
         number(&to),
-        said(from.time_ms),
-        said(to.time_ms)
+        timestamp_text(from.time_ms),
+        timestamp_text(to.time_ms)
     );
     session.output.either(&value, &text);
     Ok(())
@@ -198,7 +198,7 @@ fn moment_json(moment: &Moment) -> Value {
     json!({"revision": moment.revision.as_ref().map(revision_json), "date": moment.time_ms / 1000})
 }
 
-fn said(time_ms: u64) -> String {
+fn timestamp_text(time_ms: u64) -> String {
     utc(i64::try_from(time_ms / 1000).unwrap_or(i64::MAX))
 }
 
@@ -225,7 +225,7 @@ async fn restored(mut replies: Streaming<RestoreReply>, bar: &ProgressBar) -> Re
     Err(Status::unavailable("the control node ended the restore without a result"))
 }
 
-fn tell(session: &Session, from: &str, result: &RestoreResult) {
+fn print_result(session: &Session, from: &str, result: &RestoreResult) {
     let (revision, replaced) =
         (result.revision.clone().unwrap_or_default(), result.replaced.clone().unwrap_or_default());
     let history = result.history.unwrap_or_default();

@@ -8,15 +8,15 @@ use sluice_rpc::admin::cluster_client::ClusterClient;
 
 use crate::{
     client::session::Session,
-    commands::admin::cluster::ask_status,
-    error::{Exit, Failure},
+    commands::admin::cluster::cluster_status,
+    error::{CliError, Exit},
     input::files,
 };
 
 /// Between two looks at how far it is.
-const ASK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(crate) async fn run(session: &Session, wait: Duration) -> Result<(), Failure> {
+pub(crate) async fn run(session: &Session, wait: Duration) -> Result<(), CliError> {
     let give_up = Instant::now() + wait;
     let message = RotateKeyRequest { request_id: session.requests.next() };
     let begun = session
@@ -40,11 +40,11 @@ pub(crate) async fn run(session: &Session, wait: Duration) -> Result<(), Failure
 }
 
 /// Waits until nothing is sealed with the old key. A cluster that elects a leader meanwhile is asked again.
-async fn ended(session: &Session, give_up: Instant, begun: &RotateKeyReply) -> Result<(), Failure> {
+async fn ended(session: &Session, give_up: Instant, begun: &RotateKeyReply) -> Result<(), CliError> {
     let bar = files::bar(session.output);
     let mut most = 0;
     loop {
-        let asked = ask_status(session).await;
+        let asked = cluster_status(session).await;
         match &asked {
             Ok(status) if status.old_key_id.is_empty() => break,
             Ok(status) => {
@@ -65,9 +65,9 @@ async fn ended(session: &Session, give_up: Instant, begun: &RotateKeyReply) -> R
                  background; run the command again to wait for it",
                 begun.key_id, begun.old_key_id
             );
-            return Err(Failure::new(Exit::NotServed, "not-ended", message));
+            return Err(CliError::new(Exit::NotServed, "not-ended", message));
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     bar.finish_and_clear();
     Ok(())

@@ -9,12 +9,12 @@ use sluice_rpc::admin::fleet_client::FleetClient;
 use super::list_nodes;
 use crate::{
     client::session::Session,
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::Changed,
 };
 
 /// Between two looks at the node.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Whether and how long to wait.
 #[derive(Debug, Clone, clap::Args)]
@@ -28,32 +28,32 @@ pub(crate) struct WaitFor {
 }
 
 /// Drains a node, or lets it serve again.
-pub(super) async fn drain(session: &Session, node: String, undo: bool, wait: WaitFor) -> Result<(), Failure> {
+pub(super) async fn drain(session: &Session, node: String, undo: bool, wait: WaitFor) -> Result<(), CliError> {
     let message = DrainRequest { node, undo };
-    let told = session
+    let reply = session
         .client
         .call(session.timeout, message, async |channel, request| FleetClient::new(channel).drain(request).await)
         .await?;
     let deadline = Instant::now() + if wait.wait { wait.wait_timeout } else { Duration::ZERO };
     let state = loop {
-        let state = find(session, &told.node_id).await?.map(|line| line.state).unwrap_or_default();
+        let state = find(session, &reply.node_id).await?.map(|line| line.state).unwrap_or_default();
         if is_done(&state, undo) || Instant::now() >= deadline {
             break state;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     if wait.wait && !is_done(&state, undo) {
         let message = format!(
             "the request was accepted, but {} node {} is still {state} after {} s; see `sluice node get {}`",
-            told.role,
-            told.node_id,
+            reply.role,
+            reply.node_id,
             wait.wait_timeout.as_secs(),
-            told.node_id
+            reply.node_id
         );
-        return Err(Failure::new(Exit::NotServed, "not-drained", message));
+        return Err(CliError::new(Exit::NotServed, "not-drained", message));
     }
-    let document = json!({"id": told.node_id, "role": told.role, "state": state});
-    let what = format!("{} node {} (now {state})", told.role, told.node_id);
+    let document = json!({"id": reply.node_id, "role": reply.role, "state": state});
+    let what = format!("{} node {} (now {state})", reply.role, reply.node_id);
     let verb = if undo { "undrained" } else { "drained" };
     session.output.changed(Changed { verb, what, document, revision: None });
     Ok(())
@@ -64,7 +64,7 @@ fn is_done(state: &str, undo: bool) -> bool {
     if undo { !["draining", "drained", ""].contains(&state) } else { state == "drained" }
 }
 
-async fn find(session: &Session, id: &str) -> Result<Option<NodeLine>, Failure> {
+async fn find(session: &Session, id: &str) -> Result<Option<NodeLine>, CliError> {
     let mut page_token = None;
     loop {
         let reply = list_nodes(session, ListNodesRequest { page_token, ..ListNodesRequest::default() }).await?;

@@ -9,9 +9,9 @@ use crate::{
     args::{freshness::Freshness, stage_name},
     client::{
         kinds::API,
-        session::{ANSWER_BYTES_MAX, Session},
+        session::{RESPONSE_BYTES_MAX, Session},
     },
-    error::Failure,
+    error::CliError,
     output,
     output::Output,
 };
@@ -43,7 +43,7 @@ pub(crate) struct Export {
 }
 
 impl Export {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let session = &session.reading(self.freshness);
         let format = if self.format == Format::Swagger { "swagger" } else { "oas30" };
         let message = ExportApiRequest {
@@ -54,11 +54,11 @@ impl Export {
             stale: self.freshness.stale,
         };
         let reply = session.client.read(session.timeout, message, async |channel, request| {
-            ApisClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).export(request).await
+            ApisClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).export(request).await
         });
         let reply = reply.await?;
         let description: Value = serde_json::from_str(&reply.description_json).map_err(|failure| {
-            Failure::failed(format!("the control node returned an API definition that is not valid JSON: {failure}"))
+            CliError::failed(format!("the control node returned an API definition that is not valid JSON: {failure}"))
         })?;
         // Always print notes on stderr, because the exported file cannot carry them.
         let people = Output::new(output::Format::Table);

@@ -13,7 +13,7 @@ use crate::{
         kinds::{API, STAGE},
         session::Session,
     },
-    error::Failure,
+    error::CliError,
     output::{document::stored_json, marked, plural::counted},
 };
 
@@ -45,7 +45,7 @@ struct Drift {
 }
 
 impl Diff {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self { api, from, to, freshness } = self;
         let session = &session.reading(freshness);
         let api_id = session.id_of(&API, &api).await?;
@@ -56,7 +56,7 @@ impl Diff {
         };
         if begins.is_empty() {
             let hint = "specify a deployment from `sluice deployment list`";
-            return Err(Failure::failed(format!("api {api} has no stage to compare with; {hint}")));
+            return Err(CliError::failed(format!("api {api} has no stage to compare with; {hint}")));
         }
         let mut drifts = Vec::with_capacity(begins.len());
         for from in begins {
@@ -73,7 +73,7 @@ impl Diff {
 }
 
 /// What differs between the deployment `from` and another, or the API as it is now.
-async fn between(session: &Session, api_id: &str, from: &str, to: Option<&str>) -> Result<DiffReply, Failure> {
+async fn between(session: &Session, api_id: &str, from: &str, to: Option<&str>) -> Result<DiffReply, CliError> {
     let message = DiffRequest {
         api_id: api_id.to_owned(),
         from: Some(from.to_owned()),
@@ -85,7 +85,7 @@ async fn between(session: &Session, api_id: &str, from: &str, to: Option<&str>) 
 }
 
 /// How many fields of the API have changed since a deployment.
-pub(crate) async fn changes_since(session: &Session, api_id: &str, deployment_id: &str) -> Result<usize, Failure> {
+pub(crate) async fn changes_since(session: &Session, api_id: &str, deployment_id: &str) -> Result<usize, CliError> {
     Ok(count(&between(session, api_id, deployment_id, None).await?))
 }
 

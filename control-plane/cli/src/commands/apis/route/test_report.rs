@@ -6,29 +6,29 @@ use serde_json::{Value, json};
 use sluice_proto::admin::{TestMethodReply, TestMethodRequest, TestStep};
 use sluice_rpc::admin::apis_client::ApisClient;
 
-use crate::{client::session::Session, error::Failure};
+use crate::{client::session::Session, error::CliError};
 
 /// How long a backend may take: AWS's default of 29 seconds, and the way there and back.
-const BACKEND_WITHIN: Duration = Duration::from_secs(32);
+const BACKEND_TIMEOUT: Duration = Duration::from_secs(32);
 
 /// Sends the test request and prints the result.
-pub(crate) async fn tested(session: &Session, message: TestMethodRequest) -> Result<(), Failure> {
+pub(crate) async fn send_and_print(session: &Session, message: TestMethodRequest) -> Result<(), CliError> {
     let what = format!("{} {}", message.http_method, message.path);
     let send = async |channel, request| ApisClient::new(channel).test_method(request).await;
-    let reply = session.client.once(session.timeout.max(BACKEND_WITHIN), message, send).await?;
+    let reply = session.client.once(session.timeout.max(BACKEND_TIMEOUT), message, send).await?;
     session.output.either(&reply_json(&reply), &reply_text(&what, &reply));
     Ok(())
 }
 
 /// The bytes of a file; - is stdin.
-pub(crate) fn bytes(path: &Path) -> Result<Vec<u8>, Failure> {
+pub(crate) fn bytes(path: &Path) -> Result<Vec<u8>, CliError> {
     let read = if path.as_os_str() == "-" {
         let mut all = Vec::new();
         std::io::stdin().read_to_end(&mut all).map(|_| all)
     } else {
         std::fs::read(path)
     };
-    read.map_err(|failure| Failure::file(path, &failure))
+    read.map_err(|failure| CliError::file(path, &failure))
 }
 
 /// As AWS's TestInvokeMethod answers, with the steps as data.

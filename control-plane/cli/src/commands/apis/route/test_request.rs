@@ -18,9 +18,9 @@ use crate::{
     },
     commands::apis::route::{
         route_json,
-        test_report::{bytes, tested},
+        test_report::{bytes, send_and_print},
     },
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::{document::stored_json, marked, table},
 };
 
@@ -70,7 +70,7 @@ pub(crate) struct Test {
 }
 
 impl Test {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         if !self.no_integrate {
             return self.request(session).await;
         }
@@ -86,7 +86,7 @@ impl Test {
         let found = session.client.read(session.timeout, message, send).await?.items;
         if found.iter().all(|found| found.route.is_none()) {
             let reasons: Vec<_> = found.into_iter().map(|found| found.reason).collect();
-            return Err(Failure::new(Exit::Failed, "no-route", reasons.join("; for the canary: ")));
+            return Err(CliError::new(Exit::Failed, "no-route", reasons.join("; for the canary: ")));
         }
         let stale = session.client.stale();
         session.output.mark(stale.as_ref());
@@ -97,7 +97,7 @@ impl Test {
     }
 
     /// Sends the request.
-    async fn request(self, session: &Session) -> Result<(), Failure> {
+    async fn request(self, session: &Session) -> Result<(), CliError> {
         let header = |(name, value)| TestHeader { name, value };
         let mut headers: Vec<TestHeader> = self.headers.into_iter().map(header).collect();
         if let Some(key) = &self.key {
@@ -115,7 +115,7 @@ impl Test {
             stage_variables: self.variables.into_iter().collect(),
             as_client: self.as_client,
         };
-        tested(session, message).await
+        send_and_print(session, message).await
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{
         rollout::{Served, Wait, nodes_json},
         session::Session,
     },
-    error::Failure,
+    error::CliError,
     output::{plural::counted, revision_json, shell::quoted},
 };
 
@@ -36,12 +36,12 @@ pub(crate) struct FlushCache {
 }
 
 impl FlushCache {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self { api, stage, wait } = self;
         let api_id = session.id_of(&API, &api).await?;
         let flush = FlushStageCache { api_id: api_id.clone(), stage_name: stage.clone() };
         let reply = session.change(vec![operation::Kind::FlushStageCache(flush)]).await;
-        let reply = reply.map_err(|failure| STAGE.pointing(failure, &[&api_id, &stage]))?;
+        let reply = reply.map_err(|failure| STAGE.with_list_hint(failure, &[&api_id, &stage]))?;
         let has_cache = reply.results.first().is_some_and(has_cache);
         let (served, waited) = match wait.served(session, reply.revision.as_ref(), &api_id).await {
             Ok(served) => (served, Ok(())),

@@ -12,21 +12,21 @@ use sluice_proto::admin::{Deploy, Patch, operation};
 use self::variables::{VariableChange, describe, undo_command};
 use crate::{
     args::{
-        Consent,
+        Confirmation,
         patch::{remove, replace},
         stage_name,
     },
     client::{
         kinds::{API, DEPLOYMENT, STAGE},
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         rollout::Wait,
         session::{Session, ShowValue},
     },
     commands::apis::{
         canary::canary_of,
-        deploy::{Origin, Step, deploy_and_tell},
+        deploy::{Origin, Step, deploy_and_print},
     },
-    error::{Exit, Failure},
+    error::{CliError, Exit},
     output::{document::stored_json, timestamp::utc},
 };
 
@@ -61,17 +61,18 @@ pub(crate) struct Rollback {
     #[arg(long)]
     restore_variables: bool,
     #[command(flatten)]
-    consent: Consent,
+    consent: Confirmation,
     #[command(flatten)]
     wait: Wait,
 }
 
 impl Rollback {
-    pub(crate) async fn run(self, session: &Session) -> Result<(), Failure> {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self { api, stage, to, from, restore_variables, consent, wait } = self;
         let api_id = session.id_of(&API, &api).await?;
         let ids = [api_id.as_str(), stage.as_str()];
-        let stored = session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.pointing(failure, &ids))?;
+        let stored =
+            session.get(&STAGE, &ids, ShowValue::No).await.map_err(|failure| STAGE.with_list_hint(failure, &ids))?;
         let current = stored_json(&stored);
         let Ends { from, to, canary } = ends(session, &api_id, &current, from, to).await?;
         let target = to["id"].as_str().unwrap_or_default().to_owned();
@@ -107,14 +108,14 @@ impl Rollback {
         let changed: Vec<_> = changes.iter().map(VariableChange::to_json).collect();
         let variables = Some(json!({"changed": changed, "restored": restores}));
         let step = Step { api_id, stage, operation, origin: Origin::Earlier { way, from: left, variables } };
-        let result = deploy_and_tell(session, step, &wait).await;
+        let result = deploy_and_print(session, step, &wait).await;
         let is_committed = result.as_ref().err().is_none_or(|failure| failure.exit == Exit::NotServed);
         if let Some(notice) = notice.filter(|_| is_committed) {
             session.output.note(&notice);
         }
         result.map_err(|failure| match failure.exit {
             // A retry must not roll back a second time.
-            Exit::Unknown => Failure { message: format!("{}; add {repetition}", failure.message), ..failure },
+            Exit::Unknown => CliError { message: format!("{}; add {repetition}", failure.message), ..failure },
             _ => failure,
         })
     }
@@ -160,11 +161,11 @@ async fn ends(
     stored: &Value,
     from: Option<String>,
     to: Option<String>,
-) -> Result<Ends, Failure> {
-    let one = async |noun: &Noun, id: &str| {
+) -> Result<Ends, CliError> {
+    let one = async |resource_kind: &ResourceKind, id: &str| {
         let ids = [api_id, id];
-        let found = session.get(noun, &ids, ShowValue::No).await;
-        found.map(|stored| stored_json(&stored)).map_err(|failure| noun.pointing(failure, &ids))
+        let found = session.get(resource_kind, &ids, ShowValue::No).await;
+        found.map(|stored| stored_json(&stored)).map_err(|failure| resource_kind.with_list_hint(failure, &ids))
     };
     let text = |field: &str| stored.get(field).and_then(Value::as_str);
     let from = from.unwrap_or_else(|| text("deploymentId").unwrap_or_default().to_owned());
@@ -179,7 +180,7 @@ async fn ends(
         None => {
             let stage = text("stageName").unwrap_or_default();
             let hint = "choose one from `sluice deployment list` and pass it with --to";
-            Err(Failure::failed(format!(
+            Err(CliError::failed(format!(
                 "stage {stage} serves deployment {from}, and there is no earlier deployment; {hint}"
             )))
         }

@@ -11,25 +11,25 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sluice_model::limits::FUNCTION_ZIP_BYTES_MAX;
 use zip::{ZipArchive, ZipWriter, write::SimpleFileOptions};
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// The archive in Base64, as documents hold it.
 ///
 /// # Errors
 /// When a file cannot be read, or the archive is too large for a document.
-pub(super) fn encoded(path: &Path) -> Result<String, Failure> {
+pub(super) fn encoded(path: &Path) -> Result<String, CliError> {
     let archive = if path.is_dir() {
         let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
         add(&mut archive, path, "")?;
         archive.finish().map_err(|failure| unwritten(path, &failure))?.into_inner()
     } else {
-        let archive = fs::read(path).map_err(|failure| Failure::file(path, &failure))?;
+        let archive = fs::read(path).map_err(|failure| CliError::file(path, &failure))?;
         check(path, &archive)?;
         archive
     };
     if archive.len() > FUNCTION_ZIP_BYTES_MAX {
         let (found, place) = (archive.len(), path.display());
-        return Err(Failure::failed(format!(
+        return Err(CliError::failed(format!(
             "the archive of {place} has {found} bytes, but the limit is {FUNCTION_ZIP_BYTES_MAX}; copy the \
              code to every data node and use --directory"
         )));
@@ -38,14 +38,14 @@ pub(super) fn encoded(path: &Path) -> Result<String, Failure> {
 }
 
 /// Rejects an archive that data nodes would not unpack.
-fn check(path: &Path, archive: &[u8]) -> Result<(), Failure> {
-    let unread = |failure| Failure::failed(format!("{} is not a zip archive: {failure}", path.display()));
+fn check(path: &Path, archive: &[u8]) -> Result<(), CliError> {
+    let unread = |failure| CliError::failed(format!("{} is not a zip archive: {failure}", path.display()));
     let mut archive = ZipArchive::new(Cursor::new(archive)).map_err(unread)?;
     for index in 0..archive.len() {
         let entry = archive.by_index_raw(index).map_err(unread)?;
         if entry.is_symlink() || entry.enclosed_name().is_none() {
             let (name, path) = (entry.name().unwrap_or_default(), path.display());
-            return Err(Failure::failed(format!(
+            return Err(CliError::failed(format!(
                 "{name} in {path} is a symbolic link or points outside the archive; pass the directory instead, \
                  in which case links are followed"
             )));
@@ -55,15 +55,15 @@ fn check(path: &Path, archive: &[u8]) -> Result<(), Failure> {
 }
 
 /// Adds the contents of a directory under `prefix`. Timestamps are omitted, so the archive is reproducible.
-fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str) -> Result<(), Failure> {
+fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str) -> Result<(), CliError> {
     let listed = fs::read_dir(folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let mut entries = listed.map_err(|failure| Failure::file(folder, &failure))?;
+    let mut entries = listed.map_err(|failure| CliError::file(folder, &failure))?;
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries {
         let path = entry.path();
         let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
         // Follow links: the archive must not contain any.
-        let found = fs::metadata(&path).map_err(|failure| Failure::file(&path, &failure))?;
+        let found = fs::metadata(&path).map_err(|failure| CliError::file(&path, &failure))?;
         if found.is_dir() && entry.file_name() == "__pycache__" {
             // Bytecode is specific to the local Python version.
             continue;
@@ -72,16 +72,16 @@ fn add<W: Write + Seek>(archive: &mut ZipWriter<W>, folder: &Path, prefix: &str)
             add(archive, &path, &format!("{name}/"))?;
             continue;
         }
-        let bytes = fs::read(&path).map_err(|failure| Failure::file(&path, &failure))?;
+        let bytes = fs::read(&path).map_err(|failure| CliError::file(&path, &failure))?;
         let options = SimpleFileOptions::default().unix_permissions(found.permissions().mode() & 0o777);
         archive.start_file(name, options).map_err(|failure| unwritten(&path, &failure))?;
-        archive.write_all(&bytes).map_err(|failure| Failure::file(&path, &failure))?;
+        archive.write_all(&bytes).map_err(|failure| CliError::file(&path, &failure))?;
     }
     Ok(())
 }
 
-fn unwritten(path: &Path, failure: &zip::result::ZipError) -> Failure {
-    Failure::failed(format!("cannot create an archive of {}: {failure}", path.display()))
+fn unwritten(path: &Path, failure: &zip::result::ZipError) -> CliError {
+    CliError::failed(format!("cannot create an archive of {}: {failure}", path.display()))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use sluice_proto::{
 use super::archive;
 use crate::{
     args::patch::{remove, replace, variable},
-    error::Failure,
+    error::CliError,
 };
 
 /// What data nodes run, and how.
@@ -49,7 +49,7 @@ impl Code {
     ///
     /// # Errors
     /// The archive cannot be built.
-    pub(super) fn of(self, function: Function) -> Result<Function, Failure> {
+    pub(super) fn of(self, function: Function) -> Result<Function, CliError> {
         let directory = self.directory.as_deref().map(whole_path).transpose()?;
         let zip_file = self.zip_file.as_deref().map(archive::encoded).transpose()?;
         let has_code = directory.is_some() || zip_file.is_some();
@@ -71,7 +71,7 @@ impl Code {
     ///
     /// # Errors
     /// The archive cannot be built.
-    pub(super) fn changes(self) -> Result<Vec<PatchOperation>, Failure> {
+    pub(super) fn changes(self) -> Result<Vec<PatchOperation>, CliError> {
         // A directory, an archive and an endpoint exclude each other.
         let places = [("code/directory", self.zip_file.is_some()), ("code/zipFile", self.directory.is_some())];
         let has_code = self.zip_file.is_some() || self.directory.is_some();
@@ -97,7 +97,7 @@ impl Code {
 }
 
 /// The path as it is from the root: where `sluice dev` runs, the data nodes are on this machine.
-fn whole_path(path: &Path) -> Result<String, Failure> {
-    let whole = std::path::absolute(path).map_err(|failure| Failure::usage(format!("--directory: {failure}")))?;
+fn whole_path(path: &Path) -> Result<String, CliError> {
+    let whole = std::path::absolute(path).map_err(|failure| CliError::usage(format!("--directory: {failure}")))?;
     Ok(whole.to_string_lossy().into_owned())
 }

@@ -6,20 +6,20 @@ use serde_json::{Value, json};
 use sluice_proto::admin::InvokeRequest;
 use sluice_rpc::admin::functions_client::FunctionsClient;
 
-use crate::{client::session::Session, error::Failure, input::files};
+use crate::{client::session::Session, error::CliError, input::files};
 
 /// The longest integration timeout, plus the round trip.
-const FUNCTION_WITHIN: Duration = Duration::from_secs(303);
+const INVOKE_TIMEOUT: Duration = Duration::from_secs(303);
 
 /// Prints the function's result. A function error fails the command.
-pub(super) async fn run(session: &Session, function_name: String, event: Option<&Path>) -> Result<(), Failure> {
+pub(super) async fn run(session: &Session, function_name: String, event: Option<&Path>) -> Result<(), CliError> {
     let payload = event.map(files::read).transpose()?.map(sluice_model::text::decode_if_text).unwrap_or_default();
     let message = InvokeRequest { function_name, payload };
     let send = async |channel, request| FunctionsClient::new(channel).invoke(request).await;
-    let reply = session.client.once(session.timeout.max(FUNCTION_WITHIN), message, send).await?;
+    let reply = session.client.once(session.timeout.max(INVOKE_TIMEOUT), message, send).await?;
     let text = String::from_utf8_lossy(&reply.payload);
     if reply.failed {
-        return Err(Failure::failed(format!("the function failed (request {}): {text}", reply.request_id)));
+        return Err(CliError::failed(format!("the function failed (request {}): {text}", reply.request_id)));
     }
     let payload = serde_json::from_str::<Value>(&text).unwrap_or_else(|_| text.clone().into());
     let shown = json!({

@@ -6,12 +6,12 @@ use sluice_rpc::admin::functions_client::FunctionsClient;
 
 use crate::{
     client::session::Session,
-    error::Failure,
+    error::CliError,
     output::{escape::one_line, timestamp},
 };
 
 /// Prints the lines, the oldest first; of one request only where it is named.
-pub(super) async fn show(session: &Session, function_name: String, request: Option<&str>) -> Result<(), Failure> {
+pub(super) async fn show(session: &Session, function_name: String, request: Option<&str>) -> Result<(), CliError> {
     let message = GetLogEventsRequest { function_name };
     let send = async |channel, request| FunctionsClient::new(channel).get_log_events(request).await;
     let reply = session.client.read(session.timeout, message, send).await?;

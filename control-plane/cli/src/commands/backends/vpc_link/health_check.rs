@@ -9,7 +9,7 @@ use sluice_proto::{
 
 use crate::{
     args::patch::{remove, replace},
-    error::Failure,
+    error::CliError,
 };
 
 /// The flag value that removes the health check.
@@ -47,7 +47,7 @@ impl HealthCheckFlags {
     ///
     /// # Errors
     /// A usage error for one that is none and has settings.
-    pub(crate) fn document(self) -> Result<Option<HealthCheck>, Failure> {
+    pub(crate) fn document(self) -> Result<Option<HealthCheck>, CliError> {
         let is_none = self.is_none();
         let document = HealthCheck {
             health_check_protocol: self.health_check_protocol.filter(|word| word != NONE),
@@ -60,7 +60,7 @@ impl HealthCheckFlags {
         };
         let is_set = document != HealthCheck::default();
         if is_none && is_set {
-            return Err(Failure::usage(
+            return Err(CliError::usage(
                 "--health-check-protocol none cannot be combined with other health check flags",
             ));
         }
@@ -71,7 +71,7 @@ impl HealthCheckFlags {
     ///
     /// # Errors
     /// As `document`.
-    pub(crate) fn operations(self) -> Result<Vec<PatchOperation>, Failure> {
+    pub(crate) fn operations(self) -> Result<Vec<PatchOperation>, CliError> {
         let is_none = self.is_none();
         let Some(document) = self.document()? else {
             return Ok(is_none.then(|| remove("healthCheck")).into_iter().collect());

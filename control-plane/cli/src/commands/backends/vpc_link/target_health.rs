@@ -6,7 +6,7 @@ use sluice_rpc::admin::vpc_links_client::VpcLinksClient;
 
 use crate::{
     client::session::Session,
-    error::Failure,
+    error::CliError,
     output::table::{Column, column},
 };
 
@@ -19,7 +19,7 @@ const COLUMNS: [Column; 5] = [
 ];
 
 /// Prints a line for each address of each target.
-pub(crate) async fn show(session: &Session, vpc_link_id: &str) -> Result<(), Failure> {
+pub(crate) async fn show(session: &Session, vpc_link_id: &str) -> Result<(), CliError> {
     let message = DescribeTargetHealthRequest { vpc_link_id: vpc_link_id.to_owned() };
     let reply = session
         .client

@@ -21,7 +21,7 @@ use crate::{
         session::{Session, ShowValue},
     },
     commands::apis::{api::import, deploy::deploy},
-    error::Failure,
+    error::CliError,
 };
 
 /// Maps each imported file to the ID of its API. Stored in the cluster's data directory.
@@ -46,22 +46,22 @@ pub(crate) struct Import {
 
 impl Import {
     /// Validates the flags and the file before any node starts.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub(super) fn check(&self) -> Result<(), CliError> {
         let values = self.parameters.values()?;
         let Some(file) = &self.import else {
-            return if values.is_empty() { Ok(()) } else { Err(Failure::usage("--parameter requires --import")) };
+            return if values.is_empty() { Ok(()) } else { Err(CliError::usage("--parameter requires --import")) };
         };
-        std::fs::File::open(file).map(drop).map_err(|failure| Failure::file(file, &failure))
+        std::fs::File::open(file).map(drop).map_err(|failure| CliError::file(file, &failure))
     }
 
     /// Imports and deploys the file. Returns the API with its invoke URLs.
     ///
     /// # Errors
     /// The file is invalid, or the API is not served in time.
-    pub(super) async fn run(&self, session: &Session, layout: &Layout) -> Result<Option<Value>, Failure> {
+    pub(super) async fn run(&self, session: &Session, layout: &Layout) -> Result<Option<Value>, CliError> {
         let Some(file) = &self.import else { return Ok(None) };
-        let mut remembered = Remembered::load(layout.folder());
-        let path = file.canonicalize().map_err(|failure| Failure::file(file, &failure))?;
+        let mut remembered = ImportedApis::load(layout.folder());
+        let path = file.canonicalize().map_err(|failure| CliError::file(file, &failure))?;
         let api_id = remembered.living(session, &path).await?;
         let start = ImportStart { api_id, backend: self.backend.clone(), ..ImportStart::default() };
         let result = import(session, &path, start, self.parameters.values()?).await?;
@@ -78,12 +78,12 @@ impl Import {
 }
 
 /// The APIs that earlier runs created, by file.
-struct Remembered {
+struct ImportedApis {
     path: PathBuf,
     apis: BTreeMap<PathBuf, String>,
 }
 
-impl Remembered {
+impl ImportedApis {
     fn load(folder: &Path) -> Self {
         let path = folder.join(FILE);
         // Ignore an unreadable file: at worst an API is imported a second time.
@@ -92,7 +92,7 @@ impl Remembered {
     }
 
     /// Returns the API that an earlier run created from this file, if it still exists.
-    async fn living(&self, session: &Session, file: &Path) -> Result<Option<String>, Failure> {
+    async fn living(&self, session: &Session, file: &Path) -> Result<Option<String>, CliError> {
         let Some(id) = self.apis.get(file) else { return Ok(None) };
         match session.get(&API, &[id], ShowValue::No).await {
             Ok(_) => Ok(Some(id.clone())),
@@ -101,9 +101,9 @@ impl Remembered {
         }
     }
 
-    fn keep(&mut self, file: &Path, id: &str) -> Result<(), Failure> {
+    fn keep(&mut self, file: &Path, id: &str) -> Result<(), CliError> {
         self.apis.insert(file.to_path_buf(), id.to_owned());
-        let text = serde_json::to_vec_pretty(&self.apis).map_err(|failure| Failure::failed(failure.to_string()))?;
-        std::fs::write(&self.path, text).map_err(|failure| Failure::file(&self.path, &failure))
+        let text = serde_json::to_vec_pretty(&self.apis).map_err(|failure| CliError::failed(failure.to_string()))?;
+        std::fs::write(&self.path, text).map_err(|failure| CliError::file(&self.path, &failure))
     }
 }

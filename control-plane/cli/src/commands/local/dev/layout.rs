@@ -10,7 +10,7 @@ use super::{
     node::{Role, Spec},
     ports::{Chooser, Claim, ControlPorts, DataPorts, Series, check_free},
 };
-use crate::{error::Failure, output::plural::counted};
+use crate::{error::CliError, output::plural::counted};
 
 const FILE: &str = "dev.json";
 
@@ -18,7 +18,7 @@ const FILE: &str = "dev.json";
 #[derive(Debug)]
 pub(super) struct Layout {
     folder: PathBuf,
-    kept: Kept,
+    stored: StoredLayout,
     #[expect(dead_code, reason = "they are held, not used")]
     claims: Vec<Claim>,
 }
@@ -26,7 +26,7 @@ pub(super) struct Layout {
 /// The contents of `dev.json`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Kept {
+struct StoredLayout {
     control: Vec<ControlPorts>,
     data: Vec<DataPorts>,
 }
@@ -36,41 +36,41 @@ impl Layout {
     ///
     /// # Errors
     /// A port is in use, the directory is unusable, or it has more control nodes than requested.
-    pub(super) fn open(folder: &Path, control: usize, data: usize, series: Series) -> Result<Self, Failure> {
-        std::fs::create_dir_all(folder).map_err(|failure| Failure::file(folder, &failure))?;
+    pub(super) fn open(folder: &Path, control: usize, data: usize, series: Series) -> Result<Self, CliError> {
+        std::fs::create_dir_all(folder).map_err(|failure| CliError::file(folder, &failure))?;
         // Use absolute paths, because nodes may run as other processes.
-        let folder = folder.canonicalize().map_err(|failure| Failure::file(folder, &failure))?;
-        let mut kept = load(&folder.join(FILE))?;
-        if kept.control.len() > control {
+        let folder = folder.canonicalize().map_err(|failure| CliError::file(folder, &failure))?;
+        let mut stored = load(&folder.join(FILE))?;
+        if stored.control.len() > control {
             let message = format!(
                 "{} contains a cluster of {}; pass --control-nodes {} or use another --data-dir",
                 folder.display(),
-                counted(kept.control.len(), "control node"),
-                kept.control.len()
+                counted(stored.control.len(), "control node"),
+                stored.control.len()
             );
-            return Err(Failure::usage(message));
+            return Err(CliError::usage(message));
         }
         // Ignore failed claims: `check_free` below detects ports that are in use.
-        let mut claims: Vec<Claim> = kept.ports().into_iter().filter_map(Claim::of).collect();
+        let mut claims: Vec<Claim> = stored.ports().into_iter().filter_map(Claim::of).collect();
         let mut chooser = Chooser::new(series);
-        for index in kept.control.len()..control {
-            kept.control.push(chooser.control(index)?);
+        for index in stored.control.len()..control {
+            stored.control.push(chooser.control(index)?);
         }
-        for index in kept.data.len()..data {
-            kept.data.push(chooser.data(index)?);
+        for index in stored.data.len()..data {
+            stored.data.push(chooser.data(index)?);
         }
         claims.extend(chooser.into_claims());
-        let layout = Self { folder, kept, claims };
-        let used = Kept { control: layout.kept.control.clone(), data: layout.kept.data[..data].to_vec() };
+        let layout = Self { folder, stored, claims };
+        let used = StoredLayout { control: layout.stored.control.clone(), data: layout.stored.data[..data].to_vec() };
         check_free(used.ports())?;
         layout.save()?;
-        Ok(Self { kept: used, ..layout })
+        Ok(Self { stored: used, ..layout })
     }
 
-    fn save(&self) -> Result<(), Failure> {
+    fn save(&self) -> Result<(), CliError> {
         let path = self.folder.join(FILE);
-        let text = serde_json::to_string_pretty(&self.kept).expect("ports are numbers");
-        std::fs::write(&path, text).map_err(|failure| Failure::file(&path, &failure))
+        let text = serde_json::to_string_pretty(&self.stored).expect("ports are numbers");
+        std::fs::write(&path, text).map_err(|failure| CliError::file(&path, &failure))
     }
 
     /// The folder of the cluster.
@@ -81,7 +81,7 @@ impl Layout {
     /// The control nodes. The first one bootstraps the cluster.
     pub(super) fn control_nodes(&self) -> impl Iterator<Item = Spec> {
         let urls = self.admin_urls();
-        self.kept.control.iter().enumerate().map(move |(index, ports)| {
+        self.stored.control.iter().enumerate().map(move |(index, ports)| {
             let join = if index == 0 { Vec::new() } else { urls[..index].to_vec() };
             self.spec("control", index, Role::Control { ports: *ports, join })
         })
@@ -90,7 +90,7 @@ impl Layout {
     /// The data nodes.
     pub(super) fn data_nodes(&self) -> impl Iterator<Item = Spec> {
         let urls = self.admin_urls();
-        self.kept
+        self.stored
             .data
             .iter()
             .enumerate()
@@ -103,39 +103,39 @@ impl Layout {
     }
 
     pub(super) fn admin_urls(&self) -> Vec<String> {
-        self.kept.control.iter().map(|ports| url(ports.admin)).collect()
+        self.stored.control.iter().map(|ports| url(ports.admin)).collect()
     }
 
     pub(super) fn management_urls(&self) -> Vec<String> {
-        self.kept.control.iter().map(|ports| url(ports.http)).collect()
+        self.stored.control.iter().map(|ports| url(ports.http)).collect()
     }
 
     pub(super) fn gateway_urls(&self) -> Vec<String> {
-        self.kept.data.iter().map(|ports| url(ports.http)).collect()
+        self.stored.data.iter().map(|ports| url(ports.http)).collect()
     }
 
     /// URLs of the listeners for private APIs.
     pub(super) fn private_urls(&self) -> Vec<String> {
-        self.kept.data.iter().filter_map(|ports| ports.private.map(url)).collect()
+        self.stored.data.iter().filter_map(|ports| ports.private.map(url)).collect()
     }
 
     /// URLs of the data nodes' `/readyz` and `/metrics` listeners.
     pub(super) fn operations_urls(&self) -> Vec<String> {
-        self.kept.data.iter().map(|ports| url(ports.operations)).collect()
+        self.stored.data.iter().map(|ports| url(ports.operations)).collect()
     }
 
     /// The `/readyz` port of each node.
     pub(super) fn readiness_ports(&self) -> Vec<u16> {
-        let control = self.kept.control.iter().map(|ports| ports.http);
-        control.chain(self.kept.data.iter().map(|ports| ports.operations)).collect()
+        let control = self.stored.control.iter().map(|ports| ports.http);
+        control.chain(self.stored.data.iter().map(|ports| ports.operations)).collect()
     }
 
     pub(super) fn counts(&self) -> (usize, usize) {
-        (self.kept.control.len(), self.kept.data.len())
+        (self.stored.control.len(), self.stored.data.len())
     }
 }
 
-impl Kept {
+impl StoredLayout {
     fn ports(&self) -> Vec<u16> {
         let control = self.control.iter().flat_map(|ports| [ports.admin, ports.peer, ports.http]);
         let always = self.data.iter().flat_map(|ports| [ports.http, ports.operations]);
@@ -144,13 +144,13 @@ impl Kept {
     }
 }
 
-fn load(path: &Path) -> Result<Kept, Failure> {
+fn load(path: &Path) -> Result<StoredLayout, CliError> {
     match std::fs::read_to_string(path) {
         Ok(text) => {
-            serde_json::from_str(&text).map_err(|failure| Failure::failed(format!("{}: {failure}", path.display())))
+            serde_json::from_str(&text).map_err(|failure| CliError::failed(format!("{}: {failure}", path.display())))
         }
-        Err(failure) if failure.kind() == std::io::ErrorKind::NotFound => Ok(Kept::default()),
-        Err(failure) => Err(Failure::file(path, &failure)),
+        Err(failure) if failure.kind() == std::io::ErrorKind::NotFound => Ok(StoredLayout::default()),
+        Err(failure) => Err(CliError::file(path, &failure)),
     }
 }
 

@@ -17,7 +17,7 @@ use super::{
     ports::{ControlPorts, DataPorts},
     process::Process,
 };
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// A local cluster has no load balancer that must notice a drain.
 const DRAIN_DELAY: Duration = Duration::ZERO;
@@ -31,7 +31,7 @@ const ANY: u16 = 0;
 
 /// Where a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum How {
+pub(super) enum RunMode {
     InProcess,
     Process,
 }
@@ -64,9 +64,9 @@ impl Spec {
     ///
     /// # Errors
     /// The identity cannot be read.
-    pub(super) fn is_new(&self) -> Result<bool, Failure> {
+    pub(super) fn is_new(&self) -> Result<bool, CliError> {
         let found = Identity::load(&self.folder.join("identity"));
-        Ok(found.map_err(|failure| Failure::failed(failure.to_string()))?.is_none())
+        Ok(found.map_err(|failure| CliError::failed(failure.to_string()))?.is_none())
     }
 
     fn program(&self) -> &'static str {
@@ -77,7 +77,7 @@ impl Spec {
     }
 
     /// The flags of the node's own program.
-    fn arguments(&self, log: &str) -> Result<Vec<OsString>, Failure> {
+    fn arguments(&self, log: &str) -> Result<Vec<OsString>, CliError> {
         let mut flags: Vec<OsString> =
             vec!["--data-dir".into(), self.folder.clone().into(), "--log".into(), log.into()];
         let mut flag = |name: &str, value: String| flags.extend([OsString::from(name), OsString::from(value)]);
@@ -111,7 +111,7 @@ impl Spec {
         Ok(flags)
     }
 
-    fn control_settings(&self, ports: ControlPorts, join: &[String]) -> Result<sluice_control::Settings, Failure> {
+    fn control_settings(&self, ports: ControlPorts, join: &[String]) -> Result<sluice_control::Settings, CliError> {
         let is_new = self.is_new()?;
         let founds = is_new && join.is_empty();
         Ok(sluice_control::Settings {
@@ -165,17 +165,17 @@ impl Node {
     ///
     /// # Errors
     /// The node fails to start.
-    pub(super) async fn start(spec: Spec, how: How, log: &str) -> Result<Self, Failure> {
-        let failed = |failure: &dyn std::fmt::Display| Failure::failed(format!("{}: {failure}", spec.name));
+    pub(super) async fn start(spec: Spec, how: RunMode, log: &str) -> Result<Self, CliError> {
+        let failed = |failure: &dyn std::fmt::Display| CliError::failed(format!("{}: {failure}", spec.name));
         let running = match (how, &spec.role) {
-            (How::Process, _) => Running::Process(
+            (RunMode::Process, _) => Running::Process(
                 Process::start(spec.program(), &spec.arguments(log)?).map_err(|failure| failed(&failure.message))?,
             ),
-            (How::InProcess, Role::Control { ports, join }) => {
+            (RunMode::InProcess, Role::Control { ports, join }) => {
                 let node = ControlNode::start(spec.control_settings(*ports, join)?).await;
                 Running::Control(Box::new(node.map_err(|failure| failed(&failure))?))
             }
-            (How::InProcess, Role::Data { ports, control }) => {
+            (RunMode::InProcess, Role::Data { ports, control }) => {
                 let node = DataNode::start(spec.data_settings(*ports, control)).await;
                 Running::Data(Box::new(node.map_err(|failure| failed(&failure))?))
             }

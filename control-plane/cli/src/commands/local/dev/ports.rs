@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// Maximum number of data nodes with default ports. More would collide with the ports of other listeners.
 const DOCUMENTED_DATA_NODES: usize = 10;
@@ -75,7 +75,7 @@ impl Chooser {
     }
 
     /// The ports of control node `index`, from 0.
-    pub(super) fn control(&mut self, index: usize) -> Result<ControlPorts, Failure> {
+    pub(super) fn control(&mut self, index: usize) -> Result<ControlPorts, CliError> {
         match self.series {
             Series::Free => Ok(ControlPorts { admin: self.free()?, peer: self.free()?, http: self.free()? }),
             Series::Documented => {
@@ -86,14 +86,14 @@ impl Chooser {
     }
 
     /// The ports of data node `index`, from 0.
-    pub(super) fn data(&mut self, index: usize) -> Result<DataPorts, Failure> {
+    pub(super) fn data(&mut self, index: usize) -> Result<DataPorts, CliError> {
         match self.series {
             Series::Free => {
                 let (http, operations) = (self.free()?, self.free()?);
                 Ok(DataPorts { http, operations, private: Some(self.free()?), peers: Some(self.free()?) })
             }
             Series::Documented if index >= DOCUMENTED_DATA_NODES => {
-                Err(Failure::usage(format!("more than {DOCUMENTED_DATA_NODES} data nodes need --ports auto")))
+                Err(CliError::usage(format!("more than {DOCUMENTED_DATA_NODES} data nodes need --ports auto")))
             }
             Series::Documented => {
                 let index = narrow(index);
@@ -103,7 +103,7 @@ impl Chooser {
         }
     }
 
-    fn free(&mut self) -> Result<u16, Failure> {
+    fn free(&mut self) -> Result<u16, CliError> {
         for _ in FREE {
             let port = self.next_free;
             self.next_free = if port + 1 == FREE.end { FREE.start } else { port + 1 };
@@ -112,7 +112,7 @@ impl Chooser {
                 return Ok(port);
             }
         }
-        Err(Failure::failed("cannot find a free port"))
+        Err(CliError::failed("cannot find a free port"))
     }
 }
 
@@ -121,9 +121,9 @@ fn narrow(index: usize) -> u16 {
 }
 
 /// Fails if any of the ports is in use.
-pub(super) fn check_free(ports: impl IntoIterator<Item = u16>) -> Result<(), Failure> {
+pub(super) fn check_free(ports: impl IntoIterator<Item = u16>) -> Result<(), CliError> {
     match ports.into_iter().find(|port| !is_free(*port)) {
-        Some(port) => Err(Failure::failed(format!(
+        Some(port) => Err(CliError::failed(format!(
             "port {port} is in use; stop the process that listens on it, or use another --data-dir with \
              --ports auto"
         ))),

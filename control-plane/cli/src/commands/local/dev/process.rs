@@ -11,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// How long a child may take to stop before it is killed: longer than its drain and the handover of leadership.
 const STOP: Duration = Duration::from_secs(15);
@@ -26,9 +26,9 @@ impl Process {
     ///
     /// # Errors
     /// The program is missing or cannot be run.
-    pub(super) fn start(program: &str, arguments: &[OsString]) -> Result<Self, Failure> {
+    pub(super) fn start(program: &str, arguments: &[OsString]) -> Result<Self, CliError> {
         let own = std::env::current_exe()
-            .map_err(|failure| Failure::failed(format!("cannot find the path of the sluice executable: {failure}")))?;
+            .map_err(|failure| CliError::failed(format!("cannot find the path of the sluice executable: {failure}")))?;
         let path = own.with_file_name(program);
         let mut command = Command::new(&path);
         command
@@ -47,7 +47,7 @@ impl Process {
         }
         let child = command.spawn().map_err(|failure| {
             let hint = "install it in the same directory as `sluice`, or omit --processes";
-            Failure::failed(format!("cannot start {}: {failure}; {hint}", path.display()))
+            CliError::failed(format!("cannot start {}: {failure}; {hint}", path.display()))
         })?;
         Ok(Self { child })
     }

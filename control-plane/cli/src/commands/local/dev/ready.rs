@@ -14,23 +14,23 @@ use tokio::{
 use super::layout::Layout;
 use crate::{
     client::session::Session,
-    commands::admin::{cluster::ask_status, node::list_nodes},
-    error::Failure,
+    commands::admin::{cluster::cluster_status, node::list_nodes},
+    error::CliError,
 };
 
 /// How long a cluster may take to serve: generous, for a machine that does other things too.
 const START: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
 /// Timeout of one readiness probe.
-const QUESTION: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits until the cluster has `voters` control nodes.
-pub(super) async fn control(session: &Session, voters: usize) -> Result<(), Failure> {
+pub(super) async fn control(session: &Session, voters: usize) -> Result<(), CliError> {
     until("all control nodes have joined", async || has_voters(session, voters).await).await
 }
 
 /// Waits until every node is ready and the leader sees every data node serving.
-pub(super) async fn all(session: &Session, layout: &Layout) -> Result<(), Failure> {
+pub(super) async fn all(session: &Session, layout: &Layout) -> Result<(), CliError> {
     let (voters, data_nodes) = layout.counts();
     for port in layout.readiness_ports() {
         until(&format!("the node with port {port} is ready"), async || is_ready(port).await).await?;
@@ -39,17 +39,17 @@ pub(super) async fn all(session: &Session, layout: &Layout) -> Result<(), Failur
     until("all data nodes are serving", async || has_serving(session, data_nodes).await).await
 }
 
-async fn until(what: &str, condition: impl AsyncFn() -> bool) -> Result<(), Failure> {
+async fn until(what: &str, condition: impl AsyncFn() -> bool) -> Result<(), CliError> {
     let reached = timeout(START, async {
         while !condition().await {
             sleep(POLL).await;
         }
     });
-    reached.await.map_err(|_| Failure::failed(format!("timed out after {} s waiting until {what}", START.as_secs())))
+    reached.await.map_err(|_| CliError::failed(format!("timed out after {} s waiting until {what}", START.as_secs())))
 }
 
 async fn has_voters(session: &Session, voters: usize) -> bool {
-    let Ok(status) = ask_status(session).await else { return false };
+    let Ok(status) = cluster_status(session).await else { return false };
     let found = status.members.iter().filter(|member| member.state == "voter" || member.state == "leader").count();
     found >= voters
 }
@@ -64,7 +64,7 @@ async fn has_serving(session: &Session, data_nodes: usize) -> bool {
 
 /// Whether `/readyz` on this loopback port returns 200.
 async fn is_ready(port: u16) -> bool {
-    timeout(QUESTION, ask(port)).await.ok().flatten() == Some(http::StatusCode::OK)
+    timeout(PROBE_TIMEOUT, ask(port)).await.ok().flatten() == Some(http::StatusCode::OK)
 }
 
 async fn ask(port: u16) -> Option<http::StatusCode> {

@@ -19,7 +19,7 @@ use crate::{
         kinds::{API, VPC_LINK},
         session::Session,
     },
-    error::Failure,
+    error::CliError,
     input::files,
     output::{document::json as json_of, flag_names::Flags},
 };
@@ -148,17 +148,17 @@ impl Fields {
     ///
     /// # Errors
     /// A stage, resource or method is given with `--api none`, or a name cannot be resolved.
-    pub(super) async fn document(self, session: &Session) -> Result<Alarm, Failure> {
+    pub(super) async fn document(self, session: &Session) -> Result<Alarm, CliError> {
         let (stage, resource, method) = (unless_none(self.stage), unless_none(self.resource), unless_none(self.method));
         if self.api.as_deref() == Some(NONE) && [&stage, &resource, &method].into_iter().any(Option::is_some) {
-            return Err(Failure::usage("--api none cannot be combined with --stage, --resource or --method"));
+            return Err(CliError::usage("--api none cannot be combined with --stage, --resource or --method"));
         }
         let api = match unless_none(self.api) {
             Some(api) => Some(session.id_of(&API, &api).await?),
             None => None,
         };
         if self.period.is_some_and(|period| period.as_secs() == 0) {
-            return Err(Failure::usage("--period: expected 10s, 20s, 30s or whole minutes"));
+            return Err(CliError::usage("--period: expected 10s, 20s, 30s or whole minutes"));
         }
         let vpc_link = match unless_none(self.vpc_link) {
             Some(link) => Some(session.id_of(&VPC_LINK, &link).await?),
@@ -211,7 +211,7 @@ impl Fields {
     ///
     /// # Errors
     /// Those of `document`.
-    pub(super) async fn operations(self, session: &Session) -> Result<Vec<PatchOperation>, Failure> {
+    pub(super) async fn operations(self, session: &Session) -> Result<Vec<PatchOperation>, CliError> {
         let mut operations = self.widened();
         let lists = [
             ("alarmActions", !self.alarm_actions.is_empty()),

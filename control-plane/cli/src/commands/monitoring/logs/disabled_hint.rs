@@ -3,13 +3,13 @@
 use serde_json::Value;
 use sluice_proto::telemetry::Log;
 
-use super::filter::Wanted;
+use super::filter::LogFilter;
 use crate::{
     client::{
         kinds::STAGE,
         session::{Session, ShowValue},
     },
-    error::Failure,
+    error::CliError,
     output::shell::quoted,
 };
 
@@ -20,18 +20,18 @@ const FORMAT: &str = r#"{"requestId":"$context.requestId","ip":"$context.identit
 ///
 /// # Errors
 /// The stage does not exist.
-pub(super) async fn explain(session: &Session, wanted: &Wanted, api_id: &str) -> Result<(), Failure> {
-    let stages = match &wanted.stage {
+pub(super) async fn explain(session: &Session, filter: &LogFilter, api_id: &str) -> Result<(), CliError> {
+    let stages = match &filter.stage {
         Some(stage) => {
             let ids = [api_id, stage];
             let stage = session.get(&STAGE, &ids, ShowValue::No).await;
-            vec![stage.map_err(|failure| STAGE.pointing(failure, &ids))?]
+            vec![stage.map_err(|failure| STAGE.with_list_hint(failure, &ids))?]
         }
         None => session.every(&STAGE, api_id).await?,
     };
-    for stage in stages.iter().map(|stage| STAGE.json(stage)).filter(|stage| !logs(stage, wanted.log())) {
+    for stage in stages.iter().map(|stage| STAGE.json(stage)).filter(|stage| !logs(stage, filter.log())) {
         let name = stage["stageName"].as_str().unwrap_or_default();
-        session.output.note(&advice(&wanted.api, name, wanted.log()));
+        session.output.note(&advice(&filter.api, name, filter.log()));
     }
     Ok(())
 }

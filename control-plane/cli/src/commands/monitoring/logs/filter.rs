@@ -11,12 +11,12 @@ use super::{status, status::Statuses};
 use crate::{
     args::stage_name,
     client::{kinds::API, session::Session},
-    error::Failure,
+    error::CliError,
 };
 
 /// Lines of one API's stages.
 #[derive(Debug, Args)]
-pub(crate) struct Wanted {
+pub(crate) struct LogFilter {
     /// ID or name of the API
     pub(super) api: String,
     /// Show only lines from this stage
@@ -34,20 +34,20 @@ pub(crate) struct Wanted {
     execution: bool,
 }
 
-impl Wanted {
+impl LogFilter {
     /// Which log it is.
     pub(super) fn log(&self) -> Log {
         if self.execution { Log::Execution } else { Log::Access }
     }
 
     /// Builds a query with these filters and no time range.
-    pub(super) async fn message(&self, session: &Session) -> Result<QueryLogsRequest, Failure> {
+    pub(super) async fn message(&self, session: &Session) -> Result<QueryLogsRequest, CliError> {
         let (status_min, status_max) = match self.status {
             Some(Statuses::From { min, max }) => (min, max),
             Some(Statuses::HungUp) | None => (0, 0),
         };
         Ok(QueryLogsRequest {
-            api_id: session.id_of_kept(&API, &self.api).await?,
+            api_id: session.id_of_retained(&API, &self.api).await?,
             stage: self.stage.clone().unwrap_or_default(),
             log: self.log().into(),
             contains: self.filters.clone(),
@@ -60,7 +60,7 @@ impl Wanted {
 }
 
 /// Fetches one page.
-pub(super) async fn page(session: &Session, message: QueryLogsRequest) -> Result<QueryLogsReply, Failure> {
+pub(super) async fn page(session: &Session, message: QueryLogsRequest) -> Result<QueryLogsReply, CliError> {
     session
         .client
         .read(session.timeout, message, async |channel, request| LogsClient::new(channel).query(request).await)

@@ -7,13 +7,13 @@ use sluice_proto::admin::QueryLogsRequest;
 
 use super::{
     disabled_hint,
-    filter::{Wanted, page},
+    filter::{LogFilter, page},
     line,
 };
 use crate::{
     args::time_range::Span,
     client::{kinds::API, session::Session},
-    error::Failure,
+    error::CliError,
     output::timestamp::now_ms,
 };
 
@@ -23,7 +23,7 @@ const PAGE_SIZE: u32 = 1_000;
 #[derive(Debug, Args)]
 pub(crate) struct Query {
     #[command(flatten)]
-    wanted: Wanted,
+    filter: LogFilter,
     #[command(flatten)]
     span: Span,
     /// Show only lines for this request ID (the x-amzn-RequestId response header); searches all stored logs unless
@@ -39,8 +39,8 @@ pub(crate) struct Query {
 }
 
 impl Query {
-    pub(super) async fn run(self, session: &Session) -> Result<(), Failure> {
-        let session = &session.knowing_names().await?;
+    pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
+        let session = &session.for_name_lookup().await?;
         let span = self.span.range(now_ms())?;
         let is_anytime = self.request.is_some() && self.span.since.is_none();
         let mut message = QueryLogsRequest {
@@ -50,7 +50,7 @@ impl Query {
             request_id: self.request.clone().unwrap_or_default(),
             newest_first: self.newest_first || self.wants_last(),
             page_size: Some(PAGE_SIZE),
-            ..self.wanted.message(session).await?
+            ..self.filter.message(session).await?
         };
         let (mut printed, mut lost) = (0, line::Lost::default());
         loop {
@@ -75,8 +75,8 @@ impl Query {
         }
         if printed == 0 {
             session.output.note("(no matching lines)");
-            let api_id = session.id_of(&API, &self.wanted.api).await?;
-            disabled_hint::explain(session, &self.wanted, &api_id).await?;
+            let api_id = session.id_of(&API, &self.filter.api).await?;
+            disabled_hint::explain(session, &self.filter, &api_id).await?;
         }
         Ok(())
     }

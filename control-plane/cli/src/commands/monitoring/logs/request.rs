@@ -14,7 +14,7 @@ use sluice_rpc::admin::apis_client::ApisClient;
 use super::{filter::page, line};
 use crate::{
     client::session::Session,
-    error::Failure,
+    error::CliError,
     output::{escape::one_line, timestamp, timestamp::utc_ms},
 };
 
@@ -32,7 +32,7 @@ const FUNCTION: &str = "function";
 
 /// A line that was written of the request.
 #[derive(Debug, PartialEq)]
-struct Told {
+struct LogEntry {
     time_ms: u64,
     /// The source: `access`, `execution` or `function`.
     log: &'static str,
@@ -41,47 +41,47 @@ struct Told {
 }
 
 /// Prints the record of the request and its log lines in chronological order.
-pub(super) async fn tell(session: &Session, id: String) -> Result<(), Failure> {
+pub(super) async fn show(session: &Session, id: String) -> Result<(), CliError> {
     let message = DescribeRequestRequest { request_id: id.clone() };
     let send = async |channel, request| ApisClient::new(channel).describe_request(request).await;
     let remembered = session.client.read(session.timeout, message, send).await;
     let is_forgotten = matches!(&remembered, Err(failure) if failure.code == "not-found");
-    let mut wanted = QueryLogsRequest { request_id: id.clone(), ..QueryLogsRequest::default() };
+    let mut filter = QueryLogsRequest { request_id: id.clone(), ..QueryLogsRequest::default() };
     if let Ok(DescribeRequestReply { story: Some(story), .. }) = &remembered {
-        wanted.api_id.clone_from(&story.api_id);
+        filter.api_id.clone_from(&story.api_id);
     }
-    let access = kept(session, &wanted, Log::Access).await;
+    let access = stored_lines(session, &filter, Log::Access).await;
     // The access log line is written last, so it bounds the search for the other lines.
     if let Some(line) = access.as_ref().ok().and_then(|lines| lines.first()) {
-        (wanted.api_id, wanted.to_ms) = (line.api_id.clone(), Some(line.time_ms + ENDED_MS));
+        (filter.api_id, filter.to_ms) = (line.api_id.clone(), Some(line.time_ms + ENDED_MS));
     }
-    let execution = kept(session, &wanted, Log::Execution).await;
-    let late = later(session, &wanted).await;
-    let mut told = Vec::new();
+    let execution = stored_lines(session, &filter, Log::Execution).await;
+    let late = later(session, &filter).await;
+    let mut entries = Vec::new();
     // The access log line has the same timestamp as the execution log lines, and goes last.
     for (name, lines) in [("execution", execution), ("execution", late), ("access", access)] {
         match lines {
-            Ok(lines) => told.extend(lines.into_iter().map(|line| Told::of_line(name, line))),
+            Ok(lines) => entries.extend(lines.into_iter().map(|line| LogEntry::of_line(name, line))),
             Err(failure) => session.output.note(&format!("(cannot read the {name} log: {})", failure.message)),
         }
     }
     let DescribeRequestReply { story, log_events } = match remembered {
-        Err(_) if is_forgotten && !told.is_empty() => DescribeRequestReply::default(),
+        Err(_) if is_forgotten && !entries.is_empty() => DescribeRequestReply::default(),
         remembered => remembered?,
     };
-    remember(&mut told, log_events);
-    told.sort_by_key(|line| line.time_ms);
-    let lines: Vec<_> = told.iter().map(Told::to_json).collect();
+    merge_function_output(&mut entries, log_events);
+    entries.sort_by_key(|line| line.time_ms);
+    let lines: Vec<_> = entries.iter().map(LogEntry::to_json).collect();
     let mut value = story.as_ref().map_or_else(|| json!({"requestId": id}), story_json);
     value["lines"] = lines.into();
-    let texts = story.as_ref().map(story_text).into_iter().chain(told.iter().map(Told::to_text));
+    let texts = story.as_ref().map(story_text).into_iter().chain(entries.iter().map(LogEntry::to_text));
     session.output.either(&value, &texts.collect::<Vec<_>>().join("\n"));
     Ok(())
 }
 
 /// Fetches all lines of `log` that match the query.
-async fn kept(session: &Session, wanted: &QueryLogsRequest, log: Log) -> Result<Vec<LogLine>, Failure> {
-    let mut message = QueryLogsRequest { log: log.into(), ..wanted.clone() };
+async fn stored_lines(session: &Session, filter: &QueryLogsRequest, log: Log) -> Result<Vec<LogLine>, CliError> {
+    let mut message = QueryLogsRequest { log: log.into(), ..filter.clone() };
     let mut lines = Vec::new();
     loop {
         let reply = page(session, message.clone()).await?;
@@ -95,26 +95,26 @@ async fn kept(session: &Session, wanted: &QueryLogsRequest, log: Log) -> Result<
 }
 
 /// Fetches the first page of function output written after the response. Most requests have none.
-async fn later(session: &Session, wanted: &QueryLogsRequest) -> Result<Vec<LogLine>, Failure> {
-    let Some(from_ms) = wanted.to_ms else { return Ok(Vec::new()) };
+async fn later(session: &Session, filter: &QueryLogsRequest) -> Result<Vec<LogLine>, CliError> {
+    let Some(from_ms) = filter.to_ms else { return Ok(Vec::new()) };
     let to_ms = Some(from_ms + FUNCTION_MS_MAX);
-    let message = QueryLogsRequest { log: Log::Execution.into(), from_ms, to_ms, ..wanted.clone() };
+    let message = QueryLogsRequest { log: Log::Execution.into(), from_ms, to_ms, ..filter.clone() };
     page(session, message).await.map(|reply| reply.items)
 }
 
 /// Merges in the function output that data nodes hold. It replaces duplicates from the control nodes, which may be
 /// incomplete.
-fn remember(told: &mut Vec<Told>, log_events: Vec<LogEvent>) {
-    let remembered: Vec<_> = log_events.into_iter().map(Told::of_event).collect();
+fn merge_function_output(entries: &mut Vec<LogEntry>, log_events: Vec<LogEvent>) {
+    let remembered: Vec<_> = log_events.into_iter().map(LogEntry::of_event).collect();
     let mut unmatched: Vec<_> = remembered.iter().collect();
-    told.retain(|line| {
+    entries.retain(|line| {
         let same = unmatched.iter().position(|other| *other == line);
         same.map(|at| unmatched.remove(at)).is_none()
     });
-    told.extend(remembered);
+    entries.extend(remembered);
 }
 
-impl Told {
+impl LogEntry {
     fn of_line(log: &'static str, line: LogLine) -> Self {
         let LogLine { time_ms, node_id, request_id, text, .. } = line;
         let of_function = text.strip_prefix(&format!("({request_id}) Function "));
@@ -206,48 +206,52 @@ mod tests {
             node_id: "n1".into(),
             ..RequestStory::default()
         };
-        let told = "GET /prod/admin at abc.execute-api.localhost: 403 after 2.3 ms, 1970-01-01 00:00:00Z\n\
+        let entries = "GET /prod/admin at abc.execute-api.localhost: 403 after 2.3 ms, 1970-01-01 00:00:00Z\n\
                     passed route, guard\n\
                     authorize: the caller's policy: denied by statement 2\n\
                     the authorizer took 2.2 ms\n\
                     api abc, stage prod\n\
                     from 192.0.2.7, handled by data node n1";
-        assert_eq!(story_text(&story), told);
+        assert_eq!(story_text(&story), entries);
         assert!(passed("gateway").is_empty(), "it came to no phase");
     }
 
     #[test]
     fn what_a_function_has_written_is_told_once() {
-        let kept = |time_ms, text: &str| LogLine {
+        let stored_lines = |time_ms, text: &str| LogLine {
             time_ms,
             node_id: "n1".into(),
             request_id: "id".into(),
             text: text.into(),
             ..LogLine::default()
         };
-        let lines = [kept(1, "(id) Starting"), kept(2, "(id) Function shop: a: b"), kept(2, "(id) Function shop: d")];
-        let mut told: Vec<_> = lines.into_iter().map(|line| Told::of_line("execution", line)).collect();
+        let lines = [
+            stored_lines(1, "(id) Starting"),
+            stored_lines(2, "(id) Function shop: a: b"),
+            stored_lines(2, "(id) Function shop: d"),
+        ];
+        let mut entries: Vec<_> = lines.into_iter().map(|line| LogEntry::of_line("execution", line)).collect();
         let event = |timestamp, message: &str| LogEvent {
             timestamp,
             message: message.into(),
             node_id: "n1".into(),
             request_id: "id".into(),
         };
-        remember(&mut told, vec![event(2, "c"), event(2, "d"), event(2, "d")]);
-        let told: Vec<_> = told.iter().map(|line| (line.time_ms, line.log, &*line.message)).collect();
+        merge_function_output(&mut entries, vec![event(2, "c"), event(2, "d"), event(2, "d")]);
+        let entries: Vec<_> = entries.iter().map(|line| (line.time_ms, line.log, &*line.message)).collect();
         let function = |message| (2, "function", message);
         let gateway = (1, "execution", "(id) Starting");
-        assert_eq!(told, [gateway, function("a: b"), function("c"), function("d"), function("d")]);
+        assert_eq!(entries, [gateway, function("a: b"), function("c"), function("d"), function("d")]);
     }
 
     #[test]
     fn what_others_say_forges_no_line() {
         let forged = "no\n2026-12-24 09:00:00.000Z  access     \u{1b}[2K200";
         let story = RequestStory { phase: "integrate".into(), reason: forged.into(), ..RequestStory::default() };
-        let told = story_text(&story);
-        assert!(told.contains(r"no\n2026-12-24 09:00:00.000Z  access     \u001b[2K200"), "{told}");
+        let entries = story_text(&story);
+        assert!(entries.contains(r"no\n2026-12-24 09:00:00.000Z  access     \u001b[2K200"), "{entries}");
         let event = LogEvent { message: forged.into(), ..LogEvent::default() };
-        let line = Told::of_event(event).to_text();
+        let line = LogEntry::of_event(event).to_text();
         assert!(line.ends_with(r"no\n2026-12-24 09:00:00.000Z  access     \u001b[2K200"), "{line}");
     }
 }

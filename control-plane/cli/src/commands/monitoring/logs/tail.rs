@@ -6,12 +6,12 @@ use sluice_proto::admin::QueryLogsRequest;
 
 use super::{
     disabled_hint,
-    filter::{Wanted, page},
+    filter::{LogFilter, page},
     line,
 };
 use crate::{
     client::{kinds::API, session::Session},
-    error::Failure,
+    error::CliError,
     output::timestamp::now_ms,
     signals::Signals,
 };
@@ -24,21 +24,21 @@ const EVERY: Duration = Duration::from_secs(1);
 const PAGE_SIZE: u32 = 10_000;
 
 /// Follows the log until a signal arrives or stdout is closed.
-pub(super) async fn tail(session: &Session, wanted: &Wanted) -> Result<(), Failure> {
+pub(super) async fn tail(session: &Session, filter: &LogFilter) -> Result<(), CliError> {
     let mut signals = Signals::new()?;
     tokio::select! {
-        followed = follow(session, wanted) => followed,
+        followed = follow(session, filter) => followed,
         () = signals.stop() => Ok(()),
     }
 }
 
-async fn follow(session: &Session, wanted: &Wanted) -> Result<(), Failure> {
-    let session = &session.knowing_names().await?;
+async fn follow(session: &Session, filter: &LogFilter) -> Result<(), CliError> {
+    let session = &session.for_name_lookup().await?;
     let from_ms = now_ms().saturating_sub(BEFORE_MS);
     // A deleted API produces no new lines.
-    let api_id = session.id_of(&API, &wanted.api).await?;
-    disabled_hint::explain(session, wanted, &api_id).await?;
-    let mut message = QueryLogsRequest { from_ms, page_size: Some(PAGE_SIZE), ..wanted.message(session).await? };
+    let api_id = session.id_of(&API, &filter.api).await?;
+    disabled_hint::explain(session, filter, &api_id).await?;
+    let mut message = QueryLogsRequest { from_ms, page_size: Some(PAGE_SIZE), ..filter.message(session).await? };
     let mut unreachable = Vec::new();
     while !session.output.is_closed() {
         let reply = page(session, message.clone()).await?;

@@ -15,7 +15,7 @@ use sluice_proto::{
 use crate::{
     client::{
         kinds::{API, KEY, VPC_LINK},
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
     output::table::{Column, column, time},
@@ -241,13 +241,13 @@ fn rounded(number: f64) -> Value {
 /// Looks up names by ID. Deleted resources are omitted.
 pub(crate) async fn names<'a>(
     session: &Session,
-    noun: &Noun,
+    resource_kind: &ResourceKind,
     ids: impl Iterator<Item = &'a String>,
 ) -> BTreeMap<String, String> {
     let ids: BTreeSet<_> = ids.filter(|id| !id.is_empty()).collect();
     let asked = ids.into_iter().take(NAMES_MAX).map(async |id| {
-        let stored = session.get(noun, &[id], ShowValue::No).await.ok()?;
-        let name = noun.json(&stored).get("name")?.as_str()?.to_owned();
+        let stored = session.get(resource_kind, &[id], ShowValue::No).await.ok()?;
+        let name = resource_kind.json(&stored).get("name")?.as_str()?.to_owned();
         Some((id.clone(), name))
     });
     join_all(asked).await.into_iter().flatten().collect()

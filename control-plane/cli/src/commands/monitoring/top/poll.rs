@@ -14,10 +14,10 @@ use crate::{
         session::Session,
     },
     commands::{
-        admin::cluster::ask_status,
+        admin::cluster::cluster_status,
         monitoring::metrics::{get, rows::names},
     },
-    error::Failure,
+    error::CliError,
     output::timestamp::now_ms,
 };
 
@@ -32,7 +32,7 @@ const ROWS: u32 = 30;
 
 /// The data on the screen at one moment.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Dashboard {
     /// The cluster in a line.
     pub(super) cluster: String,
     pub(super) total: Total,
@@ -70,7 +70,7 @@ pub(super) struct Row {
 }
 
 /// Polls the cluster and caches names.
-pub(super) struct Watch<'s> {
+pub(super) struct Poller<'s> {
     session: &'s Session,
     /// The session for name lookups.
     naming: Session,
@@ -80,9 +80,9 @@ pub(super) struct Watch<'s> {
     names: BTreeMap<String, String>,
 }
 
-impl<'s> Watch<'s> {
-    pub(super) async fn new(session: &'s Session, api: Option<&str>, span: Duration) -> Result<Self, Failure> {
-        let naming = session.knowing_names().await?;
+impl<'s> Poller<'s> {
+    pub(super) async fn new(session: &'s Session, api: Option<&str>, span: Duration) -> Result<Self, CliError> {
+        let naming = session.for_name_lookup().await?;
         let api_id = match api {
             Some(api) => naming.id_of(&API, api).await?,
             None => String::new(),
@@ -90,7 +90,7 @@ impl<'s> Watch<'s> {
         Ok(Self { session, naming, api_id, span, names: BTreeMap::new() })
     }
 
-    pub(super) async fn look(&mut self) -> Result<Seen, Failure> {
+    pub(super) async fn poll(&mut self) -> Result<Dashboard, CliError> {
         let to_ms = now_ms().saturating_sub(REPORTED_MS) / 1_000 * 1_000;
         let span_ms = u64::try_from(self.span.as_millis()).unwrap_or(u64::MAX).max(1_000);
         let request = |by: By| GetMetricsRequest {
@@ -121,7 +121,7 @@ impl<'s> Watch<'s> {
             let points = reply.items.iter().filter_map(|metric| Some((metric, metric.points.first()?)));
             points.map(|(metric, point)| Row { labels: labels(metric), ..row(point, span_ms) }).collect()
         };
-        Ok(Seen {
+        Ok(Dashboard {
             cluster: cluster(&status),
             total: Total {
                 rates: rates(&seconds, to_ms),
@@ -140,10 +140,10 @@ impl<'s> Watch<'s> {
     }
 
     /// Fetches the status from the leader, or from any control node if there is none.
-    async fn status(&self) -> Result<StatusReply, Failure> {
-        match ask_status(&Session { timeout: LEADER_MAX, ..self.session.clone() }).await {
+    async fn status(&self) -> Result<StatusReply, CliError> {
+        match cluster_status(&Session { timeout: LEADER_MAX, ..self.session.clone() }).await {
             Ok(status) => Ok(status),
-            Err(_) => ask_status(&self.session.reading(Freshness { stale: true })).await,
+            Err(_) => cluster_status(&self.session.reading(Freshness { stale: true })).await,
         }
     }
 

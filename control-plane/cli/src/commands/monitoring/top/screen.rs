@@ -8,7 +8,7 @@ use ratatui::{
     widgets::{Paragraph, Row as TableRow, Sparkline, Table},
 };
 
-use super::poll::{Row, Seen};
+use super::poll::{Dashboard, Row};
 
 /// Cells of a bar of latencies.
 const BAR: usize = 24;
@@ -20,21 +20,27 @@ const HEAD: Style = Style::new().add_modifier(Modifier::BOLD);
 const TROUBLE: Style = Style::new().fg(Color::Red);
 
 /// Lines of each part, from top to bottom, where there is room for all of it.
-fn heights(seen: &Seen) -> [u16; 5] {
+fn heights(dashboard: &Dashboard) -> [u16; 5] {
     // Add the header and a separator line.
     let list = |rows: &[Row]| u16::try_from(rows.len()).unwrap_or(u16::MAX).saturating_add(2);
-    [3, 4, list(&seen.nodes), list(&seen.routes), if seen.keys.is_empty() { 0 } else { list(&seen.keys) }]
+    [
+        3,
+        4,
+        list(&dashboard.nodes),
+        list(&dashboard.routes),
+        if dashboard.keys.is_empty() { 0 } else { list(&dashboard.keys) },
+    ]
 }
 
 /// Lines that all of it takes.
-pub(super) fn height(seen: &Seen) -> u16 {
-    heights(seen).into_iter().fold(0, u16::saturating_add)
+pub(super) fn height(dashboard: &Dashboard) -> u16 {
+    heights(dashboard).into_iter().fold(0, u16::saturating_add)
 }
 
 /// Draws all of it, as far as there is room: what comes last is left out first.
-pub(super) fn draw(frame: &mut Frame<'_>, seen: &Seen) {
-    let [head, rates, mut nodes, _, mut keys] = heights(seen);
-    if height(seen) > frame.area().height {
+pub(super) fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard) {
+    let [head, rates, mut nodes, _, mut keys] = heights(dashboard);
+    if height(dashboard) > frame.area().height {
         (nodes, keys) = (nodes.min(NODES), keys.min(KEYS));
     }
     let [head, rates, nodes, routes, keys] = Layout::vertical([
@@ -45,7 +51,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, seen: &Seen) {
         Constraint::Length(keys),
     ])
     .areas(frame.area());
-    let now = &seen.total.now;
+    let now = &dashboard.total.now;
     let line = format!(
         "{} requests a second   4xx {}   5xx {}   throttled {}   p50 {} ms   p99 {} ms",
         number(now.rate),
@@ -56,14 +62,14 @@ pub(super) fn draw(frame: &mut Frame<'_>, seen: &Seen) {
         number(now.p99_ms),
     );
     let line = if now.rate > 0.0 { line } else { "no requests".to_owned() };
-    let trouble = Line::styled(seen.trouble.as_deref().unwrap_or_default(), TROUBLE);
-    frame.render_widget(Paragraph::new(vec![Line::raw(&seen.cluster), Line::styled(line, HEAD), trouble]), head);
-    let newest = seen.total.rates.len().saturating_sub(rates.width.into());
-    frame.render_widget(Sparkline::default().data(&seen.total.rates[newest..]), rates);
-    let longest = seen.routes.iter().map(|row| row.p99_ms).fold(0.0, f64::max);
-    of_nodes(frame, nodes, &seen.nodes);
-    of_routes(frame, routes, &seen.routes, longest);
-    of_keys(frame, keys, &seen.keys);
+    let trouble = Line::styled(dashboard.trouble.as_deref().unwrap_or_default(), TROUBLE);
+    frame.render_widget(Paragraph::new(vec![Line::raw(&dashboard.cluster), Line::styled(line, HEAD), trouble]), head);
+    let newest = dashboard.total.rates.len().saturating_sub(rates.width.into());
+    frame.render_widget(Sparkline::default().data(&dashboard.total.rates[newest..]), rates);
+    let longest = dashboard.routes.iter().map(|row| row.p99_ms).fold(0.0, f64::max);
+    of_nodes(frame, nodes, &dashboard.nodes);
+    of_routes(frame, routes, &dashboard.routes, longest);
+    of_keys(frame, keys, &dashboard.keys);
 }
 
 fn of_nodes(frame: &mut Frame<'_>, area: Rect, rows: &[Row]) {
