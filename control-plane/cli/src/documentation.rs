@@ -1,6 +1,7 @@
-//! What the documentation shows is what the programs take: every command line in it is parsed, every setting is in it.
+//! Tests that the manual matches the programs: its command lines parse, and it lists every setting and metric.
 
 mod deployment;
+mod reference;
 
 use std::{collections::BTreeSet, path::PathBuf};
 
@@ -12,7 +13,6 @@ use sluice_telemetry::{
 
 use crate::cli::Cli;
 
-const SETTINGS: &str = "deploy/docs/reference.md";
 const METRICS: &str = "deploy/docs/metrics.md";
 const MONITORING: &str = "deploy/docs/monitoring.md";
 
@@ -31,30 +31,6 @@ fn every_command_line_that_is_shown_is_taken() {
         }
     }
     assert!(seen > 30, "only {seen} commands were found");
-}
-
-#[test]
-fn every_setting_of_the_daemons_is_explained_with_its_default() {
-    let text = read(SETTINGS);
-    for daemon in [sluice_control::Settings::command(), sluice_data::Settings::command()] {
-        let section = text.split(&format!("### {}\n", daemon.get_name())).nth(1).expect("a section for each daemon");
-        let section = section.split("\n##").next().unwrap_or_default();
-        let flags: Vec<_> = daemon.get_arguments().filter(|flag| flag.get_env().is_some()).collect();
-        for flag in &flags {
-            let name = format!("| `--{}` |", flag.get_long().expect("settings are flags"));
-            let row = section.lines().find(|row| row.starts_with(&name));
-            let row = row.unwrap_or_else(|| panic!("{SETTINGS} has no row {name} for {}", daemon.get_name()));
-            for default in flag.get_default_values().iter().filter_map(|value| value.to_str()) {
-                assert!(default == "false" || row.contains(&format!("`{default}`")), "{default} is not in: {row}");
-            }
-        }
-        assert_eq!(
-            section.lines().filter(|row| row.starts_with("| `--")).count(),
-            flags.len(),
-            "{}",
-            daemon.get_name()
-        );
-    }
 }
 
 #[test]
