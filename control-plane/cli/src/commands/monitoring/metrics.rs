@@ -76,7 +76,7 @@ pub(crate) struct Metrics {
     /// Print one row per interval of this length, for at most 1440 intervals
     #[arg(long, value_parser = duration::parse, value_name = "TIME")]
     period: Option<Duration>,
-    /// Dimension to group by [default: api; stage if an API is given; method if a stage or route is given]
+    /// Dimension to group by [default: api; stage if an API is given; method if a stage or route is given without --key]
     #[arg(long, value_enum, value_name = "WHAT")]
     by: Option<By>,
     /// Statistics to show: request counts (sum), requests per second (rate), cache hits and misses (cache), or
