@@ -21,21 +21,21 @@ use crate::{
     },
 };
 
-/// What a data node serves. Immutable; a request pins one for its life.
+/// Everything that a data node serves. Immutable; each request uses one snapshot from start to end.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// What it was compiled from.
+    /// The revision that it was compiled from.
     pub revision: Revision,
     pub(crate) apis: AHashMap<Arc<str>, Arc<ApiUnit>>,
     pub(crate) keys: KeyTable,
     pub(crate) plans: AHashMap<Arc<str>, Arc<CompiledPlan>>,
-    /// What stages were compiled with.
+    /// The cluster-wide resources that the stages were compiled with.
     pub(crate) callees: Callees,
-    /// Who signs requests.
+    /// The IAM identities.
     pub identities: Identities,
-    /// The limit of all requests together.
+    /// The account-level throttle.
     pub account: Option<Throttle>,
-    /// What execution logs of no stage show.
+    /// The names to redact in the execution logs of all stages.
     pub redacted_names: RedactedNames,
 }
 
@@ -46,12 +46,12 @@ pub struct ApiUnit {
     pub(crate) stages: Box<[(Arc<str>, StageUnit)]>,
 }
 
-/// A stage, or why there is none to serve.
+/// A stage and its compilation errors, if any.
 #[derive(Debug, Clone)]
 pub struct StageUnit {
-    /// What is served: the newest form that compiled.
+    /// The newest version that compiled.
     pub serving: Option<Arc<CompiledStage>>,
-    /// Why the newest form is not what is served.
+    /// The errors of the newest version, if it failed to compile.
     pub broken: Option<Arc<Diagnostics>>,
 }
 
@@ -95,7 +95,8 @@ impl Snapshot {
         self.keys.len()
     }
 
-    /// Returns the plan by which `key` may call `stage`; `None` refuses the key. A key is in at most one plan per stage.
+    /// Returns the plan that allows `key` to call `stage`, or `None` if the key is denied. A key is in at most one plan
+    /// per stage.
     pub fn plan_of(&self, key: &KeyEntry, stage: &CompiledStage) -> Option<&CompiledPlan> {
         let mut plans = key.plans.plan_ids.iter().filter_map(|id| self.plans.get(id));
         plans.find(|plan| plan.covers(stage)).map(|plan| &**plan)
@@ -116,12 +117,12 @@ impl Snapshot {
         self.plans.get(id).map(|plan| &**plan)
     }
 
-    /// Returns a number that is another one where the quota of a plan is.
+    /// Returns a fingerprint that changes whenever the quota of any plan changes.
     pub fn quotas(&self) -> u128 {
         self.plans.values().fold(0, |all, plan| all ^ plan.usage_hash)
     }
 
-    /// Says whether what a key uses of a plan still counts as `usage`: where the quota has changed, it has another name.
+    /// Returns whether `usage` is still the ID of a key's usage counter. The ID changes with the plan's quota.
     pub fn counts_as(&self, plan_id: &str, key_id: KeyId, usage: ThrottleId) -> bool {
         let key = self.plan(plan_id).and_then(|plan| self.key(&plan.key_of(key_id, usage)));
         key.is_some_and(|key| key.id == key_id)

@@ -50,21 +50,21 @@ pub struct CompiledStage {
     pub main: CompiledVariant,
     /// A second deployment for a share of the requests.
     pub canary: Option<CompiledCanary>,
-    /// Whether clients are told what is left of a limit, and when to come again.
+    /// Whether responses carry headers with the remaining limit and the retry time.
     pub rate_limit_headers: bool,
     /// Whether its requests are traced.
     pub tracing: bool,
     /// Whether HTTP_PROXY integrations act as a reverse proxy for web applications.
     pub reverse_proxy: bool,
-    /// What is logged of each request; `None`: nothing.
+    /// The access log format, if access logging is enabled.
     pub access_log: Option<Arc<AccessLogFormat>>,
-    /// What is logged of how requests are answered; `None`: nothing.
+    /// The execution log settings, if execution logging is enabled.
     pub execution_logs: Option<Box<ExecutionLogs>>,
-    /// Rises whenever its cache is emptied: an answer whose fetch began at a lower one is served no longer.
+    /// Incremented by each cache flush. A response whose fetch began in an earlier epoch is not served.
     pub cache_epoch: u64,
-    /// What these do not show, beside what the account names.
+    /// The names to redact in execution logs, in addition to the account's.
     pub redacted_names: RedactedNames,
-    /// Names the stage in usage plans and ids of throttles.
+    /// Identifies the stage in usage plans and throttle IDs.
     pub(crate) hash: u128,
 }
 
@@ -73,7 +73,7 @@ pub struct CompiledStage {
 pub struct CompiledCanary {
     /// The share of requests it serves, 0 to 100 percent.
     pub percent: f64,
-    /// What it serves.
+    /// The deployment that it serves.
     pub variant: CompiledVariant,
 }
 
@@ -84,47 +84,48 @@ pub struct CompiledVariant {
     pub deployment_id: Box<str>,
     /// The stage's variables, for the canary with its overrides.
     pub variables: Variables,
-    /// What was deployed.
+    /// The deployed API.
     pub api: Arc<CompiledApi>,
-    /// Names the cache that keeps its answers.
+    /// Identifies the cache that holds its responses.
     pub cache_id: u128,
     /// By `MethodIndex`.
     pub(crate) methods: Box<[StageMethod]>,
-    /// By their place in the API; the text is why one cannot be asked.
+    /// In the same order as the API's authorizers. An error explains why one cannot be invoked.
     authorizers: Box<[Result<Arc<CompiledAuthorizer>, Arc<str>>]>,
 }
 
-/// What a stage adds to a method.
+/// The stage-specific settings of a method.
 #[derive(Debug)]
 pub(crate) struct StageMethod {
     pub(crate) integration: CompiledIntegration,
     pub(crate) throttle: Option<Limit>,
     /// Limits for single verbs of an ANY method.
     pub(crate) verb_throttles: Box<[(Verb, Limit)]>,
-    /// How its answers are kept; empty for nearly all.
+    /// The cache settings by HTTP method; usually empty.
     pub(crate) caching: Box<[(Verb, Caching)]>,
 }
 
-/// What answers a request.
+/// An integration resolved for one stage.
 #[derive(Debug, Clone)]
 pub enum CompiledIntegration {
-    /// A backend.
+    /// An HTTP proxy integration.
     HttpProxy(Arc<HttpProxy>),
-    /// A backend, or a service of AWS, that is called with what mappings make of a request.
+    /// A non-proxy HTTP integration or an AWS service integration.
     Http(Arc<Mapping>, Arc<HttpProxy>),
-    /// A function that is sent the request.
+    /// A Lambda proxy integration.
     Function(Arc<Invocation>),
-    /// A function that is sent what mappings make of a request.
+    /// A non-proxy Lambda integration.
     MappedFunction(Arc<Mapping>, Arc<Invocation>),
-    /// The gateway itself.
+    /// A mock whose responses are selected at compile time.
     Mock(Arc<Mock>),
-    /// The gateway itself, with templates that read the request.
+    /// A mock whose templates read the request.
     MappedMock(Arc<Mapping>),
-    /// The stage's variables do not make a URI that can be called: API_CONFIGURATION_ERROR. The text is for logs.
+    /// The integration cannot be resolved for this stage: requests fail with API_CONFIGURATION_ERROR. The text is for
+    /// logs.
     Misconfigured(Arc<str>),
 }
 
-/// A stage before it is compiled, with what else of the cluster it needs.
+/// A stage document and the cluster-wide resources needed to compile it.
 #[derive(Debug, Clone, Copy)]
 pub struct Staging<'a> {
     /// Its document.
@@ -138,18 +139,19 @@ pub struct Staging<'a> {
 pub struct Route<'a> {
     /// The method.
     pub method: &'a Arc<CompiledMethod>,
-    /// What answers.
+    /// Its integration.
     pub integration: &'a CompiledIntegration,
     /// The stage's limit on this method, over all callers.
     pub throttle: Option<Throttle>,
-    /// Names (stage, path, verb): where a usage plan looks for a limit of the method.
+    /// Identifies the stage, path and HTTP method. Usage plans look up method throttles by this ID.
     pub id: ThrottleId,
-    /// How its answer is kept; `None`: it is not.
+    /// The cache settings, if the response is cached.
     pub caching: Option<&'a Caching>,
 }
 
 impl CompiledStage {
-    /// Returns what serves a request; `draw` is a random number from 0 to below 100, asked for only when there is a canary.
+    /// Selects the main or canary deployment. `draw` returns a random number in `0..100` and is called only if there is
+    /// a canary.
     pub fn variant(&self, draw: impl FnOnce() -> f64) -> &CompiledVariant {
         match &self.canary {
             Some(canary) if draw() < canary.percent => &canary.variant,
@@ -188,7 +190,7 @@ impl CompiledStage {
 }
 
 impl CompiledStage {
-    /// Whether it has to be compiled anew when VPC links, functions or credentials change.
+    /// Returns whether it must be recompiled when VPC links, functions or credentials change.
     pub(crate) fn is_linked(&self) -> bool {
         let variants = std::iter::once(&self.main).chain(self.canary.as_ref().map(|canary| &canary.variant));
         let is_linked = |api: &CompiledApi| {
@@ -197,7 +199,7 @@ impl CompiledStage {
         variants.into_iter().any(|variant| is_linked(&variant.api))
     }
 
-    /// Puts a stage together from its document and what it serves; the canary's deployment beside it, if it has one.
+    /// Compiles a stage from its document, its deployment and the canary's deployment, if any.
     ///
     /// What answers is taken over from the `previous` form, where deployment and variables are the same.
     ///
@@ -264,7 +266,7 @@ impl CompiledVariant {
                 serve(method, &variables, callees)
                     .unwrap_or_else(|problem| CompiledIntegration::Misconfigured(problem.message.into()))
             };
-            // What leads through a VPC link, or to a function, is what these are now.
+            // VPC links and functions may have changed, so integrations that use them are resolved again.
             let same = same.filter(|_| !method.integration.is_linked());
             StageMethod {
                 integration: same.map_or_else(served, |same| same.methods[place].integration.clone()),
@@ -292,7 +294,7 @@ impl CompiledVariant {
         found.as_ref().map_err(|why| &**why)
     }
 
-    /// Says what would be wrong with `api` on `stage`; paths of diagnostics begin at the stage.
+    /// Reports the problems of serving `api` on `stage`. Diagnostic paths are relative to the stage.
     pub(crate) fn check(api: &CompiledApi, Staging { stage, callees }: Staging<'_>, problems: &mut Diagnostics) {
         check_stage(stage, problems);
         let variables: Variables = stage.variables.iter().collect();
@@ -332,7 +334,7 @@ impl CompiledVariant {
     }
 }
 
-/// What answers a method on a stage with these variables.
+/// Resolves the integration of a method for a stage with these variables.
 fn serve(method: &CompiledMethod, variables: &Variables, callees: &Callees) -> Result<CompiledIntegration, Diagnostic> {
     let links = &callees.links;
     Ok(match &method.integration {

@@ -9,27 +9,27 @@ use sluice_proto::model::{Account, ThrottleSettings};
 
 use crate::{hash::hash128, routing::verb::Verb};
 
-/// A limit and the name of its bucket.
+/// A rate limit and the ID of its token bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Throttle {
-    /// Names the bucket.
+    /// The ID of the bucket.
     pub id: ThrottleId,
-    /// What it holds.
+    /// The rate and burst.
     pub limit: Limit,
-    /// How it is kept where another machine would have to be asked.
+    /// How the limit is enforced when a node needs tokens from another node.
     pub manner: Manner,
 }
 
-/// Names a bucket; as good as unique, since its bits come from a cryptographic hash.
+/// Identifies a token bucket. Derived from a cryptographic hash, so collisions are negligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ThrottleId(pub u128);
 
 impl Throttle {
-    /// The limit of what `id` names. With another limit it is another bucket: in the same one, what data nodes go on spending at a high
-    /// rate until they hear of a low one would be a debt that takes hours to pay back.
+    /// Creates the throttle for the target `id`. A different limit gets a different bucket. Otherwise, tokens that data
+    /// nodes spend at the old rate before they learn of a lower one would leave a debt that takes hours to repay.
     pub(crate) fn of(id: ThrottleId, limit: Limit, manner: Manner) -> Self {
         let Manner { mode, isolation } = manner;
-        // The lowest bits tell verbs apart.
+        // The lowest bits encode the HTTP method.
         let held_to = u128::from(limit.rate_per_s().to_bits()) << 64
             | u128::from(limit.burst()) << 32
             | (mode as u128) << 17
@@ -37,7 +37,7 @@ impl Throttle {
         Self { id: ThrottleId(id.0 ^ held_to), limit, manner }
     }
 
-    /// The limit of all requests of a cluster together.
+    /// Returns the account-level throttle, which covers all requests to the cluster.
     pub(crate) fn of_account(account: &Account) -> Option<Self> {
         let limit = limit_of(account.throttle_settings.as_ref()?)?;
         Some(Self::of(ThrottleId(hash128(b"account")), limit, Manner::default()))
@@ -45,10 +45,10 @@ impl Throttle {
 }
 
 impl ThrottleId {
-    /// The id of a method of a stage; `None` for its ANY.
+    /// Returns the ID for a method of a stage. `verb` is `None` for ANY.
     pub(crate) fn of_method(stage_hash: u128, path_hash: u128, verb: Option<Verb>) -> Self {
         let verb = verb.map_or(0, |verb| verb as u128 + 1);
-        // Paths and stages are hashes of different inputs; the turn keeps a path and a stage of equal hash apart.
+        // The rotation prevents a path hash from cancelling an equal stage hash.
         Self(stage_hash ^ path_hash.rotate_left(1) ^ verb)
     }
 
@@ -57,12 +57,12 @@ impl ThrottleId {
     }
 }
 
-/// Names a stage of an API.
+/// Returns the hash that identifies a stage of an API.
 pub(crate) fn stage_hash(api_id: &str, stage: &str) -> u128 {
     hash128(format!("stage/{api_id}/{stage}").as_bytes())
 }
 
-/// Reads `{path}/{VERB}`, in which `~1` may stand for `/`; the verb is `None` for ANY.
+/// Parses a method key `{path}/{METHOD}`, in which `~1` may replace `/`. The method is `None` for ANY.
 pub(crate) fn parse_method_key(place: &str) -> Option<(String, Option<Verb>)> {
     let (path, verb) = place.rsplit_once('/')?;
     let verb = if verb == "ANY" { None } else { Some(Verb::parse(verb)?) };
@@ -76,18 +76,17 @@ pub(crate) fn limit_of(settings: &ThrottleSettings) -> Option<Limit> {
     limit_from(settings.rate_limit, settings.burst_limit)
 }
 
-/// A limit from a rate and a burst; where only one is there, the other is one second's worth of it.
+/// Builds a limit from a rate and a burst. If only one is set, the other defaults to one second's worth of it.
 ///
-/// A bucket needs both, and AWS's console asks for both. Without a burst AWS leaves that side to its account's limit,
-/// which Sluice need not have: a side without a bound would make a limit that never throttles, whoever set it. One second's
-/// worth keeps what was meant: a rate alone holds over every second, and of a burst alone as many come again each second.
+/// A bucket needs both values. AWS falls back to the account's limit for a missing one, but a Sluice cluster may have
+/// no account limit, and an unlimited rate or burst would never throttle.
 pub(crate) fn limit_from(rate: Option<f64>, burst: Option<i32>) -> Option<Limit> {
-    // A negative number is how AWS shows "no limit" in method settings.
+    // AWS uses a negative number for "no limit" in method settings.
     let rate = rate.filter(|rate| *rate >= 0.0);
     let burst = burst.and_then(|burst| u32::try_from(burst).ok());
     match (rate, burst) {
         (None, None) => None,
-        // AWS: what has one of the two at zero is closed.
+        // As on AWS, a rate or burst of zero rejects all requests.
         (Some(0.0), _) | (_, Some(0)) => Some(Limit::new(0.0, 0)),
         (Some(rate), Some(burst)) => Some(Limit::new(rate, burst)),
         // A cast from float to integer saturates.

@@ -22,60 +22,61 @@ use crate::{
     },
 };
 
-/// Seconds for which a decision is kept where its authorizer does not say. AWS: 300.
+/// The default TTL of cached decisions in seconds, as on AWS.
 const TTL_S_DEFAULT: i32 = 300;
-/// The type of an authorizer that takes tokens of user pools.
+/// The type of an authorizer that accepts tokens from user pools.
 pub(crate) const COGNITO: &str = "COGNITO_USER_POOLS";
-/// Where a token is that its authorizer does not place.
+/// The default identity source of a token.
 const AUTHORIZATION: &str = "method.request.header.Authorization";
-/// Where an API stands whose authorizers do not say it.
+/// The partition, region and account of an API whose authorizers imply none.
 pub(crate) const DEFAULT_ARN_SCOPE: [&str; 3] = ["aws", "us-east-1", "000000000000"];
 
-/// An authorizer as a stage has it.
+/// An authorizer resolved for one stage.
 #[derive(Debug)]
 pub struct CompiledAuthorizer {
-    /// Names the authorizer, all that it says, and its stage: what it decided is kept under that.
+    /// Identifies the authorizer, its configuration and its stage in the decision cache.
     pub hash: u128,
-    /// What its author calls it.
+    /// Its name.
     pub name: Box<str>,
-    /// Who judges.
+    /// The function or token issuers that make the decision.
     pub judge: Judge,
-    /// Where a caller's identity is: all values of each.
+    /// The identity sources. All values of a repeated parameter count.
     pub sources: Box<[ValueSource]>,
-    /// How long a decision is kept; zero: not at all.
+    /// How long a decision is cached. Zero disables caching.
     pub ttl: Duration,
-    /// Whether callers have the API key that the authorizer names.
+    /// Whether the API key comes from the authorizer's response.
     pub key_source: KeySource,
 }
 
-/// Who judges callers.
+/// The mechanism by which an authorizer decides.
 #[derive(Debug)]
 pub enum Judge {
-    /// A function, which is shown something of the request.
+    /// A Lambda authorizer and the input that it receives.
     Function(Shown, Box<Invocation>),
-    /// Issuers of tokens.
+    /// A Cognito authorizer.
     Issuers(TokenIssuers),
 }
 
-/// Issuers of tokens, one of whom has to have signed the caller's.
+/// The trusted token issuers. One of them must have signed the caller's token.
 #[derive(Debug)]
 pub struct TokenIssuers {
     /// At least one.
     pub issuers: Box<[Arc<Issuer>]>,
-    /// For whom a token has to be; `None`: any client of the issuer.
+    /// The pattern that the token's audience must match. With `None`, any client of the issuer is accepted.
     pub audience: Option<Regex>,
 }
 
-/// What the function of an authorizer is shown of a request.
+/// The input of a Lambda authorizer.
 #[derive(Debug, Clone)]
 pub enum Shown {
-    /// One header, in which this is found.
+    /// `TOKEN`: one header, which must match this pattern if there is one.
     Token(Option<Regex>),
-    /// All but the body. These are the headers of its identity sources as their author spells them, which the function does too.
+    /// `REQUEST`: everything but the body. Holds the identity source headers as configured, because the function
+    /// expects that spelling.
     Request(Box<[Box<str>]>),
 }
 
-/// An authorizer before a stage says which function it is.
+/// An authorizer before its function or user pools are resolved for a stage.
 #[derive(Debug)]
 pub(crate) struct StagedAuthorizer {
     id: Box<str>,
@@ -105,7 +106,7 @@ enum StagedKind {
     Pools(Box<[Box<str>]>, Option<Regex>),
 }
 
-/// Partition, region and account of a function's URI.
+/// Returns the partition, region and account in a function URI.
 pub(crate) fn arn_scope(uri: &str) -> Option<[&str; 3]> {
     let (arn, function) = uri.split_once(":lambda:")?;
     let mut parts = arn.split(':').skip(1);
@@ -129,7 +130,7 @@ impl StagedAuthorizer {
         &self.id
     }
 
-    /// Where a caller's identity is.
+    /// Returns the identity sources.
     pub(crate) fn sources(&self) -> &[ValueSource] {
         &self.sources
     }
@@ -142,7 +143,7 @@ impl StagedAuthorizer {
         let is_of_request = document.r#type == "REQUEST";
         let sources = sources(source.unwrap_or(if is_of_request { "" } else { AUTHORIZATION }), problems);
         let seconds = document.authorizer_result_ttl_in_seconds.unwrap_or(TTL_S_DEFAULT);
-        // Without an identity one caller's decision would be another's.
+        // Without an identity source, all callers would share one cached decision.
         let seconds = if sources.is_empty() { 0 } else { seconds };
         let judge = if is_of_pools { of_pools(document, problems) } else { of_function(document, problems) };
         let mut says = document.encode_to_vec();
@@ -159,10 +160,10 @@ impl StagedAuthorizer {
         })
     }
 
-    /// The authorizer as a stage with these variables has it.
+    /// Resolves the authorizer for a stage with these variables.
     ///
     /// # Errors
-    /// What is wrong with the function that it names there.
+    /// The function or a user pool cannot be resolved.
     pub(crate) fn resolve(
         &self,
         stage_hash: u128,
@@ -183,7 +184,7 @@ impl StagedAuthorizer {
             names.extend(text.as_bytes());
         }
         if let Judge::Issuers(known) = &judge {
-            // A pool that was given to another issuer has other users.
+            // A pool that is mapped to another issuer has different users.
             known.issuers.iter().for_each(|issuer| names.extend(issuer.url.as_bytes()));
         }
         Ok(CompiledAuthorizer {
@@ -241,7 +242,7 @@ fn of_pools(document: &Authorizer, problems: &mut Diagnostics) -> Option<StagedK
         problems.error("required", "providerARNs", "expected at least one user pool, found none");
         return None;
     }
-    // Found in a part of the audience it would let other clients in.
+    // The pattern is anchored, because a partial match would accept other clients.
     Some(StagedKind::Pools(arns, expression(document, |text| format!("^(?:{text})$"), problems)))
 }
 
@@ -258,7 +259,7 @@ pub(crate) fn called_with(variables: &Variables, authorizer: &Authorizer) -> Opt
     function::called_with(variables, &invocation(authorizer))
 }
 
-/// The call of an authorizer's function as an integration says it.
+/// Describes the invocation of an authorizer's function as an integration.
 fn invocation(authorizer: &Authorizer) -> Integration {
     Integration {
         r#type: "AWS_PROXY".into(),
@@ -277,11 +278,11 @@ fn headers(sources: &str) -> Box<[Box<str>]> {
     sources.split(',').filter_map(named).collect()
 }
 
-/// The sources of an identity, which are separated by commas.
+/// Parses a comma-separated list of identity sources.
 fn sources(text: &str, problems: &mut Diagnostics) -> Box<[ValueSource]> {
     let texts = text.split(',').map(str::trim).filter(|text| !text.is_empty());
     let sources = texts.filter_map(|text| match ValueSource::parse(text, &[]) {
-        // The function sees all values: who adds one is another caller.
+        // The function sees all values, so a request with an extra value has a different identity.
         Ok(ValueSource::Header(name)) => Some(ValueSource::MultiHeader(name)),
         Ok(ValueSource::Query(name)) => Some(ValueSource::MultiQuery(name)),
         Ok(source @ (ValueSource::Context(_) | ValueSource::StageVariable(_))) => Some(source),
@@ -294,12 +295,12 @@ fn sources(text: &str, problems: &mut Diagnostics) -> Box<[ValueSource]> {
     sources.collect()
 }
 
-/// Where the API keys of callers come from.
+/// The source of callers' API keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeySource {
     /// The header `x-api-key`.
     Header,
-    /// What an authorizer says of them.
+    /// The authorizer's response (`usageIdentifierKey`).
     Authorizer,
 }
 

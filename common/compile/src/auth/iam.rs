@@ -17,17 +17,17 @@ use sluice_proto::{
 
 use crate::{auth::authorizer::DEFAULT_ARN_SCOPE, input::rows::Rows};
 
-/// All identities of a cluster. Clones share them.
+/// All IAM identities of a cluster. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Identities(Arc<IdentityTables>);
 
 #[derive(Default)]
 struct IdentityTables {
-    /// The active ones, by their ids.
+    /// The active access keys, by ID.
     access_keys: AHashMap<Box<str>, (Box<str>, Arc<Identity>)>,
-    /// By their names.
+    /// The roles, by name.
     roles: AHashMap<Box<str>, Arc<Identity>>,
-    /// What opens session tokens.
+    /// The key that decrypts session tokens.
     key: Option<CredentialKey>,
 }
 
@@ -36,34 +36,34 @@ struct IdentityTables {
 pub struct Identity {
     /// Its ARN.
     pub arn: Box<str>,
-    /// The id by which it differs from one that had its name before.
+    /// The unique ID that distinguishes it from a deleted identity of the same name.
     pub id: Box<str>,
     account: AwsAccount,
     tags: BTreeMap<String, String>,
-    /// `None`: one of them cannot be read.
+    /// `None` if any of the policies is unreadable.
     policies: Option<Box<[NamedPolicy]>>,
 }
 
 /// A policy and its name. Many identities share it.
 type NamedPolicy = (Arc<str>, Arc<Policy>);
 
-/// Whose access key it is that signs a request.
+/// The principal that signed a request.
 #[derive(Debug, Clone)]
 pub struct Signatory {
     /// The user or the role.
     pub identity: Arc<Identity>,
-    /// Who acts as the role.
+    /// The role session name.
     pub session: Option<Box<str>>,
     /// When the session was issued, in seconds since the epoch.
     pub issue_time: Option<i64>,
 }
 
-/// An access key that nobody has any more, or ever had.
+/// Why an access key is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoSignatory {
-    /// It is not known, or inactive.
+    /// The key is unknown or inactive.
     Unknown,
-    /// It was a temporary one.
+    /// The temporary key has expired.
     Expired,
 }
 
@@ -78,7 +78,7 @@ impl Identities {
     pub(crate) const TABLES: [Table; 5] =
         [Table::Account, Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
 
-    /// Reads the documents of `rows`, whose secrets `key` opens.
+    /// Reads the identities in `rows`, and decrypts their secrets with `key`.
     pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
         let policies = documents::<IamPolicy>(rows, Table::IamPolicy).filter_map(|document| {
             let policy = read_policy(&document.policy_document).ok()?;
@@ -120,8 +120,8 @@ impl Identities {
         }))
     }
 
-    /// Returns whose access key it is, and its secret. A temporary one comes with its `token`, and is good until a time that is
-    /// compared with `now`, in seconds since the epoch.
+    /// Returns the owner and the secret of an access key. A temporary key needs its session `token` and must not have
+    /// expired at `now`, in seconds since the epoch.
     ///
     /// # Errors
     /// When nobody has it.
@@ -165,12 +165,13 @@ impl Identity {
         self.tags.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
     }
 
-    /// Says what all its policies say together.
+    /// Evaluates all of the identity's policies.
     pub fn judge(&self, asked: &Asked<'_>) -> Verdict {
         self.rule(asked).0
     }
 
-    /// The same with the name of the policy that decides, and by which statement: one that denies, else the first that allows.
+    /// Like `judge`, but also returns the deciding policy and statement: one that denies, or else the first that
+    /// allows.
     pub fn rule(&self, asked: &Asked<'_>) -> (Verdict, Option<(&str, Ruling<'_>)>) {
         let Some(policies) = &self.policies else { return (Verdict::Denied, None) };
         let resource = of_the_cluster(asked.resource);
@@ -189,7 +190,7 @@ impl Identity {
 }
 
 impl Signatory {
-    /// The ARN of who signs: of a role, with who acts as it.
+    /// Returns the principal's ARN. For a role, it includes the session name.
     pub fn arn(&self) -> Cow<'_, str> {
         let role = self.identity.arn.rsplit('/').next().unwrap_or_default();
         self.session.as_ref().map_or_else(
@@ -198,7 +199,7 @@ impl Signatory {
         )
     }
 
-    /// What AWS calls the principal's id.
+    /// Returns the principal ID as AWS formats it.
     pub fn id(&self) -> Cow<'_, str> {
         let id = &*self.identity.id;
         self.session.as_ref().map_or_else(|| id.into(), |session| format!("{id}:{session}").into())

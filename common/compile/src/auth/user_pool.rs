@@ -19,32 +19,32 @@ use crate::{
     integration::http_proxy::{HeaderMapping, HttpProxy, TlsPolicy},
 };
 
-/// How long an issuer may take to say what its keys are. AWS: 1,500 ms.
+/// The timeout for fetching an issuer's keys, as on AWS.
 const ISSUER_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Where an issuer says who it is (OpenID Connect Discovery 1.0, section 4).
+/// The path of an issuer's metadata (OpenID Connect Discovery 1.0, section 4).
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 /// A value that no request has.
 const ABSENT: ValueSource = ValueSource::Context(ContextVariable::Absent);
 
-/// The issuers that stand for user pools, by the pools' ids. Clones share them.
+/// The custom issuers of user pools, by pool ID. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct UserPools(Arc<BTreeMap<String, String>>);
 
-/// Who issues tokens.
+/// An OpenID Connect token issuer.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Issuer {
     /// Its URL without a slash at the end.
     pub url: Box<str>,
-    /// AWS's own URL of the pool, which is the same where nobody stands for it.
+    /// The pool's URL on AWS. Equal to `url` unless the pool has a custom issuer.
     pool: Box<str>,
-    /// Where it says who it is.
+    /// The request for its discovery document.
     pub discovery: HttpProxy,
 }
 
 impl Issuer {
-    /// Whether this is its name, as in the claim `iss`, but for a slash at the end. One that stands for a pool may have the pool's: what
-    /// emulates Cognito issues its tokens in the name of AWS, and so does a mirror of its keys.
+    /// Returns whether an `iss` claim names this issuer, ignoring a trailing slash. The pool's AWS URL is accepted too,
+    /// because Cognito emulators and key mirrors serve tokens that carry it.
     pub fn is_named(&self, name: &str) -> bool {
         let name = name.trim_end_matches('/');
         // Cognito also issues tokens under `https://issuer-cognito-idp.REGION.amazonaws.com/POOL`.
@@ -55,14 +55,14 @@ impl Issuer {
 }
 
 impl UserPools {
-    /// Reads the account's document; one that cannot be read names no pool.
+    /// Reads the account document. An undecodable document yields no custom issuers.
     pub fn of(account: Option<&[u8]>) -> Self {
         let account =
             account.and_then(|bytes| Account::decode(bytes).ok()).filter(|one| one.level <= sluice_model::LEVEL);
         Self(Arc::new(account.unwrap_or_default().user_pools))
     }
 
-    /// The issuer that stands for the pool with this ARN; the error says what is wrong with it.
+    /// Returns the issuer for the pool with this ARN, or an error message.
     pub(crate) fn issuer(&self, arn: &str) -> Result<Arc<Issuer>, String> {
         let unknown = || format!("expected arn:aws:cognito-idp:REGION:ACCOUNT:userpool/ID, found {arn:?}");
         let parts: Vec<&str> = arn.split(':').collect();
@@ -86,7 +86,7 @@ impl HttpProxy {
             Err(UriError { message: format!("expected a URL without variables, found {{{name}}}"), hint: "" })
         };
         let uri = CompiledUri::parse(url, none).map_err(|error| error.message)?;
-        // Nobody is forwarded: an issuer behind a proxy of its own would take itself for another.
+        // No forwarding headers are sent: an issuer behind a proxy would derive the wrong URL for itself from them.
         let absent = |name| HeaderMapping { name: HeaderName::from_static(name), value: ABSENT };
         let headers = ["x-forwarded-for", "x-forwarded-port", "x-forwarded-proto"].map(absent).into();
         let query = Box::default();

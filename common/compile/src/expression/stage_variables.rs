@@ -31,7 +31,7 @@ impl<'a> FromIterator<(&'a String, &'a String)> for Variables {
 /// The start of a stage variable in a URI.
 pub(crate) const STAGE_VARIABLE: &str = "${stageVariables.";
 
-/// Puts a stage's variables into the text of the field `at`.
+/// Substitutes stage variables in the text of the field `at`.
 pub(crate) fn substitute(source: &str, at: &'static str, variables: &Variables) -> Result<String, Diagnostic> {
     let mut text = String::with_capacity(source.len());
     let mut rest = source;

@@ -26,15 +26,15 @@ pub enum ValueSource {
     Header(Box<HeaderName>),
     /// All values of this header, in order.
     MultiHeader(Box<HeaderName>),
-    /// A fact about the request.
+    /// A `$context` variable.
     Context(ContextVariable),
-    /// What the authorizer says of the caller: `context.authorizer.NAME`.
+    /// A value from the authorizer: `context.authorizer.NAME`.
     Authorizer(Box<str>),
     /// A variable of the stage; absent variables are absent values.
     StageVariable(Box<str>),
     /// The body, as a text.
     Body,
-    /// What a path leads to in the body, which is JSON.
+    /// The value at a JSONPath in the body.
     BodyPath(Box<BodyPath>),
     /// The path variable of this name, as the client sent it; only in gateway responses, which may stand for any path.
     PathName(Box<str>),
@@ -58,7 +58,7 @@ impl PartialEq for BodyPath {
 
 impl Eq for BodyPath {}
 
-/// Constants are not shown: credentials of backends are among them, opened.
+/// Omits static values, which may be decrypted backend credentials.
 impl fmt::Debug for ValueSource {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, value): (_, &dyn fmt::Debug) = match self {
@@ -80,12 +80,12 @@ impl fmt::Debug for ValueSource {
     }
 }
 
-/// Why an expression is not a value's source.
+/// Why a mapping expression is rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SourceError {
-    /// Not an expression at all, or a name that cannot be.
+    /// A syntax error or an invalid name.
     Invalid(&'static str),
-    /// Something that this release cannot do.
+    /// A source that this release does not support.
     NotSupported(&'static str),
     /// A path variable that the resource does not have.
     NoSuchVariable(String),
@@ -163,7 +163,7 @@ fn not_empty(name: &str) -> Result<&str, SourceError> {
     if name.is_empty() { Err(SourceError::Invalid("a name is missing")) } else { Ok(name) }
 }
 
-/// The diagnostic of an expression that is no source.
+/// Converts the error of a mapping expression into a diagnostic.
 pub(crate) fn source_diagnostic(at: &str, source: &str, error: SourceError) -> Diagnostic {
     match error {
         SourceError::Invalid(message) => {

@@ -2,7 +2,7 @@
 
 use sluice_model::{Diagnostic, Diagnostics};
 
-/// Fails closed on a document of a later release.
+/// Reports an error if a document needs a higher feature level than this release supports.
 pub(crate) fn check_level(level: u32, problems: &mut Diagnostics) {
     if level > sluice_model::LEVEL {
         let known = sluice_model::LEVEL;

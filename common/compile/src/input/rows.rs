@@ -2,7 +2,7 @@
 
 use sluice_proto::raft::Table;
 
-/// Visible rows. Keys are as stored: parts joined by `/`, or the 32 bytes of a digest.
+/// The rows that are visible to data nodes. A key is either its parts joined by `/`, or the 32 bytes of a digest.
 pub trait Rows {
     /// Returns the value of a row.
     fn get(&self, table: Table, key: &[u8]) -> Option<&[u8]>;
@@ -11,22 +11,22 @@ pub trait Rows {
     fn rows(&self, table: Table) -> Box<dyn Iterator<Item = (&[u8], &[u8])> + '_>;
 }
 
-/// What has changed since the previous snapshot.
+/// The changes since the previous snapshot.
 #[derive(Debug)]
 pub enum Changed {
-    /// Anything.
+    /// Any row may have changed.
     All,
-    /// These rows.
+    /// Only these rows have changed.
     Rows(Vec<RowChange>),
 }
 
-/// A row that has come, changed or gone.
+/// A row that was created, updated or deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowChange {
     /// Its table.
     pub table: Table,
     /// Its key.
     pub key: Vec<u8>,
-    /// The value before, where there was one; needed of `Table::KeyView`, others may leave it out.
+    /// The previous value, if any. Required for `Table::KeyView`, optional for other tables.
     pub before: Option<Vec<u8>>,
 }

@@ -20,10 +20,10 @@ use crate::{
     },
 };
 
-/// What an integration's URI says behind `arn:aws:apigateway:REGION:lambda:`, around the function.
+/// The text before and after the function in a URI, following `arn:aws:apigateway:REGION:lambda:`.
 const INVOCATION: (&str, &str) = ("path/2015-03-31/functions/", "/invocations");
 
-/// Whom the gateway seems to call where it runs the function itself.
+/// The placeholder endpoint of functions that run on data nodes.
 const DATA_NODE: &str = "http://data-node";
 
 /// The function name that AWS's runtime interface emulator uses for every function. The emulator has no versions.
@@ -39,7 +39,7 @@ struct CompiledFunction {
     /// Where it is invoked.
     uri: Box<str>,
     timeout: Duration,
-    /// Itself, where data nodes run it.
+    /// Set if the function runs on data nodes.
     local: Option<Arc<LocalFunction>>,
     /// The credential that its calls are signed with.
     credential: Option<String>,
@@ -48,7 +48,7 @@ struct CompiledFunction {
 /// A function that data nodes run.
 #[derive(Debug, PartialEq)]
 pub struct LocalFunction {
-    /// Of all that its processes depend on.
+    /// The digest of everything that its processes depend on.
     pub digest: Digest,
     /// Its configuration without description and tags. Variables are in plain text.
     pub document: Function,
@@ -63,26 +63,26 @@ pub struct Functions(Arc<BTreeMap<Box<str>, CompiledFunction>>);
 /// The call of a function by an integration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Invocation {
-    /// Where and how. Its time is the shorter one of the two that there are.
+    /// The request to the function's endpoint. Its timeout is the shorter of the function's and the integration's.
     pub backend: HttpProxy,
-    /// Whose time that is.
+    /// Which of the two timeouts applies.
     pub ends_with: Deadline,
-    /// The function, where data nodes run it: `backend` has the integration's time then, and its URI is only a name.
+    /// Set if the function runs on data nodes. `backend` then has the integration's timeout and a placeholder URI.
     pub local: Option<Arc<LocalFunction>>,
     /// The version or alias in the integration's URI, if it has no effect on the call.
     pub ignored_qualifier: Option<Box<str>>,
 }
 
-/// Whose time a call has.
+/// Which timeout limits an invocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Deadline {
-    /// The function's: it then has failed.
+    /// The function's timeout. Exceeding it is a function error.
     Function,
-    /// The integration's.
+    /// The integration's timeout.
     Integration,
 }
 
-/// An integration that calls a function, before a stage says which.
+/// A Lambda integration before its function is resolved for a stage.
 #[derive(Debug, Clone)]
 pub struct StagedFunction {
     uri: Box<str>,
@@ -120,7 +120,7 @@ impl Functions {
         Self(Arc::new(functions.collect()))
     }
 
-    /// Those that data nodes run.
+    /// Returns the functions that run on data nodes.
     pub fn local(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
         self.0.values().filter_map(|function| function.local.as_ref())
     }
@@ -168,7 +168,7 @@ impl Invocation {
     }
 }
 
-/// The runtime interface emulator knows its function by one name, whatever it is called: such an endpoint is written out.
+/// The runtime interface emulator uses a fixed function name, so a complete invocation URL is used unchanged.
 fn invocation_uri(Function { endpoint, function_name, .. }: &Function) -> String {
     let (before, after) = INVOCATION;
     if endpoint.ends_with(after) {
@@ -199,7 +199,7 @@ impl StagedFunction {
         if integration.r#type == "AWS_PROXY" {
             // A proxy passes the request as it came.
             for place in std::mem::take(&mut plain.request_parameters).into_keys() {
-                // Those of paths stand in many APIs for the keys of a cache, which they name.
+                // Many APIs map path parameters only to use them as cache keys.
                 if !place.starts_with("integration.request.path.") {
                     let at = format!("requestParameters[{place:?}]");
                     let message = "the function of an AWS_PROXY is sent the request as it came: this is not applied";
@@ -209,7 +209,7 @@ impl StagedFunction {
         }
         let form = ProxyForm::compile(&plain, variables, problems);
         let uri = integration.uri.as_deref().unwrap_or_default();
-        // What a variable stands for is known with a stage.
+        // A URI with stage variables is checked when a stage is compiled.
         if !uri.contains("${") && named(uri).is_none() {
             problems.push(unnamed(uri));
             return None;
@@ -217,10 +217,10 @@ impl StagedFunction {
         Some(Self { uri: uri.into(), form })
     }
 
-    /// The call as a stage with these variables makes it, where the cluster has these functions and credentials.
+    /// Resolves the invocation for a stage with these variables.
     ///
     /// # Errors
-    /// What is wrong with the URI that they make, or with the function that it names.
+    /// The resulting URI is invalid, or the function cannot be invoked.
     pub(crate) fn resolve(
         &self,
         variables: &Variables,
@@ -238,7 +238,7 @@ impl StagedFunction {
                 Diagnostic::error("invalid-uri", "uri", message).hint("correct it by `sluice function set`")
             })?;
         if function.local.is_some() {
-            // Its own time begins when a process takes the event.
+            // The function's own timeout starts when a process receives the event.
             let local = function.local.clone();
             return Ok(Invocation { backend, ends_with: Deadline::Integration, local, ignored_qualifier });
         }
@@ -266,7 +266,7 @@ pub(crate) fn called_with(variables: &Variables, integration: &Integration) -> O
     named(&uri).map(str::to_owned)
 }
 
-/// What stands behind `arn:aws:apigateway:REGION:lambda:`; the partition may be another.
+/// Returns the text after `arn:PARTITION:apigateway:REGION:lambda:`.
 fn of_lambda(uri: &str) -> Option<&str> {
     let mut parts = uri.splitn(6, ':');
     let service = [parts.next()?, parts.nth(1)?, parts.nth(1)?];

@@ -25,7 +25,7 @@ use crate::{
 /// A compiled HTTP_PROXY integration; its URI has no stage variables left.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpProxy {
-    /// The verb towards the backend; `None`: the request's own.
+    /// The HTTP method of the backend request, or `None` to use the client's.
     pub verb: Option<Method>,
     /// Where the request goes.
     pub uri: CompiledUri,
@@ -33,13 +33,13 @@ pub struct HttpProxy {
     pub headers: Box<[HeaderMapping]>,
     /// Query parameters to set; each replaces what the client sent under that name. An absent value sets nothing.
     pub query: Box<[QueryMapping]>,
-    /// From the first byte sent to the last byte of the answer's head.
+    /// The time limit from the first byte sent to the end of the response head.
     pub timeout: Duration,
     /// Whether the backend's certificate is verified.
     pub tls: TlsPolicy,
-    /// Who is called in place of the URI's host, whose name stays in the `host` header and is looked for in certificates.
+    /// The VPC link to connect to. The URI's host is still used for the `Host` header and for certificate verification.
     pub link: Option<Arc<CompiledVpcLink>>,
-    /// How its calls are signed; `None`: they are not.
+    /// How requests are signed, if they are.
     pub signing: Option<Arc<Signing>>,
 }
 
@@ -61,7 +61,7 @@ pub struct QueryMapping {
     pub value: ValueSource,
 }
 
-/// What is asked of a backend's certificate.
+/// How a backend's certificate is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum TlsPolicy {
     /// A trusted chain and the name of the host.
@@ -70,7 +70,7 @@ pub enum TlsPolicy {
     SkipVerification,
 }
 
-/// An HTTP_PROXY integration that waits for a stage: for its variables, or for the VPC link as it is then.
+/// An HTTP_PROXY integration that is resolved for each stage, because it uses stage variables or a VPC link.
 #[derive(Debug, Clone)]
 pub struct StagedHttpProxy {
     uri: Box<str>,
@@ -79,7 +79,7 @@ pub struct StagedHttpProxy {
     form: ProxyForm,
 }
 
-/// All of an HTTP_PROXY but its URI.
+/// The settings of an HTTP_PROXY integration other than its URI.
 #[derive(Debug, Clone)]
 pub(crate) struct ProxyForm {
     verb: Option<Method>,
@@ -91,7 +91,7 @@ pub(crate) struct ProxyForm {
     variables: std::sync::Arc<[Box<str>]>,
 }
 
-/// What became of an HTTP_PROXY.
+/// The result of compiling an HTTP_PROXY integration.
 pub(crate) enum CompiledProxy {
     Fixed(HttpProxy),
     Staged(Box<StagedHttpProxy>),
@@ -115,7 +115,7 @@ pub(crate) fn compile(
         CompiledProxy::Staged(Box::new(StagedHttpProxy { uri, link, form: form.clone() }))
     };
     if uri.contains(STAGE_VARIABLE) {
-        // Every variable stands for a plain text: what is wrong then is wrong for all stages.
+        // Stage variables hold plain text, so an unmapped placeholder is an error in every stage.
         check_uri(uri, &form, problems);
         return Some(staged());
     }
@@ -145,10 +145,10 @@ fn check_uri(uri: &str, form: &ProxyForm, problems: &mut Diagnostics) {
 }
 
 impl StagedHttpProxy {
-    /// The integration as a stage with these variables has it, where the cluster has these `links`.
+    /// Resolves the integration for a stage with these variables and VPC links.
     ///
     /// # Errors
-    /// What is wrong with the URI that they make, or with the link that they name.
+    /// The resulting URI is invalid, or the VPC link does not exist.
     pub(crate) fn resolve(&self, variables: &Variables, links: &VpcLinks) -> Result<HttpProxy, Diagnostic> {
         let text = substitute(&self.uri, "uri", variables)?;
         let proxy = self.form.clone().with_uri(&text).map_err(|error| {
@@ -245,7 +245,7 @@ pub(crate) fn header_mapping(at: &str, name: &str, value: ValueSource) -> Result
     if let ValueSource::Static(text) = &value
         && HeaderValue::from_str(text).is_err()
     {
-        // Not shown: it may be a credential that was opened.
+        // The value is omitted because it may be a decrypted credential.
         let message = "expected a header's value without control characters, found some";
         return Err(Diagnostic::error("invalid-mapping", at, message));
     }

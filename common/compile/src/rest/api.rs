@@ -35,23 +35,23 @@ pub struct CompiledApi {
     pub id: Arc<str>,
     /// Its name.
     pub name: Box<str>,
-    /// Whether the default addresses (forms 2 to 4) lead to it.
+    /// Whether the default endpoints are enabled.
     pub endpoint: Endpoint,
-    /// To whom it is open at any address.
+    /// Whether the API is public or private.
     pub exposure: Exposure,
-    /// What its author should know; no error is among them.
+    /// The warnings from compilation.
     pub warnings: Diagnostics,
-    /// What it says of bodies; `None`: nothing, and they pass as they are.
+    /// Binary media types and compression. With `None`, bodies pass through unchanged.
     pub payloads: Option<Box<Payloads>>,
     /// Its ARN, without a stage.
     pub arn: Box<str>,
     /// The settings that `arn` and `policy` were compiled with.
     pub(crate) account: AwsAccount,
-    /// Who may call it; `None`: whoever its authorizers let.
+    /// The resource policy. With `None`, only authorizers restrict access.
     pub policy: Option<Box<Policy>>,
-    /// Where keys of callers come from.
+    /// The source of callers' API keys.
     pub key_source: KeySource,
-    /// Those that methods name, sorted by id.
+    /// The authorizers that methods refer to, sorted by ID.
     pub(crate) authorizers: Box<[StagedAuthorizer]>,
     gateway_responses: BTreeMap<Box<str>, Arc<CompiledGatewayResponse>>,
     routes: RouteIndex,
@@ -61,26 +61,26 @@ pub struct CompiledApi {
     pub(crate) parts: Box<[Arc<CompiledPart>]>,
 }
 
-/// Whether an API answers at its default addresses.
+/// Whether an API is served at its default endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoint {
-    /// It does.
+    /// The default endpoints are enabled.
     Enabled,
-    /// `disableExecuteApiEndpoint`: only custom domains lead to it.
+    /// `disableExecuteApiEndpoint`: the API is reachable only through custom domains.
     Disabled,
 }
 
-/// To whom an API or a listener is open.
+/// Whether an API or a listener is public or private.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exposure {
-    /// Everyone who reaches a data node.
+    /// Open to any client that can reach a data node.
     Public,
-    /// `PRIVATE`: callers in the operator's own networks, who come by listeners of their own.
+    /// `PRIVATE`: open only to clients in the operator's networks, through private listeners.
     Private,
 }
 
 impl CompiledApi {
-    /// Returns the method for a verb and a path (as sent, without the query), and where the path's variables lie.
+    /// Finds the method for an HTTP method and a path (as sent, without the query), and captures the path variables.
     ///
     /// Cost: no allocation, whatever the number of routes.
     pub fn route(&self, verb: Verb, path: &str, captures: &mut Captures) -> Option<&Arc<CompiledMethod>> {
@@ -93,7 +93,7 @@ impl CompiledApi {
         Verb::ALL.into_iter().filter(|verb| self.route(*verb, path, &mut captures).is_some()).collect()
     }
 
-    /// Returns all methods; `MethodIndex` is their place.
+    /// Returns all methods, indexed by `MethodIndex`.
     pub fn methods(&self) -> &[Arc<CompiledMethod>] {
         &self.methods
     }
@@ -103,13 +103,13 @@ impl CompiledApi {
         &self.routes
     }
 
-    /// Returns what its author says for a type of gateway response, else for the class (`DEFAULT_4XX`).
+    /// Returns the custom gateway response for a type, or else for its class (such as `DEFAULT_4XX`).
     pub fn gateway_response(&self, response_type: &str, class: &str) -> Option<&CompiledGatewayResponse> {
         let found = self.gateway_responses.get(response_type).or_else(|| self.gateway_responses.get(class));
         found.map(|response| &**response)
     }
 
-    /// Says whether its author says anything for any type.
+    /// Returns whether the API customizes any gateway response.
     pub fn has_gateway_responses(&self) -> bool {
         !self.gateway_responses.is_empty()
     }
@@ -166,7 +166,7 @@ impl CompiledApi {
         }))
     }
 
-    /// All its parts as one, to take methods from when entries do not come in parts.
+    /// Merges all parts into one, so that methods can be reused when the new entries are not divided into parts.
     pub(crate) fn joined(&self) -> CompiledPart {
         let mut joined = CompiledPart::default();
         for part in &self.parts {
@@ -179,7 +179,7 @@ impl CompiledApi {
     pub(crate) fn with_warnings(self: Arc<Self>, warnings: Diagnostics) -> Arc<Self> {
         match Arc::try_unwrap(self) {
             Ok(api) => Arc::new(Self { warnings, ..api }),
-            // Someone else holds it already: the warnings of the stage are not the API's.
+            // The API is shared, so it must not receive the warnings of one stage.
             Err(shared) => shared,
         }
     }
@@ -202,8 +202,8 @@ fn check_settings(settings: &RestApi, problems: &mut Diagnostics) {
     }
 }
 
-/// A MOCK's template reads no binary request, and a request without a content type counts as JSON: with `*/*` AWS answers every
-/// preflight with a 500.
+/// A mock's template cannot read a binary request, and a request without a content type counts as JSON. With the binary
+/// media type `*/*`, AWS therefore responds to every CORS preflight with 500.
 fn warn_of_binary_mocks(payloads: Option<&Payloads>, parts: &[Arc<CompiledPart>], problems: &mut Diagnostics) {
     if !payloads.is_some_and(|payloads| payloads.is_binary("application/json")) {
         return;

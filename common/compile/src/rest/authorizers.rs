@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// The authorizers that an API's methods name, sorted by id.
+/// Compiles the authorizers that `methods` refer to, sorted by ID.
 pub(crate) fn authorizers(
     parts: &[Arc<CompiledPart>],
     methods: &[Arc<CompiledMethod>],

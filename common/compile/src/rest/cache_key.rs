@@ -5,26 +5,26 @@ use sluice_proto::model::Integration;
 
 use crate::expression::value_source::{SourceError, ValueSource, source_diagnostic};
 
-/// What tells the answers of a method apart.
+/// The request values that distinguish the cached responses of a method.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CacheKey {
-    /// Methods with the same namespace and verb have their answers in common; `None`: those of the resource.
+    /// Methods with the same namespace and HTTP method share cached responses. Defaults to the resource.
     pub namespace: Option<Box<str>>,
-    /// The parameters that count.
+    /// The parameters that are part of the key.
     pub parameters: Box<[CacheKeyParameter]>,
 }
 
-/// A parameter of which each value has an answer of its own.
+/// A request parameter that is part of a cache key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheKeyParameter {
-    /// As it is configured.
+    /// The name, as configured.
     pub name: Box<str>,
-    /// What it reads: of a parameter of the integration, what that is mapped from.
+    /// The source of the value. For an integration parameter, this is the source of its mapping.
     pub source: ValueSource,
 }
 
 impl CacheKey {
-    /// Reads what an integration says; `None` where it says nothing. The path of the diagnostic begins at the integration.
+    /// Reads the cache key of an integration, if it configures one. The diagnostic's path is relative to the method.
     pub(crate) fn read(
         integration: &Integration,
         variables: &[Box<str>],
@@ -43,17 +43,18 @@ impl CacheKey {
         Ok(Some(Box::new(Self { namespace: namespace.map(Into::into), parameters })))
     }
 
-    /// Whether one of these parameters comes from the body.
+    /// Returns whether a cache key parameter reads the request body.
     pub(crate) fn reads_body(integration: &Integration) -> bool {
         integration.cache_key_parameters.iter().any(|name| name.starts_with("method.request.body"))
     }
 }
 
-/// Where the value of a parameter comes from: all its values count, since the backend is sent all.
+/// Returns the source of a cache key parameter. All values of a repeated parameter count, because the backend receives
+/// all of them.
 fn source_of(name: &str, integration: &Integration, variables: &[Box<str>]) -> Result<ValueSource, SourceError> {
     let source = match (integration.request_parameters.get(name), name.strip_prefix("integration.request.")) {
         (Some(mapped), _) => ValueSource::parse(mapped, variables),
-        // It goes on as it came.
+        // An unmapped parameter passes through under the same name.
         (None, Some(passed)) => ValueSource::parse(&format!("method.request.{passed}"), variables),
         (None, None) => ValueSource::parse(name, variables),
     };

@@ -19,14 +19,14 @@ use crate::{
     rest::gateway_response::substitution::substitution,
 };
 
-/// The author's form of one gateway response.
+/// A customized gateway response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompiledGatewayResponse {
-    /// The status; `None`: the type's own.
+    /// The status code, or `None` for the default of the response type.
     pub status: Option<StatusCode>,
     /// Headers to add. Static values are valid header values; `ValueSource::Path` does not occur.
     pub headers: Box<[(HeaderName, ValueSource)]>,
-    /// The bodies, by media type; empty: the gateway's own.
+    /// The bodies by media type. If empty, the default body is used.
     pub bodies: Box<[GatewayBody]>,
 }
 
@@ -35,12 +35,12 @@ pub struct CompiledGatewayResponse {
 pub struct GatewayBody {
     /// Its content type.
     pub content_type: HeaderValue,
-    /// Its text, with values between.
+    /// The literal text and the variables of the template.
     pub pieces: Box<[Piece]>,
 }
 
 impl CompiledGatewayResponse {
-    /// Returns the body for a client without wishes: `application/json`, or the first.
+    /// Returns the body for a client without an `Accept` header: `application/json`, or else the first one.
     pub fn body(&self) -> Option<&GatewayBody> {
         self.bodies.iter().find(|body| body.content_type == "application/json").or(self.bodies.first())
     }

@@ -23,10 +23,10 @@ use crate::{
     routing::verb::MethodVerb,
 };
 
-/// One method of one deployment; shared by all stages and snapshots in which its document is the same.
+/// One method of a deployment. Shared by all stages and snapshots in which its document is identical.
 #[derive(Debug, Clone)]
 pub struct CompiledMethod {
-    /// Where it stands.
+    /// The resource that it belongs to.
     pub resource: Arc<CompiledResource>,
     /// Its verb.
     pub verb: MethodVerb,
@@ -34,35 +34,34 @@ pub struct CompiledMethod {
     pub operation_name: Option<Box<str>>,
     /// Whether a caller needs an API key.
     pub api_key: KeyNeed,
-    /// Whether a caller signs its requests.
+    /// Whether requests must have a SigV4 signature.
     pub signature: SignatureNeed,
-    /// Who judges its callers; `None`: nobody.
+    /// Its authorizer and scopes, if any.
     pub judged: Option<Box<Judged>>,
     /// Whether the document names its authorizer without an authorization type.
     pub(crate) is_authorizer_implied: bool,
-    /// What answers.
+    /// Its integration.
     pub integration: MethodIntegration,
-    /// Whether the integration is sent text or binary.
+    /// Whether the request body is converted to text or binary.
     pub content_handling: Option<ContentHandling>,
-    /// Whether a parameter of the integration, or of the key of its cached answers, comes from the body.
+    /// Whether an integration parameter or a cache key parameter reads the request body.
     pub maps_body: bool,
-    /// What tells its cached answers apart; `None`: they are not, and are those of its resource. Else what is wrong with it, which
-    /// counts where a stage caches them.
+    /// The cache key, or `None` for the resource's default. An error is reported only if a stage caches this method.
     pub(crate) cache_key: Result<Option<Box<CacheKey>>, Box<Diagnostic>>,
-    /// What a request must be before it is passed on; `None`: anything.
+    /// The request validation to perform, if any.
     pub check: Option<Box<RequestCheck>>,
-    /// What the document says of requests, where it names a validator.
+    /// The declared parameters and models, if the method has a request validator.
     pub(crate) request_shape: Option<Box<RequestShape>>,
-    /// The digest of its document: a document with the same digest at the same path is this method.
+    /// The digest of its document. The method is reused for a document with the same digest at the same path.
     pub(crate) digest: Digest,
 }
 
-/// How the callers of a method are judged.
+/// A method's reference to its authorizer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Judged {
     /// The id of the authorizer.
     pub authorizer: Box<str>,
-    /// The scopes of which a token needs one.
+    /// The accepted scopes. A token needs at least one of them.
     pub scopes: Box<[Box<str>]>,
 }
 
@@ -71,44 +70,44 @@ pub struct Judged {
 pub enum KeyNeed {
     /// `apiKeyRequired`.
     Required,
-    /// A key is not looked at, and no usage plan counts the request.
+    /// API keys are ignored, and the request counts against no usage plan.
     NotRequired,
 }
 
-/// Whether a caller signs its requests.
+/// Whether requests must have a SigV4 signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignatureNeed {
     /// `AWS_IAM`.
     Required,
-    /// A signature is not looked at.
+    /// Signatures are ignored.
     NotRequired,
 }
 
-/// What answers a method, before a stage's variables are put in.
+/// The integration of a method, before stage variables are substituted.
 #[derive(Debug, Clone)]
 pub enum MethodIntegration {
     /// A backend whose URI has no stage variables.
     HttpProxy(Arc<HttpProxy>),
-    /// A backend whose URI has stage variables, or that stands behind a VPC link: each stage has its own.
+    /// An HTTP proxy that uses stage variables or a VPC link, and is therefore resolved for each stage.
     StagedHttpProxy(Box<StagedHttpProxy>),
-    /// A backend that is called with what mappings make of a request; nothing of it depends on the stage.
+    /// A non-proxy HTTP integration that does not depend on the stage.
     Http(Arc<Mapping>, Arc<HttpProxy>),
-    /// The same where something does.
+    /// A non-proxy HTTP integration that is resolved for each stage.
     StagedHttp(Arc<Mapping>, Box<StagedHttpProxy>),
-    /// A function that is sent the request.
+    /// A Lambda proxy integration.
     Function(Box<StagedFunction>),
-    /// A function that is sent what mappings make of a request.
+    /// A non-proxy Lambda integration.
     MappedFunction(Arc<Mapping>, Box<StagedFunction>),
-    /// A service of AWS.
+    /// An AWS service integration.
     Service(Arc<Mapping>, Box<StagedService>),
-    /// The gateway itself.
+    /// A mock whose responses are selected at compile time.
     Mock(Arc<Mock>),
-    /// The gateway itself, with templates that read the request.
+    /// A mock whose templates read the request.
     MappedMock(Arc<Mapping>),
 }
 
 impl MethodIntegration {
-    /// Whether it calls a VPC link or a function, or signs with a credential: what these are is known only where a stage is compiled.
+    /// Returns whether it refers to a VPC link, function or credential. These are resolved when a stage is compiled.
     pub(crate) fn is_linked(&self) -> bool {
         match self {
             Self::StagedHttpProxy(staged) | Self::StagedHttp(_, staged) => staged.is_linked(),
@@ -173,16 +172,16 @@ impl CompiledMethod {
 }
 
 impl CompiledMethod {
-    /// What tells its cached answers apart; `None`: nothing, and they are those of its resource.
+    /// Returns the cache key, or `None` if the method uses the resource's default.
     pub fn cache_key(&self) -> Option<&CacheKey> {
         self.cache_key.as_ref().ok()?.as_deref()
     }
 }
 
-/// The id of the authorizer that judges the callers of a method.
+/// Returns the ID of a method's authorizer.
 pub(crate) fn authorizer_of(method: &Method) -> Option<&str> {
     let is_judged = matches!(method.authorization_type.as_deref(), Some("CUSTOM" | "COGNITO_USER_POOLS"));
-    // Without an id there is no authorizer of that name, which is an error of the API.
+    // A missing ID matches no authorizer, which is reported as an error of the API.
     is_judged.then(|| method.authorizer_id.as_deref().unwrap_or_default())
 }
 
@@ -248,7 +247,7 @@ fn compile_integration(
     }
 }
 
-/// The path of a method in diagnostics.
+/// Returns the field path of a method for diagnostics.
 pub(crate) fn method_path(method: &CompiledMethod) -> Cow<'static, str> {
     format!("resources[{:?}].methods[{:?}]", method.resource.path, method.verb.as_str()).into()
 }

@@ -46,12 +46,12 @@ pub struct CompiledResource {
     pub path: Box<str>,
     /// Names of the path's variables, in the order in which they are captured.
     pub variables: Arc<[Box<str>]>,
-    /// A hash of the path, from which ids of throttles are made.
+    /// The hash of the path, used in throttle IDs.
     pub(crate) path_hash: u128,
     digest: Digest,
 }
 
-/// An entry of a part and where its document is.
+/// An entry of a part and the digest of its document.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PartItem<'a> {
     pub(crate) table: Table,
@@ -59,7 +59,7 @@ pub(crate) struct PartItem<'a> {
     pub(crate) digest: Digest,
 }
 
-/// Compiles the items of a part; what `previous` has with the same digest is taken over.
+/// Compiles the items of a part, reusing the items of `previous` that have the same digest.
 pub(crate) fn compile_part(
     items: &[PartItem<'_>],
     contents: &Contents<'_>,
@@ -88,7 +88,7 @@ pub(crate) fn compile_part(
                 reader.part.authorizers.extend(authorizer);
             }
             Table::RestApi => reader.part.rest_api = reader.document(item),
-            // Models are looked at when validators need them.
+            // Models are compiled only when a validator needs them.
             _ => {}
         }
     }
@@ -187,7 +187,7 @@ impl PartReader<'_, '_> {
         self.problems.absorb(&at, found);
     }
 
-    /// Most methods of an API call one backend, and have what names it in common.
+    /// Most methods of an API call the same backend, so they share one `Origin`.
     fn sharing_origin(&mut self, mut method: CompiledMethod) -> CompiledMethod {
         if let MethodIntegration::HttpProxy(proxy) | MethodIntegration::Http(_, proxy) = &mut method.integration
             && let Some(HttpProxy { uri, .. }) = Arc::get_mut(proxy)

@@ -21,25 +21,25 @@ use crate::{
 const URL_ENCODED: &str = "application/x-www-form-urlencoded";
 const MULTIPART: &str = "multipart/form-data";
 
-/// What a request must be before its integration is called.
+/// The validation that a request must pass before the integration is called.
 #[derive(Debug, Clone, Default)]
 pub struct RequestCheck {
-    /// What it must have.
+    /// The required parameters.
     pub parameters: Box<[RequiredParameter]>,
     /// The models of its body, by content type.
     models: Box<[(MediaRange, CompiledModel)]>,
 }
 
-/// A parameter that must be there, and not blank.
+/// A parameter that must be present and not blank.
 #[derive(Debug, Clone)]
 pub struct RequiredParameter {
-    /// Its name, without its place.
+    /// Its name, without the location prefix.
     pub name: Box<str>,
-    /// Where it is.
+    /// Its location in the request.
     pub source: ValueSource,
 }
 
-/// What a method says of the requests it takes; looked at when its API is put together, if a validator is named.
+/// The parameters and models that a method with a validator declares. Resolved when the API is assembled.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestShape {
     pub(crate) validator_id: Box<str>,
@@ -85,7 +85,7 @@ fn body_format(content_type: &str, model: &CompiledModel) -> BodyFormat {
 }
 
 impl RequestShape {
-    /// Reads what a method says; `None` when it names no validator. Paths of diagnostics begin at the document.
+    /// Returns `None` if the method has no validator. Diagnostic paths are relative to the method.
     pub(crate) fn read(method: &Method, variables: &[Box<str>], problems: &mut Diagnostics) -> Option<Self> {
         let validator_id = method.request_validator_id.as_deref().filter(|id| !id.is_empty())?.into();
         let mut parameters = Vec::new();
@@ -93,7 +93,7 @@ impl RequestShape {
             match ValueSource::parse(place, variables) {
                 Ok(source) => {
                     let name = place.splitn(4, '.').last().unwrap_or_default().into();
-                    // One value of several that is not blank is enough.
+                    // One non-blank value is enough for a repeated parameter.
                     let source = match source {
                         ValueSource::Query(name) => ValueSource::MultiQuery(name),
                         ValueSource::Header(name) => ValueSource::MultiHeader(name),
@@ -110,7 +110,7 @@ impl RequestShape {
     }
 }
 
-/// The methods of an API, each with what its validator asks; and the models for it.
+/// Returns the methods of an API with their request checks attached, and the schemas that the checks use.
 pub(crate) fn validated(
     parts: &[Arc<CompiledPart>],
     models: &ModelTable<'_, '_>,

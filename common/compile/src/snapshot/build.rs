@@ -34,12 +34,12 @@ use crate::{
     },
 };
 
-/// An API of which a stage does not serve its newest form.
+/// An API with a stage whose newest version failed to compile.
 #[derive(Debug, Clone)]
 pub struct Broken {
     /// Its id.
     pub api_id: String,
-    /// Why, with the stage at the start of each path.
+    /// The errors. Each path starts with the stage.
     pub diagnostics: Diagnostics,
 }
 
@@ -139,11 +139,11 @@ fn compile_changes(
 }
 
 fn is_of_callee(change: &RowChange) -> bool {
-    // The account names issuers.
+    // The account document holds the custom issuers of user pools.
     Callees::TABLES.contains(&change.table) || change.table == Table::Account
 }
 
-/// What holds for all requests: their limit together, and what logs do not show of them.
+/// Reads the account-level throttle and redacted names.
 fn account(rows: &dyn Rows) -> (Option<Throttle>, RedactedNames) {
     let row = rows.get(Table::Account, ACCOUNT_ID.as_bytes()).and_then(|row| Account::decode(row).ok());
     let account = row.unwrap_or_default();
@@ -164,8 +164,8 @@ fn changed_keys(rows: &dyn Rows, changes: &[RowChange], previous: &KeyTable) -> 
     previous.with(changes, reader)
 }
 
-/// APIs whose form the changes may touch: parts and documents never change, so that only stages, deployments, VPC links,
-/// functions, credentials, and APIs that lacked a row, can.
+/// Returns the APIs that the changes may affect. Parts and documents are immutable, so only changes to stages,
+/// deployments, VPC links, functions and credentials matter, and APIs that were missing a row.
 fn touched_apis(changes: &[RowChange], previous: &Snapshot) -> BTreeSet<String> {
     let mut touched = BTreeSet::new();
     for change in changes.iter().filter(|change| matches!(change.table, Table::Stage | Table::Deployment)) {
@@ -217,7 +217,7 @@ fn compile_api(
     let compiled = stages.iter().map(|(name, stage)| {
         let mut problems = Diagnostics::new();
         let serving = match stage {
-            // The deployments that were compiled are whole: one is noted when it is done.
+            // A panic leaves no partial deployment behind: each is recorded only once it is complete.
             Ok(stage) => caught(|| compile_stage(Staging { stage, callees }, &mut deployments, &mut problems))
                 .unwrap_or_else(|message| {
                     let message = format!("compiling met a defect of sluice: {message}");
@@ -306,7 +306,7 @@ impl Deployments<'_> {
         let row = self.rows.get(Table::Deployment, &join_key(&[self.api_id, id]));
         let row = row.and_then(|row| DeploymentRow::decode(row).ok());
         let row = row.ok_or_else(|| missing(format!("the deployment {id} is not here")))?;
-        // Of the previous forms the one with the most parts in common would be best; the first is nearly always it.
+        // The previous version with the most parts in common would be best; that is nearly always the first.
         let variants = self.previous_variants();
         let previous = variants.first().map(|variant| &variant.api);
         let mut parts = Vec::with_capacity(row.parts.len());

@@ -5,7 +5,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Does some work.
+/// Runs `work` and catches a panic.
 ///
 /// What the work has changed when it panics must be thrown away by the caller, or be good at every step.
 ///

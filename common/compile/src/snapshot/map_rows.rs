@@ -34,13 +34,13 @@ impl Rows for MapRows {
 }
 
 impl MapRows {
-    /// Puts a row; returns the change.
+    /// Inserts or replaces a row, and returns the change.
     pub fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) -> RowChange {
         let before = self.0.insert((table as i32, key.to_vec()), value);
         RowChange { table, key: key.to_vec(), before }
     }
 
-    /// Takes a row away; returns the change.
+    /// Removes a row and returns the change.
     pub fn remove(&mut self, table: Table, key: &[u8]) -> RowChange {
         let before = self.0.remove(&(table as i32, key.to_vec()));
         RowChange { table, key: key.to_vec(), before }

@@ -15,10 +15,10 @@ use crate::{
     stage::{CompiledVariant, Staging},
 };
 
-/// Compiles an API outside a snapshot, with the stage that is to serve it: what a change would be on every data node.
+/// Compiles an API outside a snapshot, optionally with its stage, exactly as a data node would.
 ///
-/// `credentials` opens what is sealed in methods. What `previous` holds with the same digest is taken over. A stage is
-/// checked too, with its variables, and with the VPC links and functions that it calls.
+/// `credentials` decrypts the secrets in methods. Items of `previous` with the same digest are reused. The stage is
+/// checked with its variables, VPC links and functions.
 ///
 /// # Errors
 /// All problems, with the paths of their fields, when one of them is an error.

@@ -22,36 +22,36 @@ use crate::{
     throttle::parse_method_key,
 };
 
-/// How the answers to one verb of a method are kept.
+/// The cache settings for one HTTP method of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Caching {
-    /// For how long.
+    /// The time to live.
     pub ttl: Duration,
-    /// Who may ask for a new answer, by `Cache-Control: max-age=0`.
+    /// Which callers may invalidate an entry with `Cache-Control: max-age=0`.
     pub renewal: Renewal,
 }
 
-/// Who may ask for an answer that is fetched anew.
+/// Which callers may invalidate a cache entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renewal {
     /// Every caller.
     Anyone,
-    /// Callers whose policies allow it; this is what others meet.
+    /// Only callers whose policies allow it. The value says how other callers are treated.
     Authorized(Unauthorized),
 }
 
-/// What a caller meets who asks for a new answer and may not: `unauthorizedCacheControlHeaderStrategy`.
+/// The handling of an unauthorized invalidation request: `unauthorizedCacheControlHeaderStrategy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unauthorized {
     /// `FAIL_WITH_403`.
     Refused,
-    /// `SUCCEED_WITH_RESPONSE_HEADER`: it is as if it had not asked, and is told so.
+    /// `SUCCEED_WITH_RESPONSE_HEADER`: the invalidation is ignored, and the response has a warning header.
     Warned,
     /// `SUCCEED_WITHOUT_RESPONSE_HEADER`.
     Ignored,
 }
 
-/// What a stage with a cache says of its methods.
+/// The method settings of a stage that has a cache.
 #[derive(Debug)]
 pub(crate) struct StageCaching<'a> {
     api_id: &'a str,
@@ -75,12 +75,12 @@ impl<'a> StageCaching<'a> {
         Some(Self { api_id: &stage.api_id, every: stage.method_settings.get(EVERY), methods })
     }
 
-    /// How the answers of a method are kept, by verb; empty where none is.
+    /// Returns the cache settings of a method by HTTP method; empty if nothing is cached.
     pub(crate) fn method(&self, method: &CompiledMethod) -> Box<[(Verb, Caching)]> {
         if method.cache_key.is_err() { Box::default() } else { self.wanted(method) }
     }
 
-    /// What the settings say, whether or not the method's parameters can be read.
+    /// Returns the configured settings, even if the method's cache key is invalid.
     fn wanted(&self, method: &CompiledMethod) -> Box<[(Verb, Caching)]> {
         if matches!(method.integration, MethodIntegration::Mock(_) | MethodIntegration::MappedMock(_)) {
             return Box::default();
@@ -100,7 +100,7 @@ impl<'a> StageCaching<'a> {
         }
     }
 
-    /// What a method's `own` setting makes of that of all; `enabled` is what it takes over where it does not say.
+    /// Merges a method's `own` setting with that of `*/*`. `enabled` is the default for `cachingEnabled`.
     fn caching(&self, own: Option<&MethodSetting>, enabled: Option<bool>) -> Option<Caching> {
         let settings = || own.into_iter().chain(self.every);
         let is_enabled = own.and_then(|own| own.caching_enabled).or(enabled);
@@ -142,7 +142,7 @@ impl<'a> StageCaching<'a> {
         Some(Diagnostic::warning("cache-unused", "cacheClusterEnabled", message).hint(hint))
     }
 
-    /// Says what is wrong, or surprises, with how a method's answers are told apart; `judge` is who judges its callers.
+    /// Reports an invalid or probably incomplete cache key. `judge` is the method's authorizer.
     pub(crate) fn check(&self, method: &CompiledMethod, judge: Option<&StagedAuthorizer>, problems: &mut Diagnostics) {
         if self.wanted(method).is_empty() {
             return;
@@ -156,7 +156,7 @@ impl<'a> StageCaching<'a> {
         found.into_iter().for_each(|problem| problems.push(problem));
     }
 
-    /// Says which requests to a method are answered alike that are likely to be meant otherwise, and what to do about it.
+    /// Returns a warning if requests that probably need different responses share a cache entry.
     fn shared(
         &self,
         method: &CompiledMethod,
@@ -195,10 +195,11 @@ impl<'a> StageCaching<'a> {
     }
 }
 
-/// The parameter that tells those apart who sign their requests, where the integration maps it. No two signatures are the same.
+/// The parameter that distinguishes IAM callers once the integration maps it. The signature cannot, because it differs
+/// for each request.
 const SIGNATORY: &str = "integration.request.header.caller";
 
-/// The parameter that tells the callers of a method apart; `None` where it does not know them.
+/// Returns the parameter that distinguishes the callers of a method, or `None` if they are anonymous.
 fn caller(method: &CompiledMethod, judge: Option<&StagedAuthorizer>) -> Option<String> {
     if method.signature == SignatureNeed::Required {
         return Some(SIGNATORY.to_owned());
@@ -214,7 +215,7 @@ fn caller(method: &CompiledMethod, judge: Option<&StagedAuthorizer>) -> Option<S
     (method.api_key == KeyNeed::Required).then(|| "method.request.header.x-api-key".to_owned())
 }
 
-/// Whether a parameter may be another one for each caller.
+/// Returns whether a parameter can differ between callers.
 fn is_of_caller(parameter: &CacheKeyParameter) -> bool {
     matches!(
         parameter.source,

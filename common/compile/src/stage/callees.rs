@@ -19,7 +19,7 @@ use crate::{
     rest::method::authorizer_of,
 };
 
-/// All of a cluster. Clones share them.
+/// The cluster-wide resources that stages refer to. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Callees {
     /// Pools of private backends.
@@ -28,14 +28,14 @@ pub struct Callees {
     pub functions: Functions,
     /// Issuers of tokens.
     pub pools: UserPools,
-    /// What calls are signed with.
+    /// Signing credentials.
     pub credentials: Credentials,
     /// The cluster's account ID and region.
     pub account: AwsAccount,
 }
 
 impl Callees {
-    /// Where those stand that stages hold on to.
+    /// The tables whose rows compiled stages depend on.
     pub const TABLES: [Table; 3] = [Table::VpcLink, Table::Function, Table::Credential];
 
     pub(crate) fn for_authorizers(&self) -> ClusterResources<'_> {
@@ -55,7 +55,8 @@ impl Callees {
     }
 }
 
-/// The rows that a deployment of `entries` calls on `stage`, by table and id. What does not compile names none.
+/// Returns the table and ID of each row that a deployment of `entries` refers to on `stage`. Invalid documents are
+/// skipped.
 pub fn callees_needed(entries: &[Entry], stage: &Stage) -> BTreeSet<(Table, String)> {
     let variables: Variables = stage.variables.iter().collect();
     let mut needed = BTreeSet::new();

@@ -27,7 +27,8 @@ pub struct CompiledPlan {
     /// Its name.
     pub name: Box<str>,
     id_hash: u128,
-    /// Names what its keys use: another one where the quota has changed, so that credits of the one before are spent no more.
+    /// Identifies the usage counters of its keys. It changes with the quota, which invalidates credits granted under
+    /// the old quota.
     pub(crate) usage_hash: u128,
     quota: Option<QuotaSettings>,
     admits_alone: bool,
@@ -36,21 +37,21 @@ pub struct CompiledPlan {
     stages: BTreeMap<u128, PlanStage>,
 }
 
-/// What a plan says about one stage: limits of single methods, by the method's id.
+/// The method throttles of a plan for one stage, by method ID.
 type PlanStage = BTreeMap<ThrottleId, Limit>;
 
-/// What one key uses of a plan.
+/// The usage counter of one key in a plan.
 #[derive(Debug, Clone, Copy)]
 pub struct KeyUsage<'s> {
-    /// Names it.
+    /// The ID of the counter.
     pub id: ThrottleId,
     /// Id of the plan.
     pub plan_id: &'s Arc<str>,
     /// Id of the key.
     pub key_id: KeyId,
-    /// Requests in a period; `None` where they are counted only.
+    /// The requests allowed per period, or `None` if requests are only counted.
     pub quota: Option<u64>,
-    /// Whether requests are admitted beyond the credits that there are, where nobody can give more.
+    /// Whether requests are admitted when the node has no credits left and cannot obtain more.
     pub admits_alone: bool,
 }
 
@@ -82,7 +83,7 @@ impl CompiledPlan {
         }
     }
 
-    /// Says whether the plan admits to `stage`.
+    /// Returns whether the plan includes `stage`.
     pub fn covers(&self, stage: &CompiledStage) -> bool {
         self.stages.contains_key(&stage.hash)
     }
@@ -97,16 +98,16 @@ impl CompiledPlan {
         Some(Throttle::of(ThrottleId(self.id_hash).of_key(hash), limit, self.manner))
     }
 
-    /// Returns what `key` uses of the plan, over all its stages. A key that is made anew with the value of one that was deleted has used
-    /// nothing: its id is another one.
+    /// Returns the usage counter of `key` across all stages of the plan. A new key with the value of a deleted one has
+    /// a different ID, so it starts at zero.
     pub fn usage(&self, key: &KeyEntry) -> KeyUsage<'_> {
         let id = ThrottleId(self.usage_hash ^ key.id.bits()).of_key(&key.hash);
-        // A negative one is refused before.
+        // Validation rejects a negative quota.
         let quota = self.quota.as_ref().map(|quota| u64::try_from(quota.limit.unwrap_or(0)).unwrap_or(0));
         KeyUsage { id, plan_id: &self.id, key_id: key.id, quota, admits_alone: self.admits_alone }
     }
 
-    /// The value's hash of the key of this id whose usage has this name, if it is one of this plan's.
+    /// Recovers the hash of a key's value from the key ID and the ID of its usage counter in this plan.
     pub(crate) fn key_of(&self, key_id: KeyId, usage: ThrottleId) -> LookupHash {
         LookupHash((usage.0 ^ self.usage_hash ^ key_id.bits()).to_le_bytes())
     }
@@ -129,8 +130,8 @@ impl CompiledPlan {
     }
 }
 
-/// The limits that `plan` gives a key, by the hash of its value: the one over all stages has no name, those of methods have theirs,
-/// `API:STAGE/path/VERB`.
+/// Returns the throttles of `plan` for the key with this value hash. The plan-wide throttle has an empty name; method
+/// throttles are named `API:STAGE/path/METHOD`.
 pub fn throttles_of(plan: &UsagePlan, key: &LookupHash) -> Vec<(String, Throttle)> {
     let compiled = CompiledPlan::compile(&plan.id, plan);
     let mut throttles: Vec<_> =
@@ -146,7 +147,7 @@ pub fn throttles_of(plan: &UsagePlan, key: &LookupHash) -> Vec<(String, Throttle
     throttles
 }
 
-/// How the limits of a plan are kept; what it says was checked.
+/// Returns the enforcement policy of a validated plan.
 fn manner_of(plan: &UsagePlan) -> Manner {
     let mode = if plan.mode.as_deref() == Some("no-wait") { Mode::NoWait } else { Mode::Exact };
     let is_closed = plan.on_isolation.as_deref() == Some("closed");
