@@ -290,7 +290,7 @@ impl CompiledVariant {
     /// Why it cannot be asked; for logs.
     pub fn authorizer(&self, id: &str) -> Result<&Arc<CompiledAuthorizer>, &str> {
         let place = self.api.authorizers.binary_search_by(|known| known.id().cmp(id));
-        let found = &self.authorizers[place.map_err(|_| "the deployment has no such authorizer")?];
+        let found = &self.authorizers[place.map_err(|_| "the method's authorizer does not exist in the deployment")?];
         found.as_ref().map_err(|why| &**why)
     }
 

@@ -41,7 +41,7 @@ impl BasePath {
             Ok(_) | Err(PathProblem::Mixed(_)) => format!("expected a base path without variables, found `{text}`"),
             Err(PathProblem::Wrong { message, .. }) => message,
         };
-        let hint = "correct it, or let it be ignored";
+        let hint = "correct it, or use --basepath ignore";
         root.document.problems.error("path-invalid", at.to_owned(), message, hint);
         nothing
     }
@@ -68,7 +68,7 @@ fn warn(root: &Node<'_>, path: &str, at: &str) {
     if at == VARIABLE || path.trim_matches('/').is_empty() || path.contains('{') {
         return;
     }
-    let message = format!("the base path `{path}` is ignored: routes are the paths as they are written");
-    let hint = "say --basepath prepend, or, if only the backend expects it, end --backend with it";
+    let message = format!("the base path `{path}` is ignored: routes use the paths as written");
+    let hint = "use --basepath prepend, or append the base path to --backend if only the backend expects it";
     root.document.problems.warn("base-path-ignored", at.to_owned(), message, hint);
 }

@@ -30,9 +30,9 @@ pub(crate) const ROOT: Object = Object {
         securityDefinitions security tags externalDocs",
     openapi3: "openapi info jsonSchemaDialect servers paths webhooks components security tags externalDocs",
     extensions: "x-amazon-apigateway-api-key-source x-amazon-apigateway-auth x-amazon-apigateway-binary-media-types \
-        x-amazon-apigateway-documentation x-amazon-apigateway-endpoint-configuration x-amazon-apigateway-gateway-responses \
-        x-amazon-apigateway-importexport-version x-amazon-apigateway-minimum-compression-size x-amazon-apigateway-policy \
-        x-amazon-apigateway-request-validator x-amazon-apigateway-request-validators",
+        x-amazon-apigateway-documentation x-amazon-apigateway-endpoint-configuration \
+        x-amazon-apigateway-gateway-responses x-amazon-apigateway-importexport-version \
+        x-amazon-apigateway-minimum-compression-size x-amazon-apigateway-policy x-amazon-apigateway-request-validator x-amazon-apigateway-request-validators",
     unread: "",
 };
 pub(crate) const INFO: Object =
@@ -60,8 +60,8 @@ pub(crate) const PATH_ITEM: Object = Object {
 };
 pub(crate) const OPERATION: Object = Object {
     name: "an operation",
-    swagger2: "tags summary description externalDocs operationId consumes produces parameters responses schemes deprecated \
-        security",
+    swagger2: "tags summary description externalDocs operationId consumes produces parameters responses schemes \
+        deprecated security",
     openapi3: "tags summary description externalDocs operationId parameters requestBody responses callbacks deprecated \
         security servers",
     extensions: "x-amazon-apigateway-auth x-amazon-apigateway-integration x-amazon-apigateway-request-validator",
@@ -71,8 +71,8 @@ pub(crate) const PARAMETER: Object = Object {
     name: "a parameter",
     swagger2: "name in description required schema type format allowEmptyValue items collectionFormat default maximum \
         exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems enum multipleOf",
-    openapi3: "name in description required deprecated allowEmptyValue style explode allowReserved schema example examples \
-        content",
+    openapi3: "name in description required deprecated allowEmptyValue style explode allowReserved schema example \
+        examples content",
     extensions: "",
     unread: "",
 };
@@ -117,7 +117,7 @@ pub(crate) const INTEGRATION: Object = Object {
     )
 };
 pub(crate) const INTEGRATION_RESPONSE: Object =
-    Object::of_both("a response of an integration", "statusCode responseParameters responseTemplates contentHandling");
+    Object::of_both("an integration response", "statusCode responseParameters responseTemplates contentHandling");
 pub(crate) const REQUEST_VALIDATOR: Object =
     Object::of_both("a request validator", "validateRequestBody validateRequestParameters");
 pub(crate) const TLS_CONFIG: Object =
@@ -126,14 +126,14 @@ pub(crate) const TLS_CONFIG: Object =
 /// What every extension of AWS begins with.
 pub(crate) const OF_AWS: &str = "x-amazon-apigateway-";
 /// How each of them goes on: AWS's own list of them.
-pub(crate) const EXTENSIONS: &str = "any-method api-key-source auth authorizer authtype binary-media-types cors documentation \
-    endpoint-access-mode endpoint-configuration gateway-responses importexport-version integration integrations \
-    minimum-compression-size policy request-validator request-validators security-policy tag-value";
+pub(crate) const EXTENSIONS: &str = "any-method api-key-source auth authorizer authtype binary-media-types cors \
+    documentation endpoint-access-mode endpoint-configuration gateway-responses importexport-version integration \
+    integrations minimum-compression-size policy request-validator request-validators security-policy tag-value";
 
 /// Those with extensions of AWS.
 const EXTENDED: [&Object; 7] = [&OPERATION, &PATH_ITEM, &SECURITY_SCHEME, &ROOT, &SERVER, &TAG, &COMPONENTS];
 /// What to do about what is right, and not read.
-const UNREAD: &str = "leave it out if it does not matter";
+const UNREAD: &str = "remove it if you do not need it";
 
 impl Object {
     /// One that both specifications know alike, or that is AWS's own.
@@ -184,15 +184,15 @@ impl Object {
             return ("extension-ignored", message, hint);
         }
         if holds(self.unread, field) {
-            return ("field-ignored", format!("`{field}` is not read"), UNREAD.to_owned());
+            return ("field-ignored", format!("`{field}` is ignored"), UNREAD.to_owned());
         }
         let (other, version) = match dialect {
             Dialect::Swagger2 => (Dialect::OpenApi3, "OpenAPI 3"),
             Dialect::OpenApi3 => (Dialect::Swagger2, "Swagger 2.0"),
         };
-        let message = format!("`{field}` is no field of {}", self.name);
+        let message = format!("`{field}` is not a field of {}", self.name);
         if self.has(field, other) {
-            return ("field-ignored", message, format!("only {version} has it"));
+            return ("field-ignored", message, format!("it exists only in {version}"));
         }
         ("field-ignored", message, did_you_mean(field, self.fields(dialect).split(' ')))
     }
@@ -204,11 +204,11 @@ fn extension(field: &str) -> (String, String) {
     if !field.starts_with(OF_AWS) || !holds(EXTENSIONS, &own) {
         let near = nearest(&own, EXTENSIONS.split(' '));
         let hint = near.map(|near| format!("did you mean `{OF_AWS}{near}`")).unwrap_or_default();
-        return (format!("AWS has no extension `{field}`"), hint);
+        return (format!("`{field}` is not a known API Gateway extension"), hint);
     }
     match EXTENDED.iter().find(|object| holds(object.extensions, field)) {
-        Some(home) => (format!("`{field}` is not read here"), format!("it belongs to {}", home.name)),
-        None => (format!("`{field}` is not read"), UNREAD.to_owned()),
+        Some(home) => (format!("`{field}` is ignored at this location"), format!("move it to {}", home.name)),
+        None => (format!("`{field}` is ignored"), UNREAD.to_owned()),
     }
 }
 

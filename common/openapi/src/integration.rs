@@ -63,7 +63,11 @@ fn tls_config(node: &Node<'_>) -> TlsConfig {
 
 fn kind(node: &Node<'_>) -> Option<String> {
     let Some(text) = node.text("type") else {
-        node.error("integration-invalid", "expected `type`", "one of http_proxy, mock, http, aws_proxy, aws");
+        node.error(
+            "integration-invalid",
+            "the integration has no `type`",
+            "use http_proxy, mock, http, aws_proxy or aws",
+        );
         return None;
     };
     let kind = text.to_ascii_uppercase();
@@ -81,7 +85,11 @@ fn responses(node: &Node<'_>) -> BTreeMap<String, IntegrationResponse> {
     for (pattern, response) in node.entries_of("responses") {
         fields::INTEGRATION_RESPONSE.check(&response);
         let Some(status_code) = response.text("statusCode") else {
-            response.error("integration-invalid", "expected `statusCode`", "the status that the client gets");
+            response.error(
+                "integration-invalid",
+                "the integration response has no `statusCode`",
+                "set it to the status code that the client receives",
+            );
             continue;
         };
         let made = IntegrationResponse {
@@ -93,8 +101,8 @@ fn responses(node: &Node<'_>) -> BTreeMap<String, IntegrationResponse> {
         };
         if found.insert(status_code.clone(), made).is_some() {
             let message =
-                format!("another response of this integration has status {status_code} too; this one is kept");
-            response.warn("response-replaced", message, "join the patterns with `|`");
+                format!("this response replaces another integration response with the status code {status_code}");
+            response.warn("response-replaced", message, "combine the selection patterns with `|`");
         }
     }
     found

@@ -74,11 +74,11 @@ impl<'d> Models<'d> {
         for (component, node) in schemas {
             if !self.components.contains_key(component) {
                 let name = self.names.strip(component);
-                renamed.push((node.at(), format!("the schema `{component}` is the model `{name}`")));
+                renamed.push((node.at(), format!("the schema `{component}` is imported as the model `{name}`")));
                 self.components.insert(component, name);
             }
         }
-        let hint = "names of models hold letters and digits only";
+        let hint = "model names can contain only letters and digits";
         self.document.problems.warn_of_each("model-renamed", renamed, hint);
     }
 

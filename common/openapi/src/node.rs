@@ -42,7 +42,7 @@ impl Dialect {
     /// Returns the error for a file that has no version field.
     pub(crate) fn missing() -> Diagnostic {
         let message = "expected `openapi: 3.0.x`, `openapi: 3.1.x` or `swagger: \"2.0\"`, found neither";
-        Diagnostic::error("version-unknown", "", message).hint("is this an API description?")
+        Diagnostic::error("version-unknown", "", message).hint("check that this is an OpenAPI or Swagger file")
     }
 }
 
@@ -293,7 +293,7 @@ impl<'d> Node<'d> {
             };
             node = node.follow(target)?;
         }
-        self.error("reference-cycle", "this reference leads back to itself", "point it at a definition");
+        self.error("reference-cycle", "this reference is circular", "point it at a definition");
         None
     }
 
@@ -305,7 +305,11 @@ impl<'d> Node<'d> {
         };
         let found = self.document.at_pointer(pointer);
         if found.is_none() {
-            self.error("reference-missing", format!("`{target}` does not exist in this file"), "add it, or correct it");
+            self.error(
+                "reference-missing",
+                format!("`{target}` does not exist in this file"),
+                "add it, or correct the reference",
+            );
         }
         found
     }

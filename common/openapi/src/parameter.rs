@@ -34,15 +34,15 @@ impl<'d> Parameters<'d> {
         fields::PARAMETER.check(&parameter);
         let (name, place) = (parameter.text("name"), parameter.text("in"));
         let (Some(name), Some(place)) = (name, place) else {
-            parameter.error("parameter-invalid", "expected `name` and `in`", "name it, and say where it is sent");
+            parameter.error("parameter-invalid", "a parameter requires `name` and `in`", "add the missing field");
             return;
         };
         let is_required = parameter.flag("required").unwrap_or(false);
         match place.to_ascii_lowercase().as_str() {
             "path" if path.variables().any(|variable| variable == name.strip_suffix('+').unwrap_or(&name)) => {}
             "path" => {
-                let message = format!("no variable `{{{name}}}` in {path}; this parameter is left out");
-                parameter.warn("parameter-left-out", message, "correct its name, or the path");
+                let message = format!("the path {path} has no parameter `{{{name}}}`; this parameter is ignored");
+                parameter.warn("parameter-left-out", message, "correct the parameter name or the path");
             }
             "query" => drop(self.required.insert(location("querystring", &name), is_required)),
             "header" => drop(self.required.insert(location("header", &name), is_required)),

@@ -152,7 +152,11 @@ fn each<D: Patched>(patches: &Node<'_>, documents: &mut [D]) {
         }
     }
     for (name, patch) in patches {
-        patch.warn("patch-unused", format!("the rest of the file has no `{name}`"), "leave the patch out");
+        patch.warn(
+            "patch-unused",
+            format!("this patch is ignored because the file does not define `{name}`"),
+            "remove the patch",
+        );
     }
 }
 
@@ -161,7 +165,7 @@ fn document<D: Serialize + DeserializeOwned>(patch: &Node<'_>, before: &D) -> Op
     patch.object()?;
     let before = serde_json::to_value(before).expect("documents have text keys");
     let patched = serde_json::from_value(patched(before, patch.value));
-    patched.map_err(|problem| patch.error("patch-invalid", problem.to_string(), "correct it, or leave it out")).ok()
+    patched.map_err(|problem| patch.error("patch-invalid", problem.to_string(), "correct or remove the patch")).ok()
 }
 
 /// The merge patch that makes `to` of `from`. Neither holds null.

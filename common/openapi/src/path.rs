@@ -58,11 +58,17 @@ impl<'d> PathTemplate<'d> {
         }
         let parts = rest.split('/').map(part).collect::<Result<Vec<_>, _>>()?;
         if parts.iter().rev().skip(1).any(|part| matches!(part.segment, Segment::Greedy(_))) {
-            return Err(wrong("a greedy variable `{name+}` must be the last segment", "drop what follows, or the `+`"));
+            return Err(wrong(
+                "a greedy path parameter `{name+}` must be the last segment",
+                "remove the `+` or the segments after it",
+            ));
         }
         let names = parts.iter().filter_map(Part::variable).collect::<Vec<_>>();
         if let Some(name) = names.iter().enumerate().find_map(|(at, name)| names[..at].contains(name).then_some(name)) {
-            return Err(wrong(&format!("the variable `{name}` is used twice"), "name each variable once"));
+            return Err(wrong(
+                &format!("the path parameter `{name}` appears twice"),
+                "give each parameter a different name",
+            ));
         }
         Ok(Self { parts, has_trailing_slash: false })
     }
@@ -124,11 +130,11 @@ fn part(text: &str) -> Result<Part<'_>, PathProblem<'_>> {
         return Err(PathProblem::Mixed(text));
     }
     if matches!(text, "." | "..") {
-        let hint = "it is taken out of a path before it is requested; leave it out, or name it otherwise";
-        return Err(wrong(&format!("`{text}` is no segment of a path"), hint));
+        let hint = "clients remove this segment from a path before they send the request; remove or rename it";
+        return Err(wrong(&format!("`{text}` is not a valid path segment"), hint));
     }
-    let hint = "a segment is letters, digits and `._-:,`, or one variable {name} or {name+}";
-    Err(wrong(&format!("`{text}` is no segment of a path"), hint))
+    let hint = "a segment consists of letters, digits and `._-:,`, or is a single parameter {name} or {name+}";
+    Err(wrong(&format!("`{text}` is not a valid path segment"), hint))
 }
 
 /// Whether a segment has variables beside text or other variables, well written as such.

@@ -80,8 +80,8 @@ fn template<'d>(path: &'d str, entry: &Node<'d>) -> Option<PathTemplate<'d>> {
             None
         }
         Err(PathProblem::Mixed(segment)) => {
-            let message = format!("the segment `{segment}` mixes text and variables; this path is left out");
-            entry.warn("path-left-out", message, "use one variable for the whole segment");
+            let message = format!("the segment `{segment}` mixes text and parameters; this path is skipped");
+            entry.warn("path-left-out", message, "use one parameter for the whole segment");
             None
         }
     }
@@ -92,7 +92,7 @@ fn verbs<'d>(item: &Node<'d>) -> Vec<(&'static str, Node<'d>)> {
         report_unknown(item, field, value);
     }
     if let Some(trace) = item.field("trace") {
-        trace.warn("verb-left-out", "the verb TRACE cannot be served; this operation is left out", "");
+        trace.warn("verb-left-out", "the method TRACE is not supported; this operation is skipped", "");
     }
     for (field, verb) in VERBS {
         // YAML authors leave values away; an operation that would silently vanish is worth an error.
@@ -116,8 +116,8 @@ fn report_unknown(item: &Node<'_>, field: &str, value: &Value) {
         let message = format!("expected one of {expected}, found `{field}`");
         item.document.problems.error("verb-unknown", item.at_field(field), message, hint);
     } else if fields::OPERATION.has(field, item.document.dialect) {
-        let message = format!("`{field}` of a path does not hold for its operations");
-        item.document.problems.warn("field-ignored", item.at_field(field), message, "write it into each of them");
+        let message = format!("`{field}` is ignored at the path level");
+        item.document.problems.warn("field-ignored", item.at_field(field), message, "move it into each operation");
     } else {
         fields::PATH_ITEM.warn(item, field);
     }
@@ -161,7 +161,7 @@ impl Tree {
         let path = template.to_string();
         let Some(other) = self.claimed.insert((template.shape(), verb), path) else { return true };
         let message = format!("{verb} {other} matches the same requests");
-        operation.error("route-conflict", message, "keep one of the two");
+        operation.error("route-conflict", message, "remove one of the two");
         false
     }
 
@@ -174,15 +174,26 @@ impl Tree {
             let names = names.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
             let mut at = String::from("paths");
             crate::node::write_key(&mut at, parent);
-            (at, format!("the variables {names} stand in one place; each route keeps its own name"))
+            (
+                at,
+                format!(
+                    "sibling paths use the different parameter names {names} at one position; each route uses its \
+                 own name"
+                ),
+            )
         });
-        let hint = "AWS allows one name here: use one if the API must run there too";
+        let hint = "AWS requires the same name; rename them if the API must also run on AWS";
         root.document.problems.warn_of_each("sibling-variables", each.collect(), hint);
         let count = self.resources.len();
         if count > AWS_RESOURCES_MAX {
-            let message = format!("{count} resources; AWS allows {AWS_RESOURCES_MAX} by default");
+            let message = format!("the API has {count} resources; AWS allows {AWS_RESOURCES_MAX} by default");
             let at = String::from("paths");
-            root.document.problems.warn("aws-limit", at, message, "nothing to do here; AWS would need a raised quota");
+            root.document.problems.warn(
+                "aws-limit",
+                at,
+                message,
+                "Sluice accepts this; on AWS you would need a quota increase",
+            );
         }
     }
 }
@@ -192,7 +203,7 @@ fn warn_of_missing_integrations(root: &Node<'_>, methods: &[Method]) {
     if let Some(first) = without.next() {
         let (verb, path, more) = (&first.http_method, &first.resource_id, without.count());
         let others = if more == 0 { String::new() } else { format!(" and {more} more") };
-        let message = format!("{verb} {path}{others} without integration: deployment will be refused");
+        let message = format!("no integration is defined for {verb} {path}{others}, so the API cannot be deployed");
         let hint = "add x-amazon-apigateway-integration, or import with --backend URL";
         root.document.problems.warn("integration-missing", String::from("paths"), message, hint);
     }

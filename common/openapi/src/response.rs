@@ -25,7 +25,11 @@ pub(crate) fn read<'d>(operation: &Node<'d>, models: &mut Models<'d>) -> BTreeMa
             || !status.bytes().all(|byte| byte.is_ascii_digit())
             || !(b'1'..=b'5').contains(&status.as_bytes()[0])
         {
-            entry.error("status-invalid", format!("expected a status of 100 to 599, found `{status}`"), "correct it");
+            entry.error(
+                "status-invalid",
+                format!("expected a status code from 100 to 599, found `{status}`"),
+                "correct it",
+            );
             continue;
         }
         if let Some(response) = entry.resolved() {

@@ -38,7 +38,12 @@ pub(crate) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
     root.field("components").iter().for_each(|components| fields::COMPONENTS.check(components));
     let title = name.map(str::to_owned).or_else(|| info.as_ref()?.text("title")).filter(|title| !title.is_empty());
     if title.is_none() {
-        root.document.problems.error("name-missing", "info.title".to_owned(), "expected a title", "or say --name NAME");
+        root.document.problems.error(
+            "name-missing",
+            "info.title".to_owned(),
+            "the API has no title",
+            "set info.title, or pass --name NAME",
+        );
     }
     let servers = servers(root);
     servers.iter().for_each(|server| fields::SERVER.check(server));
@@ -90,7 +95,7 @@ pub(crate) fn servers<'d>(root: &Node<'d>) -> Vec<Node<'d>> {
 fn description(info: &Node<'_>) -> Option<String> {
     let mut text = info.text("description")?;
     if let Some((end, _)) = text.char_indices().nth(DESCRIPTION_CHARS_MAX) {
-        let message = format!("only the first {DESCRIPTION_CHARS_MAX} characters of the description are kept");
+        let message = format!("the description is truncated to {DESCRIPTION_CHARS_MAX} characters");
         info.document.problems.warn("description-cut", info.at_field("description"), message, "");
         text.truncate(end);
     }
@@ -136,11 +141,11 @@ fn documentation(root: &Node<'_>) -> Option<String> {
     let problem = if text.len() > DOCUMENTATION_BYTES_MAX {
         format!("expected at most {DOCUMENTATION_BYTES_MAX} bytes, found {}", text.len())
     } else if let Err(problem) = serde_json::from_str::<serde::de::IgnoredAny>(&text) {
-        format!("expected JSON, found a text that is not: {problem}")
+        format!("invalid JSON: {problem}")
     } else {
         return Some(text);
     };
-    let message = format!("the documentation is left out: {problem}");
+    let message = format!("the documentation is not imported: {problem}");
     node.warn("documentation-ignored", message, "");
     None
 }

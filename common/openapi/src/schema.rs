@@ -95,7 +95,11 @@ impl Writer<'_, '_> {
                     Value::String(target) if key == "$ref" => this.reference(target),
                     Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) if key == "$ref" => {
                         let message = format!("expected a string as `$ref`, found {value}");
-                        this.schema.error("wrong-type", message, "it names a schema: \"#/components/schemas/NAME\"");
+                        this.schema.error(
+                            "wrong-type",
+                            message,
+                            "use a reference such as \"#/components/schemas/NAME\"",
+                        );
                         this.data(value);
                     }
                     Value::Object(_) if NAMED.contains(&key.as_str()) => this.names(value),
@@ -163,7 +167,7 @@ impl Writer<'_, '_> {
             Some(url) => self.string(&format!("{url}#{rest}")),
             None => {
                 let message = format!("`{target}` does not exist in this file");
-                self.schema.error("reference-missing", message, "add it, or correct it");
+                self.schema.error("reference-missing", message, "add it, or correct the reference");
                 self.string(target);
             }
         }

@@ -81,7 +81,7 @@ impl Schemes {
         let text = |key| node.text(key).unwrap_or_default();
         if let Some(definition) = node.field(AUTHORIZER) {
             let Some(authorizer) = authorizer(name, node, &definition) else {
-                return unenforced(node, format!("the authorizer of `{name}` could not be read"));
+                return unenforced(node, format!("the authorizer of the security scheme `{name}` is invalid"));
             };
             let is_cognito = authorizer.r#type == COGNITO;
             self.authorizers.push(authorizer);
@@ -116,8 +116,9 @@ impl Schemes {
         let is_enforced = asked.is_key_required || asked.kind != "NONE";
         let alternatives = requirements.iter().filter(|requirement| !self.is_sam_none(requirement)).count();
         if alternatives > 1 && is_enforced {
-            let message = "alternatives: every one of them that can be enforced is required";
-            owner.warn("security-alternatives", message, "keep one requirement to say what you mean");
+            let message =
+                "alternative security requirements are not supported: all enforceable ones are required together";
+            owner.warn("security-alternatives", message, "list only one requirement");
         }
         if let Some(auth) = operation.field(AUTH).or_else(|| root.field(AUTH)) {
             fields::AUTH.check(&auth);
@@ -138,7 +139,7 @@ impl Schemes {
                     let message = "type NONE contradicts `security`, which is enforced";
                     auth.warn("auth-conflict", message, "write `security: []` to make an operation public");
                 }
-                _ => auth.error("auth-invalid", "expected `type`: AWS_IAM or NONE", "correct it"),
+                _ => auth.error("auth-invalid", "`type` must be AWS_IAM or NONE", "correct it"),
             }
         }
         asked
@@ -180,7 +181,7 @@ impl Schemes {
                 asked.scopes = listed.filter_map(|scope| scope.as_str().map(str::to_owned)).collect();
             }
             Some(Scheme::Unenforced { at, message }) => {
-                let message = format!("{message}; operations that name it are open");
+                let message = format!("{message}; operations that use this scheme are not protected by it");
                 let hint = "protect them with an API key (header x-api-key) or an authorizer";
                 requirement.document.problems.warn("security-not-enforced", at.clone(), message, hint);
             }

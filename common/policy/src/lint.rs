@@ -48,7 +48,7 @@ pub fn lint(text: &str, attached: Attached, account_id: Option<&str>) -> Diagnos
     accounts.extend(account_id.map(str::to_owned));
     if accounts.len() > 1 {
         let accounts = accounts.into_iter().collect::<Vec<_>>().join(", ");
-        let message = format!("the accounts {accounts} all stand for this cluster, which is a single account");
+        let message = format!("the accounts {accounts} all refer to this cluster, which is a single account");
         let hint = "distinguish callers by user or role name";
         problems.push(Diagnostic::warning("policy-accounts-merged", "", message).hint(hint));
     }
@@ -131,7 +131,8 @@ impl Linter<'_> {
                 let values = values_of(values).unwrap_or_default();
                 match KeyKind::new(key) {
                     Some(KeyKind::AlwaysAbsent) => {
-                        let message = format!("no request has the key {key} here, so it is evaluated as absent");
+                        let message =
+                            format!("Sluice does not set the condition key {key}, so it is evaluated as absent");
                         let hint = "negated, IfExists and ForAllValues conditions on it are true; the others are false";
                         self.problems.push(Diagnostic::warning("policy-key-absent", at, message).hint(hint));
                     }
@@ -151,8 +152,8 @@ impl Linter<'_> {
             self.problems.push(Diagnostic::warning("policy-never-matches", at, message).hint(hint));
         } else if selects_by_path(pattern) {
             let message = format!(
-                "users and roles have no paths here, so {pattern:?} matches all of them where it restricts access and none \
-                 where it grants access"
+                "Sluice users and roles have no paths, so {pattern:?} matches all of them where it \
+                     restricts access and none where it grants access"
             );
             let hint = "select them by name or by aws:PrincipalTag";
             self.problems.push(Diagnostic::warning("policy-iam-path", at, message).hint(hint));

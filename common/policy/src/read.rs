@@ -65,7 +65,7 @@ impl Policy {
     fn parse(document: &Value, attached: Attached, author: Author) -> Result<Self, Diagnostics> {
         let mut problems = Diagnostics::new();
         let Value::Object(elements) = document else {
-            problems.error("invalid-policy", "", "expected an object with statements");
+            problems.error("invalid-policy", "", "a policy must be a JSON object with a Statement");
             return Err(problems);
         };
         known_only(elements, &ELEMENTS, "", &mut problems);
@@ -80,7 +80,7 @@ impl Policy {
             Some(one @ Value::Object(_)) => std::slice::from_ref(one),
             Some(Value::Null) if author == Author::Authorizer => &[],
             _ => {
-                problems.error("invalid-policy", "Statement", "expected a statement or a list of them");
+                problems.error("invalid-policy", "Statement", "expected a statement or a list of statements");
                 &[]
             }
         };
@@ -104,7 +104,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn statement(&mut self, number: usize, statement: &Value) -> Option<Statement> {
         let Value::Object(elements) = statement else {
-            self.problems.error("invalid-policy", "", "expected a statement, which is an object");
+            self.problems.error("invalid-policy", "", "a statement must be a JSON object");
             return None;
         };
         known_only(elements, &OF_STATEMENT, "", self.problems);
@@ -143,11 +143,15 @@ impl Reader<'_> {
                 Some(self.principals(principal, "NotPrincipal")?.map_or(Callers::In(Box::default()), Callers::NotIn))
             }
             (Attached::ToCaller, ..) => {
-                self.problems.error("invalid-policy", "Principal", "the policy of a caller names no principal");
+                self.problems.error(
+                    "invalid-policy",
+                    "Principal",
+                    "an identity policy must not have Principal or NotPrincipal",
+                );
                 None
             }
             (Attached::ToResource, ..) => {
-                let message = "expected whom the statement is about, as Principal or as NotPrincipal";
+                let message = "a resource policy statement requires exactly one of Principal and NotPrincipal";
                 self.problems.error("invalid-policy", "Principal", message);
                 None
             }
@@ -178,7 +182,8 @@ impl Reader<'_> {
         let principals = names.into_iter().map(|name| {
             let principal = Principal::read(name);
             if principal.is_none() {
-                let message = format!("single sessions of roles are not told apart yet, found {name:?}; name the role");
+                let message =
+                    format!("role session principals are not supported yet, found {name:?}; use the role's ARN");
                 self.problems.error("not-supported-yet", at, message);
             }
             principal
@@ -191,14 +196,18 @@ impl Reader<'_> {
             (Some(found), None) => (within, found),
             (None, Some(found)) => (without, found),
             _ => {
-                self.problems.error("invalid-policy", within, format!("expected either {within} or {without}"));
+                self.problems.error(
+                    "invalid-policy",
+                    within,
+                    format!("a statement requires exactly one of {within} and {without}"),
+                );
                 return None;
             }
         };
         // An empty `NotResource` would match everything.
         let may_be_empty = self.author == Author::Authorizer && at == within;
         let Some(found) = texts(found).filter(|texts| may_be_empty || !texts.is_empty()) else {
-            self.problems.error("invalid-policy", at, "expected a text or a list of texts");
+            self.problems.error("invalid-policy", at, "expected a string or a list of strings");
             return None;
         };
         found.iter().for_each(|text| no_variable(text, at, self.problems));
@@ -225,6 +234,6 @@ fn known_only(elements: &Map<String, Value>, known: &[&str], at: &str, problems:
 /// A variable that stayed a text would match nothing, also where something is denied.
 fn no_variable(text: &str, at: &str, problems: &mut Diagnostics) {
     if text.contains("${") {
-        problems.error("not-supported-yet", at, format!("policy variables are not evaluated yet, found {text:?}"));
+        problems.error("not-supported-yet", at, format!("policy variables are not supported yet, found {text:?}"));
     }
 }

@@ -54,7 +54,7 @@ impl Operator {
 /// Bits of a number of [`DIGITS_MAX`] digits.
 const BITS_MAX: u64 = DIGITS_MAX as u64 * 10 / 3;
 
-const TOO_LONG: Problem = "expected a number of at most 10,000 digits, found a longer one";
+const TOO_LONG: Problem = "the number has more than 10,000 digits";
 
 /// Why Java throws: what was expected, what was found.
 pub(crate) type Problem = &'static str;
@@ -75,7 +75,7 @@ impl Pair {
         }
         Ok(match (left, right) {
             (Number::Decimal(_), _) | (_, Number::Decimal(_)) | (Big(_), Double(_)) | (Double(_), Big(_)) => {
-                let finite = "expected a finite number beside a BigDecimal, found another";
+                let finite = "NaN or an infinite value cannot be converted to a BigDecimal";
                 Self::Decimal(left.decimal().ok_or(finite)?, right.decimal().ok_or(finite)?)
             }
             (Double(_), _) | (_, Double(_)) => Self::Double(left.double(), right.double()),
@@ -225,7 +225,7 @@ fn big(operator: Operator, left: &BigInt, right: &BigInt) -> Result<Number, Prob
         Operator::Subtract => left - right,
         Operator::Multiply => left * right,
         Operator::Divide => left / right,
-        _ if right.sign() == Sign::Minus => return Err("expected a positive modulus of a BigInteger"),
+        _ if right.sign() == Sign::Minus => return Err("the modulus of a BigInteger must be positive"),
         _ => ((left % right) + right) % right,
     };
     if result.bits() > BITS_MAX { Err(TOO_LONG) } else { Ok(Number::big_of(result)) }
@@ -237,7 +237,7 @@ fn decimal(operator: Operator, left: &Decimal, right: &Decimal) -> Result<Number
         Operator::Subtract => left.subtract(right),
         Operator::Multiply => left.multiply(right),
         Operator::Divide => left.divide(right),
-        _ => return Err("expected no BigDecimal for a modulus"),
+        _ => return Err("the % operator does not support BigDecimal"),
     };
     let result = result.filter(|result| result.bits() <= BITS_MAX).ok_or(TOO_LONG)?;
     Ok(Number::Decimal(Box::new(result)))

@@ -104,7 +104,7 @@ impl<'a> Parser<'a> {
         while self.tokens.len() <= self.at + ahead {
             let token = self.lexer.next().map_err(|missing| {
                 let found = self.text[missing.at..].chars().next().unwrap_or(' ');
-                self.mistake(missing.at, format!("expected an expression or text, found {found:?} without its end"))
+                self.mistake(missing.at, format!("the construct that starts with {found:?} is not terminated"))
             })?;
             self.tokens.push(token);
         }
@@ -175,7 +175,7 @@ impl<'a> Parser<'a> {
     fn nest<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T, Wrong>) -> Result<T, Wrong> {
         if self.depth == DEPTH_MAX {
             let at = self.tokens.last().map_or(0, |token| token.at);
-            return Err(self.mistake(at, format!("expected at most {DEPTH_MAX} levels, found more: nest less")));
+            return Err(self.mistake(at, format!("the template is nested more than {DEPTH_MAX} levels deep")));
         }
         self.depth += 1;
         let result = inner(self);

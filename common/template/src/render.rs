@@ -168,7 +168,7 @@ impl<'t, 'e, 'x> Renderer<'t, 'e, 'x> {
     fn break_of(&mut self, scope: &'t Expression) -> Flow<()> {
         match self.value(scope)? {
             Value::Object(Object::Loop(scope)) => Err(Halt::Break(Some(scope.number))),
-            _ => throw("expected the scope of a loop after #break, found another value"),
+            _ => throw("the argument of #break must be a loop scope, such as $foreach"),
         }
     }
 

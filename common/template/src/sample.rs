@@ -81,7 +81,7 @@ fn part(of: &Map, name: &str) -> Result<Map, String> {
     match of.get_text(name) {
         None | Some(Value::Null) => Ok(Map::default()),
         Some(Value::Map(map)) => Ok(map),
-        Some(_) => Err(format!("expected an object in {name}, found another value")),
+        Some(_) => Err(format!("{name} must be a JSON object")),
     }
 }
 

@@ -100,7 +100,10 @@ async fn an_alarm_says_why_nobody_was_told_and_for_which_data_node_it_waits() {
         |dimensions: &[&'static str]| [&["alarm", "create", "errors"][..], dimensions, &watched, &told].concat();
     let refused = cli.run(&create(&["--stage", "prod"]));
     let refused = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(refused.contains("--api: expected --api beside"), "{refused}");
+    assert!(
+        refused.contains("--api: the dimensions Stage, Resource, Method and Canary also require --api"),
+        "{refused}"
+    );
     drop(cli.text(&create(&["--api", "pets", "--stage", "prod"])));
     let set = |flag| cli.json(&["alarm", "set", "errors", flag, "none"])["dimensions"].clone();
     assert_eq!(set("--stage").as_object().unwrap().keys().collect::<Vec<_>>(), ["ApiId"]);

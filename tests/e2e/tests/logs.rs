@@ -25,7 +25,7 @@ async fn lines_of_all_data_nodes_are_found_by_any_control_node_and_followed() {
     drop(cli.json(&["account", "set", "--redact", "x-owner, iban"]));
     for nameless in [&["account", "set", "--redact", "*"][..], &["stage", "set", &api, "prod", "redactedNames=x-*"]] {
         let refused = cli.refused(1, nameless).to_string();
-        assert!(refused.contains("redactedNames[0]") && refused.contains("there is no wildcard"), "{refused}");
+        assert!(refused.contains("redactedNames[0]") && refused.contains("wildcards are not supported"), "{refused}");
     }
     // Returns when all data nodes serve what was set, too.
     drop(cli.json(&["api", "deploy", &api, "--stage", "prod"]));

@@ -27,7 +27,7 @@ async fn an_api_that_panics_on_data_nodes_is_served_as_before_beside_all_others_
     let named = refused["error"]["diagnostics"].as_array().unwrap();
     assert_eq!(named.len(), 2, "{refused}");
     assert!(named.iter().all(|one| one["code"] == "node-broken"), "{refused}");
-    assert!(named[0]["message"].as_str().unwrap().contains("defect of sluice"), "{refused}");
+    assert!(named[0]["message"].as_str().unwrap().contains("internal error while compiling"), "{refused}");
 
     drop(fixture::import(&cli, &api("other", &["/other", "/more"]), &["--update", &other]));
     deploy(&cli, &other);
@@ -65,7 +65,7 @@ fn is_shown(cli: &Cli, pets: &str, other: &str) {
     let id = listed["items"][0]["id"].as_str().unwrap();
     let node = cli.json(&["node", "get", id]);
     assert_eq!(node["broken"][0]["apiId"], pets, "{node}");
-    assert!(node["broken"][0]["diagnostics"][0].as_str().unwrap().contains("defect of sluice"), "{node}");
+    assert!(node["broken"][0]["diagnostics"][0].as_str().unwrap().contains("internal error while compiling"), "{node}");
     let shown = cli.json(&["api", "get", "pets"]);
     assert_eq!((shown["id"].as_str(), shown["brokenOn"].as_array().map(Vec::len)), (Some(pets), Some(2)), "{shown}");
     assert!(shown["brokenOn"][0]["diagnostics"][0].as_str().unwrap().contains("stages[\"prod\"]"), "{shown}");

@@ -227,7 +227,8 @@ fn of_function(document: &Authorizer, problems: &mut Diagnostics) -> Option<Stag
         }
     };
     if document.authorizer_credentials.is_some() {
-        let message = "calls of a function are signed with its own credential, if it has one: these are not used";
+        let message = "this field is ignored: function invocations are signed with the function's own credential, if \
+             it has one";
         problems.push(Diagnostic::warning("credentials-unused", "authorizerCredentials", message));
     }
     let mut found = Diagnostics::new();
@@ -249,7 +250,7 @@ fn of_pools(document: &Authorizer, problems: &mut Diagnostics) -> Option<StagedK
 /// The expression that an identity has to match.
 fn expression(document: &Authorizer, whole: impl Fn(&str) -> String, problems: &mut Diagnostics) -> Option<Regex> {
     let text = document.identity_validation_expression.as_deref().filter(|text| !text.is_empty())?;
-    let message = "expected a regular expression without look-around and references back";
+    let message = format!("expected a regular expression without look-around or back-references, found {text:?}");
     let wrong = |_| problems.error("invalid-pattern", "identityValidationExpression", message);
     Regex::new(&whole(text)).map_err(wrong).ok()
 }

@@ -25,8 +25,11 @@ pub fn check_access(entries: &[Entry], account: &AwsAccount) -> Diagnostics {
     for authorizer in authorizers.values().filter(|one| one.r#type == "REQUEST") {
         if authorizer.identity_validation_expression.as_ref().is_some_and(|text| !text.is_empty()) {
             let at = format!("authorizers[{:?}].identityValidationExpression", authorizer.name);
-            let message = "a REQUEST authorizer does not use this expression, as on AWS";
-            problems.push(Diagnostic::warning("expression-unused", at, message).hint("validate in the function"));
+            let message = "REQUEST authorizers ignore identityValidationExpression, as on AWS";
+            problems.push(
+                Diagnostic::warning("expression-unused", at, message)
+                    .hint("validate the value in the authorizer function"),
+            );
         }
     }
     let paths: BTreeMap<String, String> =

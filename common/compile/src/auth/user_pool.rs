@@ -83,7 +83,7 @@ impl HttpProxy {
     /// What is wrong with the URL.
     pub fn get(url: &str, timeout: Duration) -> Result<Self, String> {
         let none = |name: &str| {
-            Err(UriError { message: format!("expected a URL without variables, found {{{name}}}"), hint: "" })
+            Err(UriError { message: format!("expected a URL without placeholders, found {{{name}}}"), hint: "" })
         };
         let uri = CompiledUri::parse(url, none).map_err(|error| error.message)?;
         // No forwarding headers are sent: an issuer behind a proxy would derive the wrong URL for itself from them.

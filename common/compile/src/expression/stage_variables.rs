@@ -38,15 +38,15 @@ pub(crate) fn substitute(source: &str, at: &'static str, variables: &Variables) 
     while let Some(start) = rest.find(STAGE_VARIABLE) {
         let after = &rest[start + STAGE_VARIABLE.len()..];
         let end = after.find('}').ok_or_else(|| {
-            Diagnostic::error("invalid-uri", at, "a stage variable is opened and not closed")
+            Diagnostic::error("invalid-uri", at, "a stage variable reference has no closing brace")
                 .hint("write ${stageVariables.name}")
         })?;
         let name = &after[..end];
         let value = variables.get(name).ok_or_else(|| {
             let message = format!("the stage has no variable {name}");
             let hint = format!(
-                "`sluice api deploy` gives it one by --variable {name}=VALUE, a canary by --canary-variable, a file in the \
-                 stage's variables"
+                "set it with `sluice api deploy --variable {name}=VALUE`, with --canary-variable for a \
+                     canary, or under the stage's `variables` in a configuration file"
             );
             Diagnostic::error("stage-variable-missing", at, message).hint(hint)
         })?;

@@ -101,7 +101,7 @@ pub(crate) fn names(text: &str) -> Box<[Box<str>]> {
 fn scheme_of(text: &str) -> Result<(Scheme, &str), UriError> {
     let (scheme, rest) = text.split_once("://").ok_or_else(|| UriError {
         message: format!("expected http:// or https://, found {text:?}"),
-        hint: "write the whole URI of the backend",
+        hint: "use the backend's full URL",
     })?;
     match scheme.to_ascii_lowercase().as_str() {
         "http" => Ok((Scheme::Http, rest)),
@@ -116,12 +116,12 @@ fn scheme_of(text: &str) -> Result<(Scheme, &str), UriError> {
 fn origin_of(scheme: Scheme, text: &str) -> Result<Origin, UriError> {
     let wrong = |message: String| UriError { message, hint: "write HOST or HOST:PORT after the scheme" };
     if text.contains('@') {
-        return Err(wrong("a URI with a user name cannot be called".to_owned()));
+        return Err(wrong("a backend URI must not contain a user name".to_owned()));
     }
     if text.contains(['{', '}']) {
         return Err(UriError {
-            message: format!("the host {text:?} has a path variable"),
-            hint: "only stage variables may stand in scheme, host and port",
+            message: format!("the host {text:?} contains a path parameter"),
+            hint: "only stage variables are allowed in the scheme, host and port",
         });
     }
     let authority: http::uri::Authority =
@@ -152,7 +152,7 @@ fn pieces(text: &str, value: &mut impl FnMut(&str) -> Result<ValueSource, UriErr
     let mut rest = text;
     while let Some(open) = rest.find('{') {
         let close = rest[open..].find('}').map(|at| open + at).ok_or_else(|| UriError {
-            message: format!("{:?} opens a variable and does not close it", &rest[open..]),
+            message: format!("the placeholder in {:?} has no closing brace", &rest[open..]),
             hint: "write {name}",
         })?;
         push_literal(&mut found, &rest[..open])?;
@@ -168,7 +168,7 @@ fn push_literal(found: &mut Vec<Piece>, text: &str) -> Result<(), UriError> {
     if let Some(wrong) =
         text.chars().find(|letter| !letter.is_ascii_graphic() || matches!(letter, '"' | '<' | '>' | '}'))
     {
-        return Err(UriError { message: format!("{wrong:?} cannot stand in a URI"), hint: "percent-encode it" });
+        return Err(UriError { message: format!("{wrong:?} is not allowed in a URI"), hint: "percent-encode it" });
     }
     if !text.is_empty() {
         found.push(Piece::Literal(text.into()));

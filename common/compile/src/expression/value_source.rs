@@ -100,7 +100,9 @@ impl ValueSource {
     /// Reads a mapping expression. `variables` are the names of the resource's path variables, in their order.
     pub(crate) fn parse(text: &str, variables: &[Box<str>]) -> Result<Self, SourceError> {
         if let Some(inner) = text.strip_prefix('\'') {
-            let inner = inner.strip_suffix('\'').ok_or(SourceError::Invalid("a static value ends with a quote"))?;
+            let inner = inner
+                .strip_suffix('\'')
+                .ok_or(SourceError::Invalid("expected a closing quote after the static value"))?;
             return Ok(Self::Static(inner.into()));
         }
         if let Some(request) = text.strip_prefix("method.request.") {
@@ -110,12 +112,12 @@ impl ValueSource {
             return Ok(Self::StageVariable(not_empty(name)?.into()));
         }
         if let Some(name) = text.strip_prefix("context.") {
-            return Self::of_context(name).ok_or(SourceError::Invalid("unknown context variable"));
+            return Self::of_context(name).ok_or(SourceError::Invalid("expected a known context variable"));
         }
         if text.starts_with("integration.response.") {
-            return Err(SourceError::NotSupported("values of the backend's response are"));
+            return Err(SourceError::NotSupported("values from the integration response are"));
         }
-        Err(SourceError::Invalid("expected method.request.*, context.*, stageVariables.* or a quoted text"))
+        Err(SourceError::Invalid("expected method.request.*, context.*, stageVariables.* or a quoted string"))
     }
 
     /// Reads the name after `context.`.
@@ -130,13 +132,14 @@ impl ValueSource {
         match text.strip_prefix("body") {
             Some("") => return Ok(Self::Body),
             Some(path) if path.starts_with(['.', '[']) => {
-                let invalid = |_| SourceError::Invalid("the path into the body is not a JSONPath without its `$`");
+                let invalid = |_| SourceError::Invalid("expected a JSONPath after `body`, without the leading `$`");
                 let read = JsonPath::parse(&format!("${path}")).map_err(invalid)?;
                 return Ok(Self::BodyPath(Box::new(BodyPath { text: path.into(), path: read })));
             }
             _ => {}
         }
-        let (place, name) = text.split_once('.').ok_or(SourceError::Invalid("a name follows the place"))?;
+        let (place, name) =
+            text.split_once('.').ok_or(SourceError::Invalid("expected method.request.LOCATION.NAME"))?;
         let name = not_empty(name)?;
         Ok(match place {
             "path" => Self::Path(path_index(name, variables)?),
@@ -144,7 +147,11 @@ impl ValueSource {
             "multivaluequerystring" => Self::MultiQuery(name.into()),
             "header" => Self::Header(Box::new(header_name(name)?)),
             "multivalueheader" => Self::MultiHeader(Box::new(header_name(name)?)),
-            _ => return Err(SourceError::Invalid("the place is path, querystring, header or their multivalue forms")),
+            _ => {
+                return Err(SourceError::Invalid(
+                    "expected the location path, querystring, multivaluequerystring, header or multivalueheader",
+                ));
+            }
         })
     }
 }
@@ -156,11 +163,11 @@ pub(crate) fn path_index(name: &str, variables: &[Box<str>]) -> Result<u16, Sour
 }
 
 pub(crate) fn header_name(name: &str) -> Result<HeaderName, SourceError> {
-    HeaderName::from_bytes(name.as_bytes()).map_err(|_| SourceError::Invalid("not a header's name"))
+    HeaderName::from_bytes(name.as_bytes()).map_err(|_| SourceError::Invalid("expected a valid header name"))
 }
 
 fn not_empty(name: &str) -> Result<&str, SourceError> {
-    if name.is_empty() { Err(SourceError::Invalid("a name is missing")) } else { Ok(name) }
+    if name.is_empty() { Err(SourceError::Invalid("expected a name after the last dot")) } else { Ok(name) }
 }
 
 /// Converts the error of a mapping expression into a diagnostic.
@@ -169,12 +176,14 @@ pub(crate) fn source_diagnostic(at: &str, source: &str, error: SourceError) -> D
         SourceError::Invalid(message) => {
             Diagnostic::error("invalid-mapping", at, format!("{message}, found {source:?}"))
         }
-        SourceError::NotSupported(what) => {
-            Diagnostic::error(NOT_SUPPORTED_YET, at, format!("{what} not mapped yet, found {source:?}"))
-        }
+        SourceError::NotSupported(what) => Diagnostic::error(
+            NOT_SUPPORTED_YET,
+            at,
+            format!("{what} not supported in this mapping yet, found {source:?}"),
+        ),
         SourceError::NoSuchVariable(name) => {
-            let message = format!("the resource's path has no variable {name}");
-            Diagnostic::error("invalid-mapping", at, message).hint("name a variable of the path")
+            let message = format!("the resource path has no parameter {name}");
+            Diagnostic::error("invalid-mapping", at, message).hint("use a parameter that appears in the resource path")
         }
     }
 }

@@ -6,7 +6,8 @@ use sluice_model::{Diagnostic, Diagnostics};
 pub(crate) fn check_level(level: u32, problems: &mut Diagnostics) {
     if level > sluice_model::LEVEL {
         let known = sluice_model::LEVEL;
-        let message = format!("expected feature level {known} or lower, found {level}");
-        problems.push(Diagnostic::error("level-too-new", "level", message).hint("run a newer release"));
+        let message =
+            format!("this configuration requires feature level {level}, but this release supports only up to {known}");
+        problems.push(Diagnostic::error("level-too-new", "level", message).hint("upgrade Sluice"));
     }
 }

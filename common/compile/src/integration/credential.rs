@@ -147,10 +147,11 @@ impl Credentials {
     pub(crate) fn find(&self, name: &str, at: &'static str) -> Result<Arc<CompiledCredential>, Diagnostic> {
         self.get(name).ok_or_else(|| {
             let hint = format!(
-                "create it: `sluice credential create {name} --access-key-id ID --secret-access-key-file FILE`, or with \
-                 --source or --profile where data nodes find a key themselves"
+                "create it with `sluice credential create {name} --access-key-id ID \
+                     --secret-access-key-file FILE`, or use --source or --profile to let data nodes obtain the \
+                     key themselves"
             );
-            Diagnostic::error("credential-missing", at, format!("there is no credential {name:?}")).hint(hint)
+            Diagnostic::error("credential-missing", at, format!("the credential {name:?} does not exist")).hint(hint)
         })
     }
 }
@@ -160,15 +161,15 @@ impl Credentials {
 /// # Errors
 /// What is wrong with `credentials`.
 pub(crate) fn named_with(variables: &Variables, credentials: Option<&str>) -> Result<String, Diagnostic> {
-    let expected = "expected the ARN of a role, whose last part names a credential";
-    let hint =
-        "write arn:aws:iam::ACCOUNT:role/NAME, and create the credential NAME: `sluice credential create --help`";
+    let expected = "expected a role ARN that ends with the name of a Sluice credential";
+    let hint = "use arn:aws:iam::ACCOUNT:role/NAME and create a credential called NAME; see `sluice credential \
+             create --help`";
     let Some(arn) = credentials.filter(|arn| !arn.is_empty()) else {
         return Err(Diagnostic::error("required", "credentials", format!("{expected}, found none")).hint(hint));
     };
     let arn = substitute(arn, "credentials", variables)?;
     if arn.contains('*') {
-        let message = "services are not called with the credentials of callers yet";
+        let message = "calling AWS services with the caller's credentials is not supported yet";
         return Err(Diagnostic::error(NOT_SUPPORTED_YET, "credentials", message).hint(hint));
     }
     let name = arn.rsplit('/').next().unwrap_or_default();

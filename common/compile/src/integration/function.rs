@@ -127,9 +127,11 @@ impl Functions {
 
     fn find(&self, name: &str) -> Result<&CompiledFunction, Diagnostic> {
         self.0.get(name).ok_or_else(|| {
-            let hint =
-                format!("create it: `sluice function create {name} --endpoint URL`, or with its code by --directory");
-            Diagnostic::error("function-missing", "uri", format!("there is no function {name:?}")).hint(hint)
+            let hint = format!(
+                "create it with `sluice function create {name} --endpoint URL`, or use --directory to \
+                     supply its code"
+            );
+            Diagnostic::error("function-missing", "uri", format!("the function {name:?} does not exist")).hint(hint)
         })
     }
 }
@@ -159,7 +161,7 @@ impl Invocation {
     pub(crate) fn qualifier_warning(&self, at: impl FnOnce() -> String) -> Option<Diagnostic> {
         let qualifier = self.ignored_qualifier.as_deref()?;
         let reason = match self.local {
-            Some(_) => "a function that runs on data nodes has only its current code",
+            Some(_) => "functions that run on data nodes have no versions",
             None => "the function's endpoint always invokes the same version",
         };
         let message = format!("version or alias {qualifier:?} is ignored: {reason}");
@@ -188,11 +190,15 @@ impl StagedFunction {
     ) -> Option<Self> {
         if integration.http_method.as_deref() != Some("POST") {
             let found = integration.http_method.as_deref().unwrap_or("none");
-            let message = format!("expected POST, by which functions are invoked, found {found}");
-            problems.push(Diagnostic::error("invalid-verb", "httpMethod", message).hint("AWS answers 500 otherwise"));
+            let message = format!("functions must be invoked with POST, found {found}");
+            problems.push(
+                Diagnostic::error("invalid-verb", "httpMethod", message)
+                    .hint("on AWS, any other method results in a 500 response"),
+            );
         }
         if integration.credentials.is_some() {
-            let message = "calls of a function are signed with its own credential, if it has one: these are not used";
+            let message = "this field is ignored: function invocations are signed with the function's own credential, \
+                 if it has one";
             problems.push(Diagnostic::warning("credentials-unused", "credentials", message));
         }
         let mut plain = Integration { credentials: None, ..integration.clone() };
@@ -202,7 +208,8 @@ impl StagedFunction {
                 // Many APIs map path parameters only to use them as cache keys.
                 if !place.starts_with("integration.request.path.") {
                     let at = format!("requestParameters[{place:?}]");
-                    let message = "the function of an AWS_PROXY is sent the request as it came: this is not applied";
+                    let message = "this mapping is ignored: an AWS_PROXY integration passes the request to the \
+                         function unchanged";
                     problems.push(Diagnostic::warning("mapping-unused", at, message));
                 }
             }
@@ -234,8 +241,8 @@ impl StagedFunction {
         let ignored_qualifier = qualifier.filter(|name| qualified_uri.is_none() && *name != LATEST).map(Box::from);
         let backend =
             self.form.clone().with_uri(qualified_uri.as_deref().unwrap_or(&function.uri)).map_err(|error| {
-                let message = format!("the function's endpoint cannot be called: {}", error.message);
-                Diagnostic::error("invalid-uri", "uri", message).hint("correct it by `sluice function set`")
+                let message = format!("the function's endpoint is invalid: {}", error.message);
+                Diagnostic::error("invalid-uri", "uri", message).hint("correct it with `sluice function set`")
             })?;
         if function.local.is_some() {
             // The function's own timeout starts when a process receives the event.
@@ -299,7 +306,7 @@ fn split_qualifier(function: &str) -> (&str, Option<&str>) {
 fn unnamed(uri: &str) -> Diagnostic {
     let (before, after) = INVOCATION;
     let message = format!("expected arn:aws:apigateway:REGION:lambda:{before}ARN{after}, found {uri:?}");
-    Diagnostic::error("invalid-uri", "uri", message).hint("put the function's ARN, or its name, in the place of ARN")
+    Diagnostic::error("invalid-uri", "uri", message).hint("replace ARN with the function's ARN or name")
 }
 
 #[cfg(test)]

@@ -105,8 +105,8 @@ pub(crate) fn compile(
 ) -> Option<CompiledProxy> {
     let form = ProxyForm::compile(integration, variables, problems);
     let Some(uri) = integration.uri.as_deref().filter(|uri| !uri.is_empty()) else {
-        let missing = Diagnostic::error("uri-missing", "uri", "expected the URI of the backend, found none");
-        problems.push(missing.hint("set it, such as https://backend.example.com/path"));
+        let missing = Diagnostic::error("uri-missing", "uri", "the backend URI is required");
+        problems.push(missing.hint("set it to a URL such as https://backend.example.com/path"));
         return None;
     };
     let link = connection_id(integration, problems);
@@ -152,7 +152,7 @@ impl StagedHttpProxy {
     pub(crate) fn resolve(&self, variables: &Variables, links: &VpcLinks) -> Result<HttpProxy, Diagnostic> {
         let text = substitute(&self.uri, "uri", variables)?;
         let proxy = self.form.clone().with_uri(&text).map_err(|error| {
-            let message = format!("with the stage's variables it is {text:?}: {}", error.message);
+            let message = format!("with stage variables substituted, the URI {text:?} is invalid: {}", error.message);
             Diagnostic::error("invalid-uri", "uri", message).hint(error.hint)
         })?;
         let Some(id) = &self.link else { return Ok(proxy) };
@@ -233,8 +233,8 @@ impl ProxyForm {
             return Ok(mapped.clone());
         }
         value_source::path_index(name, &self.variables).map(ValueSource::Path).map_err(|_| UriError {
-            message: format!("the URI has the variable {{{name}}}, which nothing is mapped to"),
-            hint: "map integration.request.path.NAME, or name a variable of the resource's path",
+            message: format!("the URI placeholder {{{name}}} has no mapping"),
+            hint: "map integration.request.path.NAME, or use the name of a path parameter of the resource",
         })
     }
 }
@@ -246,7 +246,7 @@ pub(crate) fn header_mapping(at: &str, name: &str, value: ValueSource) -> Result
         && HeaderValue::from_str(text).is_err()
     {
         // The value is omitted because it may be a decrypted credential.
-        let message = "expected a header's value without control characters, found some";
+        let message = "a header value must not contain control characters";
         return Err(Diagnostic::error("invalid-mapping", at, message));
     }
     Ok(HeaderMapping { name, value })
@@ -254,14 +254,18 @@ pub(crate) fn header_mapping(at: &str, name: &str, value: ValueSource) -> Result
 
 fn refuse_unsupported(integration: &Integration, problems: &mut Diagnostics) {
     if integration.credentials.is_some() {
-        problems.error(NOT_SUPPORTED_YET, "credentials", "calls of HTTP backends are not signed");
+        problems.error(
+            NOT_SUPPORTED_YET,
+            "credentials",
+            "signing requests to HTTP backends is not supported; remove this field",
+        );
     }
 }
 
 fn verb(integration: &Integration, problems: &mut Diagnostics) -> Option<Method> {
     let text = integration.http_method.as_deref().filter(|text| *text != "ANY")?;
     if Verb::parse(text).is_none() {
-        let message = format!("expected an HTTP verb or ANY, found {text:?}");
+        let message = format!("expected an HTTP method or ANY, found {text:?}");
         problems.error("invalid-verb", "httpMethod", message);
     }
     Method::from_bytes(text.as_bytes()).ok()

@@ -62,7 +62,7 @@ impl StagedService {
                 && HeaderName::try_from(name).is_ok_and(|name| Signing::makes(&name))
             {
                 let at = format!("requestParameters[{place:?}]");
-                let message = "calls of services are signed, and the signature sets this header: it is not applied";
+                let message = "this mapping is ignored: the request signature sets this header";
                 problems.push(Diagnostic::warning("mapping-unused", at, message));
             }
         }
@@ -110,7 +110,8 @@ impl StagedService {
 
     fn proxy(&self, url: &str) -> Result<HttpProxy, Diagnostic> {
         let problem = |error: crate::expression::uri::UriError| {
-            Diagnostic::error("invalid-uri", "uri", format!("it leads to {url:?}: {}", error.message)).hint(error.hint)
+            Diagnostic::error("invalid-uri", "uri", format!("the resulting URL {url:?} is invalid: {}", error.message))
+                .hint(error.hint)
         };
         self.form.clone().with_uri(url).map_err(problem)
     }
@@ -126,7 +127,8 @@ impl<'a> Target<'a> {
         Self::read(uri).ok_or_else(|| {
             let message =
                 format!("expected arn:aws:apigateway:REGION:SERVICE:action/NAME or :path/PATH, found {uri:?}");
-            Diagnostic::error("invalid-uri", "uri", message).hint("write the service as AWS does: dynamodb, s3, sqs")
+            Diagnostic::error("invalid-uri", "uri", message)
+                .hint("use AWS's name for the service, such as dynamodb, s3 or sqs")
         })
     }
 

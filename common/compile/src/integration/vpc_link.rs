@@ -41,8 +41,9 @@ impl VpcLinks {
     /// The link that an integration names.
     pub(crate) fn find(&self, id: &str) -> Result<Arc<CompiledVpcLink>, Diagnostic> {
         self.0.get(id).cloned().ok_or_else(|| {
-            let hint = "create it under this id: `sluice vpc-link create NAME --id ID --target HOST:PORT`";
-            Diagnostic::error("vpc-link-missing", "connectionId", format!("there is no VPC link {id:?}")).hint(hint)
+            let hint = "create it with this ID: `sluice vpc-link create NAME --id ID --target HOST:PORT`";
+            Diagnostic::error("vpc-link-missing", "connectionId", format!("the VPC link {id:?} does not exist"))
+                .hint(hint)
         })
     }
 }
@@ -52,13 +53,13 @@ pub(crate) fn connection_id<'a>(integration: &'a Integration, problems: &mut Dia
     let id = integration.connection_id.as_deref().filter(|id| !id.is_empty());
     match (integration.connection_type.as_deref(), id) {
         (Some("VPC_LINK"), None) => {
-            problems.error("required", "connectionId", "expected the id of a VPC link beside VPC_LINK, found none");
+            problems.error("required", "connectionId", "connectionId is required when connectionType is VPC_LINK");
             None
         }
         (Some("VPC_LINK"), id) => id,
         (None | Some("INTERNET"), None) => None,
         (None | Some("INTERNET"), Some(_)) => {
-            let message = "expected VPC_LINK beside a connectionId: the backend would be called past the link";
+            let message = "connectionId requires connectionType VPC_LINK; otherwise requests would bypass the link";
             problems.error("invalid-connection", "connectionType", message);
             None
         }

@@ -124,7 +124,7 @@ impl CompiledApi {
     ) -> Result<Arc<Self>, Diagnostics> {
         let settings = parts.iter().find_map(|part| part.rest_api.as_ref());
         let Some(settings) = settings else {
-            problems.error("content-missing", "", "the document of the API itself is not here");
+            problems.error("content-missing", "", "the RestApi document of this API is missing");
             return Err(problems);
         };
         check_settings(settings, &mut problems);
@@ -196,8 +196,9 @@ impl Exposure {
 fn check_settings(settings: &RestApi, problems: &mut Diagnostics) {
     check_level(settings.level, problems);
     if Exposure::of(settings) == Exposure::Private && settings.policy.as_deref().is_none_or(str::is_empty) {
-        let message = "a private API needs a resource policy, which says who may call it";
-        let hint = "allow execute-api:Invoke to the principal \"*\", or only where aws:SourceVpce is yours";
+        let message = "a private API requires a resource policy";
+        let hint = "add a policy that allows execute-api:Invoke for the principal \"*\", optionally with a condition \
+             on aws:SourceVpce";
         problems.push(Diagnostic::error("policy-missing", "policy", message).hint(hint));
     }
 }
@@ -214,8 +215,9 @@ fn warn_of_binary_mocks(payloads: Option<&Payloads>, parts: &[Arc<CompiledPart>]
     let mocks = parts.iter().flat_map(|part| &part.methods).filter(is_mock);
     for method in mocks.filter(|method| method.content_handling != Some(ContentHandling::ToText)) {
         let at = format!("{}.methodIntegration.contentHandling", method_path(method));
-        let message = "the API's binaryMediaTypes make its requests binary, which its template cannot read";
-        problems.push(Diagnostic::warning("binary-mock", at, message).hint("set it to CONVERT_TO_TEXT"));
+        let message =
+            "the API's binaryMediaTypes make requests to this mock binary, so its request template cannot read them";
+        problems.push(Diagnostic::warning("binary-mock", at, message).hint("set contentHandling to CONVERT_TO_TEXT"));
     }
 }
 
@@ -232,8 +234,8 @@ fn build_routes(
         let (node, other_name) = builder.path(&path);
         nodes.insert(&resource.id, node);
         if let Some(other) = other_name {
-            let message = format!("a sibling names the variable at the same place {other}");
-            let hint = "AWS refuses this; here each path keeps its own names";
+            let message = format!("a sibling resource uses a different variable name at this position: {other}");
+            let hint = "AWS rejects this; in Sluice each path uses its own variable names";
             let at = format!("resources[{:?}].pathPart", resource.path);
             problems.push(Diagnostic::warning("sibling-variables", at, message).hint(hint));
         }
@@ -241,7 +243,7 @@ fn build_routes(
     for (place, method) in methods.iter().enumerate() {
         let node = nodes.get(&*method.resource.id).copied().expect("a method's resource stands in its part");
         if let Err(Conflict::With(other)) = builder.method(node, method.verb, MethodIndex::new(place)) {
-            let message = format!("the same requests match {}", method_path(&methods[other.get()]));
+            let message = format!("this method matches the same requests as {}", method_path(&methods[other.get()]));
             problems
                 .push(Diagnostic::error("duplicate-route", method_path(method), message).hint("remove one of the two"));
         }

@@ -26,7 +26,7 @@ pub(crate) fn authorizers(
         let exists = parts.iter().flat_map(|part| &part.authorizers).any(|authorizer| authorizer.id == **id);
         if !exists && !method.is_authorizer_implied {
             let at = format!("{}.authorizerId", method_path(method));
-            problems.error("authorizer-missing", at, format!("there is no authorizer {id:?}"));
+            problems.error("authorizer-missing", at, format!("the authorizer {id:?} does not exist"));
         }
         *named.entry(&**id).or_insert(true) &= method.is_authorizer_implied;
     }

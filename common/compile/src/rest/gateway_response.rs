@@ -50,7 +50,7 @@ impl CompiledGatewayResponse {
         let status = document.status_code.as_deref().filter(|text| !text.is_empty()).and_then(|text| {
             let status = final_status(text);
             if status.is_none() {
-                let message = format!("expected a status of 200 to 599, found {text:?}");
+                let message = format!("expected a status code from 200 to 599, found {text:?}");
                 problems.error("invalid-status", "statusCode", message);
             }
             status
@@ -83,7 +83,8 @@ fn header(place: &str, source: &str) -> Result<(HeaderName, ValueSource), Diagno
         None => ValueSource::parse(source, &[]).map_err(|error| source_diagnostic(&at, source, error))?,
     };
     if value.is_of_body() {
-        let message = "a gateway response takes method.request.{header|querystring}.NAME, and nothing of the body";
+        let message = "a gateway response can map only method.request.{header|querystring}.NAME from the request, not \
+             the body";
         return Err(Diagnostic::error("invalid-mapping", at, message));
     }
     let mapping = header_mapping(&at, name, value)?;
@@ -101,12 +102,12 @@ fn parameter(source: &str) -> Option<ValueSource> {
 fn body(content_type: &str, text: &str, problems: &mut Diagnostics) -> Result<GatewayBody, Diagnostic> {
     let at = format!("responseTemplates[{content_type:?}]");
     let header = HeaderValue::from_str(content_type)
-        .map_err(|_| Diagnostic::error("invalid-content-type", at.as_str(), "not a content type"))?;
+        .map_err(|_| Diagnostic::error("invalid-content-type", at.as_str(), "the key is not a valid content type"))?;
     let (pieces, unevaluated) = substitution(text);
     if let Some(Directive { line, column, text }) = unevaluated {
-        let message = format!("{text} in line {line}, column {column}, is sent as it is written");
-        let hint = "as on AWS, a gateway response has values put in and is not evaluated: $context.NAME, $stageVariables.NAME, \
-                    $method.request.{path|querystring|header}.NAME";
+        let message = format!("{text} at line {line}, column {column} is not evaluated and is sent literally");
+        let hint = "as on AWS, gateway response templates support only variable substitution: $context.NAME, \
+             $stageVariables.NAME, $method.request.{path|querystring|header}.NAME";
         problems.push(Diagnostic::warning("not-evaluated", at, message).hint(hint));
     }
     Ok(GatewayBody { content_type: header, pieces })
@@ -170,7 +171,7 @@ mod tests {
         let compiled = CompiledGatewayResponse::compile(&document, &mut problems);
         assert!(!problems.has_errors());
         let warning = problems.iter().next().unwrap();
-        assert_eq!(warning.message, "#if in line 2, column 1, is sent as it is written");
+        assert_eq!(warning.message, "#if at line 2, column 1 is not evaluated and is sent literally");
         assert_eq!(compiled.bodies[0].pieces[0], Piece::Literal("{}\n#if(".into()));
     }
 

@@ -138,7 +138,7 @@ impl CompiledMethod {
             }
             None => {
                 let missing = "the method has no integration";
-                let hint = "give it one: HTTP_PROXY or HTTP with a uri, AWS_PROXY with that of a function, or MOCK";
+                let hint = "add one: HTTP_PROXY or HTTP with a backend URI, AWS_PROXY with a function URI, or MOCK";
                 problems.push(Diagnostic::error("integration-missing", "methodIntegration", missing).hint(hint));
                 None
             }
@@ -234,8 +234,8 @@ fn compile_integration(
             Some(MethodIntegration::Service(mapping, Box::new(staged)))
         }
         "AWS_PROXY" => {
-            let message = "expected the URI of a function beside AWS_PROXY, found another";
-            let hint = "services are called by the type AWS, whose templates make what they want";
+            let message = "an AWS_PROXY integration requires the URI of a Lambda function";
+            let hint = "to call another AWS service, use the type AWS with mapping templates";
             problems.push(Diagnostic::error("invalid-type", "type", message).hint(hint));
             None
         }

@@ -127,7 +127,7 @@ impl PartReader<'_, '_> {
         if let Some(Ok(document)) = document {
             return Some(document);
         }
-        let what = if document.is_none() { "is not here" } else { "cannot be decoded" };
+        let what = if document.is_none() { "is missing" } else { "cannot be decoded" };
         let message = format!("the document {:?} of {} {what}", item.digest, item.key.join("/"));
         self.problems.push(Diagnostic::error("content-missing", "", message).hint("deploy the API again"));
         None
@@ -162,7 +162,7 @@ impl PartReader<'_, '_> {
     fn method(&mut self, item: &PartItem<'_>, resources: &AHashMap<Box<str>, Arc<CompiledResource>>) {
         let [_, resource_id, verb] = item.key else { return };
         let Some(resource) = resources.get(resource_id.as_str()) else {
-            let message = format!("the resource {resource_id} of the method {verb} is not here, or is wrong itself");
+            let message = format!("the resource {resource_id} of the method {verb} is missing or invalid");
             self.problems.error("resource-missing", "", message);
             return;
         };

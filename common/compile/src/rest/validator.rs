@@ -161,7 +161,8 @@ fn models_of(
         let at = format!("{}.requestModels[{key:?}]", method_path(method));
         let Some(model) = schemas.model(name) else {
             let message = format!("the API has no model {name}");
-            problems.push(Diagnostic::error("model-missing", at, message).hint("create it, or name another one"));
+            problems
+                .push(Diagnostic::error("model-missing", at, message).hint("create the model, or use an existing one"));
             continue;
         };
         let range = MediaRange::new(key);

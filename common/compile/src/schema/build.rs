@@ -90,7 +90,7 @@ impl<'d> Builder<'d> {
         let mut nodes = vec![Node::any()];
         while nodes.len() < self.schemas.len() {
             if nodes.len() > limits::SCHEMAS_MAX {
-                let message = format!("expected at most {} schemas in use, found more", limits::SCHEMAS_MAX);
+                let message = format!("the models in use contain more than {} schemas", limits::SCHEMAS_MAX);
                 self.errors.error("too-many-schemas", "models", message);
                 break;
             }
@@ -98,8 +98,9 @@ impl<'d> Builder<'d> {
             let node = self.read(id, self.schemas[nodes.len()].value);
             nodes.push(node);
         }
-        let message = "the schema applies itself to the same value without end";
-        let problem = Diagnostic::error("schema-loop", "", message).hint("refer to it from a property");
+        let message = "the schema refers to itself for the same value, so validation would never end";
+        let problem =
+            Diagnostic::error("schema-loop", "", message).hint("move the recursive reference into a property");
         if let Some(cycle) = cycle(&nodes, self.schemas.len()) {
             let has_later_keyword =
                 |id: &usize| LATER_KEYWORDS.iter().any(|keyword| self.schemas[*id].value.get(keyword).is_some());
@@ -228,12 +229,13 @@ impl<'d> Builder<'d> {
 }
 
 fn looping_reference() -> Diagnostic {
-    Diagnostic::error("schema-loop", "", "the reference leads to itself, or through too many others")
+    Diagnostic::error("schema-loop", "", "the reference is circular, or its chain of references is too long")
 }
 
 fn foreign_reference(reference: &str) -> Diagnostic {
-    let message = format!("expected a model of the API or a place in this one, found {reference:?}");
-    let hint = "#/definitions/NAME, or https://apigateway.amazonaws.com/restapis/API/models/NAME";
+    let message =
+        format!("expected a reference to a model of this API or to a location in this model, found {reference:?}");
+    let hint = "use #/definitions/NAME or https://apigateway.amazonaws.com/restapis/API/models/NAME";
     Diagnostic::error("schema-reference-foreign", "", message).hint(hint)
 }
 

@@ -68,13 +68,13 @@ impl<'a, 'c> ModelTable<'a, 'c> {
         };
         let document = (self.contents)(digest).and_then(|bytes| Model::decode(bytes).ok());
         let Some(document) = document else {
-            let message = "its document is not here, or cannot be decoded";
+            let message = "the stored model is missing or cannot be decoded";
             problems.push(Diagnostic::error("content-missing", "", message).hint("deploy the API again"));
             return None;
         };
         check_level(document.level, problems);
         let schema = serde_json::from_str(document.schema.as_deref().unwrap_or("{}"));
-        schema.map_err(|error| problems.error("schema-invalid", "schema", format!("not JSON: {error}"))).ok()
+        schema.map_err(|error| problems.error("schema-invalid", "schema", format!("invalid JSON: {error}"))).ok()
     }
 }
 

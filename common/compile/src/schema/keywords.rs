@@ -50,7 +50,7 @@ impl<'d> Builder<'d> {
             return Node { types: if *allows { u8::MAX } else { 0 }, ..Node::any() };
         }
         let Some(fields) = schema.as_object() else {
-            let message = format!("expected a schema, which is an object, found {}", kind(schema));
+            let message = format!("expected a schema object, found {}", kind(schema));
             self.problem(id, Diagnostic::error("schema-invalid", "", message));
             return Node::any();
         };
@@ -129,7 +129,7 @@ impl<'d> Builder<'d> {
                 let text = text.ok_or("a list of at least one value")?;
                 Rule::Enum(Box::new(Tape::read(&text).map_err(|_| "fewer values")?.into_owned()))
             }
-            "format" => match Named::of(value.as_str().ok_or("a text")?) {
+            "format" => match Named::of(value.as_str().ok_or("a string")?) {
                 Named::Checked(format) => Rule::Format(format),
                 Named::Known => return Ok(None),
                 Named::Unknown => Rule::UnknownFormat(value.as_str().unwrap_or_default().into()),
@@ -146,12 +146,13 @@ impl<'d> Builder<'d> {
                 let number = number(value).filter(|number| number.float() > 0.0);
                 Rule::MultipleOf(number.ok_or("a number above 0")?)
             }
-            "pattern" => match self.pattern(id, keyword, value.as_str().ok_or("a text")?) {
+            "pattern" => match self.pattern(id, keyword, value.as_str().ok_or("a string")?) {
                 Some(pattern) => Rule::Pattern(pattern),
                 None => return Ok(None),
             },
             "required" => {
-                let names = names(value).ok_or("a list of names; draft 4 has no `required` in a property")?;
+                let names = names(value)
+                    .ok_or("a list of property names (draft 4 does not allow `required: true` inside a property)")?;
                 // OpenAPI 3.0, "Schema Object": a read-only property is required in responses only.
                 let read_only = |name: &str| fields.get("properties")?.get(name)?.get("readOnly")?.as_bool();
                 Rule::Required(names.into_iter().filter(|name| read_only(name) != Some(true)).collect())
@@ -177,7 +178,7 @@ impl<'d> Builder<'d> {
         let dependencies = fields.iter().map(|(name, value)| -> Result<(Box<str>, Dependency), &'static str> {
             let dependency = match value {
                 Value::Array(_) => {
-                    let mut names = names(value).ok_or("names in the lists")?;
+                    let mut names = names(value).ok_or("lists of property names")?;
                     names.sort_unstable();
                     Dependency::Members(names)
                 }

@@ -220,13 +220,13 @@ fn compile_api(
             // A panic leaves no partial deployment behind: each is recorded only once it is complete.
             Ok(stage) => caught(|| compile_stage(Staging { stage, callees }, &mut deployments, &mut problems))
                 .unwrap_or_else(|message| {
-                    let message = format!("compiling met a defect of sluice: {message}");
-                    let hint = "point the stage at an earlier deployment and report the defect";
+                    let message = format!("internal error while compiling the stage: {message}");
+                    let hint = "roll the stage back to an earlier deployment and report this bug";
                     problems.push(Diagnostic::error(COMPILE_PANICKED, "", message).hint(hint));
                     None
                 }),
             Err(_) => {
-                problems.error("content-missing", "", "the document of the stage cannot be decoded");
+                problems.error("content-missing", "", "the stored stage configuration cannot be decoded");
                 None
             }
         };
@@ -305,14 +305,15 @@ impl Deployments<'_> {
         };
         let row = self.rows.get(Table::Deployment, &join_key(&[self.api_id, id]));
         let row = row.and_then(|row| DeploymentRow::decode(row).ok());
-        let row = row.ok_or_else(|| missing(format!("the deployment {id} is not here")))?;
+        let row = row.ok_or_else(|| missing(format!("the deployment {id} is missing")))?;
         // The previous version with the most parts in common would be best; that is nearly always the first.
         let variants = self.previous_variants();
         let previous = variants.first().map(|variant| &variant.api);
         let mut parts = Vec::with_capacity(row.parts.len());
         for (place, digest) in row.parts.iter().enumerate() {
             let known = previous.and_then(|api| api.parts.get(place));
-            let digest = Digest::from_slice(digest).ok_or_else(|| missing(format!("part {place} has no digest")))?;
+            let digest = Digest::from_slice(digest)
+                .ok_or_else(|| missing(format!("part {place} of the deployment has no valid digest")))?;
             match known.filter(|known| known.digest == Some(digest)) {
                 Some(known) => parts.push(known.clone()),
                 None => parts.push(self.part(digest, known.map(|part| &**part), &mut problems)?),
@@ -335,7 +336,7 @@ impl Deployments<'_> {
     ) -> Result<Arc<CompiledPart>, Diagnostics> {
         let row = self.rows.get(Table::Part, digest.as_bytes()).and_then(|row| Part::decode(row).ok());
         let Some(row) = row else {
-            problems.error("content-missing", "", format!("the part {digest:?} is not here"));
+            problems.error("content-missing", "", format!("the deployment part {digest:?} is missing"));
             return Err(std::mem::take(problems));
         };
         let items: Vec<PartItem<'_>> = row

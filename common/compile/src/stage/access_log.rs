@@ -162,7 +162,7 @@ pub(crate) fn check_access_log(stage: &Stage, problems: &mut Diagnostics) {
         return;
     };
     AccessLogFormat::read(format, |name| {
-        let message = format!("`$context.{name}` is no variable of access logs, and is written as `-`");
+        let message = format!("`$context.{name}` is not an access log variable; it is logged as `-`");
         problems.warning("unknown-variable", "accessLogSettings.format", message);
     });
 }

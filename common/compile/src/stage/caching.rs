@@ -132,8 +132,8 @@ impl<'a> StageCaching<'a> {
         let set = format!("sluice stage set {} {stage_name}", self.api_id);
         let hint = if self.every.is_some_and(|every| every.caching_enabled == Some(true)) {
             format!(
-                "`*/*` covers only GET methods with a TTL above 0 and an integration other than MOCK; enable another method \
-                 by name: `{set} '~1PATH/ANY/caching/enabled=true'`"
+                "`*/*` covers only GET methods with a TTL above 0 and an integration other than MOCK; enable another \
+                 method by name: `{set} '~1PATH/ANY/caching/enabled=true'`"
             )
         } else {
             format!("enable it for all GET methods: `{set} '*/*/caching/enabled=true'`")
@@ -168,14 +168,14 @@ impl<'a> StageCaching<'a> {
         for (index, variable) in method.resource.variables.iter().enumerate() {
             let is_it = |parameter: &CacheKeyParameter| matches!(parameter.source, ValueSource::Path(path) if usize::from(path) == index);
             if !key.iter().any(is_it) {
-                alike.push(format!("whatever {{{variable}}} is"));
+                alike.push(format!("the path parameter {{{variable}}}"));
                 names.push(format!("method.request.path.{variable}"));
             }
         }
         let mut mapped = "";
         let is_told = |caller: &String| key.iter().any(is_of_caller) || names.contains(caller);
         if let Some(caller) = caller(method, judge).filter(|caller| !is_told(caller)) {
-            alike.push("whoever sends them".to_owned());
+            alike.push("the caller's identity".to_owned());
             if caller == SIGNATORY {
                 mapped =
                     "'methodIntegration/requestParameters/integration.request.header.caller=context.identity.caller' ";
@@ -186,11 +186,14 @@ impl<'a> StageCaching<'a> {
             return None;
         }
         let at = format!("{}.methodIntegration.cacheKeyParameters", method_path(method));
-        let message = format!("answers are cached, and one answers all requests, {}", alike.join(", "));
+        let message = format!(
+            "different requests share one cached response, because the cache key omits {}",
+            alike.join(" and ")
+        );
         let (api, verb, path, names) = (self.api_id, method.verb.as_str(), &method.resource.path, names.join(","));
         Some(Diagnostic::warning("cache-key", at, message).hint(format!(
-            "unless that is meant, tell them apart, and deploy: `sluice route set {api} {verb} '{path}' \
-             {mapped}'methodIntegration/cacheKeyParameters={names}'`"
+            "if that is not intended, extend the cache key and redeploy: `sluice route set {api} {verb} \
+                 '{path}' {mapped}'methodIntegration/cacheKeyParameters={names}'`"
         )))
     }
 }

@@ -89,20 +89,25 @@ pub(crate) fn check_stage(stage: &Stage, problems: &mut Diagnostics) {
         problems.push(Diagnostic::error(NOT_SUPPORTED_YET, at, message).hint(hint));
     };
     if stage.web_acl_arn.is_some() {
-        refuse("webAclArn", "web ACLs are not evaluated yet", "remove it: serving without it would open the API");
+        refuse(
+            "webAclArn",
+            "web ACLs are not supported yet",
+            "remove the field to serve the stage without web ACL protection",
+        );
     }
     if stage.client_certificate_id.is_some() {
-        refuse("clientCertificateId", "backends are not shown a certificate yet", "remove it");
+        refuse("clientCertificateId", "client certificates for backends are not supported yet", "remove it");
     }
     for (place, setting) in &stage.method_settings {
         let at = format!("methodSettings[{place:?}]");
         if setting.caching_enabled == Some(true) && stage.cache_cluster_enabled != Some(true) {
-            let message = "nothing is cached: the stage has no cache";
+            let message = "this setting has no effect because the stage's cache is disabled";
             let warning = Diagnostic::warning("cache-disabled", format!("{at}.cachingEnabled"), message);
-            problems.push(warning.hint("set cacheClusterEnabled to true, too"));
+            problems.push(warning.hint("also set cacheClusterEnabled to true"));
         }
         if place != EVERY && parse_method_key(place).is_none() {
-            let message = format!("expected */* or PATH/VERB with ~1 for / in the path, found {place:?}");
+            let message =
+                format!("expected */* or PATH/METHOD, with each / in the path written as ~1, found {place:?}");
             problems.error("invalid-place", at, message);
         }
     }

@@ -43,7 +43,7 @@ fn a_method_behind_a_vpc_link_has_the_targets_that_the_link_has_now() {
     assert_eq!(called(&second), "10.0.0.1:80 b.internal:81");
     let changes = vec![rows.put_stage(&stage("two"))];
     let (third, _) = next(&rows, changes, &second);
-    assert_eq!(called(&third), "there is no VPC link \"two\"", "its requests go nowhere else");
+    assert_eq!(called(&third), "the VPC link \"two\" does not exist", "its requests go nowhere else");
     let changes = vec![rows.put(Table::VpcLink, b"two", link("two", &["10.0.0.2:80"]))];
     assert_eq!(called(&next(&rows, changes, &third).0), "10.0.0.2:80");
 

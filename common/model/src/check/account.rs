@@ -28,12 +28,16 @@ pub fn check(account: &Account) -> Diagnostics {
     for (pool, issuer) in &account.user_pools {
         let at = at_key("userPools", pool);
         if pool.is_empty() || pool.contains(['/', ':']) {
-            let message = format!("expected the id of a user pool such as eu-west-1_AbCdEf123, found {pool:?}");
+            let message = format!("expected a user pool ID such as eu-west-1_AbCdEf123, found {pool:?}");
             checker.error("invalid-name", &at, message);
         }
         checker.absorb(&at, http_uri(issuer));
         if issuer.contains(['{', '?', '#']) {
-            checker.error("invalid-uri", &at, "expected the URL of an issuer, without variables and a query");
+            checker.error(
+                "invalid-uri",
+                &at,
+                "the issuer URL must not contain placeholders, a query string or a fragment",
+            );
         }
     }
     checker.redacted_names(&account.redacted_names);

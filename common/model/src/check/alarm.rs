@@ -33,7 +33,7 @@ pub fn check(alarm: &Alarm) -> Diagnostics {
     let mut checker = Checker::of_level(alarm.level);
     if !is_name(&alarm.alarm_name) {
         let most = limits::ALARM_NAME_CHARS_MAX;
-        let message = format!("expected 1 to {most} characters, none of them / or a control character");
+        let message = format!("the name must have 1 to {most} characters and contain no / or control characters");
         checker.error("invalid-name", "alarmName", message);
     }
     if let Some(description) = &alarm.alarm_description {
@@ -80,7 +80,7 @@ fn dimensions(alarm: &Alarm, checker: &mut Checker) {
     // A stage or a method is one of an API: others may have one of the same name.
     let needs_api = ["Stage", "Resource", "Method", "Canary"].iter().any(|name| alarm.dimensions.contains_key(*name));
     if needs_api && !alarm.dimensions.contains_key("ApiId") {
-        checker.error("required", "dimensions", "expected ApiId beside the others, found none");
+        checker.error("required", "dimensions", "the dimensions Stage, Resource, Method and Canary also require ApiId");
     }
 }
 
@@ -88,17 +88,17 @@ fn statistic(alarm: &Alarm, checker: &mut Checker) {
     checker.optional_one_of("statistic", alarm.statistic.as_ref(), &STATISTICS);
     match (&alarm.statistic, &alarm.extended_statistic) {
         (Some(text), None) if alarm.metric_name == "Count" && !TOTALS.contains(&text.as_str()) => {
-            let message = format!("expected Sum or SampleCount of Count, found {text:?}");
-            let hint = "each request counts as 1, so that this would always be 1";
+            let message = format!("the metric Count supports only Sum and SampleCount, found {text:?}");
+            let hint = "each request counts as 1, so this statistic would always be 1";
             checker.error_with_hint("unknown-value", "statistic", message, hint);
         }
         (Some(text), None) if alarm.metric_name == "Rate" && text != "Average" => {
-            let message = format!("expected Average of Rate, found {text:?}");
+            let message = format!("the metric Rate supports only Average, found {text:?}");
             checker.error_with_hint(
                 "unknown-value",
                 "statistic",
                 message,
-                "Rate is the requests per second of a period",
+                "Rate is the number of requests per second during a period",
             );
         }
         (Some(_), None) => {}
@@ -108,12 +108,17 @@ fn statistic(alarm: &Alarm, checker: &mut Checker) {
                 checker.error("unknown-value", "extendedStatistic", message);
             } else if !alarm.metric_name.ends_with("Latency") {
                 let message = format!("expected Latency or IntegrationLatency, found {:?}", alarm.metric_name);
-                checker.error_with_hint("unknown-value", "metricName", message, "only times have percentiles");
+                checker.error_with_hint(
+                    "unknown-value",
+                    "metricName",
+                    message,
+                    "only latency metrics have percentiles",
+                );
             }
         }
         _ => {
-            let message = "expected a statistic such as Sum, or else a percentile such as p99";
-            checker.error_with_hint("required", "statistic", message, "a percentile stands in extendedStatistic");
+            let message = "specify either a statistic such as Sum or a percentile such as p99";
+            checker.error_with_hint("required", "statistic", message, "set a percentile in extendedStatistic");
         }
     }
 }
@@ -121,7 +126,7 @@ fn statistic(alarm: &Alarm, checker: &mut Checker) {
 /// Refuses a threshold that no period with data can be beyond. An alarm may be there to tell of those without: then any number will do.
 fn threshold(alarm: &Alarm, checker: &mut Checker) {
     match alarm.threshold {
-        None => return checker.error("required", "threshold", "expected a number, found none"),
+        None => return checker.error("required", "threshold", "a threshold is required"),
         Some(threshold) if !threshold.is_finite() => {
             return checker.error("out-of-range", "threshold", format!("expected a finite number, found {threshold}"));
         }
@@ -144,14 +149,14 @@ fn threshold(alarm: &Alarm, checker: &mut Checker) {
     let (metric, statistic) = (&alarm.metric_name, alarm.statistic.as_ref().or(alarm.extended_statistic.as_ref()));
     let statistic = statistic.map_or("", String::as_str);
     let (range, hint) = match (least, most) {
-        (_, 1.0) => ("0 to 1", "it is a share of the requests: 0.1 is one in ten"),
+        (_, 1.0) => ("0 to 1", "the metric is a fraction of all requests: 0.1 means 10%"),
         (_, 100.0) => ("0 to 100", ""),
         (1.0, _) => {
-            ("at least 1", "a period without requests has no data: to be told of it, set treatMissingData to breaching")
+            ("at least 1", "a period without requests has no data; to alarm on that, set treatMissingData to breaching")
         }
         _ => ("never below 0", ""),
     };
-    let message = format!("{statistic} of {metric} is {range}, and can never be {words} {threshold}");
+    let message = format!("{statistic} of {metric} is {range}, so it can never be {words} {threshold}");
     checker.error_with_hint("never-true", "threshold", message, hint);
 }
 
@@ -201,31 +206,31 @@ fn actions(alarm: &Alarm, checker: &mut Checker) {
     ];
     for (field, urls) in lists {
         if urls.len() > limits::ALARM_ACTIONS_MAX {
-            let message = format!("expected at most {}, found {}", limits::ALARM_ACTIONS_MAX, urls.len());
+            let message = format!("expected at most {} actions, found {}", limits::ALARM_ACTIONS_MAX, urls.len());
             checker.error("too-many", field, message);
         }
         for (place, url) in urls.iter().enumerate() {
             let at = format!("{field}[{place}]");
             checker.absorb(&at, http_uri(url));
             if url.contains(['{', '}']) {
-                checker.error("invalid-uri", &at, "expected an address without variables");
+                checker.error("invalid-uri", &at, "a webhook URL must not contain placeholders");
             }
             if urls[..place].contains(url) {
-                checker.error("duplicate-action", &at, "expected each address once, found it again");
+                checker.error("duplicate-action", &at, "this webhook URL is listed twice");
             }
         }
     }
     let is_called = lists.iter().any(|(_, urls)| !urls.is_empty());
     match &alarm.signing_secret {
         None if is_called => {
-            let hint = "make one: whsec_ followed by what `openssl rand -base64 24` prints";
-            let message = "expected what its webhooks are signed with, found none";
+            let hint = "use whsec_ followed by the output of `openssl rand -base64 24`";
+            let message = "an alarm with webhooks requires a signing secret";
             checker.error_with_hint("required", "signingSecret", message, hint);
         }
         // What is wrong is not shown: it is a secret all the same.
         Some(secret) if sealed_text(secret).is_none() && signing_key(secret).is_none() => {
             let (least, most) = limits::SIGNING_SECRET_BYTES.into_inner();
-            let message = format!("expected whsec_ and {least} to {most} bytes in Base64, found another text");
+            let message = format!("the signing secret must be whsec_ followed by {least} to {most} bytes in Base64");
             checker.error("invalid-secret", "signingSecret", message);
         }
         _ => {}
@@ -312,7 +317,7 @@ mod tests {
         let silence = "set treatMissingData to breaching";
         for (alarm, expected) in [
             (above("5XXError", "Average", 0.05), None),
-            (above("5XXError", "Average", 5.0), Some("0 to 1, and can never be above 5")),
+            (above("5XXError", "Average", 5.0), Some("0 to 1, so it can never be above 5")),
             (above("5XXError", "Sum", 5.0), None),
             (above("Latency", "Average", 500.0), None),
             (below("Latency", "Minimum", 0.0), Some("never be below 0")),

@@ -17,7 +17,7 @@ pub fn check(key: &ApiKey) -> Diagnostics {
         && !is_key_value(value)
     {
         let message = format!(
-            "expected {} to {} visible characters without comma and quote, found a value of {}",
+            "expected {} to {} printable characters without commas or quotes, found a value of length {}",
             limits::KEY_VALUE_CHARS_MIN,
             limits::KEY_VALUE_CHARS_MAX,
             value.chars().count()

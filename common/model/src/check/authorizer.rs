@@ -39,14 +39,18 @@ pub fn check(authorizer: &Authorizer) -> Diagnostics {
 fn uri(authorizer: &Authorizer, checker: &mut Checker) {
     match &authorizer.authorizer_uri {
         Some(uri) => checker.text("authorizerUri", uri, limits::URI_CHARS_MAX),
-        None => checker.error("required", "authorizerUri", "expected the address of the authorizer, found none"),
+        None => checker.error("required", "authorizerUri", "the authorizer's function URI is required"),
     }
 }
 
 fn identity_source(authorizer: &Authorizer, checker: &mut Checker) {
     let Some(sources) = &authorizer.identity_source else {
         if authorizer.r#type == "TOKEN" {
-            checker.error("required", "identitySource", "expected method.request.header.NAME, found none");
+            checker.error(
+                "required",
+                "identitySource",
+                "a TOKEN authorizer requires an identity source: method.request.header.NAME",
+            );
         }
         return;
     };
@@ -60,7 +64,8 @@ fn identity_source(authorizer: &Authorizer, checker: &mut Checker) {
         };
         if !fits {
             let message = format!(
-                "expected method.request.header.NAME (REQUEST: also querystring, stageVariables, context), found {source:?}"
+                "expected method.request.header.NAME (a REQUEST authorizer also accepts \
+                     method.request.querystring.NAME, stageVariables.NAME and context.NAME), found {source:?}"
             );
             checker.error("invalid-expression", "identitySource", message);
         }

@@ -42,11 +42,11 @@ impl Checker {
     /// A name that must be there, of at most 1,024 characters and without control characters.
     pub(super) fn name(&mut self, at: &str, name: &str) {
         if name.is_empty() {
-            self.found.error("required", at, "expected a name, found none");
+            self.found.error("required", at, "a name is required");
         } else {
             self.text(at, name, limits::NAME_CHARS_MAX);
             if name.chars().any(char::is_control) {
-                self.found.error("invalid-name", at, "expected a name without control characters");
+                self.found.error("invalid-name", at, "the name must not contain control characters");
             }
         }
     }
@@ -71,7 +71,7 @@ impl Checker {
     /// A field that must not be empty.
     pub(super) fn required(&mut self, at: &str, value: &str) {
         if value.is_empty() {
-            self.found.error("required", at, "expected a value, found none");
+            self.found.error("required", at, "a value is required");
         }
     }
 
@@ -126,7 +126,7 @@ impl Checker {
         if text.len() > bytes_max {
             self.found.error("too-long", at, format!("expected at most {bytes_max} bytes, found {}", text.len()));
         } else if let Err(problem) = serde_json::from_str::<serde_json::Value>(text) {
-            self.found.error("invalid-json", at, format!("expected JSON, found a text that is not: {problem}"));
+            self.found.error("invalid-json", at, format!("invalid JSON: {problem}"));
         }
     }
 
@@ -138,7 +138,7 @@ impl Checker {
         for (key, value) in tags {
             let at = at_key("tags", key);
             if key.is_empty() || key.to_ascii_lowercase().starts_with("aws:") {
-                self.found.error("invalid-tag", &at, "expected a key that is not empty and does not begin with aws:");
+                self.found.error("invalid-tag", &at, "a tag key must not be empty or begin with aws:");
             }
             self.text(&at, key, limits::TAG_KEY_CHARS_MAX);
             self.text(&at, value, limits::TAG_VALUE_CHARS_MAX);
@@ -156,7 +156,7 @@ impl Checker {
         if let Some(rate) = rate
             && !(rate == 0.0 || rate >= least && rate <= most)
         {
-            let message = format!("expected 0, or 1/3600 to {most} requests per second, found {rate}");
+            let message = format!("expected 0, or a rate from 1/3600 to {most} requests per second, found {rate}");
             self.found.error("out-of-range", at, message);
         }
     }
@@ -179,12 +179,12 @@ fn unfit_to_redact(name: &str) -> Option<&'static str> {
         return None;
     }
     if name.contains('*') || !name.chars().any(char::is_alphanumeric) {
-        return Some("write out each name, such as x-patient-id,iban: there is no wildcard");
+        return Some("wildcards are not supported; list each name, such as x-patient-id,iban");
     }
     if name.contains('=') || is_path() {
-        return Some("write the name alone, such as iban: it counts wherever it stands");
+        return Some("use only the name, such as iban; it is redacted wherever it appears");
     }
-    (name.trim() != name).then_some("write it without the spaces around it")
+    (name.trim() != name).then_some("remove the surrounding spaces")
 }
 
 /// The path of the entry `key` of the map `at`: `requestParameters["x"]`.

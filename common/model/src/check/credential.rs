@@ -32,7 +32,7 @@ pub fn check(credential: &Credential) -> Diagnostics {
         }
         checker.absorb(&at, http_uri(endpoint));
         if endpoint.contains(['{', '?']) {
-            checker.error("invalid-uri", &at, "expected an address without variables and a query");
+            checker.error("invalid-uri", &at, "the endpoint URL must not contain placeholders or a query string");
         }
     }
     checker.tags(&credential.tags);
@@ -43,15 +43,15 @@ fn source(credential: &Credential, checker: &mut Checker) {
     let Credential { access_key_id, secret_access_key, session_token, profile, credential_source, .. } = credential;
     let found = [access_key_id, profile, credential_source].into_iter().flatten().count();
     if found != 1 {
-        let message = format!("expected one of accessKeyId, profile and credentialSource, found {found} of them");
+        let message = format!("expected exactly one of accessKeyId, profile and credentialSource, found {found}");
         checker.error("required", "accessKeyId", message);
     }
     checker.optional_one_of("credentialSource", credential_source.as_ref(), &SOURCES);
     if access_key_id.is_some() != secret_access_key.is_some() {
-        checker.error("required", "secretAccessKey", "expected accessKeyId and secretAccessKey together, found one");
+        checker.error("required", "secretAccessKey", "accessKeyId and secretAccessKey must be set together");
     }
     if session_token.is_some() && access_key_id.is_none() {
-        checker.error("required", "accessKeyId", "expected it beside a sessionToken, found none");
+        checker.error("required", "accessKeyId", "accessKeyId is required when sessionToken is set");
     }
     // What is wrong is not shown: it may be a secret in the wrong place.
     for (at, value) in [
@@ -62,7 +62,11 @@ fn source(credential: &Credential, checker: &mut Checker) {
     ] {
         let is_text = |text: &String| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
         if value.as_ref().is_some_and(|text| !is_text(text)) {
-            checker.error("invalid-value", at, "expected letters, digits and signs without spaces, found another text");
+            checker.error(
+                "invalid-value",
+                at,
+                "the value must consist of one or more printable ASCII characters, without spaces",
+            );
         }
     }
 }
@@ -75,7 +79,7 @@ fn role(credential: &Credential, checker: &mut Checker) {
         checker.error("invalid-arn", "roleArn", message);
     }
     if credential.external_id.is_some() && credential.role_arn.is_none() {
-        checker.error("required", "roleArn", "expected the role that the externalId is for, found none");
+        checker.error("required", "roleArn", "roleArn is required when externalId is set");
     }
 }
 

@@ -20,8 +20,8 @@ pub fn check(function: &Function) -> Diagnostics {
     match &function.code {
         Some(code) if function.endpoint.is_empty() => super::function_code::check(function, code, &mut checker),
         Some(_) => {
-            let message = "expected the code of a function, or the endpoint that answers for it, found both";
-            checker.error_with_hint("ambiguous", "endpoint", message, "leave one of them out");
+            let message = "a function can have either code or an endpoint, not both";
+            checker.error_with_hint("ambiguous", "endpoint", message, "remove one of them");
         }
         None => check_endpoint(function, &mut checker),
     }
@@ -32,10 +32,12 @@ pub fn check(function: &Function) -> Diagnostics {
 fn check_endpoint(function: &Function, checker: &mut Checker) {
     checker.absorb("endpoint", http_uri(&function.endpoint));
     if function.endpoint.contains(['{', '?']) {
-        checker.error("invalid-uri", "endpoint", "expected an address without variables and a query");
+        checker.error("invalid-uri", "endpoint", "the endpoint URL must not contain placeholders or a query string");
     }
     if function.credential.as_deref().is_some_and(|name| !credential::is_name(name)) {
-        checker.error("invalid-name", "credential", "expected the name of a credential, found another text");
+        let most = limits::CREDENTIAL_NAME_CHARS_MAX;
+        let message = format!("a credential name must have 1 to {most} characters from a-z, A-Z, 0-9 and _+=,.@-");
+        checker.error("invalid-name", "credential", message);
     }
     let of_code = [
         ("runtime", !function.runtime.is_empty()),
@@ -46,8 +48,8 @@ fn check_endpoint(function: &Function, checker: &mut Checker) {
         ("provisionedConcurrentExecutions", function.provisioned_concurrent_executions.is_some()),
     ];
     for (at, _) in of_code.into_iter().filter(|(_, is_set)| *is_set) {
-        let message = "expected it only for a function whose code runs on data nodes";
-        checker.error_with_hint("not-used", at, message, "give the function its code, or leave this out");
+        let message = "this field applies only to functions whose code runs on data nodes";
+        checker.error_with_hint("not-used", at, message, "supply the function's code, or remove this field");
     }
 }
 

@@ -19,13 +19,13 @@ pub(super) fn check(function: &Function, code: &FunctionCode, checker: &mut Chec
     if !RUNTIMES.iter().any(|known| runtime.starts_with(known)) {
         let message =
             format!("expected nodejs, python or provided, with a version, such as nodejs20.x, found {runtime:?}");
-        let hint = "any program can be a function: provided.al2023 runs the executable file `bootstrap`";
+        let hint = "for other languages, use provided.al2023, which runs an executable named `bootstrap`";
         checker.error_with_hint("unknown-runtime", "runtime", message, hint);
     }
     let handler = &function.handler;
     let is_called = !runtime.starts_with("provided");
     if handler.contains(char::is_whitespace) || (is_called && !handler.contains('.')) {
-        let message = format!("expected a file and a function in it, such as index.handler, found {handler:?}");
+        let message = format!("expected FILE.FUNCTION, such as index.handler, found {handler:?}");
         checker.error("invalid-handler", "handler", message);
     }
     checker.text("handler", handler, limits::FUNCTION_HANDLER_CHARS_MAX);
@@ -41,24 +41,25 @@ pub(super) fn check(function: &Function, code: &FunctionCode, checker: &mut Chec
 fn check_place(FunctionCode { directory, zip_file }: &FunctionCode, checker: &mut Checker) {
     if zip_file.is_empty() {
         if !directory.starts_with('/') {
-            let message = format!("expected the whole path of a folder on the data nodes, found {directory:?}");
+            let message = format!("expected an absolute directory path on the data nodes, found {directory:?}");
             checker.error("invalid-path", "code.directory", message);
         }
         return;
     }
     if !directory.is_empty() {
-        let message = "expected the code itself or a folder with it, found both";
-        checker.error_with_hint("ambiguous", "code.directory", message, "leave one of them out");
+        let message = "specify either a zip archive or a directory, not both";
+        checker.error_with_hint("ambiguous", "code.directory", message, "remove one of them");
     }
     let most = limits::FUNCTION_ZIP_BYTES_MAX;
     match STANDARD.decode(zip_file) {
         Ok(archive) if archive.len() > most => {
             let message = format!("expected an archive of at most {most} bytes, found {}", archive.len());
-            let hint = "leave out what the code does not need, or place its folder on the data nodes and name that: code.directory";
+            let hint =
+                "remove unneeded files, or copy the code to a directory on the data nodes and set code.directory";
             checker.error_with_hint("too-long", "code.zipFile", message, hint);
         }
         Ok(archive) if archive.starts_with(ZIP) => {}
-        Ok(_) | Err(_) => checker.error("invalid-archive", "code.zipFile", "expected a zip archive in Base64"),
+        Ok(_) | Err(_) => checker.error("invalid-archive", "code.zipFile", "expected a Base64-encoded zip archive"),
     }
 }
 
@@ -73,11 +74,12 @@ fn check_variables(function: &Function, checker: &mut Checker) {
     for (name, value) in &environment.variables {
         let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if !is_word || !name.starts_with(|first: char| first.is_ascii_alphabetic()) || value.contains('\0') {
-            let message = "expected a name of letters, digits and _ that begins with a letter, and a value without NUL";
+            let message = "a variable name must begin with a letter and contain only letters, digits and _, and its \
+                 value must not contain NUL";
             checker.error("invalid-variable", at_key(at, name), message);
         }
         if name.starts_with("AWS_LAMBDA_") || name == "LAMBDA_TASK_ROOT" || name == "AWS_EXECUTION_ENV" {
-            checker.error("reserved", at_key(at, name), "expected no variable that Lambda sets itself");
+            checker.error("reserved", at_key(at, name), "this environment variable is reserved by Lambda");
         }
     }
 }

@@ -76,7 +76,8 @@ impl HealthCheck {
         let codes = document.matcher.as_ref().and_then(|matcher| matcher.http_code.as_deref()).unwrap_or(HTTP_CODE);
         let statuses = statuses(codes).unwrap_or_else(|| {
             let (least, most) = limits::HEALTH_STATUSES.into_inner();
-            let message = format!("expected statuses of {least} to {most} as 200,202 or 200-299, found {codes:?}");
+            let message =
+                format!("expected status codes from {least} to {most}, such as 200,202 or 200-299, found {codes:?}");
             checker.error("invalid-status", "matcher.httpCode", message);
             Box::default()
         });
@@ -96,8 +97,8 @@ impl HealthCheck {
         let unhealthy_threshold = number("unhealthyThresholdCount", found, UNHEALTHY_THRESHOLD, count);
         if timeout >= interval {
             // AWS: "Health check interval must be greater than the timeout."
-            let message = format!("expected less than the interval, which is {interval}, found {timeout}");
-            let hint = format!("a check that does not say has a timeout of {TIMEOUT} seconds");
+            let message = format!("the timeout must be less than the interval of {interval} seconds, found {timeout}");
+            let hint = format!("the default timeout is {TIMEOUT} seconds");
             checker.error_with_hint("out-of-range", "healthCheckTimeoutSeconds", message, &hint);
         }
         let problems = checker.finish();

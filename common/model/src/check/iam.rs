@@ -51,7 +51,7 @@ pub fn access_key(key: &IamAccessKey) -> Diagnostics {
     // What is wrong is not shown: it may be most of a secret.
     let is_text = |text: &String| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
     if !key.secret_access_key.as_ref().is_some_and(is_text) {
-        let message = "expected letters, digits and signs without spaces, found another text";
+        let message = "the secret access key must consist of one or more printable ASCII characters, without spaces";
         checker.error("invalid-value", "secretAccessKey", message);
     }
     checker.optional_one_of("status", key.status.as_ref(), &STATUSES);
@@ -70,11 +70,15 @@ fn attached(checker: &mut Checker, policies: &[String]) {
     let most = limits::ATTACHED_POLICIES_MAX;
     if policies.len() > most {
         let message = format!("expected at most {most} policies, found {}", policies.len());
-        checker.error_with_hint("too-many", "attachedPolicies", message, "put the statements of several into one");
+        checker.error_with_hint("too-many", "attachedPolicies", message, "merge several policies into one");
     }
     for (place, name) in policies.iter().enumerate() {
         if policies[..place].contains(name) {
-            checker.error("duplicate", format!("attachedPolicies[{place}]"), format!("{name:?} is there already"));
+            checker.error(
+                "duplicate",
+                format!("attachedPolicies[{place}]"),
+                format!("the policy {name:?} is listed twice"),
+            );
         }
     }
 }

@@ -42,9 +42,7 @@ fn target_of(integration: &Integration, checker: &mut Checker) {
     let mock = integration.r#type == "MOCK";
     match integration.http_method.as_deref() {
         Some(verb) => checker.one_of("httpMethod", verb, &VERBS),
-        None if !mock => {
-            checker.error("required", "httpMethod", "expected the verb used towards the backend, found none")
-        }
+        None if !mock => checker.error("required", "httpMethod", "the HTTP method for the backend request is required"),
         None => {}
     }
     match integration.uri.as_deref() {
@@ -52,7 +50,7 @@ fn target_of(integration: &Integration, checker: &mut Checker) {
             checker.absorb("uri", http_uri(uri))
         }
         Some(uri) => checker.text("uri", uri, limits::URI_CHARS_MAX),
-        None if !mock => checker.error("required", "uri", "expected the address of the backend, found none"),
+        None if !mock => checker.error("required", "uri", "the backend URI is required"),
         None => {}
     }
 }
@@ -61,7 +59,7 @@ fn connection(integration: &Integration, checker: &mut Checker) {
     checker.optional_one_of("connectionType", integration.connection_type.as_ref(), &["INTERNET", "VPC_LINK"]);
     let linked = integration.connection_type.as_deref() == Some("VPC_LINK");
     if linked && integration.connection_id.as_ref().is_none_or(String::is_empty) {
-        checker.error("required", "connectionId", "expected the id of a link beside VPC_LINK, found none");
+        checker.error("required", "connectionId", "connectionId is required when connectionType is VPC_LINK");
     }
 }
 
@@ -73,22 +71,22 @@ pub fn http_uri(uri: &str) -> Diagnostics {
     let rest = uri.strip_prefix("http://").or_else(|| uri.strip_prefix("https://"));
     let Some(rest) = rest else {
         let shown: String = uri.chars().take(64).collect();
-        let message = format!("expected an address that begins with http:// or https://, found {shown:?}");
+        let message = format!("expected a URL that begins with http:// or https://, found {shown:?}");
         checker.error("invalid-uri", "", message);
         return checker.finish();
     };
     let authority_end = authority_len(rest);
     if authority_end == 0 || rest[..authority_end].contains('@') {
-        checker.error("invalid-uri", "", "expected a host after the scheme, without a user name");
+        checker.error("invalid-uri", "", "the URL must have a host and no user name");
     }
     if let Some(problem) = authority(&rest[..authority_end]) {
         checker.error("invalid-uri", "", problem);
     }
     if uri.chars().any(|letter| letter.is_control() || letter.is_whitespace() || "<>\"\\^`|".contains(letter)) {
-        checker.error("invalid-uri", "", "expected an address without spaces and the characters < > \" \\ ^ ` |");
+        checker.error("invalid-uri", "", "the URL must not contain spaces or the characters < > \" \\ ^ ` |");
     }
     if uri.contains('#') {
-        checker.error("invalid-uri", "", "expected an address without a fragment");
+        checker.error("invalid-uri", "", "the URL must not contain a fragment (#)");
     }
     if let Some(problem) = placeholders(rest) {
         checker.error("invalid-uri", "", problem);
@@ -125,19 +123,19 @@ fn authority(authority: &str) -> Option<String> {
     if port.is_empty() || port.strip_prefix(':').is_some_and(is_port) {
         return None;
     }
-    Some(format!("expected a port of 1 to 65535 after the host, found {:?}", port.trim_start_matches(':')))
+    Some(format!("expected a port from 1 to 65535 after the host, found {:?}", port.trim_start_matches(':')))
 }
 
 /// What is wrong with the braces of an address, if anything.
 fn placeholders(mut rest: &str) -> Option<String> {
     while let Some(open) = rest.find(['{', '}']) {
         if rest[open..].starts_with('}') {
-            return Some("expected { before }".to_owned());
+            return Some("the URL has a } without a matching {".to_owned());
         }
         let is_stage_variable = rest[..open].ends_with('$');
         let inside = &rest[open + 1..];
         let Some(close) = inside.find('}') else {
-            return Some("expected } after {".to_owned());
+            return Some("the URL has a { without a matching }".to_owned());
         };
         let name = &inside[..close];
         if is_stage_variable {
@@ -169,7 +167,11 @@ fn request_parameters(integration: &Integration, checker: &mut Checker) {
             let expected = "method.request.{path|querystring|header}.NAME, method.request.body, stageVariables.NAME, \
                             context.NAME or 'text'";
             // A credential whose quotes were forgotten is one all the same.
-            let found = if is_credential(name) { "another text".to_owned() } else { format!("{value:?}") };
+            let found = if is_credential(name) {
+                "an invalid expression (hidden because it may be a credential)".to_owned()
+            } else {
+                format!("{value:?}")
+            };
             checker.error("invalid-expression", &at, format!("expected {expected}, found {found}"));
         }
     }

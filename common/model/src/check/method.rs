@@ -54,19 +54,19 @@ fn authorization(method: &Method, checker: &mut Checker) {
     checker.one_of("authorizationType", kind, &AUTHORIZATION_TYPES);
     let named = method.authorizer_id.as_ref().is_some_and(|id| !id.is_empty());
     if matches!(kind, "CUSTOM" | "COGNITO_USER_POOLS") && !named {
-        let message = format!("expected an authorizer for authorizationType {kind}, found none");
+        let message = format!("authorizationType {kind} requires an authorizer");
         checker.error("required", "authorizerId", message);
     }
     if matches!(kind, "NONE" | "AWS_IAM") && named {
         let found = method.authorization_type.as_deref().unwrap_or("missing");
         let message = format!(
-            "the method names an authorizer, but its authorizationType is {found}; set it to CUSTOM or COGNITO_USER_POOLS, or \
-             remove the authorizer"
+            "the method names an authorizer, but its authorizationType is {found}; set it to CUSTOM or \
+             COGNITO_USER_POOLS, or remove the authorizer"
         );
         checker.error("authorizer-unused", "authorizationType", message);
     }
     if !method.authorization_scopes.is_empty() && kind != "COGNITO_USER_POOLS" {
-        let message = format!("expected scopes only with COGNITO_USER_POOLS, found authorizationType {kind}");
+        let message = format!("authorization scopes require authorizationType COGNITO_USER_POOLS, found {kind}");
         checker.error("invalid-combination", "authorizationScopes", message);
     }
 }
@@ -86,9 +86,9 @@ fn method_response(at: &str, status: &str, response: &MethodResponse, checker: &
 /// A response stands under its own status code.
 pub(super) fn status_code(at: &str, key: &str, status: &str, checker: &mut Checker) {
     if !is_status_code(key) {
-        checker.error("invalid-status", at, format!("expected a status code of 100 to 599, found {key:?}"));
+        checker.error("invalid-status", at, format!("expected a status code from 100 to 599, found {key:?}"));
     } else if key != status {
-        let message = format!("expected the status code {key} under which it stands, found {status:?}");
+        let message = format!("statusCode must equal the response's key {key}, found {status:?}");
         checker.error("invalid-status", format!("{at}.statusCode"), message);
     }
 }

@@ -15,11 +15,11 @@ pub fn check(resource: &Resource) -> Diagnostics {
         }
         (None, None) => {
             if !resource.path.is_empty() && resource.path != "/" {
-                checker.error("required", "parentId", "expected a parent for a resource that is not the root");
+                checker.error("required", "parentId", "parentId is required for every resource except the root");
             }
         }
-        (None, Some(_)) => checker.error("required", "parentId", "expected a parent beside the path part, found none"),
-        (Some(_), None) => checker.error("required", "pathPart", "expected a path part beside the parent, found none"),
+        (None, Some(_)) => checker.error("required", "parentId", "parentId is required when pathPart is set"),
+        (Some(_), None) => checker.error("required", "pathPart", "pathPart is required when parentId is set"),
     }
     checker.finish()
 }
@@ -71,8 +71,8 @@ pub fn path_part(part: &str) -> Diagnostics {
             "",
             format!("expected a path part, found {shown:?}"),
             match is_dots(part) {
-                true => "`.` and `..` are taken out of a path before it is requested; name the part otherwise",
-                false => "a part is literal text, {name} or {name+}; braces stand at its beginning and end",
+                true => "clients remove `.` and `..` from a path before they send the request; use another name",
+                false => "a path part is literal text, {name} or {name+}; braces must enclose the whole part",
             },
         );
     }
@@ -101,7 +101,11 @@ pub fn path(path: &str) -> Diagnostics {
         let name = match parse_path_part(part) {
             Some(Segment::Greedy(name)) => {
                 if index + 1 < parts.len() {
-                    checker.error("greedy-not-last", "", format!("expected {part} as the last segment of {path}"));
+                    checker.error(
+                        "greedy-not-last",
+                        "",
+                        format!("the greedy path parameter {part} must be the last segment of {path}"),
+                    );
                 }
                 name
             }
@@ -109,7 +113,7 @@ pub fn path(path: &str) -> Diagnostics {
             Some(Segment::Literal(_)) | None => continue,
         };
         if !names.insert(name) {
-            let message = format!("expected each variable once in a path, found {{{name}}} twice in {path}");
+            let message = format!("the path parameter {{{name}}} appears twice in {path}");
             checker.error("duplicate-variable", "", message);
         }
     }

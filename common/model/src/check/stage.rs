@@ -27,7 +27,7 @@ pub fn check(stage: &Stage) -> Diagnostics {
     for (key, setting) in &stage.method_settings {
         let at = at_key("methodSettings", key);
         if !is_setting_key(key) {
-            let message = format!("expected */* or a path and a verb such as ~1pets/GET, found {key:?}");
+            let message = format!("expected */* or PATH/METHOD such as ~1pets/GET, found {key:?}");
             checker.error("invalid-method", &at, message);
         }
         method_setting(&at, setting, &mut checker);
@@ -54,11 +54,11 @@ fn access_log_format(format: &str, checker: &mut Checker) {
         checker.error(
             "invalid-format",
             at,
-            "expected one line, found a line break; it may only stand at the end".to_owned(),
+            "the format must be a single line; a line break is allowed only at the end".to_owned(),
         );
     }
     if !format.is_empty() && !["requestId", "extendedRequestId"].iter().any(|id| has_variable(format, id)) {
-        let message = "expected $context.requestId or $context.extendedRequestId in it, found neither".to_owned();
+        let message = "the format must contain $context.requestId or $context.extendedRequestId".to_owned();
         checker.error("invalid-format", at, message);
     }
 }
@@ -82,7 +82,7 @@ fn variables(at: &str, variables: &BTreeMap<String, String>, checker: &mut Check
         }
         if !is_stage_variable_value(value) {
             let message = format!(
-                "expected 1 to {} characters of A-Z a-z 0-9 - . _ ~ : / ? # & = , found another value",
+                "the value must have 1 to {} characters from A-Z a-z 0-9 - . _ ~ : / ? # & = ,",
                 limits::STAGE_VARIABLE_VALUE_CHARS_MAX
             );
             checker.error("invalid-value", at_key(at, name), message);

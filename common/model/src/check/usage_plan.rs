@@ -36,7 +36,7 @@ pub fn check(plan: &UsagePlan) -> Diagnostics {
     for (index, attached) in plan.api_stages.iter().enumerate() {
         let at = format!("apiStages[{index}]");
         if !seen.insert((&attached.api_id, &attached.stage)) {
-            let message = format!("expected each stage once, found {}:{} twice", attached.api_id, attached.stage);
+            let message = format!("the stage {}:{} is listed twice", attached.api_id, attached.stage);
             checker.error("duplicate-stage", &at, message);
         }
         api_stage(&at, attached, &mut checker);
@@ -59,11 +59,11 @@ pub fn check(plan: &UsagePlan) -> Diagnostics {
 
 fn check_quota(quota: &QuotaSettings, checker: &mut Checker) {
     match quota.limit {
-        None => checker.error("required", "quota.limit", "expected a number of requests, found none"),
+        None => checker.error("required", "quota.limit", "a quota requires a limit (a number of requests)"),
         Some(limit) => checker.range("quota.limit", Some(limit), 0, i64::MAX),
     }
     match quota.period.as_deref() {
-        None => checker.error("required", "quota.period", "expected DAY, WEEK or MONTH, found none"),
+        None => checker.error("required", "quota.period", "a quota requires a period: DAY, WEEK or MONTH"),
         Some(period) => checker.one_of("quota.period", period, &["DAY", "WEEK", "MONTH"]),
     }
     // AWS: the days after the beginning of the period at which counting begins.
@@ -85,7 +85,7 @@ fn api_stage(at: &str, attached: &ApiStage, checker: &mut Checker) {
     for (method, throttle) in &attached.throttle {
         let entry = at_key(&throttles, method);
         if !is_method_key(method) {
-            let message = format!("expected PATH/VERB such as /pets/{{id}}/GET, found {method:?}");
+            let message = format!("expected PATH/METHOD such as /pets/{{id}}/GET, found {method:?}");
             checker.error("invalid-method", &entry, message);
         }
         checker.throttle(&entry, throttle);

@@ -10,7 +10,7 @@ pub fn check(member: &UsagePlanKey) -> Diagnostics {
     let mut checker = Checker::of_level(member.level);
     for (at, id) in [("planId", &member.plan_id), ("keyId", &member.key_id)] {
         if !ids::is_id(id) {
-            checker.error("invalid-id", at, format!("expected an id of a-z0-9, found {id:?}"));
+            checker.error("invalid-id", at, format!("expected an ID of lowercase letters and digits, found {id:?}"));
         }
     }
     checker.finish()

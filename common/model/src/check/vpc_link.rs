@@ -21,12 +21,12 @@ pub fn check(link: &VpcLink) -> Diagnostics {
         let at = format!("targetArns[{index}]");
         match Target::parse(text) {
             Ok(target) if !seen.insert(target.clone()) => {
-                checker.error("duplicate-target", at, format!("expected each target once, found {target} again"));
+                checker.error("duplicate-target", at, format!("the target {target} is listed twice"));
             }
             Ok(_) => {}
             Err(problem) => {
-                let hint =
-                    "name the backends themselves, not a load balancer of AWS; the integration's uri has the scheme";
+                let hint = "list the backends as HOST:PORT, not an AWS load balancer; the scheme comes from the \
+                         integration's uri";
                 checker.error_with_hint("invalid-target", &at, problem.to_string(), hint);
             }
         }

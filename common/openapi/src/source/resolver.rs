@@ -209,8 +209,8 @@ impl<'p> Resolver<'p> {
             write_key(&mut self.path, &key);
             let value = self.value(tree, context.field(&key));
             if value.is_some_and(|value| object.insert(key, value).is_some()) {
-                let error = Diagnostic::error("duplicate-key", "", "expected each key once, found this one twice");
-                self.report(error.hint("keep one of the two"));
+                let error = Diagnostic::error("duplicate-key", "", "this key appears twice");
+                self.report(error.hint("remove one of the two"));
             }
             self.path.truncate(length);
         }

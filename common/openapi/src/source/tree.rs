@@ -191,7 +191,8 @@ impl<'a> TreeBuilder<'a> {
 impl<'a> Sink<'a> for TreeBuilder<'a> {
     fn accept(&mut self, event: Event<'a>) -> Result<(), String> {
         if self.stack.is_empty() && !matches!(event, Event::Scalar(Scalar { kind: ScalarKind::Null, .. }, _)) {
-            self.documents_left = self.documents_left.checked_sub(1).ok_or("expected one document, found several")?;
+            self.documents_left =
+                self.documents_left.checked_sub(1).ok_or("the file contains more than one YAML document")?;
         }
         match event {
             Event::Scalar(scalar, properties) => {
@@ -236,7 +237,7 @@ impl<'a> MappingBuilder<'a> {
             _ => return Err("a key cannot be a list or a mapping".to_owned()),
         };
         if syntax == Syntax::Yaml && key.kind != ScalarKind::MergeKey && !self.keys.insert(key.text.clone()) {
-            return Err(format!("expected each key once, found `{}` twice", excerpt(&key.text)));
+            return Err(format!("the key `{}` appears twice", excerpt(&key.text)));
         }
         self.key = Some(key);
         Ok(())

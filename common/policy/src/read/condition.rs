@@ -36,7 +36,7 @@ pub(super) fn read(element: Option<&Value>, polarity: Polarity, problems: &mut D
             let Some(kind) = KeyKind::new(key) else {
                 let message =
                     format!("unknown condition key {key}: a condition on it would be always true or always false");
-                let hint = format!("requests have these keys: {}", SUPPLIED.join(", "));
+                let hint = format!("the supported keys are: {}", SUPPLIED.join(", "));
                 problems.push(Diagnostic::error("not-supported-yet", at.as_str(), message).hint(hint));
                 continue;
             };
@@ -72,7 +72,7 @@ fn test(operator: &str, values: &[String], kind: KeyKind, polarity: Polarity) ->
     if operator == "Null" {
         return match parsed(values, truth, "true or false")?[..] {
             [absent] => Ok(Test::Absent(absent)),
-            _ => Err(("invalid-policy", "expected one of true and false".to_owned())),
+            _ => Err(("invalid-policy", "the Null operator takes exactly one value, true or false".to_owned())),
         };
     }
     let (name, if_absent) = match operator.split_once(':') {
@@ -103,13 +103,13 @@ fn wanted(positive: &str, operator: &str, values: &[String]) -> Result<Wanted, (
         "StringLike" => Wanted::Patterns(patterns()),
         "ArnEquals" | "ArnLike" => Wanted::Arns(patterns()),
         "Bool" => Wanted::Truths(parsed(values, truth, "true or false")?),
-        "IpAddress" => Wanted::Networks(parsed(values, network, "an address or a network such as 192.0.2.0/24")?),
+        "IpAddress" => Wanted::Networks(parsed(values, network, "an IP address or a CIDR block such as 192.0.2.0/24")?),
         other => {
             let numeric = other.strip_prefix("Numeric").and_then(relation);
             let of_dates = other.strip_prefix("Date").and_then(relation);
             match (numeric, of_dates) {
                 (Some(relation), _) => Wanted::Numbers(relation, parsed(values, number, "a number")?),
-                (_, Some(relation)) => Wanted::Instants(relation, parsed(values, instant, "a time of ISO 8601")?),
+                (_, Some(relation)) => Wanted::Instants(relation, parsed(values, instant, "an ISO 8601 timestamp")?),
                 _ => return Err(unknown(operator)),
             }
         }
@@ -129,7 +129,7 @@ fn relation(text: &str) -> Option<Relation> {
 
 fn unknown(operator: &str) -> (&'static str, String) {
     if operator.contains("Binary") {
-        return ("not-supported-yet", format!("the operator {operator} is not evaluated yet"));
+        return ("not-supported-yet", format!("the condition operator {operator} is not supported yet"));
     }
     ("invalid-policy", format!("expected an operator such as IpAddress or StringEquals, found {operator:?}"))
 }

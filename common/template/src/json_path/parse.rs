@@ -143,7 +143,7 @@ impl<'t> Parser<'t> {
     /// Parses something that can lie in its like.
     fn nest<T>(&mut self, parse: fn(&mut Self) -> Result<T, Problem>) -> Result<T, Problem> {
         if self.nested == NESTED_MAX {
-            return self.expected(format!("no more than {NESTED_MAX} brackets in each other"));
+            return self.expected(format!("no more than {NESTED_MAX} nested brackets"));
         }
         self.nested += 1;
         let parsed = parse(self);

@@ -49,7 +49,12 @@ impl Renderer<'_, '_, '_> {
                 let items = list.0.borrow().clone();
                 match (usize::try_from(*from), usize::try_from(*to)) {
                     (Ok(from), Ok(to)) if from <= to && to <= items.len() => self.array(items[from..to].to_vec())?,
-                    _ => return throw(format!("expected indexes up to {}, found {from} to {to}", items.len())),
+                    _ => {
+                        return throw(format!(
+                            "the range {from} to {to} is out of bounds for a list of size {}",
+                            items.len()
+                        ));
+                    }
                 }
             }
             _ => return self.split_method(on, list, name, arguments),
@@ -111,7 +116,7 @@ impl Renderer<'_, '_, '_> {
         let length = list.0.borrow().len();
         let at = at.map_or(Ok(length), usize::try_from);
         let Some(at) = at.ok().filter(|at| *at <= length) else {
-            return throw(format!("expected an index up to {length}"));
+            return throw(format!("the index is out of bounds; expected 0 to {length}"));
         };
         self.spend_steps((length - at) / 64)?;
         self.made.joined(on, item);
@@ -123,7 +128,7 @@ impl Renderer<'_, '_, '_> {
         let length = list.0.borrow().len();
         match usize::try_from(at) {
             Ok(at) if at < length => Ok(at),
-            _ => throw(format!("expected an index below the length {length}, found {at}")),
+            _ => throw(format!("the index {at} is out of bounds for length {length}")),
         }
     }
 

@@ -174,12 +174,12 @@ fn replacement<'a>(with: &str, group: impl Fn(usize) -> Option<&'a str>, out: &m
         match char {
             '\\' => match chars.next() {
                 Some(escaped) => out.push(escaped),
-                None => return throw("expected a character after \\ in a replacement, found its end"),
+                None => return throw("the replacement string ends with an unescaped \\"),
             },
             '$' => {
                 let digit = chars.next().and_then(|digit| digit.to_digit(10));
                 let Some(mut number) = digit.map(|digit| digit as usize) else {
-                    return throw("expected a group after $ in a replacement, found none");
+                    return throw("the replacement string has a $ without a group reference");
                 };
                 // More digits belong to it as long as there is such a group.
                 while let Some(digit) = chars.peek().and_then(|digit| digit.to_digit(10)) {
@@ -191,7 +191,7 @@ fn replacement<'a>(with: &str, group: impl Fn(usize) -> Option<&'a str>, out: &m
                     chars.next();
                 }
                 let Some(found) = group(number) else {
-                    return throw(format!("expected a group, found none of number {number}"));
+                    return throw(format!("the replacement string refers to group {number}, which does not exist"));
                 };
                 out.push_str(found);
             }

@@ -37,12 +37,12 @@ impl Renderer<'_, '_, '_> {
             ("urlEncode", [Value::Text(text)]) => escape::url(text),
             ("urlDecode", [Value::Text(text)]) => match escape::from_url(text) {
                 Some(decoded) => decoded,
-                None => return throw("expected two hexadecimal digits after %, found others"),
+                None => return throw("invalid URL encoding: % must be followed by two hexadecimal digits"),
             },
             ("base64Encode", [Value::Text(text)]) => BASE64.encode(text.as_bytes()),
             ("base64Decode", [Value::Text(text)]) => match BASE64.decode(text.as_bytes()) {
                 Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-                Err(_) => return throw("expected Base64, found another text"),
+                Err(_) => return throw("the string is not valid Base64"),
             },
             ("xmlToJson", [Value::Text(text)]) => match xml::read(text) {
                 Ok(value) => {

@@ -36,9 +36,9 @@ pub(super) fn read(text: &str) -> Result<Value, String> {
     let mut document = Open::default();
     let mut open: Vec<Open> = Vec::new();
     loop {
-        let event = reader.read_event().map_err(|error| told(&error))?;
+        let event = reader.read_event().map_err(|error| describe(&error))?;
         if open.len() > DEPTH_MAX {
-            return Err(format!("expected at most {DEPTH_MAX} elements in each other, found more"));
+            return Err(format!("XML elements are nested more than {DEPTH_MAX} deep"));
         }
         let around = open.last_mut().unwrap_or(&mut document);
         match event {
@@ -53,7 +53,7 @@ pub(super) fn read(text: &str) -> Result<Value, String> {
             Event::Text(text) => around.text.push_str(&text.xml_content(Implicit1_0)),
             Event::CData(text) => around.text.push_str(&text.xml_content(Implicit1_0)),
             Event::GeneralRef(entity) => around.refer(&entity)?,
-            Event::DocType(_) => return Err("expected an element, found a document type: it is not taken".into()),
+            Event::DocType(_) => return Err("XML document type declarations (DOCTYPE) are not allowed".into()),
             Event::Decl(_) | Event::PI(_) | Event::Comment(_) => {}
             Event::Eof => break,
         }
@@ -62,11 +62,11 @@ pub(super) fn read(text: &str) -> Result<Value, String> {
     if open.is_empty() && is_one && document.members.0.borrow().len() == 1 && document.text.trim().is_empty() {
         return Ok(Value::Map(document.members));
     }
-    Err("expected one element with its end, found another text".into())
+    Err("an XML document must have exactly one root element, with a closing tag".into())
 }
 
-fn told(error: &Error) -> String {
-    format!("expected XML, found a mistake: {error}")
+fn describe(error: &Error) -> String {
+    format!("invalid XML: {error}")
 }
 
 impl Open {
@@ -75,13 +75,13 @@ impl Open {
         let mut attributes = 0;
         // The check for equal names would take the square of their number.
         for attribute in tag.attributes().with_checks(false) {
-            let attribute = attribute.map_err(|error| told(&error.into()))?;
-            let value = attribute.normalized_value(Implicit1_0).map_err(|error| told(&error))?;
+            let attribute = attribute.map_err(|error| describe(&error.into()))?;
+            let value = attribute.normalized_value(Implicit1_0).map_err(|error| describe(&error))?;
             members.put_text(&format!("@{}", named(attribute.key.as_ref())?), Value::Text((*value).into()));
             attributes += 1;
         }
         if members.0.borrow().len() < attributes {
-            return Err("expected attributes of different names, found two of one".into());
+            return Err("an XML element has a duplicate attribute".into());
         }
         Ok(Self { name: named(tag.name().as_ref())?.into(), members, attributes, text: String::new() })
     }
@@ -110,11 +110,11 @@ impl Open {
 
     /// Adds the character that `&lt;` or `&#60;` stands for.
     fn refer(&mut self, entity: &BytesRef<'_>) -> Result<(), String> {
-        let character = entity.resolve_char_ref().map_err(|error| told(&error))?;
+        let character = entity.resolve_char_ref().map_err(|error| describe(&error))?;
         match (character, resolve_xml_entity(entity)) {
             (Some(character), _) => self.text.push(character),
             (None, Some(text)) => self.text.push_str(text),
-            (None, None) => return Err(format!("expected an entity of XML, found &{};", &**entity)),
+            (None, None) => return Err(format!("unknown XML entity &{};", &**entity)),
         }
         Ok(())
     }
@@ -123,7 +123,7 @@ impl Open {
 /// A name that XML allows: the reader takes others too.
 fn named(name: &str) -> Result<&str, String> {
     let is_name = name.starts_with(can_start) && name.chars().all(can_stand);
-    if is_name { Ok(name) } else { Err(format!("expected a name, found {name:?}")) }
+    if is_name { Ok(name) } else { Err(format!("invalid XML name {name:?}")) }
 }
 
 fn can_start(char: char) -> bool {

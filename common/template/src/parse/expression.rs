@@ -117,7 +117,7 @@ impl<'a> Parser<'a> {
         let token = self.take(Kind::Integer)?;
         let digits = self.image(token);
         if digits.len() > DIGITS_MAX as usize {
-            let message = format!("expected a number of at most {DIGITS_MAX} digits, found a longer one");
+            let message = format!("the number has more than {DIGITS_MAX} digits");
             return Err(self.mistake(self.tokens[token].at, message));
         }
         Ok(Expression::Number(Number::integer(digits)))

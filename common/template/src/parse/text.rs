@@ -48,7 +48,7 @@ impl Parser<'_> {
             units.extend(rest[..start].encode_utf16());
             let code = rest.get(start + 2..start + 6).and_then(|code| u16::from_str_radix(code, 16).ok());
             let Some(code) = code else {
-                return Err(self.mistake(at, "expected four hexadecimal digits after \\u, found others".into()));
+                return Err(self.mistake(at, "\\u must be followed by four hexadecimal digits".into()));
             };
             units.push(code);
             rest = &rest[start + 6..];

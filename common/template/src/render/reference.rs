@@ -180,7 +180,7 @@ fn from_the_end(on: &Value, index: Value) -> Flow<Value> {
         }
         Value::Map(map) => map.0.borrow().len(),
         Value::Null => return Ok(index),
-        _ => return throw("expected a list for an index below zero, found another value"),
+        _ => return throw("a negative index requires a list"),
     };
     Ok(Value::Number(Number::Int(at.wrapping_add(size as i32))))
 }

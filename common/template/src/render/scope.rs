@@ -176,5 +176,5 @@ fn length(list: &Contents<Vec<Value>>) -> usize {
 }
 
 fn changed<T>() -> Flow<T> {
-    throw("expected a list that stays as it is while #foreach goes over it, found it changed")
+    throw("the collection was modified while #foreach iterated over it")
 }

@@ -95,7 +95,11 @@ pub(super) fn compile(
 ) -> Option<ResponseMapping> {
     let text = if response.status_code.is_empty() { key } else { &response.status_code };
     let Some(status) = final_status(text) else {
-        problems.error("invalid-status", "statusCode", format!("expected a status of 200 to 599, found {text:?}"));
+        problems.error(
+            "invalid-status",
+            "statusCode",
+            format!("expected a status code from 200 to 599, found {text:?}"),
+        );
         return None;
     };
     let headers = response
@@ -113,7 +117,7 @@ pub(super) fn compile(
 fn template(content_type: &str, text: &str, problems: &mut Diagnostics) -> Option<ResponseTemplate> {
     let at = format!("responseTemplates[{content_type:?}]");
     let Ok(header) = HeaderValue::from_str(content_type) else {
-        problems.error("invalid-content-type", at, "expected a content type");
+        problems.error("invalid-content-type", at, "the key is not a valid content type");
         return None;
     };
     let is_passthrough = content::is_passthrough(text);
@@ -142,7 +146,8 @@ fn header(place: &str, source: &str) -> Result<ResponseHeader, Diagnostic> {
         value,
         ValueSource::Static(_) | ValueSource::Context(_) | ValueSource::Authorizer(_) | ValueSource::StageVariable(_)
     ) {
-        let message = "a response takes quoted texts, integration.response.*, context.* and stageVariables.*";
+        let message = "a response parameter must be mapped from a quoted string, integration.response.*, context.* or \
+             stageVariables.*";
         return Err(Diagnostic::error("invalid-mapping", at, message));
     }
     let mapping = header_mapping(&at, name, value)?;
@@ -163,11 +168,12 @@ fn answer_source(at: &str, text: &str) -> Result<ResponseSource, Diagnostic> {
         Some(path) if path.starts_with(['.', '[']) => {
             let path = JsonPath::parse(&format!("${path}"));
             path.map(ResponseSource::BodyPath).map_err(|problem| {
-                Diagnostic::error("invalid-mapping", at, format!("in the path of the body: {}", problem.message))
+                Diagnostic::error("invalid-mapping", at, format!("invalid JSONPath after `body`: {}", problem.message))
             })
         }
         _ => {
-            let message = "expected integration.response.{header|multivalueheader}.NAME, or body with a path";
+            let message = "expected integration.response.{header|multivalueheader}.NAME or integration.response.body \
+                 with an optional JSONPath";
             Err(Diagnostic::error("invalid-mapping", at, format!("{message}, found {text:?}")))
         }
     }

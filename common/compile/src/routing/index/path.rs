@@ -26,15 +26,15 @@ pub(crate) fn segments(path: &str) -> Result<Vec<Segment<'_>>, String> {
     let rest = path.strip_prefix('/').ok_or_else(|| format!("expected a path that begins with /, found {path:?}"))?;
     let found: Vec<Segment<'_>> = rest.split('/').map(segment).collect::<Result<_, _>>()?;
     if let Some(early) = found.iter().rev().skip(1).find(|segment| matches!(segment, Segment::Greedy(_))) {
-        return Err(format!("{early:?} matches all that follows, so nothing may follow it"));
+        return Err(format!("the greedy path parameter {early:?} must be the last segment"));
     }
     let variables: Vec<&str> = found.iter().filter_map(|segment| segment.variable()).collect();
     if variables.len() > CAPTURES_MAX || found.len() > limits::PATH_SEGMENTS_MAX {
         let most = limits::PATH_SEGMENTS_MAX;
-        return Err(format!("expected at most {most} segments and {CAPTURES_MAX} variables"));
+        return Err(format!("a path can have at most {most} segments and {CAPTURES_MAX} parameters"));
     }
     if let Some((at, name)) = variables.iter().enumerate().find(|(at, name)| variables[..*at].contains(name)) {
-        return Err(format!("variable {name} stands in the path twice, second as number {}", at + 1));
+        return Err(format!("the path parameter {name} appears twice; the repetition is parameter number {}", at + 1));
     }
     Ok(found)
 }
@@ -50,7 +50,7 @@ fn segment(text: &str) -> Result<Segment<'_>, String> {
     };
     let name = inner.strip_suffix('+').unwrap_or(inner);
     if name.is_empty() || name.contains(['{', '}', '+']) {
-        return Err(format!("expected a variable's name between braces, found {text:?}"));
+        return Err(format!("expected a parameter name between the braces, found {text:?}"));
     }
     Ok(if name.len() < inner.len() { Segment::Greedy(name) } else { Segment::Variable(name) })
 }

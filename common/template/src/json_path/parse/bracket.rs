@@ -83,7 +83,7 @@ impl Parser<'_> {
         let rest = self.rest();
         let length = rest.find(|char: char| !char.is_ascii_digit()).unwrap_or(rest.len());
         let Some(back) = rest[..length].parse().ok().filter(|back: &i32| *back > 0) else {
-            return self.expected("a number from 1 on");
+            return self.expected("a positive number");
         };
         self.at += length;
         self.demand(")")?;

@@ -82,7 +82,7 @@ fn a_key_that_stands_twice_is_refused_also_in_json() {
         let folder = folder(&[(name, text)]);
         let failure = read(&[folder.path().to_path_buf()]).unwrap_err();
         let message = &failure.diagnostics[0].message;
-        assert!(message.starts_with("expected each key once, found `name` twice at line"), "{message}");
+        assert!(message.starts_with("the key `name` appears twice at line"), "{message}");
     }
 }
 

@@ -42,7 +42,7 @@ async fn an_integration_is_deployed_only_with_the_vpc_link_that_it_names_and_the
         Operation { kind: Some(operation::Kind::Deploy(deploy)) }
     };
     let (code, message) = admin.refused(to("ab12cd")).await;
-    assert!(code == "invalid" && message.contains("there is no VPC link \"ab12cd\""), "{message}");
+    assert!(code == "invalid" && message.contains("the VPC link \"ab12cd\" does not exist"), "{message}");
     admin.done(put(link("ab12cd", "10.0.0.5:80"))).await;
     admin.done(put(link("ef34gh", "10.0.0.6:80"))).await;
     admin.done(to("ab12cd")).await;
