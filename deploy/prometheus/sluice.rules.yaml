@@ -24,7 +24,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "one in a hundred requests of {{ $labels.api_id }}/{{ $labels.stage }} takes {{ $value | humanizeDuration }}"
+          summary: "the p99 latency of {{ $labels.api_id }}/{{ $labels.stage }} is {{ $value | humanizeDuration }}"
       - alert: SluiceConnectionsRefused
         expr: increase(sluice_connections_refused_total[5m]) > 0
         for: 5m
@@ -70,7 +70,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} finds no address for a target of a VPC link"
+          summary: "{{ $labels.instance }} cannot resolve a VPC link target"
       - alert: SluiceDefect
         expr: increase(sluice_request_panics_total[5m]) > 0
         labels: {severity: ticket}
@@ -90,7 +90,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} reaches no control node; it serves its last configuration"
+          summary: "{{ $labels.instance }} cannot reach any control node; it serves its last configuration"
       # Nodes are scraped at different moments, so each is compared with the newest revision of a minute ago.
       - alert: SluiceDataNodeBehind
         expr: scalar(max(sluice_revision_number offset 1m)) - sluice_revision_number > 0
@@ -140,7 +140,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: the control nodes have no leader, so that no change is possible; requests are served
+          summary: the control nodes have no leader, so the configuration cannot be changed; requests are still served
       - alert: SluiceElections
         expr: increase(sluice_raft_elections_total[10m]) > 3
         for: 5m
@@ -163,7 +163,7 @@ groups:
         expr: increase(sluice_alarm_webhooks_total{kind=~"given_up|dropped"}[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} could not deliver a webhook of an alarm"
+          summary: "{{ $labels.instance }} could not deliver an alarm webhook"
       - alert: SluiceMemberLags
         expr: >-
           sluice_raft_committed_index - sluice_raft_applied_index > 10000
@@ -183,4 +183,4 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not renew its certificate, which expires in {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} has not renewed its certificate, which expires in {{ $value | humanizeDuration }}"

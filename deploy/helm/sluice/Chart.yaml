@@ -1,6 +1,6 @@
 apiVersion: v2
 name: sluice
-description: A clustered API gateway that speaks AWS API Gateway's model
+description: A self-hosted, clustered replacement for AWS API Gateway
 type: application
 version: 0.1.0
 appVersion: 0.1.0

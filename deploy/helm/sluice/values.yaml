@@ -1,33 +1,33 @@
-# How to found the cluster with this chart is in deploy/docs/containers.md; values that are not here are refused.
+# deploy/docs/containers.md describes how to bootstrap a cluster with this chart. Unknown values are rejected.
 
-# Built by deploy/container/Containerfile and put where the cluster takes its images from.
+# Build the image with deploy/container/Containerfile and push it to a registry that your cluster can pull from.
 image:
   repository: sluice
   tag: "" # default: the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: [] # - name: registry
 
-# Secret with `operator.token` and `ca.pem` of the cluster: by it pods whose volume is empty get their join tokens. Made by the
-# operator once the cluster is founded; until then only the founding node starts.
+# A Secret with the cluster's `operator.token` and `ca.pem`. Pods with an empty volume use it to create their join tokens.
+# Create it after bootstrapping the cluster; until then, only the first control node starts.
 operatorSecret: sluice-operator
 
 # The IP families of the pod network, the primary one first: [IPv6], [IPv4, IPv6] or [IPv6, IPv4]. Empty means IPv4.
 ipFamilies: []
 
 control:
-  # 1, 3, 5 or 7. It can grow, by two at a time, and not shrink: the chart takes no control node out of the cluster.
+  # 1, 3, 5 or 7. You can add two at a time but not scale down, because the chart never removes a control node.
   replicas: 3
-  # Whether the first pod founds a cluster when its volume is empty and there is no operatorSecret. For the first
-  # installation only.
+  # Whether the first pod bootstraps a cluster if its volume is empty and operatorSecret does not exist. Set this only
+  # for the first installation.
   bootstrap: false
-  # What sluice-control reads as its file (TOML). Addresses, folder, join and drain_timeout are set by the chart.
+  # The TOML settings of sluice-control. The chart sets the addresses, the data directory, join and drain_timeout.
   settings: |
     log_format = "json"
   drainTimeoutSeconds: 5
   storage:
     size: 10Gi
-    className: "" # default: the cluster's default class; should be a local disk or one that syncs as fast
-  # Whether two control nodes may share a machine: DoNotSchedule or ScheduleAnyway.
+    className: "" # default: the cluster's default class; use a local disk or one with equally fast fsync
+  # Whether two control nodes may share a machine: DoNotSchedule (no) or ScheduleAnyway (yes).
   spread: DoNotSchedule
   resources:
     requests: {cpu: 500m, memory: 512Mi}
@@ -44,18 +44,18 @@ control:
 
 data:
   replicas: 2
-  # Traffic threads of a pod; the request of CPU should be as large.
+  # Traffic threads per pod. The CPU request should match.
   cores: 2
-  # What sluice-data reads as its file (TOML). Addresses, folder, cores, follow and the drain are set by the chart.
+  # The TOML settings of sluice-data. The chart sets the addresses, the data directory, cores, follow and the drain times.
   settings: |
     log_format = "json"
     # trusted_proxies = ["10.0.0.0/8"]
-  # /readyz fails at once, clients are taken on for the delay, requests in flight then have the timeout.
+  # On shutdown, /readyz fails immediately. The pod accepts clients for the delay, then in-flight requests get the timeout.
   drainDelaySeconds: 10
   drainTimeoutSeconds: 35
   storage:
-    # Enabled: a StatefulSet; a pod stays the same node, and starts from its last-good configuration when no control node is
-    # there. Disabled: a Deployment; each new pod joins as a new node, and the old ones stay in `sluice node list` as gone.
+    # true: a StatefulSet. A pod keeps its node identity and can start from its last-good configuration without a control
+    # node. false: a Deployment. Each new pod joins as a new node, and old ones remain in `sluice node list` as gone.
     enabled: true
     size: 1Gi
     className: ""
@@ -65,12 +65,12 @@ data:
     type: ClusterIP # or LoadBalancer, NodePort
     port: 80
     annotations: {}
-    externalTrafficPolicy: Cluster # Local keeps the client's address; not for ClusterIP
+    externalTrafficPolicy: Cluster # Local preserves the client's address; does not apply to ClusterIP
   tls:
-    # Secret of the type kubernetes.io/tls, as cert-manager makes them: its certificate is for clients on 8443, and a renewed
-    # one is served without a restart. Without one there is no HTTPS.
+    # A Secret of type kubernetes.io/tls, such as one from cert-manager. Its certificate is served on port 8443 and reloaded
+    # on renewal without a restart. If empty, HTTPS is disabled.
     secret: ""
-    port: 443 # of the service
+    port: 443 # the Service's HTTPS port
   resources:
     requests: {cpu: "2", memory: 512Mi}
     limits: {memory: 2Gi}
@@ -88,8 +88,8 @@ data:
 
 networkPolicy:
   enabled: true
-  # Who may call port 7100 beside the pods of this chart, as `from` of a NetworkPolicy.
+  # Sources that may reach port 7100 in addition to this chart's pods, in the format of a NetworkPolicy's `from`.
   operators: []
-  # Who may read metrics (7180, 7280).
+  # Sources that may scrape metrics (ports 7180 and 7280).
   monitoring:
     - namespaceSelector: {}

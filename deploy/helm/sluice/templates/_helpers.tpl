@@ -26,7 +26,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion -}}
 {{- end -}}
 
-{{/* The control nodes, by the names of their pods: any of them is asked. */}}
+{{/* The control nodes by pod name. Any of them can be contacted. */}}
 {{- define "sluice.members" -}}
 {{- $members := list -}}
 {{- range $each := until (int .Values.control.replicas) -}}
@@ -36,8 +36,8 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- join "," $members -}}
 {{- end -}}
 
-{{/* What every pod of this chart is. Service links would put variables that begin with SLUICE_ into it, which the daemons
-refuse as slips of the pen. */}}
+{{/* Settings common to all pods. Service links would add variables that begin with SLUICE_, which the daemons
+reject as unknown settings. */}}
 {{- define "sluice.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

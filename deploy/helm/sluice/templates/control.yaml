@@ -8,7 +8,7 @@ metadata:
 spec:
   serviceName: {{ include "sluice.control" . }}
   replicas: {{ .Values.control.replicas }}
-  # All at once: after an outage no pod is ready before a majority runs. Updates go one by one all the same.
+  # Start all pods together, because none is ready until a majority runs. Updates still proceed one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -29,7 +29,7 @@ spec:
       {{- with .Values.control.serviceAccountName }}
       serviceAccountName: {{ . | quote }}
       {{- end }}
-      # To hand leadership over and to close the disk, beside the drain.
+      # The drain, plus time to transfer leadership and close the database.
       terminationGracePeriodSeconds: {{ add .Values.control.drainTimeoutSeconds 25 }}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -73,7 +73,7 @@ spec:
             - {name: admin, containerPort: 7100}
             - {name: peer, containerPort: 7101}
             - {name: operations, containerPort: 7180}
-          # Joining and catching up come before health is answered.
+          # The health endpoint responds only after the node has joined and caught up.
           startupProbe:
             httpGet: {path: /healthz, port: operations, scheme: HTTPS}
             periodSeconds: 2
@@ -99,7 +99,7 @@ spec:
       volumes:
         - name: settings
           configMap: {name: {{ include "sluice.name" . }}-settings}
-        # A control node holds the key of the whole cluster: the operator's token adds nothing to what it may do.
+        # A control node already holds the cluster key, so the operator token gives it no further access.
         - name: operator
           secret: {secretName: {{ .Values.operatorSecret | quote }}, optional: true, defaultMode: 0440}
         {{- with .Values.control.extraVolumes }}
@@ -125,7 +125,7 @@ spec:
           requests:
             storage: {{ .Values.control.storage.size }}
 ---
-# Names of the pods. Control nodes find each other before they are ready.
+# DNS names for the pods. Control nodes must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -144,7 +144,7 @@ spec:
     - {name: peer, port: 7101, targetPort: peer}
     - {name: operations, port: 7180, targetPort: operations}
 ---
-# For operators: any control node that is ready.
+# For operators: routes to any ready control node.
 apiVersion: v1
 kind: Service
 metadata:
@@ -159,7 +159,7 @@ spec:
   ports:
     - {name: admin, port: 7100, targetPort: admin}
 ---
-# A majority stays while machines are emptied one by one.
+# Preserves a majority while Kubernetes nodes are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

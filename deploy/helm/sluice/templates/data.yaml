@@ -34,7 +34,7 @@ spec:
       {{- with .Values.data.serviceAccountName }}
       serviceAccountName: {{ . | quote }}
       {{- end }}
-      # More than both parts of the drain together.
+      # Longer than the drain delay plus the drain timeout.
       terminationGracePeriodSeconds: {{ add .Values.data.drainDelaySeconds .Values.data.drainTimeoutSeconds 30 }}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -111,7 +111,7 @@ spec:
             {{- end }}
             - {name: operations, containerPort: 7280}
             - {name: peers, containerPort: 7290}
-          # Joining comes before health is answered.
+          # The health endpoint responds only after the node has joined.
           startupProbe:
             httpGet: {path: /healthz, port: operations}
             periodSeconds: 2
@@ -132,7 +132,7 @@ spec:
             - {name: node, mountPath: /var/lib/sluice}
             - {name: settings, mountPath: /etc/sluice/settings, readOnly: true}
             {{- if .Values.data.tls.secret }}
-            # A changed secret comes here by itself, and is served then.
+            # Kubernetes updates the mounted Secret, and the node reloads it.
             - {name: tls, mountPath: /etc/sluice/tls, readOnly: true}
             {{- end }}
             {{- with .Values.data.extraVolumeMounts }}
@@ -141,7 +141,7 @@ spec:
       volumes:
         - name: settings
           configMap: {name: {{ include "sluice.name" . }}-settings}
-        # Mounted where the join token is made only.
+        # Mounted only in the container that creates the join token.
         - name: operator
           secret: {secretName: {{ .Values.operatorSecret | quote }}, optional: true, defaultMode: 0440}
         {{- with .Values.data.tls.secret }}

@@ -12,7 +12,7 @@ spec:
       app.kubernetes.io/component: control
   policyTypes: [Ingress]
   ingress:
-    # Control nodes among each other; 7100 also while one joins.
+    # Traffic between control nodes. A joining node also uses port 7100.
     - from:
         - podSelector:
             matchLabels:
@@ -56,7 +56,7 @@ spec:
         {{- if .Values.data.tls.secret }}
         - {port: 8443}
         {{- end }}
-    # Data nodes among each other.
+    # Traffic between data nodes.
     - from:
         - podSelector:
             matchLabels:
