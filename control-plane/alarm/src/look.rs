@@ -84,7 +84,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
         if let Some(command) = progress(&self.replica.view(), self.stamp(), &judged)
             && let Err(error) = self.replica.propose(command).await
         {
-            debug!(%error, "up to when alarms are judged was not committed");
+            debug!(%error, "failed to commit alarm evaluation progress");
         }
     }
 
@@ -143,14 +143,14 @@ impl<R: Replica, P: Points> Watch<R, P> {
         let command = transition(stamp, watched, &state, Uuid::now_v7().to_string());
         match self.replica.propose(command).await.map(|outcome| outcome.kind) {
             Ok(Some(outcome::Kind::Done(done))) => {
-                info!(alarm = name, from = ?watched.state.value(), to = ?value, "an alarm has changed");
+                info!(alarm = name, from = ?watched.state.value(), to = ?value, "alarm state changed");
                 self.dropped.increment(dropped);
                 (watched.state, watched.state_version) = (state, done.version);
                 true
             }
             // Someone has changed or deleted the alarm, or it is not known what became of it: the state will tell.
             other => {
-                debug!(alarm = name, ?other, "a transition was not committed");
+                debug!(alarm = name, ?other, "failed to commit an alarm state change");
                 false
             }
         }
@@ -171,6 +171,6 @@ impl<R: Replica, P: Points> Watch<R, P> {
 /// What control nodes say, if they do in time.
 async fn answered<T>(answering: impl Future<Output = Result<T, Status>>) -> Option<T> {
     let answer = timeout(ANSWER_TIMEOUT, answering).await;
-    let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
-    answer.inspect_err(|error| debug!(%error, "no answer for alarms")).ok()
+    let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("the metrics query timed out")));
+    answer.inspect_err(|error| debug!(%error, "metrics query for alarms failed")).ok()
 }

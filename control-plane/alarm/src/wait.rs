@@ -43,21 +43,18 @@ impl fmt::Display for Wait {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let most = PATIENCE.as_secs();
         match self {
-            Self::Answer => out.write_str("control nodes: none says what data nodes have reported"),
-            Self::Room => out.write_str("room on the disks of control nodes, which take no reports"),
+            Self::Answer => out.write_str("control nodes: none responds to metrics queries"),
+            Self::Room => out.write_str("free disk space on the control nodes, which are rejecting reports"),
             Self::Copies => {
-                write!(
-                    out,
-                    "reports that are on their way, or with control nodes that do not answer; {most} s at the most"
-                )
+                write!(out, "reports that are in transit or stored on unreachable control nodes; at most {most} s")
             }
             Self::Reports { nodes, since } => {
                 let word = if nodes.len() == 1 { "node" } else { "nodes" };
-                write!(out, "reports of data {word} {}", nodes[..nodes.len().min(NAMED)].join(", "))?;
+                write!(out, "reports from data {word} {}", nodes[..nodes.len().min(NAMED)].join(", "))?;
                 if let Some(more) = nodes.len().checked_sub(NAMED).filter(|more| *more > 0) {
                     write!(out, " and {more} more")?;
                 }
-                write!(out, ", silent since {}; {most} s at the most", utc(*since))
+                write!(out, ", silent since {}; at most {most} s", utc(*since))
             }
         }
     }
@@ -83,9 +80,9 @@ mod tests {
         assert_eq!(waits(&[("d1", 1_800_000_059), ("d2", 1_800_000_055)]), None, "as usual");
         assert_eq!(
             waits(&[("d1", 1_800_000_059), ("d2", 1_800_000_012)]).unwrap(),
-            "reports of data node d2, silent since 2027-01-15 08:00:12Z; 60 s at the most"
+            "reports from data node d2, silent since 2027-01-15 08:00:12Z; at most 60 s"
         );
         let all = ["d1", "d2", "d3", "d4", "d5"].map(|node_id| (node_id, 1_800_000_020));
-        assert!(waits(&all).unwrap().starts_with("reports of data nodes d1, d2, d3 and 2 more, silent since"));
+        assert!(waits(&all).unwrap().starts_with("reports from data nodes d1, d2, d3 and 2 more, silent since"));
     }
 }

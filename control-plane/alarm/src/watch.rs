@@ -68,7 +68,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
         while !self.replica.caught_up().await {
             sleep(CATCH_UP_EVERY).await;
         }
-        info!("alarms are judged here");
+        info!("this node now evaluates alarms");
         tokio::join!(self.judge_all(), self.webhooks.send_all(&self.replica, &self.progress, || self.stamp()));
     }
 
@@ -86,7 +86,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
             if failed > failing {
                 warn!(
                     alarms = failed,
-                    "alarms could not be judged; they are as soon as control nodes answer, and take reports, again"
+                    "alarm evaluation failed; it resumes when control nodes respond and accept reports again"
                 );
             }
             failing = failed;

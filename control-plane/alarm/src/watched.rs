@@ -99,5 +99,5 @@ impl Due {
 
 /// The message of a row. One that cannot be decoded is of a later release.
 pub(crate) fn decode<M: Message + Default>(stored: &Stored) -> Option<M> {
-    M::decode(&*stored.bytes).inspect_err(|error| error!(%error, "a row of an alarm cannot be decoded")).ok()
+    M::decode(&*stored.bytes).inspect_err(|error| error!(%error, "cannot decode a stored alarm")).ok()
 }

@@ -6,10 +6,10 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum Damage {
     /// The file does not begin as a backup does.
-    #[error("expected a backup made by `sluice cluster backup`, found another file")]
+    #[error("the file is not a backup made by `sluice cluster backup`")]
     NotABackup,
     /// The file is of a later format.
-    #[error("expected a backup of format {expected}, found format {found}; use a release that knows it")]
+    #[error("expected a backup of format {expected}, found format {found}; use a release that supports it")]
     Format {
         /// What this release reads.
         expected: u8,

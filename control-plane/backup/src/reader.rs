@@ -74,7 +74,7 @@ impl<R: Read> Reader<R> {
         }
         let (kind, payload, _) = reader.next_record()?;
         if kind != Kind::Header {
-            return Err(reader.broken("expected the header first, found another record"));
+            return Err(reader.broken("the first record is not a header"));
         }
         reader.header = reader.decoded(&payload)?;
         reader.record += 1;
@@ -97,7 +97,7 @@ impl<R: Read> Reader<R> {
         }
         let (kind, payload, before) = self.next_record()?;
         let rows = match kind {
-            Kind::Header => return Err(self.broken("expected rows or the end, found another header")),
+            Kind::Header => return Err(self.broken("unexpected second header")),
             Kind::Rows => Some(self.unpacked(&payload)?),
             Kind::End => {
                 self.ended(&payload, before)?;
@@ -125,12 +125,12 @@ impl<R: Read> Reader<R> {
 
     fn unpacked(&mut self, payload: &[u8]) -> Result<Vec<BackupRow>, Damage> {
         let unpacked = zstd::bulk::decompress(payload, PAYLOAD_BYTES_MAX);
-        let unpacked = unpacked.map_err(|error| self.broken(&format!("expected compressed rows, found {error}")))?;
+        let unpacked = unpacked.map_err(|error| self.broken(&format!("cannot decompress rows: {error}")))?;
         let rows = self.decoded::<BackupRows>(&unpacked)?.rows;
         for row in &rows {
             let key = (row.table, row.key.to_vec());
             if self.last.as_ref().is_some_and(|last| *last >= key) {
-                return Err(self.broken("expected rows in the order of tables and keys, found one before another"));
+                return Err(self.broken("rows are not sorted by table and key"));
             }
             self.last = Some(key);
         }
@@ -144,10 +144,10 @@ impl<R: Read> Reader<R> {
             return Err(self.broken(&format!("expected {} rows, found {}", end.rows, self.rows)));
         }
         if end.digest != digest.as_bytes()[..] {
-            return Err(self.broken("expected the digest of what stands before the end, found another"));
+            return Err(self.broken("the file's digest does not match its content"));
         }
         if self.take(&mut [0])? != 0 {
-            return Err(self.broken("expected nothing after the end, found more bytes"));
+            return Err(self.broken("unexpected data after the end record"));
         }
         self.end = Some(end);
         Ok(())
@@ -160,12 +160,12 @@ impl<R: Read> Reader<R> {
         let mut head = [0; HEAD_BYTES];
         let found = self.take(&mut head)?;
         if found != HEAD_BYTES {
-            return Err(self.broken(&format!("expected a record, found the end of the file after {found} bytes of it")));
+            return Err(self.broken(&format!("the file ends after {found} bytes of a record header")));
         }
         let length = u32::from_le_bytes([head[1], head[2], head[3], head[4]]) as usize;
         let kind = Kind::of(head[0]).filter(|_| length <= PAYLOAD_BYTES_MAX);
         let Some(kind) = kind else {
-            return Err(self.broken("expected the kind and length of a record, found other bytes"));
+            return Err(self.broken("invalid record type or length"));
         };
         let mut payload = vec![0; length];
         let found = self.take(&mut payload)?;
@@ -173,7 +173,7 @@ impl<R: Read> Reader<R> {
             return Err(self.broken(&format!("expected {length} bytes, found the end of the file after {found}")));
         }
         if checksum(&head[..5], &payload) != head[5..] {
-            return Err(self.broken("expected bytes of its checksum, found others"));
+            return Err(self.broken("checksum mismatch"));
         }
         Ok((kind, payload, before))
     }
@@ -195,7 +195,7 @@ impl<R: Read> Reader<R> {
     }
 
     fn decoded<M: Message + Default>(&self, bytes: &[u8]) -> Result<M, Damage> {
-        M::decode(bytes).map_err(|error| self.broken(&format!("expected a message, found {error}")))
+        M::decode(bytes).map_err(|error| self.broken(&format!("cannot decode the record: {error}")))
     }
 
     fn broken(&self, problem: &str) -> Damage {

@@ -53,7 +53,7 @@ fn a_backup_cut_at_any_byte_is_refused_and_says_where() {
     }
     let mut longer = file;
     longer.push(0);
-    assert!(read(&longer).unwrap_err().to_string().contains("nothing after the end"));
+    assert!(read(&longer).unwrap_err().to_string().contains("unexpected data after the end"));
 }
 
 #[test]

@@ -100,7 +100,7 @@ impl Remote {
     fn client(&self) -> Result<KeptClient<Channel>, Status> {
         self.client
             .clone()
-            .ok_or_else(|| Status::unavailable("the node did not answer just now, or its address is not known"))
+            .ok_or_else(|| Status::unavailable("the node recently failed to respond, or its address is unknown"))
     }
 
     async fn heard<R>(&self, answering: impl Future<Output = Result<R, Status>>) -> Result<R, Status> {
@@ -114,7 +114,7 @@ impl Remote {
 
 async fn within_patience<R>(answering: impl Future<Output = Result<R, Status>>) -> Result<R, Status> {
     let answer = tokio::time::timeout(PATIENCE, answering).await;
-    answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("the node did not answer in time")))
+    answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("the node did not respond in time")))
 }
 
 #[tonic::async_trait]

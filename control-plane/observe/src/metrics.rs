@@ -141,12 +141,12 @@ fn check_detail(request: &GetMetricsRequest) -> Result<(), Status> {
     let of_method = !request.resource.is_empty() || !request.method.is_empty() || request.by() == By::Method;
     let of_key = !request.key_id.is_empty() || request.by() == By::Key;
     if of_method && of_key {
-        let message = "expected a route or an API key, found both: requests of a key are counted by stage";
-        return Err(invalid("keyId", message, "ask for the stage"));
+        let message = "cannot filter by both route and API key, because a key's requests are counted per stage";
+        return Err(invalid("keyId", message, "filter by stage instead of by route"));
     }
     if request.by() == By::Target && (of_method || of_key || !request.api_id.is_empty()) {
-        let message = "expected no API and no key: calls of targets are counted by VPC link";
-        return Err(invalid("by", message, "ask for all targets, or for those that one data node calls"));
+        let message = "cannot filter targets by API or key, because their calls are counted per VPC link";
+        return Err(invalid("by", message, "remove the filter, or filter by data node"));
     }
     if request.by() == By::Target && request.variant() != Variant::Unspecified {
         return Err(invalid("variant", "calls to targets are not counted by canary", "remove the filter"));
@@ -158,7 +158,7 @@ fn times(request: &GetMetricsRequest, to_ms: u64, now_ms: u64) -> Result<spans::
     let now = now_ms / 1_000;
     let (from, to) = (to_ms.saturating_sub(request.span_ms) / 1_000, to_ms.div_ceil(1_000).min(now));
     if request.span_ms == 0 || from >= to {
-        return Err(invalid("spanMs", "expected a span of time that has begun, found none", ""));
+        return Err(invalid("spanMs", "the time range is empty or in the future", ""));
     }
     let period = Some(u64::from(request.period_s)).filter(|period| *period > 0);
     let too_short = |TooShort(shortest)| {
@@ -166,7 +166,7 @@ fn times(request: &GetMetricsRequest, to_ms: u64, now_ms: u64) -> Result<spans::
         invalid(
             "periodS",
             message,
-            "seconds are kept for an hour, minutes for 15 days, five minutes for 63 days, hours for 15 months",
+            "retention is one hour for 1 s data, 15 days for 1 min, 63 days for 5 min and 15 months for 1 h",
         )
     };
     let times = spans::Times::new(from, to, period, now).map_err(too_short)?;
@@ -174,7 +174,11 @@ fn times(request: &GetMetricsRequest, to_ms: u64, now_ms: u64) -> Result<spans::
     if points > POINTS_MAX {
         let message = format!("expected at most {POINTS_MAX} points, found {points}");
         let least = (to - from).div_ceil(POINTS_MAX - 1).next_multiple_of(60);
-        return Err(invalid("periodS", message, format!("take a period of {least} s or longer, or a shorter span")));
+        return Err(invalid(
+            "periodS",
+            message,
+            format!("use a period of at least {least} s, or a shorter time range"),
+        ));
     }
     Ok(times)
 }
@@ -183,6 +187,6 @@ fn times(request: &GetMetricsRequest, to_ms: u64, now_ms: u64) -> Result<spans::
 fn page_of(token: Option<&str>) -> Result<(Option<u64>, usize), Status> {
     let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok((None, 0)) };
     let read = token.split_once('.').and_then(|(to, shown)| Some((Some(to.parse().ok()?), shown.parse().ok()?)));
-    let wrong = || invalid("pageToken", "expected a token of an earlier page, found something else", "leave it out");
+    let wrong = || invalid("pageToken", "invalid page token", "use the token of the previous page, or omit it");
     read.ok_or_else(wrong)
 }

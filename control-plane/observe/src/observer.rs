@@ -132,7 +132,7 @@ impl Observer {
     async fn aside(&self, work: impl FnOnce(&Inner) + Send + 'static) {
         let inner = self.inner.clone();
         if let Err(error) = tokio::task::spawn_blocking(move || work(&inner)).await {
-            warn!(%error, "what is kept of metrics and logs was not tended");
+            warn!(%error, "the telemetry store maintenance task failed");
         }
     }
 
@@ -146,7 +146,7 @@ impl Observer {
     ) -> Result<T, Status> {
         let inner = self.inner.clone();
         let done = tokio::task::spawn_blocking(move || work(&inner, inner.open_store()?).map_err(Into::into)).await;
-        done.map_err(|error| Status::internal(format!("the call failed inside: {error}")))?
+        done.map_err(|error| Status::internal(format!("internal error: {error}")))?
     }
 
     /// Reads the store for `asker`, when others who ask the same way have done so.
@@ -185,7 +185,7 @@ impl Inner {
         self.store.get().ok_or_else(|| {
             self.refused.store.increment(1);
             Status::unavailable(
-                "this control node keeps no metrics and logs now: it has just started, or its log says why",
+                "this control node's telemetry store is unavailable: the node has just started, or its log has the reason",
             )
         })
     }
@@ -208,7 +208,7 @@ impl Inner {
             return Ok(());
         }
         self.refused.disk.increment(1);
-        Err(Status::resource_exhausted("the disk of this control node is nearly full: it takes no metrics and logs"))
+        Err(Status::resource_exhausted("this control node's disk is nearly full, so it rejects metrics and logs"))
     }
 
     /// Opens the store, or removes what it need not keep.
@@ -222,7 +222,7 @@ impl Inner {
             }),
         };
         if let Err(error) = tended {
-            warn!(%error, "metrics and logs are not kept here as they should be");
+            warn!(%error, "telemetry store maintenance failed");
         }
     }
 
@@ -242,10 +242,7 @@ impl Inner {
         if told_ms.get(family).is_none_or(|told_ms| told_ms + TOLD_EVERY_MS <= now_ms) {
             told_ms.insert(family, now_ms);
             let kept_s = now_ms.saturating_sub(before_ms) / 1_000;
-            warn!(
-                kind = family,
-                kept_s, bytes, "no room for all metrics and logs: the oldest are dropped before their time"
-            );
+            warn!(kind = family, kept_s, bytes, "telemetry store is full: deleting the oldest data early");
         }
     }
 
@@ -266,8 +263,8 @@ impl Inner {
         if self.is_disk_full.swap(is_full, Ordering::Relaxed) != is_full {
             let path = self.settings.folder.display();
             match is_full {
-                true => warn!(free, %path, "disk is nearly full: metrics and logs are not written"),
-                false => info!(free, %path, "disk is free again: metrics and logs are written"),
+                true => warn!(free, %path, "disk is nearly full: metrics and logs are not stored"),
+                false => info!(free, %path, "disk space recovered: metrics and logs are stored again"),
             }
         }
     }

@@ -126,7 +126,9 @@ impl Answer {
                 return Err(Status::resource_exhausted(SumsFailure::Late.to_string()));
             }
             // No answer is none: who watches must not take it for a cluster without requests.
-            return Err(Status::unavailable("no control node can say what it has kept: their logs say why"));
+            return Err(Status::unavailable(
+                "no control node can read its stored metrics and logs; see their logs for the reason",
+            ));
         }
         Ok(answering)
     }
@@ -154,7 +156,7 @@ impl Answer {
     }
 
     fn is_without(&mut self, keeper: &Keeper, status: &Status) {
-        debug!(node_id = keeper.node_id, error = %status.message(), "a control node has not said what it has kept");
+        debug!(node_id = keeper.node_id, error = %status.message(), "telemetry query to a control node failed");
         self.unreachable.push(keeper.node_id.clone());
     }
 

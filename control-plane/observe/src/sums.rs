@@ -23,10 +23,10 @@ pub(crate) enum SumsFailure {
     #[error(transparent)]
     Store(#[from] StoreFailure),
     /// They would be too many.
-    #[error("expected at most {SERIES_MAX} sums, found more: ask for one API, stage or route, or for longer periods")]
+    #[error("the query exceeds {SERIES_MAX} series; select one API, stage or route, or use a longer period")]
     TooMany,
     /// They take too long.
-    #[error("these sums take too long: ask for one API, stage or route, for a shorter span, or for longer periods")]
+    #[error("the query takes too long; select one API, stage or route, or use a shorter time range or a longer period")]
     Late,
 }
 

@@ -365,10 +365,10 @@ async fn questions_without_an_answer_say_what_would_have_one() {
     for (request, part) in [
         (GetMetricsRequest { period_s: 10, ..last_hours(24, By::Api) }, "multiple of 60 s"),
         (GetMetricsRequest { period_s: 60, ..last_hours(48, By::Api) }, "at most 1440 points"),
-        (GetMetricsRequest { key_id, ..last_hours(1, By::Method) }, "counted by stage"),
-        (GetMetricsRequest { page_token: Some("x".into()), ..last_hours(1, By::Api) }, "earlier page"),
+        (GetMetricsRequest { key_id, ..last_hours(1, By::Method) }, "counted per stage"),
+        (GetMetricsRequest { page_token: Some("x".into()), ..last_hours(1, By::Api) }, "invalid page token"),
         (GetMetricsRequest { percentiles: vec![101.0], ..last_hours(1, By::Api) }, "from 0 to 100"),
-        (last_hours(0, By::Api), "span of time"),
+        (last_hours(0, By::Api), "time range is empty"),
     ] {
         let refused = stores.ask(request, &[]).await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);

@@ -15,11 +15,11 @@ use crate::types::{EncodedCommand, Entry, LogId, Membership, SnapshotMeta, Store
 /// Bytes or a message that are not what they should be.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum Malformed {
-    #[error("expected an encoded {what}, found bytes that do not decode: {source}")]
+    #[error("cannot decode {what}: {source}")]
     Bytes { what: &'static str, source: prost::DecodeError },
-    #[error("expected {what} with {field}, found none")]
+    #[error("{what} is missing {field}")]
     Missing { what: &'static str, field: &'static str },
-    #[error("expected a membership in which every voter has an address: {problem}")]
+    #[error("invalid membership, every voter needs an address: {problem}")]
     Membership { problem: String },
 }
 

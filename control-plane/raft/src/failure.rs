@@ -14,14 +14,14 @@ use crate::rewind::HistoryWindow;
 #[derive(Debug, thiserror::Error)]
 pub enum RaftFailure {
     /// Another process uses the folder.
-    #[error("a control node that runs uses {path} already; stop it, or give this one a folder of its own (--data-dir)")]
+    #[error("{path} is in use by another control node; stop that node, or give this one its own --data-dir")]
     InUse {
         /// The store that is locked.
         path: PathBuf,
     },
     /// The folder belongs to another node.
     #[error(
-        "expected the log of raft node {expected} in {folder}, found that of node {found}; use that node's own folder, or join as a new node with an empty one"
+        "expected the log of raft node {expected} in {folder}, found that of node {found}; use this node's own data directory, or join as a new node with an empty one"
     )]
     WrongNode {
         /// The id this node was started with.
@@ -33,7 +33,7 @@ pub enum RaftFailure {
     },
     /// The folder belongs to another cluster.
     #[error(
-        "expected the log of cluster {expected} in {folder}, found that of cluster {found}; use the folder of this cluster, or join with an empty one"
+        "expected the log of cluster {expected} in {folder}, found that of cluster {found}; use a data directory of this cluster, or join with an empty one"
     )]
     WrongCluster {
         /// The cluster this node was started with.
@@ -45,7 +45,7 @@ pub enum RaftFailure {
     },
     /// The folder's mark is another member's.
     #[error(
-        "expected the folder of {expected}, found that of {found} in {path}; use that node's own folder, or join as a new node with an empty one"
+        "expected the data directory of {expected}, found that of {found} in {path}; use this node's own data directory, or join as a new node with an empty one"
     )]
     OtherMember {
         /// The node that was started.
@@ -57,7 +57,7 @@ pub enum RaftFailure {
     },
     /// The node has promised something, and has forgotten what.
     #[error(
-        "the raft log of this node is gone: {folder} is that of raft node {raft_id}, which has voted and acknowledged changes, and {folder}/raft holds neither; it must not go on, since it could break what it promised; leave it stopped and join a new node in its place: an empty --data-dir, --join URL and a token of `sluice cluster token create --role control`"
+        "the raft log of this node is missing: {folder} belongs to raft node {raft_id}, but {folder}/raft has none of its votes or acknowledged changes; starting without them could lose committed data; leave this node stopped and join a new node in its place, with an empty --data-dir, --join URL and a token from `sluice cluster token create --role control`"
     )]
     LostLog {
         /// Raft's number of this node.
@@ -66,7 +66,7 @@ pub enum RaftFailure {
         folder: PathBuf,
     },
     /// The layout of the folder is newer than this program.
-    #[error("expected a log of format {expected} in {folder}, found format {found}; start a release that knows it")]
+    #[error("expected a log of format {expected} in {folder}, found format {found}; run a release that supports it")]
     WrongFormat {
         /// The format this program writes.
         expected: u32,
@@ -77,7 +77,7 @@ pub enum RaftFailure {
     },
     /// A file of log or state is not as it was written.
     #[error(
-        "{path} is damaged: {problem}; the node does not start with it; check the disk, leave the node stopped and join a new node in its place: an empty --data-dir, --join URL and a token of `sluice cluster token create --role control`; a cluster of one control node is founded anew and restored from its backup"
+        "{path} is damaged: {problem}; the node cannot start; check the disk, leave this node stopped and join a new node in its place, with an empty --data-dir, --join URL and a token from `sluice cluster token create --role control`; if this was the only control node, bootstrap a new cluster and restore a backup"
     )]
     Damaged {
         /// The folder of the log or the state.
@@ -87,7 +87,7 @@ pub enum RaftFailure {
     },
     /// The state is that of a newer release.
     #[error(
-        "expected a cluster of feature level {known} at most, found one of level {level} in {folder}: this release does not know what that cluster does; start the release that ran here, or a newer one"
+        "this release supports feature levels up to {known}, but the cluster is at level {level} according to {folder}; run the release that last ran on this node, or a newer one"
     )]
     Downgraded {
         /// The cluster's level.
@@ -106,28 +106,28 @@ pub enum RaftFailure {
         problem: String,
     },
     /// Settings that contradict each other.
-    #[error("settings of raft: {problem}")]
+    #[error("invalid raft settings: {problem}")]
     Settings {
         /// What is wrong with them.
         problem: String,
     },
     /// The cluster is there already.
-    #[error("expected a node without state, found one that has it; a cluster is founded once, on one empty node")]
+    #[error("this node already has cluster state; a cluster is bootstrapped only once, on one empty node")]
     NotPristine,
     /// A change of members was refused.
-    #[error("members were not changed: {problem}")]
+    #[error("membership was not changed: {problem}")]
     Members {
         /// Why.
         problem: String,
     },
     /// Without it there is no one left to decide.
     #[error(
-        "expected another control node that votes, found none: without a voter nothing can be changed; join one first (`sluice cluster token create --role control`) and wait until it votes"
+        "this is the last voting control node, and the cluster needs one to accept changes; join another first (`sluice cluster token create --role control`) and wait until it is a voter"
     )]
     LastVoter,
     /// A change of voters after which too few of them answer.
     #[error(
-        "members were not changed: of {voters} voters {needed} would have to answer and {answering} would; {} down: start it again, or remove it first, and repeat this",
+        "membership was not changed because the cluster would lose quorum: of {voters} voters, {needed} must be reachable and only {answering} would be; {} down: start or remove unreachable nodes first, then retry",
         those(.down)
     )]
     WouldLoseQuorum {
@@ -141,16 +141,16 @@ pub enum RaftFailure {
         down: Vec<u64>,
     },
     /// Another change of members has not come to its end.
-    #[error("another change of members is under way; try again when it has ended")]
+    #[error("another membership change is in progress; retry when it has finished")]
     Changing,
     /// This node does not lead; members are changed by the leader.
-    #[error("expected to be the leader, found {} to be; ask the leader", known(.leader, "no known node"))]
+    #[error("this node is not the leader (current leader: {}); send the request to the leader", known(.leader, "unknown"))]
     NotLeader {
         /// The leader, where it is known.
         leader: Option<u64>,
     },
     /// The command that founds a cluster was not applied.
-    #[error("the cluster was not founded: {problem}")]
+    #[error("cannot initialize the cluster: {problem}")]
     NotFounded {
         /// Why.
         problem: String,
@@ -167,16 +167,16 @@ pub enum RaftFailure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeFailure {
     /// Nothing was proposed: another node leads, or none.
-    #[error("expected to be the leader, found {} to be", known(.leader, "no known node"))]
+    #[error("this node is not the leader (current leader: {})", known(.leader, "unknown"))]
     NotLeader {
         /// The leader, where it is known.
         leader: Option<u64>,
     },
     /// The outcome is unknown: the deadline passed, or the leader changed under the proposal. It may be applied later.
-    #[error("the outcome is not known before the deadline; ask again with the same request id")]
+    #[error("timed out and the outcome is unknown; retry with the same request ID")]
     Timeout,
     /// Nothing was proposed: the command would not reach the other nodes in one message.
-    #[error("expected a command of at most {most} bytes, found one of {bytes}; make the change in several")]
+    #[error("the limit for one change is {most} bytes, but this one has {bytes}; split it into smaller changes")]
     TooLarge {
         /// Of the encoded command.
         bytes: usize,
@@ -184,7 +184,7 @@ pub enum ProposeFailure {
         most: usize,
     },
     /// Nothing was proposed: some nodes may not know such a command.
-    #[error("expected a command of at most feature level {level}, found one of level {needed}")]
+    #[error("the cluster is at feature level {level}, but this change needs level {needed}; upgrade all nodes first")]
     Level {
         /// The least level that knows the command.
         needed: u32,
@@ -193,7 +193,7 @@ pub enum ProposeFailure {
     },
     /// Nothing was proposed: there is too little free disk to hold it.
     #[error(
-        "the disk is full: control {} less than {reserve_mib} MiB free, so that changes are refused; deletes are not: delete something, or free disk there",
+        "the disk is full: control {} less than {reserve_mib} MiB free, so only deletions are accepted; delete something or free disk space there",
         have(.nodes)
     )]
     DiskFull {
@@ -211,10 +211,10 @@ pub enum ProposeFailure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RewindFailure {
     /// The state that is meant is not within what this node keeps.
-    #[error("expected a revision that this node can make again, from {} to {}, found another", .0.from.number, .0.to.number)]
+    #[error("the requested revision is not available; this node can rebuild revisions from {} to {}", .0.from.number, .0.to.number)]
     OutOfWindow(HistoryWindow),
     /// The disk failed, or what is needed was dropped meanwhile.
-    #[error("an earlier state cannot be made again: {0}")]
+    #[error("cannot rebuild the earlier revision: {0}")]
     Storage(String),
 }
 
@@ -222,7 +222,7 @@ pub enum RewindFailure {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadFailure {
     /// No leader confirmed itself, or this node did not catch up, before the deadline.
-    #[error("no confirmed leader before the deadline; last known: {}", known(.leader, "none"))]
+    #[error("no confirmed leader before the deadline; last known leader: {}", known(.leader, "none"))]
     Timeout {
         /// The leader, where it is known.
         leader: Option<u64>,
@@ -258,14 +258,14 @@ fn those(raft_ids: &[u64]) -> String {
 /// Says that storage failed, and returns what stops Raft: after a failed write nothing this node says can be trusted.
 /// Raft then ends, and the node with it.
 pub(crate) fn stop_raft(what: &'static str, problem: &dyn std::fmt::Display) -> io::Error {
-    error!(what, %problem, "storage failed, raft stops");
+    error!(what, %problem, "storage failed; stopping raft");
     last_words(what, problem);
     io::Error::other(format!("{what} failed: {problem}"))
 }
 
 /// Stops the process at once: a read of the state that failed is in the midst of code that cannot fail.
 pub(crate) fn stop_process(what: &'static str, problem: &dyn std::fmt::Display) -> ! {
-    error!(what, %problem, "storage failed, the process stops");
+    error!(what, %problem, "storage failed; stopping the process");
     last_words(what, problem);
     process::abort()
 }
@@ -273,7 +273,7 @@ pub(crate) fn stop_process(what: &'static str, problem: &dyn std::fmt::Display) 
 /// For operators without a log subscriber. They may go to the disk that is full; a panic over that, as of `eprintln!`,
 /// would be the end of this thread only.
 fn last_words(what: &'static str, problem: &dyn std::fmt::Display) {
-    let _ = writeln!(io::stderr(), "sluice: {what} failed: {problem}; the node stops, check the disk");
+    let _ = writeln!(io::stderr(), "sluice: {what} failed: {problem}; the node is stopping, check the disk");
 }
 
 #[cfg(test)]
@@ -283,10 +283,10 @@ mod tests {
     #[test]
     fn the_leader_is_a_plain_number_or_words() {
         let timeout = |leader| ReadFailure::Timeout { leader }.to_string();
-        assert_eq!(timeout(Some(3)), "no confirmed leader before the deadline; last known: raft node 3");
-        assert_eq!(timeout(None), "no confirmed leader before the deadline; last known: none");
+        assert_eq!(timeout(Some(3)), "no confirmed leader before the deadline; last known leader: raft node 3");
+        assert_eq!(timeout(None), "no confirmed leader before the deadline; last known leader: none");
         let not_leader = |leader| ProposeFailure::NotLeader { leader }.to_string();
-        assert_eq!(not_leader(Some(3)), "expected to be the leader, found raft node 3 to be");
-        assert_eq!(not_leader(None), "expected to be the leader, found no known node to be");
+        assert_eq!(not_leader(Some(3)), "this node is not the leader (current leader: raft node 3)");
+        assert_eq!(not_leader(None), "this node is not the leader (current leader: unknown)");
     }
 }

@@ -191,7 +191,7 @@ impl Raft {
         match proposed.map(|proposed| proposed.outcome.kind) {
             Ok(Some(outcome::Kind::Rejected(refused))) => Err(RaftFailure::NotFounded { problem: refused.message }),
             Ok(Some(outcome::Kind::Done(_)) | None) => {
-                info!(raft_id = settings.raft_id, "cluster founded");
+                info!(raft_id = settings.raft_id, "cluster initialized");
                 Ok(())
             }
             Err(failure) => Err(RaftFailure::NotFounded { problem: failure.to_string() }),

@@ -78,7 +78,7 @@ impl States {
     /// # Errors
     /// When a checkpoint cannot be read, or the cluster is not founded yet.
     pub(crate) fn window(&self) -> Result<HistoryWindow, RewindFailure> {
-        let unfounded = || RewindFailure::Storage("the cluster is not founded yet".to_owned());
+        let unfounded = || RewindFailure::Storage("the cluster is not initialized yet".to_owned());
         let to = moment_of(&self.view()).ok_or_else(unfounded)?;
         let oldest = self.history().bases(self.checkpoint()).into_iter().next();
         let from = match oldest {

@@ -49,7 +49,7 @@ impl RaftService {
         if cluster_id != self.network.cluster_id {
             let ours = &self.network.cluster_id;
             return Err(Status::failed_precondition(format!(
-                "this node is of cluster {ours}, the call is for cluster {cluster_id}; check the peer's address"
+                "this node belongs to cluster {ours}, but the call is for cluster {cluster_id}; check the peer's address"
             )));
         }
         if target != self.network.raft_id {

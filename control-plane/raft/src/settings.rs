@@ -72,8 +72,7 @@ impl RaftSettings {
     pub fn check(&self) -> Result<(), RaftFailure> {
         if self.election_min < self.heartbeat * HEARTBEATS_MIN {
             let problem = format!(
-                "expected time for {HEARTBEATS_MIN} heartbeats before an election, found --raft-heartbeat {:?} and \
-                 --raft-election-min {:?}; raise --raft-election-min and --raft-election-max, or lower --raft-heartbeat",
+                "the election timeout must allow for {HEARTBEATS_MIN} heartbeats, found --raft-heartbeat {:?} and --raft-election-min {:?}; raise --raft-election-min and --raft-election-max, or lower --raft-heartbeat",
                 self.heartbeat, self.election_min
             );
             return Err(RaftFailure::Settings { problem });

@@ -145,7 +145,7 @@ async fn a_damaged_backup_is_refused_with_the_place_of_the_damage_and_changes_no
     for (bytes, expect) in [
         (&flipped[..], "damaged at byte"),
         (&good[..good.len() - 1], "damaged at byte"),
-        (b"kind: ApiKey", "another file"),
+        (b"kind: ApiKey", "not a backup"),
     ] {
         std::fs::write(&damaged, bytes).unwrap();
         for command in [&["cluster", "backup", "--verify"][..], &["cluster", "restore", "--yes"]] {

@@ -76,7 +76,7 @@ async fn a_control_node_that_lost_its_raft_log_refuses_to_start_and_the_leader_l
     }
     let log = std::fs::read_to_string(cluster.folder(&format!("control-{}.log", forgetful + 1))).unwrap();
     let said = log.lines().rev().find(|line| line.starts_with("error: ")).unwrap_or_default();
-    assert!(said.contains("the raft log of this node is gone") && said.contains("token create"), "{said}");
+    assert!(said.contains("the raft log of this node is missing") && said.contains("token create"), "{said}");
     cluster.kill(forgetful);
 
     drop(cluster.cli().json(&["key", "create", "after"]));

@@ -110,5 +110,5 @@ async fn a_rolling_upgrade_fails_no_request_and_what_is_new_waits_for_the_last_n
     assert_eq!(status.code(), Some(1));
     let log = cluster.log(back);
     let said = log.lines().rev().find(|line| line.starts_with("error: ")).unwrap_or_default();
-    assert!(said.contains("feature level 2 at most, found one of level 3"), "{said}");
+    assert!(said.contains("feature levels up to 2, but the cluster is at level 3"), "{said}");
 }

@@ -107,7 +107,7 @@ async fn a_period_is_judged_when_the_last_data_node_has_told_of_it() {
     let judging = reporting.watch(END + 10).await;
     let cluster = &judging.cluster;
     assert!(cluster.history("errors").is_empty(), "{:?}", cluster.history("errors"));
-    let waits_for = "reports of data node d2, silent since 2027-01-15 08:00:59Z; 60 s at the most";
+    let waits_for = "reports from data node d2, silent since 2027-01-15 08:00:59Z; at most 60 s";
     assert_eq!(judging.told(), (BEGAN_MS / 1_000, waits_for.to_owned()));
     assert!(judging.is_judged_up_to(END), "what ended before is: {}", judging.metrics.render());
     reporting.last.send_replace(END);
@@ -153,7 +153,7 @@ async fn while_no_control_node_takes_reports_nothing_is_judged() {
     let judging = reporting.watch(END + 10).await;
     let cluster = &judging.cluster;
     assert!(cluster.history("errors").is_empty(), "{:?}", cluster.history("errors"));
-    assert!(judging.told().1.starts_with("room on the disks"), "{:?}", judging.told());
+    assert!(judging.told().1.starts_with("free disk space"), "{:?}", judging.told());
     reporting.is_refused.send_replace(false);
     cluster.until(|cluster| !cluster.history("errors").is_empty()).await;
 }
@@ -164,7 +164,7 @@ async fn control_nodes_that_are_gone_for_good_hold_alarms_up_for_a_minute() {
     let judging = reporting.watch(END + 10).await;
     let cluster = &judging.cluster;
     assert!(cluster.history("errors").is_empty(), "{:?}", cluster.history("errors"));
-    assert!(judging.told().1.contains("with control nodes that do not answer"), "{:?}", judging.told());
+    assert!(judging.told().1.contains("stored on unreachable control nodes"), "{:?}", judging.told());
     cluster.tell((END + 60) * 1_000);
     cluster.until(|cluster| !cluster.history("errors").is_empty()).await;
 }

@@ -148,7 +148,7 @@ impl Webhooks {
         };
         if let Err(error) = &answered {
             self.failed.increment(1);
-            warn!(alarm, error, "a webhook was not taken; it is sent again");
+            warn!(alarm, error, "webhook delivery failed; will retry");
         }
         answered
     }

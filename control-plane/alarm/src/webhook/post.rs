@@ -38,7 +38,7 @@ impl Client {
         if roots.add_parsable_certificates(native.certs).0 == 0 {
             warn!(
                 errors = native.errors.len(),
-                "no certificate authority found on this system: webhooks go to http only"
+                "no CA certificates found on this system; webhooks to https URLs will fail"
             );
         }
         let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))

@@ -49,7 +49,7 @@ async fn ask(keepers: Vec<Keeper>, asked: &Asked) -> Result<QueryLogsReply, Stat
         match answer {
             Ok(reply) => replies.push(reply.into_inner()),
             Err(status) => {
-                debug!(node = keeper.node_id, %status, "control node does not say which lines it has");
+                debug!(node = keeper.node_id, %status, "log query to a control node failed");
                 unreachable.push(keeper.node_id.clone());
                 refused.get_or_insert(status);
             }
@@ -73,11 +73,16 @@ fn parse(request: QueryLogsRequest, cluster_id: &str) -> Result<GetLinesRequest,
         api_id, stage, from_ms, to_ms, contains, status_min, status_max, newest_first, hung_up, ..
     } = request;
     let request_id = match request.request_id.as_str() {
-        "" if api_id.is_empty() => return Err(invalid("apiId", "expected the id of an API, found none", "")),
+        "" if api_id.is_empty() => return Err(invalid("apiId", "an API ID is required", "")),
         "" => Vec::new(),
         text => {
-            let wrong =
-                || invalid("requestId", format!("expected a UUID, found {text:?}"), "take it from x-amzn-RequestId");
+            let wrong = || {
+                invalid(
+                    "requestId",
+                    format!("expected a UUID, found {text:?}"),
+                    "use the value of the x-amzn-RequestId response header",
+                )
+            };
             Uuid::parse_str(text).map_err(|_| wrong())?.into_bytes().to_vec()
         }
     };
@@ -107,7 +112,7 @@ fn parse(request: QueryLogsRequest, cluster_id: &str) -> Result<GetLinesRequest,
 fn shown(token: Option<&str>) -> Result<Option<Shown>, Status> {
     let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok(None) };
     let read = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| Shown::decode(&*bytes).ok());
-    let wrong = || invalid("pageToken", "expected a token of an earlier page, found something else", "leave it out");
+    let wrong = || invalid("pageToken", "invalid page token", "use the token of the previous page, or omit it");
     read.map(Some).ok_or_else(wrong)
 }
 

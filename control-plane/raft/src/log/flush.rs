@@ -135,7 +135,7 @@ impl FlushQueue {
 }
 
 fn ended() -> io::Error {
-    io::Error::other("the thread that writes the log has ended")
+    io::Error::other("the log writer thread has stopped")
 }
 
 fn run(

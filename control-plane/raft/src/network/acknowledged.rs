@@ -65,7 +65,7 @@ impl Acknowledged {
                 peer,
                 acknowledged = known.index,
                 missing = named.index,
-                "a control node has lost its raft log and is counted for nothing: stop it, and join a new one in its place"
+                "a control node has lost its raft log and does not count towards the quorum; stop it and join a new node in its place"
             );
         }
         Err(Forgot { peer })

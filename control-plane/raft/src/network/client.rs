@@ -145,7 +145,7 @@ fn within<T>(limit: Duration, message: T) -> Request<T> {
 }
 
 fn required(vote: Option<message::Vote>) -> Result<Vote, RPCError<TypeConfig>> {
-    let vote = vote.ok_or(Malformed::Missing { what: "an answer", field: "a vote" });
+    let vote = vote.ok_or(Malformed::Missing { what: "a response", field: "a vote" });
     vote.and_then(Vote::from_message).map_err(nonsense)
 }
 
@@ -280,7 +280,7 @@ fn append_answer(
             AppendEntriesResponse::PartialSuccess(Some(LogId::from_message(last).map_err(nonsense)?))
         }
         Some(Kind::Conflict(_)) | None => {
-            let problem = "expected an answer to an append, found none that fits";
+            let problem = "invalid response to an append request";
             return Err(NetworkError::from_string(problem).into());
         }
     })

@@ -89,12 +89,12 @@ pub(super) async fn keep_time(raft: Weak<Inner>) {
             continue;
         }
         looks = 0;
-        warn!(offset_ms = own.offset_ms, "the clock of this leader is wrong: it lets another lead");
+        warn!(offset_ms = own.offset_ms, "this leader's clock is wrong; transferring leadership");
         let but: BTreeSet<u64> = astray.iter().map(|one| one.raft_id).collect();
         let Some(heir) = raft.heir(&but) else { continue };
         match raft.hand_over(heir, Instant::now() + HANDOVER).await {
-            Ok(now) => info!(leader = now.leader, "handed over because of the clock"),
-            Err(failure) => warn!(%failure, "not handed over yet"),
+            Ok(now) => info!(leader = now.leader, "leadership transferred because of clock skew"),
+            Err(failure) => warn!(%failure, "leadership transfer failed; will retry"),
         }
     }
 }

@@ -84,8 +84,10 @@ impl Raft {
         };
         match tokio::time::timeout_at(deadline.into(), handed).await {
             Ok(Ok(now)) => Ok(now),
-            Ok(Err(_)) => Err(RaftFailure::Stopped { problem: "it stopped while it handed over".to_owned() }),
-            Err(_) => Err(RaftFailure::Members { problem: format!("raft node {raft_id} has not taken over in time") }),
+            Ok(Err(_)) => Err(RaftFailure::Stopped { problem: "stopped during the leadership transfer".to_owned() }),
+            Err(_) => {
+                Err(RaftFailure::Members { problem: format!("raft node {raft_id} did not become the leader in time") })
+            }
         }
     }
 
@@ -93,8 +95,10 @@ impl Raft {
         let members = self.members();
         let last = self.log_positions().last.unwrap_or_default();
         match members.iter().find(|member| member.raft_id == raft_id) {
-            None => Some(format!("raft node {raft_id} is no member")),
-            Some(member) if !member.voter => Some(format!("raft node {raft_id} does not vote: a leader is a voter")),
+            None => Some(format!("raft node {raft_id} is not a member")),
+            Some(member) if !member.voter => {
+                Some(format!("raft node {raft_id} is not a voter, so it cannot become the leader"))
+            }
             Some(member) if member.down => Some(format!("raft node {raft_id} is down")),
             Some(member) if member.matched.unwrap_or_default() + CAUGHT_UP_ENTRIES < last => {
                 Some(format!("raft node {raft_id} has not caught up"))

@@ -123,7 +123,7 @@ impl Inner {
         let view = self.states.view();
         let is_held = view.nodes().into_iter().any(|node| node.raft_id == raft_id && node.held);
         if is_held || removed_of(&view).contains(&raft_id) {
-            let problem = format!("raft node {raft_id} is held, or was removed: it is given no vote");
+            let problem = format!("raft node {raft_id} was demoted or removed, so it cannot be promoted");
             return Err(RaftFailure::Members { problem });
         }
         drop(view);
@@ -142,7 +142,7 @@ impl Inner {
         }
         let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
         within(self.core.change_membership(nobody, true)).await?.map(drop).map_err(refused)?;
-        info!("raft change of members ended that an earlier leader began");
+        info!("completed a membership change that a previous leader started");
         Ok(())
     }
 }
@@ -163,7 +163,7 @@ pub(super) async fn tend_learners(raft: Weak<Inner>) {
         if learners.unsettled
             && let Err(failure) = inner.settle().await
         {
-            warn!(%failure, "raft change of members not ended yet");
+            warn!(%failure, "raft membership change not completed yet");
         } else if let Some(learner) = learners.caught_up
             && let Err(failure) = inner.promote(learner).await
         {
@@ -249,7 +249,10 @@ pub(super) fn metrics_of(core: &Core) -> RaftMetrics<TypeConfig> {
 /// Waits for a change of members, but not for ever: without a quorum it has no end.
 pub(super) async fn within<T>(change: impl Future<Output = T>) -> Result<T, RaftFailure> {
     tokio::time::timeout(CHANGE_TIMEOUT, change).await.map_err(|_| RaftFailure::Members {
-        problem: format!("no quorum agreed within {} s; it may do so later", CHANGE_TIMEOUT.as_secs()),
+        problem: format!(
+            "no quorum agreed within {} s; the change may still take effect later",
+            CHANGE_TIMEOUT.as_secs()
+        ),
     })
 }
 

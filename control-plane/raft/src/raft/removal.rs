@@ -68,7 +68,7 @@ impl Inner {
         let removed = removed_of(&self.states.view());
         for raft_id in self.voters().all.intersection(&removed) {
             if let Err(failure) = self.take_vote(*raft_id).await {
-                warn!(removed = raft_id, %failure, "a removed raft member has a vote still");
+                warn!(removed = raft_id, %failure, "a removed raft member is still a voter");
             }
         }
     }
@@ -80,12 +80,12 @@ impl Inner {
             return Ok(());
         }
         if raft_id == self.settings.raft_id {
-            let problem = "the leader does not take its own vote; let another lead first".to_owned();
+            let problem = "the leader cannot demote itself; transfer leadership first".to_owned();
             return Err(RaftFailure::Members { problem });
         }
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([raft_id]));
         within(self.core.change_membership(change, true)).await?.map(drop).map_err(refused)?;
-        info!(learner = raft_id, "raft member votes no more");
+        info!(learner = raft_id, "raft member demoted to learner");
         Ok(())
     }
 

@@ -66,7 +66,7 @@ impl Upkeep {
             let interval = if is_short { self.interval.min(SHORT_INTERVAL) } else { self.interval };
             if grown || (last.elapsed() >= interval && self.has_news()) {
                 last = Instant::now();
-                info!(grown, "raft snapshot asked for");
+                info!(grown, "raft snapshot requested");
                 if self.core.trigger().snapshot().await.is_err() {
                     return;
                 }
@@ -96,9 +96,9 @@ impl Upkeep {
             let changed = *before != found;
             match &found {
                 Some(found) if changed => {
-                    warn!(nodes = ?found.nodes, "disk is full: changes are refused, deletes pass")
+                    warn!(nodes = ?found.nodes, "disk is full: rejecting all changes except deletions")
                 }
-                None if changed => info!("disk is free again: changes are taken"),
+                None if changed => info!("disk space recovered: accepting changes again"),
                 _ => {}
             }
             before.clone_from(&found);

@@ -29,7 +29,7 @@ pub(super) async fn begin(chunks: &mut Chunks) -> Result<SnapshotBegin, Status> 
     match next(chunks).await? {
         Some(Kind::Begin(begin)) => Ok(begin),
         Some(Kind::Rows(_) | Kind::End(_)) | None => {
-            Err(Status::invalid_argument("expected a snapshot to begin with its meta, found none"))
+            Err(Status::invalid_argument("the snapshot does not start with its metadata"))
         }
     }
 }
@@ -40,7 +40,7 @@ pub(super) async fn state(
     meta: Option<MetaMessage>,
     states: Arc<States>,
 ) -> Result<Snapshot<Leader, u64, openraft::BasicNode, StateImage>, Status> {
-    let meta = meta.ok_or(Malformed::Missing { what: "a snapshot", field: "its meta" });
+    let meta = meta.ok_or(Malformed::Missing { what: "a snapshot", field: "its metadata" });
     let meta = meta.and_then(SnapshotMeta::from_message).map_err(malformed)?;
     let mut image = blocking(move || states.receive().map_err(|failure| failure.to_string())).await?;
     loop {
@@ -51,7 +51,9 @@ pub(super) async fn state(
             }
             Some(Kind::End(end)) => return finish(image, meta, end.rows, end.hash.to_vec()).await,
             Some(Kind::Begin(_)) | None => {
-                return Err(Status::invalid_argument("expected rows and then the end of a snapshot, found neither"));
+                return Err(Status::invalid_argument(
+                    "unexpected message in a snapshot; expected rows or the end marker",
+                ));
             }
         }
     }
@@ -76,7 +78,7 @@ async fn next(chunks: &mut Chunks) -> Result<Option<Kind>, Status> {
         Ok(Ok(Some(chunk))) => Ok(chunk.kind),
         Ok(Ok(None)) => Ok(None),
         Ok(Err(status)) => Err(status),
-        Err(_) => Err(Status::deadline_exceeded("expected a chunk of the snapshot within 30 seconds, found none")),
+        Err(_) => Err(Status::deadline_exceeded("no snapshot chunk received within 30 seconds")),
     }
 }
 

@@ -103,7 +103,7 @@ impl ImageWriter {
             if row.key.first().is_none_or(|first| *first == OWN) {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
-                    "expected rows of the state, found another key",
+                    "the snapshot contains a key that is not part of the state",
                 ));
             }
             self.tally.add(row);

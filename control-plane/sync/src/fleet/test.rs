@@ -33,6 +33,6 @@ impl<S: Source> Fleet<S> {
 
 /// What comes of a test whose data node has gone.
 fn lost() -> Tested {
-    let message = "the data node that ran the test is gone; the backend may have been called";
+    let message = "the data node that ran the test disconnected; the backend may have been called";
     Tested { diagnostics: vec![Diagnostic::error("outcome-unknown", "", message).into()], ..Tested::default() }
 }

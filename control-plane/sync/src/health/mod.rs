@@ -96,7 +96,7 @@ fn checked_links<T: Tables>(view: &View<T>) -> Vec<VpcLink> {
         targets <= CHECKED_TARGETS_MAX
     });
     if targets > CHECKED_TARGETS_MAX {
-        warn!(targets, probed = CHECKED_TARGETS_MAX, "VPC links have more targets than are probed");
+        warn!(targets, probed = CHECKED_TARGETS_MAX, "too many VPC link targets: some are not health-checked");
     }
     links
 }

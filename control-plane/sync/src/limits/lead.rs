@@ -27,7 +27,7 @@ pub(super) async fn run<S: Source>(source: S, mut events: mpsc::Receiver<Event>)
     loop {
         let now = *leadership.borrow_and_update();
         if now.this {
-            info!(term = now.term, "limits of the cluster are coordinated here");
+            info!(term = now.term, "this node now coordinates cluster-wide limits");
             let mut coordinator = Coordinator::begin(&source, (previous, now.term), began);
             // Cancel-safe: what the coordinator had in hand ends with its term.
             tokio::select! {
@@ -95,7 +95,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
             // Whose stream ends here begins another one, here or elsewhere, and says all again.
             Event::Joined { .. } if !self.source.leads_for_sure() => {}
             Event::Joined { node_id, hello, out, number } => {
-                debug!(node_id, "data node shares limits");
+                debug!(node_id, "data node connected to the limit coordinator");
                 let Some(node) = self.term.joined(now, node_id, hello) else { return };
                 let welcome = Welcome { term: self.number, members: self.term.members() };
                 let welcome = from_coordinator::Kind::Welcome(welcome);

@@ -47,7 +47,7 @@ pub(super) async fn settle<S: Proposer>(
     if !source.leadership().borrow().this {
         return Ok(SettleReply::default());
     }
-    let clocks = "the clock of this control node is not that of the others: no quota is given out by it";
+    let clocks = "this control node's clock differs from the other nodes' clocks, so it grants no quota credits";
     let now_ms = source.agreed_ms().ok_or_else(|| Status::unavailable(clocks))?;
     let SettleRequest { incarnation, number, usages, .. } = request;
     let settlements = planned(source, usages, day_of_ms(now_ms)).await?;
@@ -67,7 +67,8 @@ pub(super) async fn settle<S: Proposer>(
         Err(failure) => return Err(Status::unavailable(failure.to_string())),
     }
     let given = source.view().usage_answer(&of_node, &of_process, number);
-    let given = given.ok_or_else(|| Status::unavailable("another process of this data node has settled meanwhile"))?;
+    let given = given
+        .ok_or_else(|| Status::unavailable("another process of this data node has reported usage in the meantime"))?;
     let mut settled = answer(now_ms, &given);
     say_who_has_some(fleet, wanting, &mut settled.credits);
     Ok(SettleReply { settled: Some(settled) })

@@ -24,7 +24,7 @@ where
     let term = *leadership.borrow_and_update();
     let hello = match timeout(server.fleet.inner.timing.hello_max, incoming.next()).await {
         Ok(Some(Ok(FromNode { kind: Some(from_node::Kind::Hello(hello)) }))) => hello,
-        _ => return refuse(&out, Status::invalid_argument("expected a hello first, found another message")),
+        _ => return refuse(&out, Status::invalid_argument("the first message must be a Hello")),
     };
     if let Err(status) = of_this_cluster(source, &hello.cluster_id) {
         return refuse(&out, status);
@@ -72,7 +72,7 @@ fn refuse(out: &Outgoing, status: Status) {
 }
 
 pub(super) fn of_this_cluster<S: Source>(source: &S, cluster_id: &str) -> Result<(), Status> {
-    let cluster = source.view().cluster().ok_or_else(|| Status::unavailable("the cluster is not founded yet"))?;
+    let cluster = source.view().cluster().ok_or_else(|| Status::unavailable("the cluster is not initialized yet"))?;
     if cluster_id == cluster.cluster_id {
         return Ok(());
     }

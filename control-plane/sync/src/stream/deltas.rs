@@ -105,7 +105,7 @@ impl Deltas {
 
     async fn build<S: Source>(&self, source: &S, held: &Revision) -> Result<Built, Status> {
         let builder = self.builders.clone().acquire_owned().await;
-        let builder = builder.map_err(|_| Status::unavailable("this control node stops; try another"))?;
+        let builder = builder.map_err(|_| Status::unavailable("this control node is shutting down; try another"))?;
         let (deltas, source, held) = (self.clone(), source.clone(), held.clone());
         let aside = source.blocking();
         let build = move || {
@@ -118,7 +118,7 @@ impl Deltas {
         }
         tokio::task::spawn_blocking(build)
             .await
-            .map_err(|error| Status::internal(format!("a delta was not read: {error}")))
+            .map_err(|error| Status::internal(format!("cannot read a configuration delta: {error}")))
     }
 
     /// Reads what changed, from one view. Blocks on the store.

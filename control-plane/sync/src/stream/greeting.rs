@@ -40,9 +40,9 @@ where
     let first = timeout(shared.fleet.inner.timing.hello_max, incoming.next()).await;
     let hello = match first {
         Ok(Some(Ok(FromData { kind: Some(from_data::Kind::Hello(hello)) }))) => hello,
-        Ok(Some(Ok(_))) => return Err(Status::invalid_argument("expected a hello first, found another message").into()),
+        Ok(Some(Ok(_))) => return Err(Status::invalid_argument("the first message must be a Hello").into()),
         Ok(Some(Err(_)) | None) => return Err(Ended::Left),
-        Err(_) => return Err(Status::deadline_exceeded("expected a hello, found nothing in time").into()),
+        Err(_) => return Err(Status::deadline_exceeded("timed out waiting for the Hello message").into()),
     };
     if hello.node_id != caller.node_id {
         let message = format!("expected the hello of node {}, found that of {}", caller.node_id, hello.node_id);
@@ -54,7 +54,7 @@ where
 /// A node of another cluster would take this one's configuration for its own.
 fn of_this_cluster<S: Source>(shared: &Shared<S>, hello: &Hello) -> Result<(), Status> {
     let cluster = shared.fleet.inner.source.view().cluster();
-    let cluster_id = cluster.ok_or_else(|| Status::unavailable("the cluster is not founded yet"))?.cluster_id;
+    let cluster_id = cluster.ok_or_else(|| Status::unavailable("the cluster is not initialized yet"))?.cluster_id;
     if hello.cluster_id == cluster_id {
         return Ok(());
     }

@@ -52,12 +52,12 @@ where
     // Cancel-safe: a stream that is cut off has no state but its registration, which ends with it.
     let ended = tokio::select! {
         ended = serving => ended,
-        () = stop.cancelled() => Ended::Refused(Status::unavailable("this control node stops; try another")),
+        () = stop.cancelled() => Ended::Refused(Status::unavailable("this control node is shutting down; try another")),
     };
     match ended {
-        Ended::Left => info!(node = caller.node_id, "data node left"),
+        Ended::Left => info!(node = caller.node_id, "data node disconnected"),
         Ended::Detached => {
-            info!(node = caller.node_id, "data node sent elsewhere: no leader takes the reports of this control node");
+            info!(node = caller.node_id, "data node redirected: no leader accepts this control node's session reports");
             let _ = out.try_send(Ok(FromControl { kind: Some(from_control::Kind::Detached(Detached {})) }));
         }
         Ended::Refused(status) => {
@@ -103,7 +103,7 @@ where
     let Some(mut registered) = inner.own.register(&hello, wall_ms()) else {
         shared.meters.crowded.increment(1);
         return Ended::Refused(Status::resource_exhausted(
-            "as many data nodes stream from this control node as it takes; try another",
+            "this control node has reached its limit of connected data nodes; try another",
         ));
     };
     shared.meters.sessions.set(inner.own.len() as f64);
@@ -137,7 +137,7 @@ where
         ended = session.run() => ended,
         () = replaced.cancelled() => {
             shared.meters.crowded.increment(1);
-            Ended::Refused(Status::aborted("newer streams of this data node have replaced it"))
+            Ended::Refused(Status::aborted("this stream was replaced by newer streams from the same data node"))
         }
     };
     shared.meters.sessions.set(inner.own.len() as f64);
@@ -192,7 +192,7 @@ where
     async fn welcome(&mut self) -> Result<(), Ended> {
         let shared = self.shared;
         let cluster = shared.fleet.inner.source.view().cluster();
-        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is not founded yet"))?;
+        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is not initialized yet"))?;
         let open = async || shared.keys.open_lookup_key(&cluster.sealed_lookup_key);
         let lookup_key = shared.lookup_key.get_or_try_init(open).await;
         let lookup_key = lookup_key.map_err(|failure| Status::internal(failure.to_string()))?;
@@ -228,12 +228,12 @@ where
         tokio::select! {
             message = self.incoming.next() => match message {
                 Some(Ok(FromData { kind: Some(kind) })) => self.take(kind),
-                Some(Ok(_)) => Err(Status::invalid_argument("a message of a kind that this release does not know").into()),
+                Some(Ok(_)) => Err(Status::invalid_argument("this release does not support the message type").into()),
                 Some(Err(_)) | None => Err(Ended::Left),
             },
             changed = self.revisions.changed(), if self.in_flight.is_none() && !waits => {
                 self.is_unsure = true;
-                changed.map_err(|_| Status::unavailable("this control node stops; try another").into())
+                changed.map_err(|_| Status::unavailable("this control node is shutting down; try another").into())
             }
             () = sleep_until(self.resync_from), if waits => Ok(()),
             Ok(()) = self.orders.changed() => {
@@ -243,7 +243,7 @@ where
             }
             Some((test, reply)) = self.tests.recv() => self.test(test, reply).await,
             _ = self.beats.tick() => self.beat().await,
-            () = sleep_until(silent_at) => Err(Status::deadline_exceeded("the data node has gone silent").into()),
+            () = sleep_until(silent_at) => Err(Status::deadline_exceeded("the data node stopped sending heartbeats").into()),
         }
     }
 
@@ -281,13 +281,13 @@ where
             shared.meters.waited.increment(1);
         }
         let permit = self.meanwhile(shared.snapshots.acquire()).await?;
-        let permit = permit.map_err(|_| Status::unavailable("this control node stops; try another"))?;
+        let permit = permit.map_err(|_| Status::unavailable("this control node is shutting down; try another"))?;
         let mut reading = snapshot::read(&shared.fleet.inner.source, self.copy.take()).await;
         let sent = timeout(shared.fleet.inner.timing.snapshot_max, self.send_all(&mut reading.messages)).await;
         drop(permit);
         let bytes = sent.unwrap_or_else(|_| {
             shared.meters.unread.increment(1);
-            Err(Status::deadline_exceeded("the data node reads too slowly for a whole snapshot").into())
+            Err(Status::deadline_exceeded("the data node is reading the snapshot too slowly").into())
         })?;
         self.in_flight = Some(reading.revision);
         self.heard = Instant::now();
@@ -305,7 +305,7 @@ where
             bytes += message.encoded_len() as u64;
             self.send(message).await?;
         }
-        if ended { Ok(bytes) } else { Err(Status::internal("a snapshot was not read to its end").into()) }
+        if ended { Ok(bytes) } else { Err(Status::internal("the snapshot could not be read completely").into()) }
     }
 
     /// Waits for something that others may hold up, and beats meanwhile: a data node that hears nothing goes elsewhere,
@@ -332,7 +332,7 @@ where
             from_data::Kind::Beat(beat) => self.compare(&beat),
             from_data::Kind::Stands(stands) => self.registered.stands(stands.standing),
             from_data::Kind::Tested(tested) => self.tested(tested),
-            from_data::Kind::Hello(_) => return Err(Status::invalid_argument("expected one hello, found two").into()),
+            from_data::Kind::Hello(_) => return Err(Status::invalid_argument("unexpected second Hello message").into()),
         }
         Ok(())
     }
@@ -369,7 +369,7 @@ where
     /// The data node is to be sent everything, or what differs from its copy, but not again and again.
     fn resync(&mut self, reason: &str, copy: Option<HeldTables>) {
         let tables = if copy.is_some() { "those that differ" } else { "all" };
-        warn!(session = self.registered.session_id(), reason, tables, "data node is sent a snapshot");
+        warn!(session = self.registered.session_id(), reason, tables, "sending a snapshot to a data node");
         self.copy = copy;
         self.registered.rejected(reason);
         self.held = None;
@@ -388,7 +388,10 @@ where
         let view = self.shared.fleet.inner.source.view();
         let is_settled = self.held.is_some() && self.in_flight.is_none();
         if is_settled && view.revision() == theirs && view.digest().to_bytes()[..] != beat.digest[..] {
-            self.resync("the digests of a beat differ", HeldTables::of(beat.revision.as_ref(), &beat.tables));
+            self.resync(
+                "configuration digest mismatch in a heartbeat",
+                HeldTables::of(beat.revision.as_ref(), &beat.tables),
+            );
         }
     }
 
@@ -424,7 +427,7 @@ where
             Ok(Err(_)) => Err(Ended::Left),
             Err(_) => {
                 self.shared.meters.unread.increment(1);
-                Err(Status::deadline_exceeded("the data node does not read").into())
+                Err(Status::deadline_exceeded("the data node is not reading its stream").into())
             }
         }
     }

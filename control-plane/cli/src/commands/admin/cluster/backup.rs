@@ -190,6 +190,6 @@ mod tests {
         let path = folder.path().join("pets.yaml");
         fs::write(&path, "openapi: 3.0.1").unwrap();
         let failure = verified(&path).unwrap_err();
-        assert!(failure.message.contains("pets.yaml: expected a backup made by"), "{}", failure.message);
+        assert!(failure.message.contains("pets.yaml: the file is not a backup made by"), "{}", failure.message);
     }
 }
