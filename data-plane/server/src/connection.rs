@@ -1,46 +1,55 @@
-//! One client's connection from its first request on: HTTP/1.1 or HTTP/2, as its TLS handshake agreed, or in plaintext as
-//! its first bytes say.
+//! Serves one client connection over HTTP/1.1 or HTTP/2, as selected by ALPN or, in plaintext, by its first bytes.
 //!
-//! Promise: ends when told to, however busy or idle it is. Absent: what comes before the first request (`entry`).
+//! A connection ends when its watchdog orders it to, whether it is busy or idle. `handshake` handles everything before
+//! the first request.
 
-mod cut;
-mod gather;
+pub(crate) mod flood_guard;
+pub(crate) mod handshake;
 mod head_buffer;
-mod kept_alive;
-mod outbox;
+mod keep_alive;
+pub(crate) mod pending_handshakes;
 mod preface;
+mod proxy_protocol;
 mod socket;
 mod spelling;
 mod stream;
+mod truncated_body;
+mod wake_batch;
+pub(crate) mod watchdog;
+mod write_buffer;
 
-use std::cell::Cell;
-use std::convert::Infallible;
-use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
-use std::rc::Rc;
-use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::{
+    cell::Cell,
+    convert::Infallible,
+    future::{Future, poll_fn},
+    pin::{Pin, pin},
+    rc::Rc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, Version, header};
 use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
-use hyper::rt::Executor;
-use hyper::server::conn::{http1, http2};
-use hyper::service::service_fn;
+use hyper::{
+    body::Incoming,
+    rt::Executor,
+    server::conn::{http1, http2},
+    service::service_fn,
+};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use sluice_integrate::Guard;
 use sluice_pipeline::{AnswerBody, Bound, Connection, Gateway};
 use tracing::debug;
 
-use self::cut::UntilCut;
-use self::gather::Gather;
-use self::outbox::Outbox;
-pub(crate) use self::socket::WatchedSocket;
-use self::spelling::SpellingRecorder;
-pub(crate) use self::stream::ClientStream;
-use crate::excess::Allowance;
-use crate::watch::{InFlight, Order, Owed, Watch};
+pub(crate) use self::{socket::WatchedSocket, stream::ClientStream};
+use self::{
+    spelling::SpellingRecorder, truncated_body::TruncatedBody, wake_batch::WakeBatch, write_buffer::WriteBuffer,
+};
+use crate::connection::{
+    flood_guard::FloodLimits,
+    watchdog::{InFlight, Order, Owed, Watchdog},
+};
 
 /// Bytes of a connection's read buffer, and so of what hyper takes for a head before it answers 431 by itself.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
@@ -52,7 +61,7 @@ const PONG_WITHIN: Duration = Duration::from_secs(20);
 
 /// What a client speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Spoken {
+pub(crate) enum HttpVersion {
     /// What its first bytes say: HTTP/2 when they are its preface.
     AsItBegins,
     /// HTTP/1.1, or an older one.
@@ -68,16 +77,16 @@ pub(crate) struct Engine {
     gateway: Rc<Gateway>,
     draining: Rc<Cell<bool>>,
     requests_max: u32,
-    allowance: Allowance,
+    flood_limits: FloodLimits,
 }
 
 /// What one connection may ask for.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ConnectionBounds {
+pub(crate) struct ConnectionLimits {
     /// Requests, after which it ends.
     pub(crate) requests_max: u32,
     /// What it may do for nothing.
-    pub(crate) allowance: Allowance,
+    pub(crate) flood_limits: FloodLimits,
     /// Requests in flight at once over HTTP/2.
     pub(crate) streams_max: u32,
     /// Bytes of a header list over HTTP/2.
@@ -95,7 +104,7 @@ struct Builders {
 
 impl Engine {
     /// `draining` says whether connections should end after their next response.
-    pub(crate) fn new(gateway: Rc<Gateway>, bounds: ConnectionBounds, draining: Rc<Cell<bool>>) -> Self {
+    pub(crate) fn new(gateway: Rc<Gateway>, bounds: ConnectionLimits, draining: Rc<Cell<bool>>) -> Self {
         let mut http1 = http1::Builder::new();
         http1.max_buf_size(BUFFER_BYTES_MAX).header_read_timeout(None);
         let mut http2 = http2::Builder::new(OnThisCore);
@@ -108,27 +117,33 @@ impl Engine {
             .max_send_buf_size(SEND_BYTES_MAX)
             .initial_stream_window_size(bounds.stream_window_bytes)
             .initial_connection_window_size(bounds.connection_window_bytes);
-        let ConnectionBounds { requests_max, allowance, .. } = bounds;
-        Self { builders: Rc::new(Builders { http1, http2 }), gateway, draining, requests_max, allowance }
+        let ConnectionLimits { requests_max, flood_limits, .. } = bounds;
+        Self { builders: Rc::new(Builders { http1, http2 }), gateway, draining, requests_max, flood_limits }
     }
 
     /// Serves a connection until it ends, or until its watch orders so.
-    pub(crate) async fn serve(self, mut stream: ClientStream, spoken: Spoken, client: Connection, watch: Rc<Watch>) {
-        let spoken = match spoken {
-            Spoken::AsItBegins => match preface::read(&mut stream, &watch).await {
-                Some(spoken) => spoken,
+    pub(crate) async fn serve(
+        self,
+        mut stream: ClientStream,
+        version: HttpVersion,
+        client: Connection,
+        watch: Rc<Watchdog>,
+    ) {
+        let version = match version {
+            HttpVersion::AsItBegins => match preface::read(&mut stream, &watch).await {
+                Some(version) => version,
                 None => return,
             },
             agreed => agreed,
         };
-        let Self { builders, gateway, draining, requests_max, allowance } = self;
-        watch.excess.allow(allowance);
+        let Self { builders, gateway, draining, requests_max, flood_limits } = self;
+        watch.flood_guard.allow(flood_limits);
         let session = Rc::new(Session { gateway, draining, requests_max, client, watch });
-        let ended = match spoken {
-            Spoken::Http2 => Box::pin(serve_http2(&builders.http2, stream, &session)).await,
-            Spoken::Http1 | Spoken::AsItBegins => kept_alive::serve(&builders.http1, stream, &session).await,
+        let ended = match version {
+            HttpVersion::Http2 => Box::pin(serve_http2(&builders.http2, stream, &session)).await,
+            HttpVersion::Http1 | HttpVersion::AsItBegins => keep_alive::serve(&builders.http1, stream, &session).await,
         };
-        if let Some(bound) = session.watch.excess.met() {
+        if let Some(bound) = session.watch.flood_guard.met() {
             session.gateway.tally().hit(bound);
         }
         if let Err(error) = ended {
@@ -148,11 +163,11 @@ async fn serve_http2(
 ) -> hyper::Result<()> {
     let (watch, shared) = (&session.watch, Rc::clone(session));
     let service = service_fn(move |request| answer(Rc::clone(&shared), request, None));
-    let outbox = Outbox::new(stream);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(outbox.clone()), service));
-    let (mut told, mut gather) = (None, Gather::new());
+    let write_buffer = WriteBuffer::new(stream);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(write_buffer.clone()), service));
+    let (mut told, mut gather) = (None, WakeBatch::new());
     poll_fn(|cx| {
-        watch.excess.turn();
+        watch.flood_guard.turn();
         let order = watch.order();
         if told.is_none() {
             watch.wake_by(cx.waker());
@@ -168,7 +183,7 @@ async fn serve_http2(
             ready!(gather.poll(cx));
         }
         let ended = connection.as_mut().poll(cx);
-        outbox.poll_settle(cx);
+        write_buffer.poll_settle(cx);
         ended
     })
     .await
@@ -180,17 +195,17 @@ struct Session {
     draining: Rc<Cell<bool>>,
     requests_max: u32,
     client: Connection,
-    watch: Rc<Watch>,
+    watch: Rc<Watchdog>,
 }
 
 async fn answer(
     session: Rc<Session>,
     request: Request<Incoming>,
     spelling: Option<Rc<SpellingRecorder>>,
-) -> Result<Response<UntilCut<WatchedBody>>, Infallible> {
+) -> Result<Response<TruncatedBody<WatchedBody>>, Infallible> {
     let version = request.version();
     let mut answering = Answering::begin(&session.watch, version);
-    if version == Version::HTTP_2 && session.watch.excess.has_given_up() {
+    if version == Version::HTTP_2 && session.watch.flood_guard.has_given_up() {
         // The engine begins requests that are over already, and looks for that only when it has to wait. This client may send
         // many of them, and each would open a connection to a backend.
         tokio::task::yield_now().await;
@@ -201,7 +216,7 @@ async fn answer(
     if let Some(spelling) = spelling {
         spelling.recycle(parts.extensions);
     }
-    if session.draining.get() || session.watch.excess.requests() >= session.requests_max {
+    if session.draining.get() || session.watch.flood_guard.requests() >= session.requests_max {
         if version == Version::HTTP_2 {
             session.watch.tell(Order::Finish);
         } else {
@@ -210,7 +225,7 @@ async fn answer(
     }
     let owed = session.watch.owe();
     answering.is_whole = response.body().is_end_stream();
-    Ok(response.map(|body| UntilCut::new(WatchedBody { body, owed, answering }, Rc::clone(&session.watch))))
+    Ok(response.map(|body| TruncatedBody::new(WatchedBody { body, owed, answering }, Rc::clone(&session.watch))))
 }
 
 /// A request from its head to the end of its answer. One that is dropped before was given up by its client.
@@ -220,7 +235,7 @@ struct Answering {
 }
 
 impl Answering {
-    fn begin(watch: &Rc<Watch>, version: Version) -> Self {
+    fn begin(watch: &Rc<Watchdog>, version: Version) -> Self {
         Self { in_flight: watch.begin(version), is_whole: false }
     }
 }

@@ -1,43 +1,34 @@
-//! One data-plane node: listeners, HTTP engine, operations port, drain.
+//! A data-plane node: listeners, HTTP server, operations port and draining.
 //!
-//! A node is some traffic cores, each a thread with a socket, connections, counters and backends of its own, and one
-//! runtime for all that is not traffic. Promise: no process-wide state; what a core does for a request is
-//! `sluice-pipeline`. Absent: WebSockets.
+//! A node runs one thread per traffic core, each with its own sockets, connections, counters and backend pools, and one
+//! background runtime for everything else. It has no process-wide state. Request processing is in `sluice-pipeline`.
+//! WebSockets are not supported.
+//!
+//! Each module imports only from those below it:
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `node` | starts, assembles, drains and stops a node |
+//! | `telemetry` | access logs, metrics, OTLP export, reports to the cluster, the operations port |
+//! | `error` | startup errors and exit statuses |
+//! | `cluster` | joins the cluster and receives its configuration |
+//! | `traffic` | traffic cores, which accept and balance connections |
+//! | `connection` | one client connection: handshake, HTTP/1.1 or HTTP/2, timeouts |
+//! | `listener`, `tls` | listening sockets and certificates |
+//! | `settings` | flags, environment variables and the settings file |
 
-mod access_log;
-mod bounds;
-mod cache;
-mod checked;
-mod configuration;
+mod cluster;
 mod connection;
-mod drain;
-mod entry;
-mod excess;
-mod exposition;
-mod failure;
-mod folder_lock;
-mod functions;
-mod handshakes;
-mod limits;
+mod error;
 mod listener;
 mod node;
-mod operations;
-mod outlets;
-mod peers;
-mod reporting;
 mod settings;
-mod sockets;
-mod spread;
-mod stories;
-mod telling;
-mod tester;
+mod telemetry;
 mod tls;
 mod traffic;
-mod watch;
 
-pub use configuration::ConfigurationFailure;
-pub use failure::StartFailure;
-pub use folder_lock::FolderFailure;
+pub use cluster::{configuration::ConfigurationFailure, data_dir_lock::FolderFailure};
+pub use error::StartFailure;
 pub use listener::ListenFailure;
 pub use node::DataNode;
 pub use settings::{OtlpProtocol, OtlpSignal, PathAddresses, Settings};

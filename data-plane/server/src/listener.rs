@@ -1,12 +1,33 @@
-//! The sockets on which traffic cores accept: one per core on the same port, so that the kernel spreads connections.
+//! Binds listening sockets: one per core on the same port, so that the kernel distributes connections.
 //!
-//! Promise: a port that another program holds is an error that names the port, though `SO_REUSEPORT` would let us share
-//! it. Absent: accepting.
+//! A port that another program uses is reported as an error, even though `SO_REUSEPORT` would allow sharing it.
 
-use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::{
+    io,
+    net::{SocketAddr, TcpListener},
+};
 
+use sluice_compile::Exposure;
+use sluice_pipeline::Scheme;
 use socket2::{Domain, Protocol, Socket, Type};
+
+/// The bound addresses of a node.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Addresses {
+    pub(crate) http: SocketAddr,
+    pub(crate) https: Option<SocketAddr>,
+    pub(crate) private_http: Option<SocketAddr>,
+    pub(crate) private_https: Option<SocketAddr>,
+    pub(crate) operations: SocketAddr,
+}
+
+/// One core's listening socket on a client port.
+#[derive(Debug)]
+pub(crate) struct ClientSocket {
+    pub(crate) socket: TcpListener,
+    pub(crate) scheme: Scheme,
+    pub(crate) exposure: Exposure,
+}
 
 /// Connections that wait to be accepted, per core.
 const BACKLOG: i32 = 4_096;

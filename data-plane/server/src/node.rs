@@ -1,61 +1,70 @@
-//! A data node: its traffic cores, its operations port, and where its configuration comes from.
+//! Assembles a data node from its traffic cores, operations port and configuration source.
 //!
-//! Promise: everything a node has belongs to it, so that many live in one process; `shutdown` ends all of it: readiness
-//! fails first, accepting goes on for the announced time, requests in flight finish within their bound.
-//! Absent: the process (signals, exit status, log output).
+//! A node owns all of its state, so one process can run several. On shutdown, readiness fails first, the node keeps
+//! accepting for the drain delay, and requests in flight get the drain timeout to finish. Signals, the exit status and
+//! log output belong to the binary.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+mod drain;
+mod exporters;
+mod failed_requests;
+mod functions;
+mod peers;
+mod preflight;
+mod sockets;
+mod test_invoke;
+
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use sluice_function::{Host, Logs};
 use sluice_health::Health;
 use sluice_integrate::{Prober, Room, Unhealthy, UpstreamSettings};
 use sluice_peer::Peers;
-use sluice_pipeline::limits::Buckets;
-use sluice_pipeline::tally::CoreTally;
 use sluice_pipeline::{
     AddressConnections, AddressRate, GatewaySettings, LocalFunctions, PrivateNetwork, SnapshotSource, Stories,
+    limits::Buckets, tally::CoreTally,
 };
 use sluice_telemetry::{Metrics, bound, metric};
-use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::{runtime::Handle, sync::watch};
 use tokio_rustls::TlsAcceptor;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tokio_util::{
+    sync::{CancellationToken, DropGuard},
+    task::{AbortOnDropHandle, TaskTracker},
+};
 use tracing::{info, warn};
 
-use crate::bounds::BoundCounters;
-use crate::cache::NodeCache;
-use crate::checked::Checked;
-use crate::configuration::Configuration;
-use crate::connection::ConnectionBounds;
-use crate::drain::Drain;
-use crate::entry::ProxyHeader;
-use crate::excess::Allowance;
-use crate::exposition::{self, Standing};
-use crate::failure::StartFailure;
-use crate::functions;
-use crate::limits::NodeLimits;
-use crate::operations::{self, Report};
-use crate::outlets::{Outlets, Sinks};
-use crate::peers;
-use crate::settings::Settings;
-use crate::sockets::{Addresses, Sockets};
-use crate::spread::Spread;
-use crate::tester;
-use crate::tls::ClientTls;
-use crate::traffic::{self, CoreHandle, Lifecycle, Shared};
-use crate::watch::Patience;
+use crate::{
+    cluster::configuration::Configuration,
+    connection::{ConnectionLimits, flood_guard::FloodLimits, handshake::ProxyHeader, watchdog::ClientTimeouts},
+    error::StartFailure,
+    listener::Addresses,
+    node::{
+        drain::Drain,
+        exporters::{Exporters, Sinks},
+        preflight::Preflight,
+        sockets::Sockets,
+    },
+    settings::Settings,
+    telemetry::{
+        limit_counters::LimitCounters,
+        operations_port::{self, Report},
+        prometheus::{self, NodeGauges},
+    },
+    tls::ClientTls,
+    traffic::{self, CoreHandle, Lifecycle, Shared, balancer::Balancer, cache::NodeCache, limits::NodeLimits},
+};
 
-/// How often a node in plaintext off loopback says so.
+/// How often to warn about `--insecure`.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 /// How often samples of histograms are folded, so that they do not pile up without a scraper.
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);
-/// How often cached answers that are old make room.
+/// How often expired cache entries are removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
 
-/// A data node that runs.
+/// A running data node.
 #[derive(Debug)]
 pub struct DataNode {
     addresses: Addresses,
@@ -66,9 +75,9 @@ pub struct DataNode {
     stop: DropGuard,
     configuration: Configuration,
     peers: Option<Peers>,
-    /// What functions write.
+    /// The output of functions.
     logs: Logs,
-    outlets: Outlets,
+    exporters: Exporters,
 }
 
 impl DataNode {
@@ -84,47 +93,47 @@ impl DataNode {
         let port = peers::port(&settings).await?;
         let metrics = Metrics::new();
         // Before the cluster is joined: a token is used once.
-        let checked = Checked::of(&settings, &metrics)?;
+        let preflight = Preflight::run(&settings, &metrics)?;
         let configuration = Configuration::follow(&settings, &sockets.addresses, &metrics).await?;
         let peers = peers::start(port, &settings, &configuration, &metrics)?;
-        Self::assemble(settings, sockets, checked, (configuration, peers), metrics)
+        Self::assemble(settings, sockets, preflight, (configuration, peers), metrics)
     }
 
-    /// Starts a node that serves what `source` says and follows no one: for tests and benches.
+    /// Starts a standalone node that serves `source`, for tests and benchmarks.
     ///
     /// # Errors
     /// [`StartFailure`]; nothing is left running then.
     pub async fn start_with(settings: Settings, source: Arc<dyn SnapshotSource>) -> Result<Self, StartFailure> {
         let sockets = Sockets::bind(&settings).await?;
         let metrics = Metrics::new();
-        let checked = Checked::of(&settings, &metrics)?;
-        Self::assemble(settings, sockets, checked, (Configuration::fixed(source), None), metrics)
+        let preflight = Preflight::run(&settings, &metrics)?;
+        Self::assemble(settings, sockets, preflight, (Configuration::fixed(source), None), metrics)
     }
 
     fn assemble(
         settings: Settings,
         sockets: Sockets,
-        mut checked: Checked,
+        mut preflight: Preflight,
         (mut configuration, peers): (Configuration, Option<Peers>),
         metrics: Metrics,
     ) -> Result<Self, StartFailure> {
         let (lifecycle, watched) = watch::channel(Lifecycle::Serving);
-        let tls = checked.client_tls.take();
+        let tls = preflight.client_tls.take();
         let acceptor = tls.as_ref().map(ClientTls::acceptor);
         let buckets = Arc::new(Buckets::new(Instant::now()));
         let limits = match configuration.purses() {
             Some(purses) => NodeLimits::Cluster { purses, seen: buckets },
             None => NodeLimits::Alone(buckets),
         };
-        let (health, unhealthy) = Health::new(configuration.leader(), Prober::new(&checked.upstream_tls), &metrics);
+        let (health, unhealthy) = Health::new(configuration.leader(), Prober::new(&preflight.upstream_tls), &metrics);
         let (functions, host) = functions::of(&settings, &metrics)?.unzip();
         let functions = functions.map(|functions| Arc::new(functions) as Arc<dyn LocalFunctions>);
-        let outlets = Outlets::start(&settings, &mut checked, &configuration, &sockets, &metrics);
-        let outlets = outlets.map_err(StartFailure::Core)?;
-        let host = host.map(|host| host.logging_to(outlets.sinks().lines));
+        let exporters = Exporters::start(&settings, &mut preflight, &configuration, &sockets, &metrics);
+        let exporters = exporters.map_err(StartFailure::Core)?;
+        let host = host.map(|host| host.logging_to(exporters.sinks().lines));
         let cache = NodeCache::of(peers.as_ref(), settings.limits_cache);
-        let followed = (configuration.source(), limits, cache, functions, unhealthy, outlets.sinks());
-        let shared = Arc::new(shared(&settings, checked, followed, sockets.spread, acceptor));
+        let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks());
+        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, acceptor));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
@@ -133,7 +142,7 @@ impl DataNode {
         let logs = host.as_ref().map(Host::logs).unwrap_or_default();
         let backlog = host.as_ref().map(Host::backlog);
         if let Some(tests) = configuration.tests() {
-            tasks.spawn(tester::run(Arc::clone(&shared), logs.clone(), tests, stop.clone()));
+            tasks.spawn(test_invoke::run(Arc::clone(&shared), logs.clone(), tests, stop.clone()));
         }
         let cache = shared.cache.clone();
         tasks.spawn(every(SWEEP_EVERY, stop.clone(), move || cache.sweep()));
@@ -143,13 +152,13 @@ impl DataNode {
             source: configuration.source(),
             cores: cores.iter().map(|core| Arc::clone(&core.tally)).collect(),
             shared,
-            bounds: BoundCounters::register(&metrics),
+            bounds: LimitCounters::register(&metrics),
             metrics: metrics.clone(),
         });
         let page = Arc::clone(&report);
-        outlets.report(move || page.metrics());
+        exporters.report(move || page.metrics());
         let crowded = metrics.counter(&metric::BOUNDS_HIT, &[bound::OPERATIONS_CONNECTIONS]);
-        tasks.spawn(operations::serve(sockets.operations, report, proxies, crowded, stop.clone()));
+        tasks.spawn(operations_port::serve(sockets.operations, report, proxies, crowded, stop.clone()));
         tasks.spawn(every(UPKEEP_EVERY, stop.clone(), move || metrics.upkeep()));
         if let Some(tls) = tls {
             tasks.spawn(tls.follow(stop.clone()));
@@ -173,30 +182,30 @@ impl DataNode {
             AbortOnDropHandle::new(tokio::spawn(async move { drain.obey(orders, standing).await }))
         });
         let stop = stop.drop_guard();
-        Ok(Self { addresses, drain, obeying, cores, tasks, stop, configuration, peers, logs, outlets })
+        Ok(Self { addresses, drain, obeying, cores, tasks, stop, configuration, peers, logs, exporters })
     }
 
-    /// Where clients reach it.
+    /// The plaintext client address.
     pub fn http(&self) -> SocketAddr {
         self.addresses.http
     }
 
-    /// Where clients reach it over TLS, if they do.
+    /// The HTTPS client address, if enabled.
     pub fn https(&self) -> Option<SocketAddr> {
         self.addresses.https
     }
 
-    /// Where callers of private APIs reach it, if they do.
+    /// The plaintext address for private APIs, if enabled.
     pub fn private_http(&self) -> Option<SocketAddr> {
         self.addresses.private_http
     }
 
-    /// Where they reach it over TLS, if they do.
+    /// The HTTPS address for private APIs, if enabled.
     pub fn private_https(&self) -> Option<SocketAddr> {
         self.addresses.private_https
     }
 
-    /// Where operators reach it.
+    /// The address of the operations port.
     pub fn operations(&self) -> SocketAddr {
         self.addresses.operations
     }
@@ -206,19 +215,19 @@ impl DataNode {
         self.configuration.source().load().is_some()
     }
 
-    /// Waits until a traffic core has ended by itself, which is a defect. Cancel-safe.
+    /// Waits until a traffic core exits unexpectedly, which is a bug. Cancel-safe.
     pub async fn failed(&mut self) {
         let ended = self.cores.iter_mut().map(|core| &mut core.ended);
         let _ = futures_util::future::select_all(ended).await;
     }
 
-    /// Waits until the cluster has removed this node: it is to stop then, and does not start again from its folder.
+    /// Waits until the cluster removes this node. It must then stop, and cannot restart from its data directory.
     pub fn removed(&self) -> impl Future<Output = StartFailure> + use<> {
         let removed = self.configuration.removed();
         async move { removed.await.into() }
     }
 
-    /// Stops it as the module promises.
+    /// Drains the node, then stops it.
     pub async fn shutdown(self) {
         drop(self.obeying);
         if let Some(peers) = &self.peers {
@@ -236,7 +245,7 @@ impl DataNode {
             peers.stop().await;
         }
         self.logs.hand_over();
-        self.outlets.finish().await;
+        self.exporters.finish().await;
         self.configuration.stop().await;
         self.tasks.close();
         drop(self.stop);
@@ -245,7 +254,7 @@ impl DataNode {
     }
 }
 
-/// What the cores of a node look at while it runs, and what they write to.
+/// The inputs and outputs that a node's cores use while it runs.
 type Followed = (
     Arc<dyn SnapshotSource>,
     NodeLimits,
@@ -257,9 +266,9 @@ type Followed = (
 
 fn shared(
     settings: &Settings,
-    checked: Checked,
+    preflight: Preflight,
     (source, limits, cache, functions, unhealthy, sinks): Followed,
-    spread: Arc<Spread>,
+    balancer: Arc<Balancer>,
     acceptor: Option<TlsAcceptor>,
 ) -> Shared {
     let cores = settings.core_count();
@@ -267,13 +276,13 @@ fn shared(
     Shared {
         gateway: GatewaySettings {
             path_addresses: settings.path_addresses.into(),
-            trusted_proxies: checked.trusted_proxies,
+            trusted_proxies: preflight.trusted_proxies,
             body_bytes_max: settings.limits_body,
             trace_sampling: settings.trace_sampling,
         },
         source,
         limits,
-        spread,
+        balancer,
         events: sinks.events,
         access_logs: sinks.lines,
         spans: sinks.spans,
@@ -286,8 +295,8 @@ fn shared(
         address_rate: AddressRate::new(settings.limits_connection_rate, settings.limits_connection_burst),
         acceptor,
         proxy_header: if settings.proxy_protocol { ProxyHeader::Required } else { ProxyHeader::Unknown },
-        signer: checked.upstream_tls.signer(Handle::current()),
-        tls: checked.upstream_tls,
+        signer: preflight.upstream_tls.signer(Handle::current()),
+        tls: preflight.upstream_tls,
         upstreams: UpstreamSettings {
             idle_for: settings.timeouts_backend_idle,
             body_stall: settings.timeouts_stream_idle,
@@ -297,16 +306,16 @@ fn shared(
         cache,
         functions,
         unhealthy,
-        patience: Patience {
+        timeouts: ClientTimeouts {
             handshake: settings.timeouts_handshake,
             head: settings.timeouts_head,
             idle: settings.timeouts_idle,
             send: settings.timeouts_send,
         },
         handshakes_max: settings.limits_handshakes as usize,
-        connection: ConnectionBounds {
+        connection: ConnectionLimits {
             requests_max: settings.limits_requests,
-            allowance: Allowance { resets: settings.limits_resets, idle_reads: settings.limits_idle_reads },
+            flood_limits: FloodLimits { resets: settings.limits_resets, idle_reads: settings.limits_idle_reads },
             streams_max: settings.limits_streams,
             header_list_bytes_max: settings.limits_header_list,
             stream_window_bytes: settings.limits_stream_window,
@@ -316,7 +325,7 @@ fn shared(
     }
 }
 
-/// Does something at once and every so often, until `stop`.
+/// Runs an action immediately and then periodically, until `stop`.
 async fn every(pause: Duration, stop: CancellationToken, act: impl Fn()) {
     let mut ticks = tokio::time::interval(pause);
     // Both branches are cancel-safe: a tick that is dropped comes again.
@@ -328,13 +337,13 @@ async fn every(pause: Duration, stop: CancellationToken, act: impl Fn()) {
     }
 }
 
-/// What the operations port tells about a node.
+/// The state behind the operations port.
 struct NodeReport {
     lifecycle: watch::Receiver<Lifecycle>,
     source: Arc<dyn SnapshotSource>,
     cores: Vec<Arc<CoreTally>>,
     shared: Arc<Shared>,
-    bounds: BoundCounters,
+    bounds: LimitCounters,
     metrics: Metrics,
 }
 
@@ -348,14 +357,14 @@ impl Report for NodeReport {
 
     fn metrics(&self) -> String {
         self.bounds.update(&self.cores, self.shared.limits.refused(), &self.shared.address_rate);
-        let standing = Standing {
+        let standing = NodeGauges {
             buckets: self.shared.limits.count(),
             held_body_bytes: self.shared.room.taken(),
             cache_entries: self.shared.cache.entries(),
             cache_bytes: self.shared.cache.bytes(),
-            connections: self.shared.spread.counts(),
+            connections: self.shared.balancer.counts(),
         };
-        let mut page = exposition::render(&self.cores, &standing);
+        let mut page = prometheus::render(&self.cores, &standing);
         page.push_str(&self.metrics.render());
         page
     }

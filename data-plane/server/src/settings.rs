@@ -1,15 +1,11 @@
-//! The settings of a data node: a file, then `SLUICE_*` variables, then flags, later ones winning.
+//! The settings of a data node. Flags override `SLUICE_*` variables, which override the settings file.
 //!
-//! Promise: every setting is named once, here; its doc with default, unit and range is what `--help` prints.
-//! Absent: secrets; a token is named by its file.
+//! Each setting is declared once, here, and its doc comment is its `--help` text. Secrets are never settings; a setting
+//! names the file that contains one.
 
 mod value;
 
-use std::net::SocketAddr;
-use std::num::NonZeroU32;
-use std::ops::RangeInclusive;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::{net::SocketAddr, num::NonZeroU32, ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use clap::Parser;
 use http::Uri;

@@ -1,27 +1,22 @@
-//! TLS towards clients: versions 1.2 and 1.3, HTTP/2 and HTTP/1.1 by ALPN, a certificate by the name that was asked for.
+//! TLS for clients: versions 1.2 and 1.3, HTTP/2 and HTTP/1.1 by ALPN, certificates by SNI.
 //!
-//! Promise: one configuration for all cores of a node; a certificate that changes is served to new connections, and open
-//! ones do not notice. Sessions resume by tickets that this node alone can read, so that they cost it no memory.
-//! Absent: certificates of clients, OCSP stapling, early data; names of custom domains.
+//! All cores share one configuration. A changed certificate applies to new connections only. Sessions resume with
+//! tickets that only this node can decrypt, so they use no memory. Client certificates, OCSP stapling, early data and
+//! custom domain names are not supported.
 
 mod certificate;
-mod directory;
-mod files;
+mod reload;
+mod sni;
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
-use rustls::ServerConfig;
-use rustls::crypto::ring;
-use rustls::server::NoServerSessionStorage;
+use rustls::{ServerConfig, crypto::ring, server::NoServerSessionStorage};
 use sluice_telemetry::Metrics;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub use self::certificate::CertificateFailure;
-use self::certificate::Pair;
-use self::directory::Directory;
-use self::files::Files;
+use self::{certificate::Pair, reload::Files, sni::SniResolver};
 use crate::settings::Settings;
 
 /// What clients may choose, best first.
@@ -72,7 +67,7 @@ impl ClientTls {
         }
         let pair =
             |(certificate, key): (&PathBuf, &PathBuf)| Pair { certificate: certificate.clone(), key: key.clone() };
-        let directory = Arc::new(Directory::default());
+        let directory = Arc::new(SniResolver::default());
         let files = Files::open(certificates.iter().zip(keys).map(pair), Arc::clone(&directory), metrics)?;
         Ok(Some(Self { config: Arc::new(config(directory)?), files }))
     }
@@ -88,7 +83,7 @@ impl ClientTls {
     }
 }
 
-fn config(directory: Arc<Directory>) -> Result<ServerConfig, rustls::Error> {
+fn config(directory: Arc<SniResolver>) -> Result<ServerConfig, rustls::Error> {
     let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let mut config = builder.with_safe_default_protocol_versions()?.with_no_client_auth().with_cert_resolver(directory);
     config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP1.to_vec()];

@@ -1,101 +1,113 @@
-//! A traffic core: one thread that accepts on its own socket and serves what it accepted.
+//! A traffic core: one thread that accepts connections on its own sockets and serves them.
 //!
-//! Promise: nothing of a request leaves its core; a connection may be handed to another one before its first byte is read. When the node stops, the core goes on accepting while it drains, takes
-//! what still waits in its queue, finishes what is in flight within its bound, and ends.
-//! Absent: which core that is (`spread`).
+//! A request never leaves its core. A connection can move to another core before its first byte is read (see
+//! `balancer`). On shutdown the core keeps accepting while it drains, empties its accept queue, and finishes requests
+//! in flight within the drain timeout.
 
-mod attendance;
+mod admission;
+pub(crate) mod balancer;
+pub(crate) mod cache;
+pub(crate) mod limits;
 mod listeners;
 
-use std::cell::Cell;
-use std::io;
-use std::rc::Rc;
-use std::sync::Arc;
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::{
+    cell::Cell,
+    io,
+    rc::Rc,
+    sync::Arc,
+    thread::JoinHandle,
+    time::{Duration, Instant},
+};
 
 use futures_util::FutureExt as _;
 use sluice_integrate::{Room, Signer, Unhealthy, UpstreamSettings, UpstreamTls, Upstreams};
-use sluice_pipeline::tally::CoreTally;
 use sluice_pipeline::{
     AddressConnections, AddressRate, Bound, EventSink, Gateway, GatewaySettings, LineSink, LocalFunctions, Parts,
-    PrivateNetwork, SnapshotSource, SpanSink, Stories,
+    PrivateNetwork, SnapshotSource, SpanSink, Stories, tally::CoreTally,
 };
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::LocalSet;
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    task::LocalSet,
+};
 use tokio_rustls::TlsAcceptor;
 use tracing::{debug, warn};
 
 use self::listeners::Listeners;
-use crate::cache::NodeCache;
-use crate::connection::{ConnectionBounds, Engine};
-use crate::entry::ProxyHeader;
-use crate::handshakes::Handshakes;
-use crate::limits::NodeLimits;
-use crate::sockets::ClientSocket;
-use crate::spread::{Handed, Spread};
-use crate::watch::{Connections, Order, Patience};
+use crate::{
+    connection::{
+        ConnectionLimits, Engine,
+        handshake::ProxyHeader,
+        pending_handshakes::Handshakes,
+        watchdog::{ClientTimeouts, Connections, Order},
+    },
+    listener::ClientSocket,
+    traffic::{
+        balancer::{Balancer, Handoff},
+        cache::NodeCache,
+        limits::NodeLimits,
+    },
+};
 
 /// Pause after an accept that failed for want of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How often what was noted of requests is handed over.
+/// How often buffered request telemetry is flushed.
 const HAND_OVER_EVERY: Duration = Duration::from_millis(100);
-/// How often connections are swept, in times of that: every second.
+/// Connections are swept every this many flushes, which is every second.
 const SWEEP_EVERY: u32 = 10;
-/// How often addresses that have been quiet are forgotten, in sweeps.
+/// Inactive addresses are forgotten every this many sweeps.
 const FORGET_EVERY: u32 = 10;
 /// How long connections may take to go away once they are dropped.
 const DROP_WITHIN: Duration = Duration::from_secs(1);
 
-/// Where a node is in its life.
+/// The lifecycle state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lifecycle {
-    /// Clients are welcome.
+    /// Ready and serving.
     Serving,
-    /// Clients are asked to go elsewhere, and still served.
+    /// Not ready, but still serving.
     Draining,
-    /// Those that are idle are told to go.
+    /// Closing idle connections.
     Emptying,
     /// No more connections; requests in flight are finished.
     Closing,
 }
 
-/// What all cores of a node have in common.
+/// State that all cores of a node share.
 pub(crate) struct Shared {
     pub(crate) gateway: GatewaySettings,
     pub(crate) source: Arc<dyn SnapshotSource>,
     pub(crate) limits: NodeLimits,
-    pub(crate) spread: Arc<Spread>,
-    /// Of each core.
+    pub(crate) balancer: Arc<Balancer>,
+    /// One per core.
     pub(crate) stories: Vec<Arc<Stories>>,
-    /// Who counts requests beside the cores; `None`: nobody.
+    /// The sink for request events, if any.
     pub(crate) events: Option<Arc<dyn EventSink>>,
-    /// Where the lines of access logs go; none: there are no lines.
+    /// The sinks for access log lines; empty if access logs are disabled.
     pub(crate) access_logs: Vec<Arc<dyn LineSink>>,
-    /// Where the spans of recorded requests go; `None`: none is recorded.
+    /// The sink for spans; `None` disables tracing.
     pub(crate) spans: Option<Arc<dyn SpanSink>>,
     pub(crate) address_rate: AddressRate,
     pub(crate) address_connections: Arc<AddressConnections>,
     /// How the TLS handshakes of clients are made; `None` without HTTPS.
     pub(crate) acceptor: Option<TlsAcceptor>,
     pub(crate) proxy_header: ProxyHeader,
-    /// Whose callers come by private listeners.
+    /// The VPC identity of the private listeners.
     pub(crate) private_network: Arc<PrivateNetwork>,
     pub(crate) tls: UpstreamTls,
     pub(crate) upstreams: UpstreamSettings,
-    /// For bodies that are held whole.
+    /// The memory budget for buffered bodies.
     pub(crate) room: Arc<Room>,
-    /// The answers that stages keep.
+    /// The response cache.
     pub(crate) cache: NodeCache,
-    /// What runs functions; `None` where nothing does.
+    /// The function host; `None` if functions are disabled.
     pub(crate) functions: Option<Arc<dyn LocalFunctions>>,
     /// For calls of AWS's services.
     pub(crate) signer: Signer,
-    /// Backends of VPC links that are not called.
+    /// VPC link targets that failed their health checks.
     pub(crate) unhealthy: watch::Receiver<Arc<Unhealthy>>,
-    pub(crate) patience: Patience,
+    pub(crate) timeouts: ClientTimeouts,
     pub(crate) handshakes_max: usize,
-    pub(crate) connection: ConnectionBounds,
+    pub(crate) connection: ConnectionLimits,
     pub(crate) drain_timeout: Duration,
 }
 
@@ -103,11 +115,11 @@ pub(crate) struct Shared {
 #[derive(Debug)]
 pub(crate) struct CoreSockets {
     pub(crate) clients: Vec<ClientSocket>,
-    /// What other cores hand over.
-    pub(crate) handed: mpsc::Receiver<Handed>,
+    /// Connections handed over by other cores.
+    pub(crate) handed: mpsc::Receiver<Handoff>,
 }
 
-/// A core that runs.
+/// A running core.
 #[derive(Debug)]
 pub(crate) struct CoreHandle {
     pub(crate) tally: Arc<CoreTally>,
@@ -119,7 +131,7 @@ pub(crate) struct CoreHandle {
 /// Starts a core's thread.
 ///
 /// # Errors
-/// When the system gives no thread, or no event queue.
+/// When a thread or runtime cannot be created.
 pub(crate) fn start(
     index: usize,
     sockets: CoreSockets,
@@ -160,7 +172,7 @@ async fn run(
     Ok(())
 }
 
-/// What one core runs on.
+/// The state of one core.
 struct TrafficCore {
     index: usize,
     shared: Arc<Shared>,
@@ -200,7 +212,7 @@ impl TrafficCore {
         Rc::new(Self {
             index,
             engine: Engine::new(Rc::clone(&gateway), shared.connection, Rc::clone(&draining)),
-            connections: Rc::new(Connections::new(shared.patience, Arc::clone(&tally))),
+            connections: Rc::new(Connections::new(shared.timeouts, Arc::clone(&tally))),
             gateway,
             upstreams,
             draining,
@@ -214,7 +226,7 @@ impl TrafficCore {
     async fn accept(
         self: &Rc<Self>,
         listeners: &Listeners,
-        handed: &mut mpsc::Receiver<Handed>,
+        handed: &mut mpsc::Receiver<Handoff>,
         lifecycle: &mut watch::Receiver<Lifecycle>,
     ) {
         loop {
@@ -244,8 +256,8 @@ impl TrafficCore {
         }
     }
 
-    /// Takes what has already connected and would otherwise be reset.
-    fn take_waiting(self: &Rc<Self>, listeners: &Listeners, handed: &mut mpsc::Receiver<Handed>) {
+    /// Accepts the connections left in the backlog, which would otherwise be reset.
+    fn take_waiting(self: &Rc<Self>, listeners: &Listeners, handed: &mut mpsc::Receiver<Handoff>) {
         // Whoever accepts from here on keeps it.
         handed.close();
         while let Ok(handed) = handed.try_recv() {

@@ -48,7 +48,7 @@ pub(crate) mod row_store;
 pub(crate) mod signature;
 
 // PROXY headers (`sluice-data`).
-#[path = "../../../data-plane/server/src/entry/proxy_protocol.rs"]
+#[path = "../../../data-plane/server/src/connection/proxy_protocol.rs"]
 pub(crate) mod proxy_protocol;
 
 // Raw request heads (`sluice-data`).

@@ -1,19 +1,23 @@
-//! A client's socket, telling the connection's watch what happens on it: under TLS, where there is some.
+//! A client socket that reports its activity to the connection's watchdog, below any TLS layer.
 //!
-//! Promise: adds a store or two to each call and no copy. A client that always has more to say lets others go first. A
-//! connection is closed so that its client can read the last response: this side first, and the other only when the client
-//! has ended it too, or has had its time.
+//! It adds a store or two per call and no copy. A client that always has more data yields to other connections. Closing
+//! is lingering, so that the client can read the last response: the write side closes first, and the read side when the
+//! client closes or times out.
 
-use std::io::{self, IoSlice};
-use std::pin::{Pin, pin};
-use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::{
+    io::{self, IoSlice},
+    pin::{Pin, pin},
+    rc::Rc,
+    task::{Context, Poll, ready},
+};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
-use tokio::task::yield_now;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+    task::yield_now,
+};
 
-use crate::watch::Watch;
+use crate::connection::watchdog::Watchdog;
 
 /// Bytes that are read at once to be thrown away.
 const DISCARDED_BYTES: usize = 8 * 1024;
@@ -22,7 +26,7 @@ const DISCARDED_BYTES: usize = 8 * 1024;
 #[derive(Debug)]
 pub(crate) struct WatchedSocket {
     socket: TcpStream,
-    watch: Rc<Watch>,
+    watch: Rc<Watchdog>,
     end: End,
 }
 
@@ -37,7 +41,7 @@ enum End {
 }
 
 impl WatchedSocket {
-    pub(crate) fn new(socket: TcpStream, watch: Rc<Watch>) -> Self {
+    pub(crate) fn new(socket: TcpStream, watch: Rc<Watchdog>) -> Self {
         Self { socket, watch, end: End::Open }
     }
 
@@ -48,7 +52,7 @@ impl WatchedSocket {
 
     /// Reads what there is, unless the connection has had its turn; how many bytes.
     fn poll_some(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
-        if self.watch.excess.turn_is_over() {
+        if self.watch.flood_guard.turn_is_over() {
             // `wake_by_ref` would queue it behind those that are ready, and the core runs 61 of its queue before it asks the
             // system who else is: a flood alone would have all of them. This one is woken behind that question.
             let _ = pin!(yield_now()).poll(cx);
@@ -57,7 +61,7 @@ impl WatchedSocket {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(cx, buf))?;
         let count = buf.filled().len() - before;
-        self.watch.excess.read(count);
+        self.watch.flood_guard.read(count);
         Poll::Ready(Ok(count))
     }
 
@@ -137,20 +141,26 @@ impl AsyncWrite for WatchedSocket {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
-    use std::future::poll_fn;
-    use std::io::Write as _;
-    use std::net::{TcpListener, TcpStream as StdStream};
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicBool, Ordering};
-    use std::task::{Wake, Waker};
-    use std::time::Duration;
+    use std::{
+        cell::Cell,
+        future::poll_fn,
+        io::Write as _,
+        net::{TcpListener, TcpStream as StdStream},
+        sync::{
+            Arc,
+            atomic::{AtomicBool, Ordering},
+        },
+        task::{Wake, Waker},
+        time::Duration,
+    };
 
-    use tokio::io::AsyncReadExt as _;
-    use tokio::task::{LocalSet, spawn_local, yield_now};
+    use tokio::{
+        io::AsyncReadExt as _,
+        task::{LocalSet, spawn_local, yield_now},
+    };
 
     use super::*;
-    use crate::watch::{Connections, Patience};
+    use crate::connection::watchdog::{ClientTimeouts, Connections};
 
     /// A client's end of a connection, and the node's.
     fn connected() -> (StdStream, StdStream) {
@@ -161,16 +171,16 @@ mod tests {
         (client, socket)
     }
 
-    fn watched(socket: StdStream) -> (WatchedSocket, Rc<Watch>) {
+    fn watched(socket: StdStream) -> (WatchedSocket, Rc<Watchdog>) {
         let second = Duration::from_secs(1);
-        let patience = Patience { handshake: second, head: second, idle: second, send: second };
-        let (watch, _) = Connections::new(patience, Arc::default()).open();
+        let timeouts = ClientTimeouts { handshake: second, head: second, idle: second, send: second };
+        let (watch, _) = Connections::new(timeouts, Arc::default()).open();
         (WatchedSocket::new(TcpStream::from_std(socket).unwrap(), Rc::clone(&watch)), watch)
     }
 
     /// Reads all that a connection may in one turn; whether that was anything.
-    fn take_turn(socket: &mut WatchedSocket, watch: &Watch, cx: &mut Context<'_>) -> bool {
-        watch.excess.turn();
+    fn take_turn(socket: &mut WatchedSocket, watch: &Watchdog, cx: &mut Context<'_>) -> bool {
+        watch.flood_guard.turn();
         let mut found = false;
         let mut room = [0; 8 * 1024];
         loop {
@@ -227,7 +237,7 @@ mod tests {
         let (mut socket, watch) = watched(socket);
         let woken = Arc::new(Woken(AtomicBool::new(false)));
         let waker = Waker::from(Arc::clone(&woken));
-        watch.excess.turn();
+        watch.flood_guard.turn();
         for _ in 0..10 {
             let mut room = [0; 16];
             let found = Pin::new(&mut socket).poll_read(&mut Context::from_waker(&waker), &mut ReadBuf::new(&mut room));

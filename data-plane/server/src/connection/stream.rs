@@ -1,18 +1,17 @@
-//! What a client's requests come over: its socket, or TLS on it.
-//!
-//! One type for both, so that the engine is compiled once.
+//! A plaintext or TLS client stream. One type covers both, so that hyper is instantiated once.
 
-use std::io::{self, IoSlice};
-use std::pin::Pin;
-use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::{
+    io::{self, IoSlice},
+    pin::Pin,
+    rc::Rc,
+    task::{Context, Poll, ready},
+};
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio_rustls::server::TlsStream;
 
-use super::socket::WatchedSocket;
-use super::spelling::SpellingRecorder;
+use super::{socket::WatchedSocket, spelling::SpellingRecorder};
 
 /// A client's bytes, decrypted.
 #[derive(Debug)]

@@ -1,10 +1,9 @@
-//! What single settings may be.
+//! Value types and parsers of individual settings.
 
 use std::ops::RangeInclusive;
 
 use clap::ValueEnum;
-use http::Uri;
-use http::uri::Scheme;
+use http::{Uri, uri::Scheme};
 use sluice_settings::bytes_within;
 
 /// A parser of sizes that HTTP/2 says in 32 bits.

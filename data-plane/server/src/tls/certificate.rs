@@ -1,19 +1,23 @@
-//! A certificate and its key, read from two files.
+//! Reads a certificate and its private key from two files.
 //!
-//! Promise: what comes out is a key and the certificate that was made for it, with the names it is good for; whatever is
-//! wrong is said with the file's name. Absent: whether anyone trusts it, which is for clients to say.
+//! The key must match the certificate. Errors name the file. Trust is not checked; that is the client's decision.
 
-use std::fs::File;
-use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::{self, PemObject as _};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
-use x509_parser::extensions::GeneralName;
-use x509_parser::parse_x509_certificate;
+use rustls::{
+    crypto::CryptoProvider,
+    pki_types::{
+        CertificateDer, PrivateKeyDer,
+        pem::{self, PemObject as _},
+    },
+    sign::CertifiedKey,
+};
+use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
 /// Bytes of a file of certificates or of a key.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;

@@ -1,18 +1,17 @@
-//! Where a core accepts, and what is known of a connection that it accepted.
-//!
-//! Promise: no port is served before another. Absent: what becomes of a connection.
+//! Accepts connections from all listening sockets of a core in round-robin order.
 
-use std::cell::Cell;
-use std::future::poll_fn;
-use std::io;
-use std::task::{Context, Poll};
+use std::{
+    cell::Cell,
+    future::poll_fn,
+    io,
+    task::{Context, Poll},
+};
 
 use sluice_compile::Exposure;
 use sluice_pipeline::Scheme;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::entry::Caller;
-use crate::sockets::ClientSocket;
+use crate::{connection::handshake::Caller, listener::ClientSocket};
 
 /// Where a core accepts.
 pub(super) struct Listeners {

@@ -1,0 +1,4 @@
+//! Cluster membership: the data directory, joining, and the configuration stream.
+
+pub(crate) mod configuration;
+pub(crate) mod data_dir_lock;

@@ -1,0 +1,161 @@
+//! Limits client activity that produces no response: stream resets, and frames that start no request.
+//!
+//! The cost is a few stores per request and per read. A violation is detected immediately, not by the sweep. A
+//! connection yields its core after a few kilobytes, so a flood delays other connections by one turn. hyper itself
+//! sends GOAWAY for too many early resets, provoked stream errors, CONTINUATION frames and small DATA frames.
+
+use std::cell::Cell;
+
+use sluice_pipeline::Bound;
+
+/// Bytes read from a connection before it yields its core. A read is 8 KiB, or 4 KiB with TLS, and the read that
+/// reaches this limit is the last, so a flood's turn takes a quarter of a millisecond. A larger value would break
+/// legitimate clients that send one byte per 10-byte frame: hyper queues only 2,056 such frames for a request,
+/// and the request's task runs after this turn.
+const TURN_BYTES: usize = 12 * 1024;
+
+/// Limits on client activity that produces no response.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FloodLimits {
+    /// HTTP/2 requests that a client may reset; above this, at most half of its requests.
+    pub(crate) resets: u32,
+    /// Reads per second while no request is in flight or starting. The rest of an upload that got an early response is read
+    /// as a body, and not counted.
+    pub(crate) idle_reads: u32,
+}
+
+impl Default for FloodLimits {
+    /// Envoy applies the same ratio at 500 streams (`overload.premature_reset_total_stream_count`, CVE-2023-44487); a reset
+    /// costs more here, because it abandons a backend call. The read limit amounts to about 2 MiB of useless
+    /// frames; nginx closes the connection after 1 MiB in total.
+    fn default() -> Self {
+        Self { resets: 200, idle_reads: 300 }
+    }
+}
+
+/// The flood counters of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct FloodGuard {
+    flood_limits: Cell<FloodLimits>,
+    begun: Cell<u32>,
+    given_up: Cell<u32>,
+    /// Bytes read in this turn.
+    turn_bytes: Cell<usize>,
+    /// Idle reads of this second, since the last request.
+    idle_reads: Cell<u32>,
+    second: Cell<u32>,
+    met: Cell<Option<Bound>>,
+}
+
+impl FloodGuard {
+    /// Sets the limits.
+    pub(crate) fn allow(&self, flood_limits: FloodLimits) {
+        self.flood_limits.set(flood_limits);
+    }
+
+    /// Starts a turn of the connection's task.
+    pub(crate) fn turn(&self) {
+        self.turn_bytes.set(0);
+    }
+
+    /// Whether the connection must yield before its next read.
+    pub(crate) fn turn_is_over(&self) -> bool {
+        self.turn_bytes.get() >= TURN_BYTES
+    }
+
+    /// Records the bytes read.
+    pub(crate) fn read(&self, bytes: usize) {
+        self.turn_bytes.set(self.turn_bytes.get() + bytes);
+    }
+
+    /// Records a read while no request was in flight.
+    pub(crate) fn idle_read(&self, second: u32) {
+        let before = if self.second.replace(second) == second { self.idle_reads.get() } else { 0 };
+        self.idle_reads.set(before + 1);
+        if before >= self.flood_limits.get().idle_reads {
+            self.met.set(Some(Bound::IdleFrames));
+        }
+    }
+
+    /// A request has begun.
+    pub(crate) fn begun(&self) {
+        self.begun.set(self.begun.get().saturating_add(1));
+        self.idle_reads.set(0);
+    }
+
+    /// How many requests have begun.
+    pub(crate) fn requests(&self) -> u32 {
+        self.begun.get()
+    }
+
+    /// Whether the client has reset a request.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.given_up.get() > 0
+    }
+
+    /// Records that the client reset a request before its response was complete.
+    pub(crate) fn given_up(&self) {
+        let count = self.given_up.get().saturating_add(1);
+        self.given_up.set(count);
+        if count > self.flood_limits.get().resets && count > self.begun.get() / 2 {
+            self.met.set(Some(Bound::Resets));
+        }
+    }
+
+    /// The limit that was exceeded, if any. The connection must then close.
+    pub(crate) fn met(&self) -> Option<Bound> {
+        self.met.get()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_turn_ends_after_some_bytes_and_the_next_has_as_many() {
+        let flood_guard = FloodGuard::default();
+        for (read, reads) in [(8 * 1024, 2), (4 * 1024, 3), (64 * 1024, 1)] {
+            flood_guard.turn();
+            (0..1_000).for_each(|_| flood_guard.read(0));
+            let taken = std::iter::from_fn(|| (!flood_guard.turn_is_over()).then(|| flood_guard.read(read))).count();
+            assert_eq!(taken, reads, "of {read} bytes");
+        }
+    }
+
+    #[test]
+    fn many_reads_of_an_idle_connection_in_one_second_are_an_excess() {
+        let (honest, most) = (FloodGuard::default(), FloodLimits::default().idle_reads);
+        for second in 0..100 {
+            (0..most).for_each(|_| honest.idle_read(second));
+        }
+        assert_eq!(honest.met(), None);
+        for _ in 0..10 * most {
+            honest.begun();
+            honest.idle_read(99);
+        }
+        assert_eq!(honest.met(), None, "each was the head of a request");
+        (0..most).for_each(|_| honest.idle_read(99));
+        assert_eq!(honest.met(), Some(Bound::IdleFrames));
+    }
+
+    #[test]
+    fn a_client_that_gives_up_most_of_many_requests_is_an_excess() {
+        let honest = FloodGuard::default();
+        for _ in 0..2_000 {
+            honest.begun();
+            honest.begun();
+            honest.given_up();
+        }
+        assert_eq!(honest.met(), None);
+        let hostile = FloodGuard::default();
+        for _ in 0..FloodLimits::default().resets {
+            hostile.begun();
+            hostile.given_up();
+        }
+        assert_eq!(hostile.met(), None, "a browser may leave so many");
+        hostile.begun();
+        hostile.given_up();
+        assert_eq!(hostile.met(), Some(Bound::Resets));
+    }
+}

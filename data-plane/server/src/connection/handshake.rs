@@ -1,0 +1,161 @@
+//! Prepares an accepted socket for HTTP: reads a trusted proxy's PROXY header, then performs the TLS handshake.
+//!
+//! The header is read only from trusted proxies, and is required from them if `--proxy-protocol` is set. The client it
+//! names replaces the peer address. A connection that closes without sending data, as health checks do, is not a
+//! failure. The watchdog enforces the timeout and the core enforces the limits.
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    rc::Rc,
+    sync::Arc,
+};
+
+use sluice_compile::Exposure;
+use sluice_pipeline::{AddressSeat, Connection, PrivateNetwork, Scheme};
+use tokio::{io::AsyncReadExt as _, net::TcpStream};
+use tokio_rustls::TlsAcceptor;
+
+use crate::{
+    connection::{
+        ClientStream, HttpVersion, WatchedSocket,
+        proxy_protocol::{Malformed, ProxiedPeer, Step, step},
+        watchdog::Watchdog,
+    },
+    tls::ALPN_HTTP2,
+};
+
+/// Bytes peeked at once to find the end of a line; a version 1 header fits.
+const PEEKED_BYTES: usize = 128;
+
+/// Why a connection ended before its first request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HandshakeError {
+    /// The client closed it without sending data.
+    #[error("closed without a byte")]
+    Silent,
+    /// The client named in the PROXY header exceeded the connection rate limit.
+    #[error("refused by the rate of connections")]
+    Refused,
+    /// A trusted proxy did not begin with a PROXY header.
+    #[error(transparent)]
+    Proxy(#[from] Malformed),
+    /// The PROXY header is incomplete.
+    #[error("the PROXY header broke off: {0}")]
+    BrokeOff(#[source] io::Error),
+    /// The handshake failed.
+    #[error("the TLS handshake failed: {0}")]
+    Tls(#[source] io::Error),
+}
+
+/// Whether a connection begins with a PROXY header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProxyHeader {
+    /// A header is required.
+    Required,
+    /// No header is expected; one would be an invalid request.
+    Unknown,
+}
+
+/// A connection that is ready for its first request.
+pub(crate) struct Established {
+    pub(crate) seat: Option<AddressSeat>,
+    pub(crate) stream: ClientStream,
+    pub(crate) version: HttpVersion,
+    pub(crate) caller: Caller,
+}
+
+/// The client's address, and the listener it connected to.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Caller {
+    pub(crate) address: IpAddr,
+    pub(crate) port: u16,
+    pub(crate) scheme: Scheme,
+    /// Whether the listener is public or private.
+    pub(crate) exposure: Exposure,
+}
+
+impl Caller {
+    /// The pipeline's view of the connection. On a private listener, it belongs to `private_network`.
+    pub(crate) fn connection(self, private_network: &Arc<PrivateNetwork>) -> Connection {
+        let connection = Connection::new(self.address, self.port, self.scheme);
+        match self.exposure {
+            Exposure::Public => connection,
+            Exposure::Private => connection.within(Arc::clone(private_network)),
+        }
+    }
+
+    /// Replaces the proxy's address and port with those from its PROXY header.
+    fn named(self, source: SocketAddr, destination: SocketAddr) -> Self {
+        Self { address: source.ip().to_canonical(), port: destination.port(), ..self }
+    }
+}
+
+/// Reads the PROXY header with which a trusted proxy begins; leaves what follows.
+///
+/// # Errors
+/// [`HandshakeError`], never `Tls`. Dropping the future loses what was read of the header.
+pub(crate) async fn proxy_header(socket: &mut TcpStream, proxy: Caller) -> Result<Caller, HandshakeError> {
+    match read_proxy_header(socket, &mut Vec::with_capacity(PEEKED_BYTES)).await? {
+        ProxiedPeer::Itself => Ok(proxy),
+        ProxiedPeer::Client { source, destination } => Ok(proxy.named(source, destination)),
+    }
+}
+
+/// Reads and discards an optional PROXY header. Without one, returns the bytes that were read to find that out.
+///
+/// # Errors
+/// [`HandshakeError`] for an invalid header or a closed connection.
+pub(crate) async fn skip_proxy_header(socket: &mut TcpStream) -> Result<Vec<u8>, HandshakeError> {
+    let mut read = Vec::with_capacity(PEEKED_BYTES);
+    match read_proxy_header(socket, &mut read).await {
+        Ok(_) => Ok(Vec::new()),
+        Err(HandshakeError::Proxy(Malformed::Start)) => Ok(read),
+        Err(failure) => Err(failure),
+    }
+}
+
+async fn read_proxy_header(socket: &mut TcpStream, header: &mut Vec<u8>) -> Result<ProxiedPeer, HandshakeError> {
+    loop {
+        let room = match step(header)? {
+            Step::Done(addresses) => return Ok(addresses),
+            Step::Read(room) => room,
+            Step::ReadLine(room) => line_or_less(socket, room).await.map_err(HandshakeError::BrokeOff)?,
+        };
+        match (&mut *socket).take(room as u64).read_buf(header).await {
+            Ok(0) if header.is_empty() => return Err(HandshakeError::Silent),
+            Ok(0) => return Err(HandshakeError::BrokeOff(io::ErrorKind::UnexpectedEof.into())),
+            Ok(_) => {}
+            Err(error) => return Err(HandshakeError::BrokeOff(error)),
+        }
+    }
+}
+
+/// How many bytes may be read that do not go past the end of a line.
+async fn line_or_less(socket: &TcpStream, room: usize) -> io::Result<usize> {
+    let mut peeked = [0; PEEKED_BYTES];
+    let count = socket.peek(&mut peeked[..room.min(PEEKED_BYTES)]).await?;
+    let line = peeked[..count].iter().position(|byte| *byte == b'\n');
+    // At the end of the connection too something is read, and there is nothing.
+    Ok(line.map_or(count, |end| end + 1).max(1))
+}
+
+/// Performs the TLS handshake and returns the negotiated HTTP version.
+///
+/// # Errors
+/// [`HandshakeError::Silent`] and `Tls`; the client has received a TLS alert.
+pub(crate) async fn handshake(
+    acceptor: &TlsAcceptor,
+    socket: TcpStream,
+    watch: &Rc<Watchdog>,
+) -> Result<(ClientStream, HttpVersion), HandshakeError> {
+    let socket = WatchedSocket::new(socket, Rc::clone(watch));
+    let stream = acceptor.accept(socket).await.map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset if !watch.is_unread() => HandshakeError::Silent,
+        _ => HandshakeError::Tls(error),
+    })?;
+    // RFC 9113, section 3.3: HTTP/2 over TLS is agreed on by ALPN.
+    let version =
+        if stream.get_ref().1.alpn_protocol() == Some(ALPN_HTTP2) { HttpVersion::Http2 } else { HttpVersion::Http1 };
+    Ok((ClientStream::tls(stream), version))
+}

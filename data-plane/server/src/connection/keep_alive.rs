@@ -1,0 +1,135 @@
+//! Serves an HTTP/1 keep-alive connection, and parks it while it is idle.
+//!
+//! hyper holds two 8 KiB buffers and its own state for each connection, which is most of an idle connection's memory. A
+//! parked connection keeps only its socket and session; its next byte starts a new hyper connection, and no data is
+//! lost. A connection is parked only when hyper reports that nothing is in flight. It is not parked after a request
+//! with a body, because only hyper knows where that body ends. HTTP/2 connections are never parked.
+//!
+//! A parked connection still holds its task, registered socket, watchdog and formatted addresses, and with TLS the keys
+//! and rustls's 4 KiB record buffer. Going lower would need rustls to release that buffer between records, or kTLS.
+//! Parking after a body would need the integration to report that it read the body to its end. Parking HTTP/2 would
+//! need `h2` to release its buffers and the HPACK tables, which both sides keep for the life of the connection.
+
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    rc::Rc,
+    task::Poll,
+};
+
+use futures_util::FutureExt as _;
+use hyper::{server::conn::http1::Builder, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::io::AsyncWriteExt as _;
+
+use super::{ClientStream, Session, SpellingRecorder, answer};
+use crate::connection::watchdog::Order;
+
+/// What became of a connection that an engine had.
+enum Left {
+    /// It is over.
+    Ended,
+    /// It has nothing to do for now.
+    Resting(ClientStream),
+}
+
+/// What a resting connection was woken by.
+enum Woken {
+    /// Bytes, or the end, of its client.
+    Client,
+    /// An order.
+    Order(Order),
+}
+
+/// Serves a connection to its end.
+pub(super) async fn serve(builder: &Builder, mut stream: ClientStream, session: &Rc<Session>) -> hyper::Result<()> {
+    loop {
+        // Boxed, so that one that rests holds none of it.
+        stream = match Box::pin(engaged(builder, stream, session)).await? {
+            Left::Ended => return Ok(()),
+            Left::Resting(stream) => stream,
+        };
+        if stream.has_unread() {
+            continue;
+        }
+        let tally = session.gateway.tally();
+        tally.rests.add(1);
+        let woken = rest(&stream, session).await;
+        tally.wakes.add(1);
+        match woken {
+            Woken::Client => {}
+            Woken::Order(Order::Drop) => return Ok(()),
+            Woken::Order(_) => {
+                // How it ends is the client's affair.
+                drop(session.watch.unless_dropped(stream.shutdown()).await);
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Lets an engine have the connection until it ends or should rest.
+async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Session>) -> hyper::Result<Left> {
+    let (watch, shared) = (&session.watch, Rc::clone(session));
+    let spelling = Rc::new(SpellingRecorder::default());
+    stream.set_recorder(Some(Rc::clone(&spelling)));
+    let service = service_fn(move |mut request| {
+        spelling.attach(&mut request);
+        answer(Rc::clone(&shared), request, Some(Rc::clone(&spelling)))
+    });
+    let mut connection = builder.serve_connection(TokioIo::new(stream), service);
+    let mut told = None;
+    let ended = poll_fn(|cx| {
+        watch.flood_guard.turn();
+        let order = watch.order();
+        if told.is_none() {
+            watch.wake_by(cx.waker());
+        }
+        if order == Order::Drop {
+            return Poll::Ready(Some(Ok(())));
+        }
+        if order == Order::Finish && told != Some(order) {
+            Pin::new(&mut connection).graceful_shutdown();
+        }
+        told = Some(order);
+        if watch.takes_rest() {
+            return Poll::Ready(None);
+        }
+        Pin::new(&mut connection).poll(cx).map(Some)
+    });
+    if let Some(ended) = ended.await {
+        if ended.is_err() {
+            // The engine lets go of the socket as it is.
+            let stream = connection.into_parts().io.into_inner();
+            drop(watch.unless_dropped(stream.cut()).await);
+        }
+        return ended.map(|()| Left::Ended);
+    }
+    // An engine without anything under way is done at once when it is asked to end.
+    Pin::new(&mut connection).graceful_shutdown();
+    let mut ending = pin!(connection.without_shutdown());
+    if let Some(parts) = ending.as_mut().now_or_never() {
+        let parts = parts?;
+        let mut stream = parts.io.into_inner();
+        stream.put_back(&parts.read_buf);
+        stream.set_recorder(None);
+        return Ok(Left::Resting(stream));
+    }
+    // Something was, after all: it is the last.
+    if let Some(parts) = watch.unless_dropped(ending).await {
+        let mut stream = parts?.io.into_inner();
+        drop(watch.unless_dropped(stream.shutdown()).await);
+    }
+    Ok(Left::Ended)
+}
+
+async fn rest(stream: &ClientStream, session: &Session) -> Woken {
+    poll_fn(|cx| {
+        session.watch.wake_by(cx.waker());
+        match session.watch.order() {
+            Order::Serve => stream.poll_readable(cx).map(|()| Woken::Client),
+            order => Poll::Ready(Woken::Order(order)),
+        }
+    })
+    .await
+}

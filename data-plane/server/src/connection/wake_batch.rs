@@ -1,0 +1,115 @@
+//! Batches the wake-ups of an HTTP/2 connection, so that responses that are ready together are written together.
+//!
+//! A woken task runs before the runtime handles new I/O events. Without batching, each backend response would cost its
+//! own system call, TLS record and TCP segment. The connection waits only for tasks that are already runnable and for
+//! one poll of the sockets; there is no timer.
+
+use std::{
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Wake, Waker},
+};
+
+use futures_util::task::AtomicWaker;
+use tokio::task::yield_now;
+
+/// One connection's wait for the others.
+pub(super) struct WakeBatch {
+    round: Arc<Round>,
+    /// Of `round`, made once.
+    waker: Waker,
+    is_waiting: bool,
+}
+
+#[derive(Default)]
+struct Round {
+    is_over: AtomicBool,
+    connection: AtomicWaker,
+}
+
+impl Wake for Round {
+    fn wake(self: Arc<Self>) {
+        self.is_over.store(true, Ordering::Release);
+        self.connection.wake();
+    }
+}
+
+impl WakeBatch {
+    pub(super) fn new() -> Self {
+        let round = Arc::new(Round::default());
+        Self { waker: Waker::from(Arc::clone(&round)), round, is_waiting: false }
+    }
+
+    /// Ready once everything that was ready when this was first asked has run. The next time it is asked it waits anew.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.round.connection.register(cx.waker());
+        if !self.is_waiting {
+            self.is_waiting = true;
+            self.round.is_over.store(false, Ordering::Relaxed);
+            // The runtime wakes who yields after it has looked at the sockets, and so behind all that runs before.
+            let _ = pin!(yield_now()).poll(&mut Context::from_waker(&self.waker));
+        }
+        if !self.round.is_over.load(Ordering::Acquire) {
+            return Poll::Pending;
+        }
+        self.is_waiting = false;
+        Poll::Ready(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, future::poll_fn, io::Write as _, os::unix::net::UnixStream as StdStream, rc::Rc};
+
+    use tokio::{
+        net::UnixStream,
+        sync::Notify,
+        task::{LocalSet, spawn_local},
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn answers_that_are_ready_together_are_seen_together() {
+        let (mut backend, socket) = StdStream::pair().unwrap();
+        socket.set_nonblocking(true).unwrap();
+        let socket = Rc::new(UnixStream::from_std(socket).unwrap());
+        let (answers, answered) = (Rc::new(Cell::new(0)), Rc::new(Notify::new()));
+        let answer = {
+            let (answers, answered) = (Rc::clone(&answers), Rc::clone(&answered));
+            move || {
+                answers.set(answers.get() + 1);
+                answered.notify_one();
+            }
+        };
+        let core = LocalSet::new();
+        let written = core.run_until(async {
+            for _ in 1..10 {
+                let (socket, answer) = (Rc::clone(&socket), answer.clone());
+                spawn_local(async move {
+                    socket.readable().await.unwrap();
+                    answer();
+                });
+            }
+            // By then the others wait. They are ready before the connection is woken, and only the system knows.
+            spawn_local(async move {
+                backend.write_all(b"!").unwrap();
+                answer();
+            });
+            let connection = spawn_local(async move {
+                let (mut gather, mut written) = (WakeBatch::new(), 0);
+                while answers.get() < 10 {
+                    answered.notified().await;
+                    poll_fn(|cx| gather.poll(cx)).await;
+                    written += 1;
+                }
+                written
+            });
+            connection.await.unwrap()
+        });
+        assert_eq!(written.await, 1);
+    }
+}

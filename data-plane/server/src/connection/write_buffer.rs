@@ -1,0 +1,228 @@
+//! Coalesces the writes that an HTTP/2 connection makes in one poll.
+//!
+//! hyper flushes after every DATA frame, which costs a system call, a TCP segment and a TLS record per small response.
+//! Small frames are buffered until the poll ends; large ones pass through without a copy.
+//!
+//! Byte order is preserved and at most [`KEPT_BYTES`] are buffered. The caller must call [`WriteBuffer::poll_settle`]
+//! after every poll of the connection. HTTP/1 needs no buffer, because hyper writes a response at once.
+
+use std::{
+    cell::RefCell,
+    io::{self, IoSlice},
+    pin::Pin,
+    rc::Rc,
+    task::{Context, Poll, ready},
+};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::stream::ClientStream;
+
+/// Bytes that are kept: what fits into one TLS record (RFC 8446, section 5.1).
+const KEPT_BYTES: usize = 16 * 1024;
+/// A write of so many bytes is worth a system call of its own; copying it is not free.
+const LARGE_BYTES: usize = 4 * 1024;
+
+/// A client's stream for the engine, and for who polls the engine. Clones share it.
+pub(super) struct WriteBuffer<S = ClientStream>(Rc<RefCell<Shared<S>>>);
+
+impl<S> Clone for WriteBuffer<S> {
+    fn clone(&self) -> Self {
+        Self(Rc::clone(&self.0))
+    }
+}
+
+struct Shared<S> {
+    stream: S,
+    kept: Vec<u8>,
+    /// Of those, so many have left.
+    sent: usize,
+    /// Whether none of what was kept waits in the stream, as under TLS it may.
+    is_flushed: bool,
+    /// Why nothing leaves any more; the engine has yet to hear it.
+    failure: Option<io::Error>,
+}
+
+impl<S: AsyncWrite + Unpin> WriteBuffer<S> {
+    pub(super) fn new(stream: S) -> Self {
+        Self(Rc::new(RefCell::new(Shared { stream, kept: Vec::new(), sent: 0, is_flushed: true, failure: None })))
+    }
+
+    /// Sends what was kept. Where the client takes no more for now, the task is woken when it does, and has to ask again.
+    pub(super) fn poll_settle(&self, cx: &mut Context<'_>) {
+        let shared = &mut *self.0.borrow_mut();
+        if shared.is_flushed {
+            return;
+        }
+        if let Poll::Ready(Err(error)) = shared.poll_flush(cx) {
+            // The engine ends by it when it reads or writes next.
+            shared.failure = Some(error);
+            cx.waker().wake_by_ref();
+        }
+    }
+}
+
+impl<S: AsyncWrite + Unpin> Shared<S> {
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.sent < self.kept.len() {
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.kept[self.sent..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                count => self.sent += count,
+            }
+        }
+        // An idle connection holds no buffer.
+        (self.kept, self.sent) = (Vec::new(), 0);
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(cx))?;
+        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+        self.is_flushed = true;
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>, bufs: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        if let Some(failure) = self.failure.take() {
+            return Poll::Ready(Err(failure));
+        }
+        let count = bufs.iter().map(|buf| buf.len()).sum::<usize>();
+        if count >= LARGE_BYTES || self.kept.len() + count > KEPT_BYTES {
+            ready!(self.poll_send(cx))?;
+        }
+        if count >= LARGE_BYTES {
+            return Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
+        }
+        bufs.iter().for_each(|buf| self.kept.extend_from_slice(buf));
+        self.is_flushed = false;
+        Poll::Ready(Ok(count))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for WriteBuffer<S> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let shared = &mut *self.0.borrow_mut();
+        if let Some(failure) = shared.failure.take() {
+            return Poll::Ready(Err(failure));
+        }
+        Pin::new(&mut shared.stream).poll_read(cx, buf)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteBuffer<S> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.0.borrow_mut().poll_write(cx, &[IoSlice::new(buf)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.0.borrow_mut().poll_write(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    /// Of what is kept, `poll_settle` is the flush.
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let shared = &mut *self.0.borrow_mut();
+        if shared.kept.is_empty() { shared.poll_flush(cx) } else { Poll::Ready(Ok(())) }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let shared = &mut *self.0.borrow_mut();
+        ready!(shared.poll_send(cx))?;
+        Pin::new(&mut shared.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use futures_util::FutureExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter, DuplexStream, duplex};
+
+    use super::*;
+
+    async fn settle(write_buffer: &WriteBuffer<DuplexStream>) {
+        poll_fn(|cx| {
+            write_buffer.poll_settle(cx);
+            if write_buffer.0.borrow().kept.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    #[tokio::test]
+    async fn small_writes_leave_when_the_turn_is_over_and_in_their_order() {
+        let (mut client, stream) = duplex(1024 * 1024);
+        let mut write_buffer = WriteBuffer::new(stream);
+        write_buffer.write_all(b"head").await.unwrap();
+        write_buffer.flush().await.unwrap();
+        write_buffer.write_all(b"body").await.unwrap();
+        let mut room = [0; 8];
+        assert!(futures_util::poll!(std::pin::pin!(client.read(&mut room))).is_pending());
+        settle(&write_buffer).await;
+        assert_eq!(client.read(&mut room).await.unwrap(), 8);
+        assert_eq!(&room, b"headbody");
+    }
+
+    #[tokio::test]
+    async fn what_the_stream_could_not_let_go_leaves_in_the_next_turn() {
+        let (mut client, stream) = duplex(4);
+        let mut write_buffer = WriteBuffer::new(BufWriter::new(stream));
+        write_buffer.write_all(b"headbody").await.unwrap();
+        for expected in [b"head", b"body"] {
+            poll_fn(|cx| {
+                write_buffer.poll_settle(cx);
+                Poll::Ready(())
+            })
+            .await;
+            let mut room = [0; 4];
+            client.read_exact(&mut room).now_or_never().expect("it has left").unwrap();
+            assert_eq!(&room, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn writes_of_any_size_arrive_whole_at_a_client_that_takes_little_at_a_time() {
+        let (mut client, stream) = duplex(700);
+        let written: Vec<u8> = (0..200_000_u32).map(|index| (index % 251) as u8).collect();
+        let expected = written.clone();
+        let reading = tokio::spawn(async move {
+            let mut read = Vec::new();
+            client.read_to_end(&mut read).await.unwrap();
+            read
+        });
+        let mut write_buffer = WriteBuffer::new(stream);
+        let mut rest = written.as_slice();
+        for size in [1, 9, 300, 4_095, 4_096, 9, 20_000].into_iter().cycle() {
+            let (now, later) = rest.split_at(size.min(rest.len()));
+            write_buffer.write_all(now).await.unwrap();
+            rest = later;
+            if rest.is_empty() {
+                break;
+            }
+        }
+        write_buffer.shutdown().await.unwrap();
+        drop(write_buffer);
+        assert_eq!(reading.await.unwrap(), expected);
+    }
+
+    #[tokio::test]
+    async fn an_engine_hears_that_its_client_has_gone() {
+        let (client, stream) = duplex(64);
+        let mut write_buffer = WriteBuffer::new(stream);
+        write_buffer.write_all(b"answer").await.unwrap();
+        drop(client);
+        poll_fn(|cx| {
+            write_buffer.poll_settle(cx);
+            Poll::Ready(())
+        })
+        .await;
+        assert_eq!(write_buffer.read(&mut [0]).await.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
+    }
+}

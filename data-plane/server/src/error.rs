@@ -1,0 +1,103 @@
+//! Errors that prevent a data node from starting, and their exit statuses.
+
+use std::io;
+
+use sluice_identity::{IdentityFailure, REMOVED_STATUS};
+use sluice_integrate::TlsFailure;
+use sluice_otlp::ReceiverFailure;
+use sluice_pipeline::NotANetwork;
+use sluice_report::HeadersFailure;
+use sluice_settings::REFUSED_SETTINGS_STATUS;
+use sluice_telemetry::TracingFailure;
+
+use crate::{cluster::configuration::ConfigurationFailure, listener::ListenFailure, tls::ClientTlsFailure};
+
+/// Why a node does not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartFailure {
+    /// `--log` is invalid.
+    #[error(transparent)]
+    Log(#[from] TracingFailure),
+    /// A port cannot be bound.
+    #[error(transparent)]
+    Listen(#[from] ListenFailure),
+    /// Clients cannot reach `advertise`.
+    #[error("expected --advertise as HOST:PORT that others can reach, found {found}")]
+    Advertise {
+        /// As given.
+        found: String,
+    },
+    /// Other data nodes cannot reach `advertise_peer`.
+    #[error("expected --advertise-peer as HOST:PORT that other data nodes reach, found {found}")]
+    AdvertisePeer {
+        /// As given, or the address of `listen.peer`.
+        found: String,
+    },
+    /// The peer port cannot be opened.
+    #[error("listen.peer: {0}")]
+    ListenPeer(#[source] IdentityFailure),
+    /// `trusted_proxies` contains an invalid network.
+    #[error("trusted_proxies: {0}")]
+    TrustedProxies(#[from] NotANetwork),
+    /// `proxy_protocol` is set without trusted proxies.
+    #[error("proxy_protocol: expected proxies in trusted_proxies, found none; name those that send PROXY headers")]
+    NoProxies,
+    /// The private HTTPS listener has no certificate.
+    #[error("listen.private_https: expected certificates in tls.certificates, found none")]
+    NoCertificates,
+    /// The certificates for clients cannot be used.
+    #[error("tls: {0}")]
+    ClientTls(#[from] ClientTlsFailure),
+    /// `backend.ca_file` cannot be used.
+    #[error("backend.ca_file: {0}")]
+    Tls(#[from] TlsFailure),
+    /// The OTLP settings are invalid.
+    #[error(transparent)]
+    Otlp(#[from] ReceiverFailure),
+    /// The node cannot obtain a configuration.
+    #[error(transparent)]
+    Configuration(#[from] ConfigurationFailure),
+    /// `access_log.url` is set, but the spool is disabled.
+    #[error("access_log.url: expected room in telemetry.spool for lines that wait, found 0B")]
+    NoSpool,
+    /// `access_log.headers_file` cannot be used.
+    #[error("access_log.headers_file: {0}")]
+    Headers(#[from] HeadersFailure),
+    /// Functions cannot run as `functions_user`.
+    #[error("functions_user: expected a user of this machine, and a node that runs as root, found {found}: {why}")]
+    FunctionsUser {
+        /// As given.
+        found: String,
+        /// The reason.
+        why: &'static str,
+    },
+    /// A thread or runtime cannot be created.
+    #[error("cannot start a traffic core: {0}")]
+    Core(#[source] io::Error),
+}
+
+impl StartFailure {
+    /// The exit status of the process. A removed node and invalid settings each have their own status, because
+    /// restarting helps with neither.
+    pub fn exit_status(&self) -> u8 {
+        match self {
+            Self::Log(_)
+            | Self::Advertise { .. }
+            | Self::AdvertisePeer { .. }
+            | Self::TrustedProxies(_)
+            | Self::NoProxies
+            | Self::NoCertificates
+            | Self::Otlp(ReceiverFailure::Endpoint { .. } | ReceiverFailure::Header { .. })
+            | Self::NoSpool
+            | Self::FunctionsUser { .. }
+            | Self::ClientTls(ClientTlsFailure::Unpaired { .. }) => REFUSED_SETTINGS_STATUS,
+            Self::Configuration(ConfigurationFailure::Identity(IdentityFailure::Removed { .. })) => REMOVED_STATUS,
+            Self::Configuration(ConfigurationFailure::Identity(failure)) | Self::ListenPeer(failure)
+                if failure.is_of_settings() =>
+            {
+                REFUSED_SETTINGS_STATUS
+            }
+            _ => 1,
+        }
+    }
+}

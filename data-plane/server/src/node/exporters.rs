@@ -1,0 +1,81 @@
+//! Starts and stops a node's telemetry outputs: access logs, reports to the cluster and OTLP export.
+
+use std::{io, sync::Arc};
+
+use sluice_pipeline::{EventSink, LineSink, SpanSink};
+use sluice_report::Reporter;
+use sluice_telemetry::Metrics;
+
+use crate::{
+    cluster::configuration::Configuration,
+    node::{preflight::Preflight, sockets::Sockets},
+    settings::Settings,
+    telemetry::{access_log::AccessLogs, cluster_report, otlp_export::OtlpExport},
+};
+
+/// The exporters that the settings enable.
+#[derive(Debug)]
+pub(crate) struct Exporters {
+    access_logs: Option<AccessLogs>,
+    reporter: Option<Reporter>,
+    otlp: Option<OtlpExport>,
+}
+
+/// Destinations for the cores' events, log lines and spans.
+pub(crate) struct Sinks {
+    pub(crate) events: Option<Arc<dyn EventSink>>,
+    pub(crate) lines: Vec<Arc<dyn LineSink>>,
+    pub(crate) spans: Option<Arc<dyn SpanSink>>,
+}
+
+impl Exporters {
+    /// Starts the exporters, taking their loaded settings out of `preflight`.
+    ///
+    /// # Errors
+    /// When a thread cannot be spawned.
+    pub(crate) fn start(
+        settings: &Settings,
+        preflight: &mut Preflight,
+        configuration: &Configuration,
+        sockets: &Sockets,
+        metrics: &Metrics,
+    ) -> io::Result<Self> {
+        let (control, destination) = (configuration.control_nodes(), preflight.destination.take());
+        let receiver = preflight.receiver.take();
+        Ok(Self {
+            access_logs: AccessLogs::start(settings, metrics)?,
+            reporter: cluster_report::start(settings, control, destination, &sockets.balancer, metrics)?,
+            otlp: receiver.map(|receiver| OtlpExport::new(receiver, settings, &sockets.addresses, metrics)),
+        })
+    }
+
+    pub(crate) fn sinks(&self) -> Sinks {
+        let (reporter, otlp) = (self.reporter.as_ref(), self.otlp.as_ref());
+        let lines = self.access_logs.iter().map(AccessLogs::door).chain(reporter.map(Reporter::lines));
+        Sinks {
+            events: reporter.map(Reporter::events),
+            lines: lines.chain(otlp.and_then(OtlpExport::lines)).collect(),
+            spans: otlp.and_then(OtlpExport::spans),
+        }
+    }
+
+    /// Exports the metrics that `page` renders, if OTLP metrics are enabled.
+    pub(crate) fn report(&self, page: impl Fn() -> String + Send + Sync + 'static) {
+        if let Some(otlp) = &self.otlp {
+            otlp.report(page);
+        }
+    }
+
+    /// Flushes all exporters, with a short timeout.
+    pub(crate) async fn finish(self) {
+        if let Some(logs) = self.access_logs {
+            logs.finish().await;
+        }
+        if let Some(otlp) = self.otlp {
+            otlp.finish().await;
+        }
+        if let Some(reporter) = self.reporter {
+            reporter.finish().await;
+        }
+    }
+}

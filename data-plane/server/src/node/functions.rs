@@ -1,0 +1,80 @@
+//! Creates and runs the host for local functions.
+
+use std::{
+    fs::{Permissions, metadata, set_permissions},
+    io,
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    sync::Arc,
+};
+
+use nix::unistd::{User, geteuid};
+use sluice_function::{FunctionSettings, FunctionUser, Functions, Host};
+use sluice_pipeline::SnapshotSource;
+use sluice_telemetry::Metrics;
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use crate::{error::StartFailure, settings::Settings};
+
+/// The directory for function files, within the data directory.
+const FOLDER: &str = "functions";
+/// Lets other users traverse a directory but not list it.
+const PASSED: u32 = 0o011;
+
+/// Creates the function host and its handle; `None` if functions are disabled.
+///
+/// # Errors
+/// When they cannot run as the user that the settings name.
+pub(crate) fn of(settings: &Settings, metrics: &Metrics) -> Result<Option<(Functions, Host)>, StartFailure> {
+    if settings.limits_functions == 0 {
+        return Ok(None);
+    }
+    let user = settings.functions_user.as_deref().map(user).transpose()?;
+    if user.is_some() {
+        // Secrets in the folder have modes of their own.
+        pass(&settings.data_dir).map_err(StartFailure::Core)?;
+    }
+    // Functions have working folders of their own.
+    let folder = std::path::absolute(settings.data_dir.join(FOLDER)).map_err(StartFailure::Core)?;
+    let (processes_max, idle) = (settings.limits_functions as usize, settings.timeouts_function);
+    Ok(Some(Host::new(FunctionSettings { folder, user, processes_max, idle }, metrics)))
+}
+
+/// Runs them until `stop`, on this thread alone: an event goes through several tasks, each of which would wake another thread of the
+/// background runtime in vain, on a core that the function may need.
+pub(crate) fn run(host: Host, source: Arc<dyn SnapshotSource>, stop: CancellationToken) {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    match runtime.on_thread_park(sluice_trim::when_asked).enable_all().build() {
+        Ok(runtime) => runtime.block_on(host.run(source, stop)),
+        Err(error) => error!(%error, "functions do not run: the system gives no event queue"),
+    }
+}
+
+fn user(name: &str) -> Result<FunctionUser, StartFailure> {
+    let refused = |why| StartFailure::FunctionsUser { found: name.to_owned(), why };
+    let user = User::from_name(name).ok().flatten().ok_or_else(|| refused("there is no such user"))?;
+    if !geteuid().is_root() {
+        return Err(refused("this node does not run as root"));
+    }
+    Ok(FunctionUser { uid: user.uid.as_raw(), gid: user.gid.as_raw() })
+}
+
+/// Lets other users reach their own files below a directory.
+fn pass(folder: &Path) -> io::Result<()> {
+    let mode = metadata(folder)?.permissions().mode();
+    set_permissions(folder, Permissions::from_mode(mode | PASSED))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn functions_run_as_a_user_that_is_there_or_not_at_all() {
+        let none = Settings { functions_user: Some("no-such-user".to_owned()), ..Settings::default() };
+        assert!(of(&none, &Metrics::new()).unwrap().is_none(), "a node that is not told to runs none");
+        let refused = of(&Settings { limits_functions: 9, ..none }, &Metrics::new()).unwrap_err().to_string();
+        assert!(refused.contains("functions_user") && refused.contains("no such user"), "{refused}");
+    }
+}

@@ -1,0 +1,36 @@
+//! Opens the peer port and joins the cache that data nodes share.
+
+use sluice_identity::{Door, Port};
+use sluice_peer::{Peers, Place};
+use sluice_telemetry::Metrics;
+
+use crate::{
+    cluster::configuration::{Configuration, plaintext},
+    error::StartFailure,
+    settings::Settings,
+};
+
+/// Binds the peer port. Call this before joining, because a join token works only once.
+///
+/// # Errors
+/// [`StartFailure::ListenPeer`] when the port cannot be bound.
+pub(crate) async fn port(settings: &Settings) -> Result<Port, StartFailure> {
+    Port::take(&settings.listen_peer.to_string()).await.map_err(StartFailure::ListenPeer)
+}
+
+/// Starts peer discovery; `None` for a standalone node.
+///
+/// # Errors
+/// [`StartFailure::ListenPeer`] when the node may not listen there without certificates.
+pub(crate) fn start(
+    port: Port,
+    settings: &Settings,
+    configuration: &Configuration,
+    metrics: &Metrics,
+) -> Result<Option<Peers>, StartFailure> {
+    let Some((identity, dialer)) = configuration.member() else { return Ok(None) };
+    let address = settings.advertise_peer.clone().unwrap_or_else(|| port.local_address().to_string());
+    let listener = port.listener(Door::Peer, &identity, plaintext(settings)).map_err(StartFailure::ListenPeer)?;
+    let place = Place { identity, dialer, listener, address };
+    Ok(Some(Peers::start(place, configuration.leader(), settings.limits_cache, metrics)))
+}

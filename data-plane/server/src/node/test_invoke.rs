@@ -1,0 +1,247 @@
+//! Runs test invocations for control nodes, through all pipeline phases and isolated from client traffic.
+//!
+//! A test has its own thread, connections and counters. It also has its own configuration, unless it targets the
+//! configuration being served. At most [`TESTS_MAX`] tests run at once, and a test whose caller has gone is not
+//! started. `sluice-admin` authorizes and builds the tests.
+
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use bytes::{Bytes, BytesMut};
+use http::{HeaderName, HeaderValue, Request, header, request};
+use http_body_util::BodyExt as _;
+use prost::Message as _;
+use sluice_compile::{Changed, Entry, MapRows, compile};
+use sluice_follow::Testing;
+use sluice_function::Logs;
+use sluice_integrate::{RequestBody, Upstreams};
+use sluice_model::{Digest, Revision, ids::ACCOUNT_ID};
+use sluice_pipeline::{
+    AnswerBody, Connection, Gateway, GatewaySettings, HeaderSpelling, Parts, PathAddresses, Scheme, Served,
+    SnapshotSource, Step, Trace, TrustedProxies,
+    limits::{Buckets, CoreLimits, Limits},
+};
+use sluice_proto::{
+    admin::{TestHeader, TestMethodReply, TestMethodRequest, TestStep},
+    model::{Account, Diagnostic, Stage},
+    raft::Table,
+    sync::{Row, Test, TestEntry, Tested},
+};
+use tokio::{
+    sync::{Semaphore, mpsc, oneshot},
+    task::LocalSet,
+    time::timeout_at,
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{node::failed_requests, traffic::Shared};
+
+/// Tests that run at once; others wait.
+const TESTS_MAX: usize = 4;
+/// Size and time limits for reading a test's response body, which may never end.
+const BODY_BYTES_MAX: usize = 256 * 1024;
+const BODY_WITHIN: Duration = Duration::from_secs(5);
+
+/// Serves test invocations and queries for function logs and failed requests. Tests in flight at shutdown finish on their own.
+pub(crate) async fn run(shared: Arc<Shared>, logs: Logs, mut tests: mpsc::Receiver<Testing>, stop: CancellationToken) {
+    let places = Arc::new(Semaphore::new(TESTS_MAX));
+    while let Some(Some(testing)) = stop.run_until_cancelled(tests.recv()).await {
+        if !testing.test.logs_of.is_empty() {
+            let log_events = logs.of(&testing.test.logs_of);
+            testing.tell(Tested { log_events, ..Tested::default() }).await;
+            continue;
+        }
+        if !testing.test.story_of.is_empty() {
+            let story = failed_requests::find(&shared, &testing.test.story_of);
+            let log_events = logs.of_request(&testing.test.story_of);
+            testing.tell(Tested { story, log_events, ..Tested::default() }).await;
+            continue;
+        }
+        let place = stop.run_until_cancelled(Arc::clone(&places).acquire_owned()).await;
+        if place.is_none() || testing.is_late() {
+            continue;
+        }
+        let (shared, test) = (Arc::clone(&shared), testing.test.clone());
+        let (reply, answer) = oneshot::channel();
+        let thread = std::thread::Builder::new().name("sluice-test".to_owned());
+        // Who has stopped waiting needs no answer.
+        let started = thread.spawn(move || drop(reply.send(tested(&shared, test))));
+        tokio::spawn(async move {
+            let failed = || problem("test-failed", "", "the data node could not run the test; see its log");
+            let tested = if started.is_ok() { answer.await.ok() } else { None };
+            testing.tell(tested.unwrap_or_else(|| refused(vec![failed()]))).await;
+            drop(place);
+        });
+    }
+}
+
+/// Runs one test on this thread.
+fn tested(shared: &Shared, test: Test) -> Tested {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| vec![problem("test-failed", "", &error.to_string())]);
+    let outcome = runtime.and_then(|runtime| {
+        let outcome = LocalSet::new().block_on(&runtime, sent(shared, test));
+        // Does not wait for DNS lookups that the request has given up on.
+        runtime.shutdown_background();
+        outcome
+    });
+    match outcome {
+        Ok(reply) => Tested { reply: Some(reply), ..Tested::default() },
+        Err(diagnostics) => refused(diagnostics),
+    }
+}
+
+async fn sent(shared: &Shared, test: Test) -> Result<TestMethodReply, Vec<Diagnostic>> {
+    let Test { request, stage, entries, rows, .. } = test;
+    let (request, stage) = (request.unwrap_or_default(), stage.unwrap_or_default());
+    let (source, limits): (Arc<dyn SnapshotSource>, Box<dyn Limits>) = if request.as_client {
+        (Arc::clone(&shared.source), shared.limits.of_core())
+    } else {
+        let alone = CoreLimits::new(Arc::new(Buckets::new(Instant::now())));
+        (Arc::new(compiled(shared, &stage, entries, &rows)?), Box::new(alone))
+    };
+    let mut parts = asked(&request, &stage).map_err(|problem| vec![problem])?;
+    let gateway = Gateway::new(Parts {
+        settings: GatewaySettings {
+            path_addresses: PathAddresses::Off,
+            trusted_proxies: TrustedProxies::default(),
+            body_bytes_max: shared.gateway.body_bytes_max,
+            trace_sampling: shared.gateway.trace_sampling,
+        },
+        source,
+        limits,
+        functions: shared.functions.clone(),
+        upstreams: Upstreams::sharing(
+            shared.upstreams.clone(),
+            shared.tls.clone(),
+            Arc::clone(&shared.room),
+            shared.unhealthy.clone(),
+            shared.signer.clone(),
+        ),
+        answers: request.as_client.then(|| shared.cache.answers()),
+        tally: Arc::default(),
+        stories: Arc::default(),
+        events: None,
+        access_logs: Vec::new(),
+        spans: None,
+        seed: rand::random(),
+    });
+    // Private APIs are tested too; others do not look at where their callers come from.
+    let client = Connection::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 443, Scheme::Https);
+    let client = client.within(Arc::clone(&shared.private_network));
+    let (trace, began) = (Trace::default(), Instant::now());
+    let response = gateway.test(&mut parts, RequestBody::full(request.body.into()), &client, &trace).await;
+    let (head, body) = response.into_parts();
+    let (body, cut) = shown(body).await;
+    let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+    let step = |step: Step| TestStep {
+        phase: step.phase.to_owned(),
+        what: step.what.to_owned(),
+        text: step.text,
+        fields: step.fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+        at_us: micros(step.at),
+    };
+    let header = |(name, value): (&HeaderName, &HeaderValue)| TestHeader {
+        name: name.to_string(),
+        value: trace.redacted(&String::from_utf8_lossy(value.as_bytes())),
+    };
+    Ok(TestMethodReply {
+        status: head.status.as_u16().into(),
+        headers: head.headers.iter().map(header).collect(),
+        body: trace.redacted_body(body).into(),
+        cut,
+        latency_us: micros(began.elapsed()),
+        steps: trace.take().into_iter().map(step).collect(),
+    })
+}
+
+/// The start of a body, and whether it was truncated.
+async fn shown(mut body: AnswerBody) -> (Bytes, bool) {
+    let mut all = BytesMut::new();
+    let until = tokio::time::Instant::now() + BODY_WITHIN;
+    while let Some(frame) = timeout_at(until, body.frame()).await.transpose() {
+        let Ok(Ok(frame)) = frame else { return (all.freeze(), true) };
+        all.extend(frame.into_data());
+        if all.len() > BODY_BYTES_MAX {
+            all.truncate(BODY_BYTES_MAX);
+            return (all.freeze(), true);
+        }
+    }
+    (all.freeze(), false)
+}
+
+/// A configuration with the one stage.
+struct Fixed(Served);
+
+impl SnapshotSource for Fixed {
+    fn version(&self) -> u64 {
+        1
+    }
+
+    fn load(&self) -> Option<Served> {
+        Some(self.0.clone())
+    }
+}
+
+fn compiled(shared: &Shared, stage: &Stage, entries: Vec<TestEntry>, rows: &[Row]) -> Result<Fixed, Vec<Diagnostic>> {
+    let mut found = MapRows::default();
+    for row in rows {
+        found.put(row.table(), &row.key, row.value.to_vec());
+    }
+    let entry = |entry: TestEntry| {
+        let (table, digest) = (entry.table(), Digest::of(&entry.document));
+        Entry { table, key: entry.key, digest, bytes: entry.document }
+    };
+    found.deploy(&entries.into_iter().map(entry).collect::<Vec<_>>(), stage);
+    let served = shared.source.load();
+    if let Some(account) = served.as_ref().map(|served| served.snapshot.aws_account()) {
+        // Only the ID and the region: the account's limits do not apply to tests.
+        let (account_id, region) =
+            (account.configured_id().map(Into::into), account.configured_region().map(Into::into));
+        let account = Account { account_id, region, ..Account::default() };
+        found.put(Table::Account, ACCOUNT_ID.as_bytes(), account.encode_to_vec());
+    }
+    // Credentials of backends open with it.
+    let lookup_key = served.map(|served| served.lookup_key).unwrap_or_default();
+    let (snapshot, broken) = compile(&found, &lookup_key, Revision::new("test", 1), Changed::All, None);
+    match broken.into_iter().next() {
+        Some(broken) => Err(broken.diagnostics.into_messages()),
+        None => Ok(Fixed(Served { snapshot: Arc::new(snapshot), lookup_key })),
+    }
+}
+
+/// The request as a client would send it.
+fn asked(asked: &TestMethodRequest, stage: &Stage) -> Result<request::Parts, Diagnostic> {
+    let host = format!("{}.execute-api.localhost", stage.api_id);
+    let mut request = Request::builder()
+        .method(asked.http_method.as_str())
+        .uri(format!("/{}{}", stage.stage_name, asked.path))
+        .body(())
+        .map_err(|error| problem("invalid", "path", &error.to_string()))?;
+    let headers = request.headers_mut();
+    headers.insert(header::HOST, HeaderValue::try_from(host).expect("ids and domains can stand in a header"));
+    if !asked.body.is_empty() {
+        headers.insert(header::CONTENT_LENGTH, HeaderValue::from(asked.body.len()));
+    }
+    for TestHeader { name, value } in &asked.headers {
+        let name = HeaderName::try_from(name).map_err(|error| problem("invalid", "headers", &error.to_string()))?;
+        let value = HeaderValue::try_from(value).map_err(|error| problem("invalid", "headers", &error.to_string()))?;
+        // These are said already, and truly.
+        if ![header::HOST, header::CONTENT_LENGTH, header::TRANSFER_ENCODING].contains(&name) {
+            headers.append(name, value);
+        }
+    }
+    request.extensions_mut().insert(HeaderSpelling::from_names(asked.headers.iter().map(|header| &*header.name)));
+    Ok(request.into_parts().0)
+}
+
+fn refused(diagnostics: Vec<Diagnostic>) -> Tested {
+    Tested { diagnostics, ..Tested::default() }
+}
+
+fn problem(code: &str, at: &str, message: &str) -> Diagnostic {
+    sluice_model::Diagnostic::error(code.to_owned(), at, message).into()
+}

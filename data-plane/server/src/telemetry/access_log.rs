@@ -1,0 +1,167 @@
+//! Writes batches of access log lines from the traffic cores on one thread.
+//!
+//! Cores never wait for a file or for standard output. Lines that do not fit in the queue or cannot be written are
+//! counted and dropped. `sluice-pipeline` formats the lines.
+
+mod file;
+
+use std::{
+    io::{self, Write as _},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use sluice_pipeline::{Batch, LineSink, Log};
+use sluice_telemetry::{Counter, Metrics, metric};
+use tokio::sync::{mpsc, oneshot};
+use tracing::{info, warn};
+
+use self::file::LogFile;
+use crate::settings::Settings;
+
+/// Batches that wait to be written, of some 32 KiB each.
+const QUEUE: usize = 128;
+/// How long a node that stops waits for what is still to be written.
+const FINISH_WITHIN: Duration = Duration::from_secs(5);
+/// The file that is standard output.
+const STANDARD_OUTPUT: &str = "-";
+
+/// Where a node's lines go.
+pub(crate) struct AccessLogs {
+    door: Arc<Door>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl std::fmt::Debug for AccessLogs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AccessLogs")
+    }
+}
+
+enum Message {
+    Write(Arc<Batch>),
+    Finish,
+}
+
+/// The door for traffic cores.
+struct Door {
+    queue: mpsc::Sender<Message>,
+    crowded: Counter,
+}
+
+impl LineSink for Door {
+    fn take(&self, batch: Arc<Batch>) {
+        if batch.log != Log::Access {
+            return;
+        }
+        let lines = batch.lines();
+        if self.queue.try_send(Message::Write(batch)).is_err() {
+            self.crowded.increment(lines);
+        }
+    }
+}
+
+impl AccessLogs {
+    /// Starts the thread that writes; `None` where the settings name no file.
+    ///
+    /// # Errors
+    /// When the system gives no thread. A file that cannot be written is none: it may be there later.
+    pub(crate) fn start(settings: &Settings, metrics: &Metrics) -> io::Result<Option<Self>> {
+        let Some(path) = settings.access_log_file.as_deref() else { return Ok(None) };
+        let output = if path == Path::new(STANDARD_OUTPUT) {
+            Output::Standard
+        } else {
+            Output::File(LogFile::new(path, settings.access_log_file_size, settings.access_log_files))
+        };
+        let lost = |why| metrics.counter(&metric::ACCESS_LOG_LOST, &[why]);
+        let mut writer = Writer {
+            output,
+            written: metrics.counter(&metric::ACCESS_LOG_LINES, &[]),
+            failed: lost("write"),
+            fails: false,
+        };
+        let (queue, mut batches) = mpsc::channel(QUEUE);
+        let (ending, ended) = oneshot::channel();
+        std::thread::Builder::new().name("sluice-access-log".to_owned()).spawn(move || {
+            while let Some(Message::Write(batch)) = batches.blocking_recv() {
+                writer.write(&batch);
+            }
+            // Who has stopped waiting is gone.
+            let _ = ending.send(());
+        })?;
+        Ok(Some(Self { door: Arc::new(Door { queue, crowded: lost("queue") }), ended }))
+    }
+
+    /// What cores hand their lines to.
+    pub(crate) fn door(&self) -> Arc<dyn LineSink> {
+        Arc::clone(&self.door) as Arc<dyn LineSink>
+    }
+
+    /// Waits until all is written that was handed over, but not for a reader that has stopped to read.
+    pub(crate) async fn finish(self) {
+        let finishing = async {
+            // The thread only ends by this message, or before it with the program.
+            let _ = self.door.queue.send(Message::Finish).await;
+            let _ = self.ended.await;
+        };
+        if tokio::time::timeout(FINISH_WITHIN, finishing).await.is_err() {
+            warn!("the access log could not be written to its end");
+        }
+    }
+}
+
+/// What the thread writes with.
+struct Writer {
+    output: Output,
+    written: Counter,
+    failed: Counter,
+    /// Whether the last batch was lost.
+    fails: bool,
+}
+
+enum Output {
+    Standard,
+    File(LogFile),
+}
+
+impl Writer {
+    fn write(&mut self, batch: &Batch) {
+        let outcome = match &mut self.output {
+            Output::Standard => {
+                let mut output = io::stdout().lock();
+                output.write_all(&batch.text).and_then(|()| output.flush())
+            }
+            Output::File(file) => file.append(&batch.text),
+        };
+        let failed = outcome.is_err();
+        if failed { &self.failed } else { &self.written }.increment(batch.lines());
+        // Once, not for each batch.
+        match outcome {
+            Err(error) if !self.fails => warn!(%error, "access log not written: its lines are lost"),
+            Ok(()) if self.fails => info!("access log is written again"),
+            _ => {}
+        }
+        self.fails = failed;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_pipeline::LineHead;
+
+    use super::*;
+
+    #[test]
+    fn a_batch_for_which_there_is_no_room_is_counted_and_nobody_waits() {
+        let metrics = Metrics::new();
+        let (queue, _full) = mpsc::channel(1);
+        let door = Door { queue, crowded: metrics.counter(&metric::ACCESS_LOG_LOST, &["queue"]) };
+        let head = LineHead { time_ms: 0, request_id: 0, status: None, bytes: 0, stage: 0 };
+        for lines in [1, 20, 300] {
+            door.take(Arc::new(Batch { heads: vec![head; lines], ..Batch::default() }));
+        }
+        let page = metrics.render();
+        assert!(page.contains("sluice_access_log_lost_total{kind=\"queue\"} 320"), "{page}");
+    }
+}

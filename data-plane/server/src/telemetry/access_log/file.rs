@@ -1,0 +1,139 @@
+//! A log file with size-based rotation.
+//!
+//! Files contain whole lines only. `FILE` is current, `FILE.1` is the previous one, and so on up to the configured
+//! count. A file that was moved or deleted is created again.
+
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, Write as _},
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The file and those before it.
+pub(super) struct LogFile {
+    path: PathBuf,
+    bytes_max: u64,
+    kept: u32,
+    open: Option<Open>,
+}
+
+struct Open {
+    file: File,
+    /// Device and inode: whether the path still leads to it.
+    identity: (u64, u64),
+    /// Of a regular file; others, such as a pipe, are never full.
+    bytes: Option<u64>,
+}
+
+impl LogFile {
+    pub(super) fn new(path: &Path, bytes_max: u64, kept: u32) -> Self {
+        Self { path: path.to_owned(), bytes_max, kept, open: None }
+    }
+
+    /// Appends whole lines.
+    ///
+    /// # Errors
+    /// When they cannot be written; none of them is in the file then.
+    pub(super) fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+        let is_there = |open: &Open| fs::metadata(&self.path).is_ok_and(|found| identity(&found) == open.identity);
+        let mut open = match self.open.take().filter(is_there) {
+            Some(open) => open,
+            None => self.open()?,
+        };
+        let more = lines.len() as u64;
+        if open.bytes.is_some_and(|bytes| bytes > 0 && bytes + more > self.bytes_max) {
+            self.rotate()?;
+            open = self.open()?;
+        }
+        let written = open.file.write_all(lines);
+        match (&written, &mut open.bytes) {
+            (Ok(()), Some(bytes)) => *bytes += more,
+            // A full disk takes a part. If the rest stays, it is because the disk is gone.
+            (Err(_), Some(bytes)) => drop(open.file.set_len(*bytes)),
+            (_, None) => {}
+        }
+        self.open = Some(open);
+        written
+    }
+
+    fn open(&self) -> io::Result<Open> {
+        let file = File::options().create(true).append(true).open(&self.path)?;
+        let found = file.metadata()?;
+        Ok(Open { file, identity: identity(&found), bytes: found.is_file().then_some(found.len()) })
+    }
+
+    fn rotate(&self) -> io::Result<()> {
+        for number in (1..self.kept).rev() {
+            match fs::rename(self.numbered(number), self.numbered(number + 1)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        fs::rename(&self.path, self.numbered(1))
+    }
+
+    fn numbered(&self, number: u32) -> PathBuf {
+        let mut name = self.path.clone().into_os_string();
+        name.push(format!(".{number}"));
+        name.into()
+    }
+}
+
+fn identity(found: &Metadata) -> (u64, u64) {
+    (found.dev(), found.ino())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn texts(folder: &Path) -> Vec<(String, String)> {
+        let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+        let text =
+            |path: PathBuf| (path.file_name().unwrap().to_str().unwrap().to_owned(), fs::read_to_string(path).unwrap());
+        let mut texts: Vec<_> = files.map(text).collect();
+        texts.sort();
+        texts
+    }
+
+    fn pairs<const N: usize>(texts: [(&str, &str); N]) -> Vec<(String, String)> {
+        texts.map(|(name, text)| (name.to_owned(), text.to_owned())).into()
+    }
+
+    #[test]
+    fn a_full_file_is_replaced_and_the_oldest_is_deleted() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("log"), "0\n").unwrap();
+        let mut file = LogFile::new(&folder.path().join("log"), 4, 2);
+        for lines in ["1\n", "2\n", "3\n", "longer\n", "5\n"] {
+            file.append(lines.as_bytes()).unwrap();
+        }
+        assert_eq!(texts(folder.path()), pairs([("log", "5\n"), ("log.1", "longer\n"), ("log.2", "2\n3\n")]));
+    }
+
+    #[test]
+    fn a_file_that_was_moved_away_is_made_anew() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, moved) = (folder.path().join("log"), folder.path().join("moved"));
+        let mut file = LogFile::new(&path, 100, 1);
+        file.append(b"1\n").unwrap();
+        fs::rename(&path, moved).unwrap();
+        file.append(b"2\n").unwrap();
+        assert_eq!(texts(folder.path()), pairs([("log", "2\n"), ("moved", "1\n")]));
+    }
+
+    #[test]
+    fn what_cannot_be_written_is_an_error_until_it_can() {
+        let folder = tempfile::tempdir().unwrap();
+        let gone = folder.path().join("gone");
+        let mut file = LogFile::new(&gone.join("log"), 100, 1);
+        assert!(file.append(b"1\n").is_err());
+        fs::create_dir(&gone).unwrap();
+        file.append(b"2\n").unwrap();
+        assert_eq!(texts(&gone), pairs([("log", "2\n")]));
+        let mut full = LogFile::new(Path::new("/dev/full"), 1, 1);
+        assert!(full.append(b"1\n").is_err() && full.append(b"2\n").is_err());
+        assert!(Path::new("/dev/full").exists(), "what is no file is not replaced");
+    }
+}

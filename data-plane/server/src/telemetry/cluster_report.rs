@@ -1,0 +1,53 @@
+//! Starts the reporter, which sends metrics and logs to the control nodes and posts access logs to a URL.
+
+use std::{fs, io, sync::Arc};
+
+use sluice_follow::ControlNodes;
+use sluice_integrate::{Poster, UpstreamTls};
+use sluice_report::{Destination, ReportSettings, Reporter};
+use sluice_telemetry::Metrics;
+
+use crate::{error::StartFailure, settings::Settings, traffic::balancer::Balancer};
+
+/// The spool directory, within the data directory.
+const FOLDER: &str = "telemetry";
+
+/// Where access logs are posted to; `None`: nowhere.
+///
+/// # Errors
+/// When the headers file is invalid or the spool is disabled.
+pub(crate) fn destination(settings: &Settings, tls: &UpstreamTls) -> Result<Option<Destination>, StartFailure> {
+    let Some(uri) = settings.access_log_url.clone() else { return Ok(None) };
+    if settings.telemetry_spool == 0 {
+        return Err(StartFailure::NoSpool);
+    }
+    let destination =
+        Destination { uri, headers_file: settings.access_log_headers_file.clone(), poster: Poster::new(tls) };
+    destination.headers()?;
+    Ok(Some(destination))
+}
+
+/// Starts the reporter; `None` if reporting is disabled or the node is standalone.
+///
+/// # Errors
+/// When a thread cannot be spawned.
+pub(crate) fn start(
+    settings: &Settings,
+    control: Option<ControlNodes>,
+    destination: Option<Destination>,
+    balancer: &Arc<Balancer>,
+    metrics: &Metrics,
+) -> io::Result<Option<Reporter>> {
+    let Some(control) = control else { return Ok(None) };
+    let folder = settings.data_dir.join(FOLDER);
+    if settings.telemetry_spool == 0 {
+        // Nobody reads what an earlier start has left there. What cannot be removed takes room and does nothing.
+        let _ = fs::remove_dir_all(folder);
+        return Ok(None);
+    }
+    let (spool_bytes, series_max) = (settings.telemetry_spool, settings.telemetry_series as usize);
+    let settings = ReportSettings { folder, spool_bytes, series_max, destination };
+    let balancer = Arc::clone(balancer);
+    let connections = move || balancer.counts().into_iter().sum::<usize>() as u64;
+    Reporter::start(settings, control, connections, metrics).map(Some)
+}

@@ -1,0 +1,70 @@
+//! Publishes how often the traffic cores hit each resource limit.
+//!
+//! The cores do the counting; this module sums their counters on each scrape. Limits outside the cores are counted
+//! where they are enforced.
+
+use std::sync::Arc;
+
+use sluice_pipeline::{AddressRate, tally::CoreTally};
+use sluice_telemetry::{Counter, Metrics, bound, metric};
+
+/// The counters of a node.
+pub(crate) struct LimitCounters {
+    /// In the order of `BOUNDS`.
+    cores: Vec<Counter>,
+    buckets: Counter,
+    addresses: Counter,
+}
+
+impl LimitCounters {
+    pub(crate) fn register(metrics: &Metrics) -> Self {
+        let counter = |kind| metrics.counter(&metric::BOUNDS_HIT, &[kind]);
+        Self {
+            cores: bound::CORES.iter().map(|kind| counter(kind)).collect(),
+            buckets: counter(bound::BUCKETS),
+            addresses: counter(bound::ADDRESSES),
+        }
+    }
+
+    /// Sets the counters to the current totals.
+    pub(crate) fn update(&self, cores: &[Arc<CoreTally>], buckets_refused: u64, addresses: &AddressRate) {
+        for (at, counter) in self.cores.iter().enumerate() {
+            counter.absolute(cores.iter().map(|core| core.bound_counts()[at]).sum());
+        }
+        self.buckets.absolute(buckets_refused);
+        self.addresses.absolute(addresses.unlimited());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU32;
+
+    use sluice_pipeline::{BOUNDS, Bound};
+
+    use super::*;
+
+    #[test]
+    fn what_cores_count_is_what_the_metrics_name() {
+        assert_eq!(bound::CORES, BOUNDS);
+    }
+
+    #[test]
+    fn cores_are_summed_up_and_bounds_that_were_not_hit_are_shown_too() {
+        let metrics = Metrics::new();
+        let counters = LimitCounters::register(&metrics);
+        let cores = [Arc::new(CoreTally::default()), Arc::new(CoreTally::default())];
+        cores[0].hit(Bound::HeadBytes);
+        cores[1].hit(Bound::HeadBytes);
+        cores[1].set_hits(Bound::UpstreamIdle, 7);
+        let rate = AddressRate::new(NonZeroU32::MIN, NonZeroU32::MIN);
+        for _ in 0..2 {
+            counters.update(&cores, 0, &rate);
+        }
+        let page = metrics.render();
+        for line in ["head_bytes\"} 2", "upstream_idle\"} 7", "connections\"} 0", "buckets\"} 0", "addresses\"} 0"] {
+            let line = format!("sluice_bounds_hit_total{{kind=\"{line}");
+            assert!(page.lines().any(|found| found == line), "{line} in\n{page}");
+        }
+    }
+}

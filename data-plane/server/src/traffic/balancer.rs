@@ -1,0 +1,177 @@
+//! Balances new connections across cores and enforces the node's connection limit.
+//!
+//! The kernel assigns connections by a hash of their addresses, which is uneven when there are few. The accepting core
+//! keeps a connection unless it has far more than the mean. In that case the least loaded core receives it through a
+//! bounded queue, before any byte is read. Established connections never move, and their cost is not considered.
+
+use std::{
+    net::TcpStream,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
+
+use sluice_pipeline::AddressSeat;
+use tokio::sync::mpsc;
+
+use crate::connection::handshake::{Caller, ProxyHeader};
+
+/// Capacity of a core's handoff queue.
+const QUEUE_MAX: usize = 256;
+/// A core may exceed the least loaded core by an eighth of the mean.
+const SLACK_DIVISOR: usize = 8;
+
+/// The cores of a node, and how many connections each has.
+#[derive(Debug)]
+pub(crate) struct Balancer {
+    most: usize,
+    total: AtomicUsize,
+    cores: Vec<CoreLoad>,
+}
+
+#[derive(Debug)]
+struct CoreLoad {
+    taken: AtomicUsize,
+    queue: mpsc::Sender<Handoff>,
+}
+
+/// An admitted connection. It is plain data, so it can move to another core.
+#[derive(Debug)]
+pub(crate) struct Arrival {
+    pub(crate) caller: Caller,
+    pub(crate) header: ProxyHeader,
+    /// Counts the connection against its address's limit; `None` for trusted proxies.
+    pub(crate) seat: Option<AddressSeat>,
+    pub(crate) place: CoreSlot,
+}
+
+/// A connection in transit to another core. None of its data has been read.
+#[derive(Debug)]
+pub(crate) struct Handoff {
+    pub(crate) socket: TcpStream,
+    pub(crate) arrival: Arrival,
+}
+
+/// Counts a connection on a core until it is dropped.
+#[derive(Debug)]
+pub(crate) struct CoreSlot {
+    balancer: Arc<Balancer>,
+    core: usize,
+}
+
+impl Balancer {
+    /// Creates `count` cores with at most `most` connections in total, and returns their handoff queues.
+    pub(crate) fn new(count: usize, most: usize) -> (Arc<Self>, Vec<mpsc::Receiver<Handoff>>) {
+        let (cores, receivers) = (0..count)
+            .map(|_| {
+                let (queue, receiver) = mpsc::channel(QUEUE_MAX);
+                (CoreLoad { taken: AtomicUsize::new(0), queue }, receiver)
+            })
+            .unzip();
+        (Arc::new(Self { most, total: AtomicUsize::new(0), cores }), receivers)
+    }
+
+    /// Assigns a core to a connection that core `accepted` accepted; `None` when the node is full.
+    pub(crate) fn place(self: &Arc<Self>, accepted: usize) -> Option<CoreSlot> {
+        if self.total.fetch_add(1, Ordering::Relaxed) >= self.most {
+            self.total.fetch_sub(1, Ordering::Relaxed);
+            return None;
+        }
+        let core = self.choose(accepted);
+        self.cores[core].taken.fetch_add(1, Ordering::Relaxed);
+        Some(CoreSlot { balancer: Arc::clone(self), core })
+    }
+
+    /// Connections of each core.
+    pub(crate) fn counts(&self) -> Vec<usize> {
+        (0..self.cores.len()).map(|core| self.taken(core)).collect()
+    }
+
+    fn choose(&self, accepted: usize) -> usize {
+        let counts = (0..self.cores.len()).map(|core| (self.taken(core), core));
+        let (fewest, least_loaded) = counts.min().unwrap_or((0, accepted));
+        let mean = self.total.load(Ordering::Relaxed) / self.cores.len();
+        if self.taken(accepted) > fewest + mean / SLACK_DIVISOR { least_loaded } else { accepted }
+    }
+
+    fn taken(&self, core: usize) -> usize {
+        self.cores[core].taken.load(Ordering::Relaxed)
+    }
+}
+
+impl CoreSlot {
+    /// The core.
+    pub(crate) fn core(&self) -> usize {
+        self.core
+    }
+
+    /// Reserves space in its core's handoff queue; `None` if the queue is full or closed.
+    pub(crate) fn queue(&self) -> Option<mpsc::OwnedPermit<Handoff>> {
+        self.balancer.cores[self.core].queue.clone().try_reserve_owned().ok()
+    }
+
+    /// Moves it to another core.
+    pub(crate) fn moved(mut self, core: usize) -> Self {
+        self.balancer.cores[self.core].taken.fetch_sub(1, Ordering::Relaxed);
+        self.balancer.cores[core].taken.fetch_add(1, Ordering::Relaxed);
+        self.core = core;
+        self
+    }
+}
+
+impl Drop for CoreSlot {
+    fn drop(&mut self) {
+        self.balancer.cores[self.core].taken.fetch_sub(1, Ordering::Relaxed);
+        self.balancer.total.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_connections_are_even_over_cores_though_one_accepts_them_all() {
+        let (balancer, _queues) = Balancer::new(4, 100);
+        let places: Vec<_> = (0..8).map(|_| balancer.place(2).unwrap()).collect();
+        assert_eq!(balancer.counts(), [2, 2, 2, 2]);
+        assert_eq!(places[0].core(), 2, "an idle node hands nothing over");
+    }
+
+    #[test]
+    fn many_connections_stay_within_an_eighth_of_the_mean_and_few_are_handed_over_where_the_kernel_is_even() {
+        let (balancer, _queues) = Balancer::new(4, 10_000);
+        // A core that is given twice as many as each other.
+        let uneven = [0, 0, 1, 2, 3];
+        let places: Vec<_> = (0..1_000).map(|n| balancer.place(uneven[n % 5]).unwrap()).collect();
+        let counts = balancer.counts();
+        assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 250 / 8 + 1, "{counts:?}");
+        drop(places);
+        assert_eq!(balancer.counts(), [0; 4]);
+        let places: Vec<_> = (0..1_000).map(|n| (n % 4, balancer.place(n % 4).unwrap())).collect();
+        assert!(places.iter().all(|(accepted, place)| place.core() == *accepted));
+    }
+
+    #[test]
+    fn a_full_node_has_no_place_on_any_core() {
+        let (balancer, _queues) = Balancer::new(2, 3);
+        let places: Vec<_> = (0..3).map(|_| balancer.place(0).unwrap()).collect();
+        assert!(balancer.place(1).is_none());
+        drop(places);
+        assert!(balancer.place(1).is_some());
+    }
+
+    #[test]
+    fn a_core_that_ends_is_handed_nothing() {
+        let (balancer, mut queues) = Balancer::new(2, 10);
+        let _first = balancer.place(0).unwrap();
+        let second = balancer.place(0).unwrap();
+        assert_eq!(second.core(), 1);
+        assert!(second.queue().is_some());
+        queues[1].close();
+        assert!(second.queue().is_none());
+        let kept = second.moved(0);
+        assert_eq!((kept.core(), balancer.counts()), (0, vec![2, 0]));
+    }
+}
