@@ -28,7 +28,7 @@ pub enum SettingsFailure {
         source: io::Error,
     },
     /// The file is not TOML.
-    #[error("expected TOML in the settings file {}: {source}", .path.display())]
+    #[error("the settings file {} is not valid TOML: {source}", .path.display())]
     NotToml {
         /// Which file.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum SettingsFailure {
         nearest: String,
     },
     /// A value that is neither text, number, flag nor list of them.
-    #[error("setting {key} in {}: expected text, a number, a flag or a list, found a {found}", .path.display())]
+    #[error("setting {key} in {}: expected a string, number, boolean or list, found a {found}", .path.display())]
     WrongShape {
         /// The key.
         key: String,

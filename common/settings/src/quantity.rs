@@ -5,23 +5,24 @@ use std::{ops::RangeInclusive, time::Duration};
 /// A parser of times within `range`, for clap.
 pub fn time_within(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Result<Duration, String> + Clone + Send + Sync {
     move |text| {
-        let time =
-            time(text).ok_or_else(|| format!("expected a time such as 250ms, 10s, 5m, 1h or 90d, found {text:?}"))?;
+        let time = time(text)
+            .ok_or_else(|| format!("expected a duration such as 250ms, 10s, 5m, 1h or 90d, found {text:?}"))?;
         if range.contains(&time) {
             return Ok(time);
         }
-        Err(format!("expected a time from {:?} to {:?}, found {text}", range.start(), range.end()))
+        Err(format!("expected a duration from {:?} to {:?}, found {text}", range.start(), range.end()))
     }
 }
 
 /// A parser of sizes in bytes within `range`, for clap.
 pub fn bytes_within(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> + Clone + Send + Sync {
     move |text| {
-        let bytes = bytes(text).ok_or_else(|| format!("expected bytes such as 4096, 64KiB or 1GiB, found {text:?}"))?;
+        let bytes =
+            bytes(text).ok_or_else(|| format!("expected a size such as 4096, 64KiB or 1GiB, found {text:?}"))?;
         if range.contains(&bytes) {
             return Ok(bytes);
         }
-        Err(format!("expected from {} to {} bytes, found {text}", range.start(), range.end()))
+        Err(format!("expected a size from {} to {} bytes, found {text}", range.start(), range.end()))
     }
 }
 

@@ -31,7 +31,7 @@ pub struct Malformed(String);
 
 impl fmt::Display for Malformed {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "the authorizer's answer is malformed: {}", self.0)
+        write!(out, "the authorizer's response is malformed: {}", self.0)
     }
 }
 
@@ -43,14 +43,14 @@ impl Decision {
     pub fn read(answer: &[u8]) -> Result<Self, Malformed> {
         let malformed = |why: &str| Malformed(why.to_owned());
         if answer.len() > limits::AUTHORIZER_RESULT_BYTES_MAX {
-            return Err(Malformed(format!("it has more than {} bytes", limits::AUTHORIZER_RESULT_BYTES_MAX)));
+            return Err(Malformed(format!("it is larger than {} bytes", limits::AUTHORIZER_RESULT_BYTES_MAX)));
         }
         let Ok(Value::Object(mut answer_of)) = serde_json::from_slice(answer) else {
             return Err(malformed("expected an object"));
         };
         let principal = answer_of.remove("principalId").as_ref().and_then(text_of);
-        let principal = principal.ok_or_else(|| malformed("expected a text as principalId"))?;
-        let policy = answer_of.get("policyDocument").ok_or_else(|| malformed("expected a policyDocument"))?;
+        let principal = principal.ok_or_else(|| malformed("principalId must be a string"))?;
+        let policy = answer_of.get("policyDocument").ok_or_else(|| malformed("policyDocument is missing"))?;
         let policy = Policy::from_authorizer(policy).map_err(|problems| {
             let first = problems.iter().next().map(ToString::to_string);
             Malformed(format!("policyDocument: {}", first.unwrap_or_default()))
@@ -58,13 +58,13 @@ impl Decision {
         let mut context = match answer_of.remove("context") {
             None | Some(Value::Null) => Map::new(),
             Some(Value::Object(context)) => context,
-            Some(_) => return Err(malformed("expected an object as context")),
+            Some(_) => return Err(malformed("context must be an object")),
         };
         context.retain(|_, value| !value.is_null());
         for (name, value) in &mut context {
             let text = text_of(value);
             *value =
-                text.ok_or_else(|| Malformed(format!("expected a text, number or truth as context.{name}")))?.into();
+                text.ok_or_else(|| Malformed(format!("context.{name} must be a string, number or boolean")))?.into();
         }
         context.insert("principalId".to_owned(), principal.into());
         let usage_key = answer_of.get("usageIdentifierKey").and_then(Value::as_str).map(Into::into);

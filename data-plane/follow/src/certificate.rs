@@ -47,7 +47,7 @@ impl ByControl {
 impl Renewer for ByControl {
     async fn ask(&self, request: RenewRequest) -> Result<RenewReply, Status> {
         let channel = self.followed.borrow().clone();
-        let channel = channel.ok_or_else(|| Status::unavailable("no control node is followed"))?;
+        let channel = channel.ok_or_else(|| Status::unavailable("not connected to a control node"))?;
         let mut request = Request::new(request);
         request.set_timeout(TRY);
         Ok(ClusterClient::new(channel).renew(request).await?.into_inner())

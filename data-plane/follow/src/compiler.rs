@@ -289,10 +289,13 @@ impl Compiler {
 
     /// Goes on with what is served, though another revision is held.
     fn stay(&self, revision: Revision, defect: &str) {
-        error!(revision = revision.number, defect, "configuration kept on an older revision: compiling met a defect");
+        error!(
+            revision = revision.number,
+            defect, "internal error while compiling the configuration; still serving an older revision"
+        );
         self.gauges.not_compiled.set(1.0);
-        let message = format!("compiling met a defect of sluice: {defect}");
-        let hint = "undo the last change and report the defect";
+        let message = format!("internal error while compiling the configuration: {defect}");
+        let hint = "undo the last change and report this bug";
         let why = Diagnostic::error(COMPILE_PANICKED, "", message).hint(hint);
         let (digest, tables) = (self.holding.digest(), self.table_digests());
         self.held.send_modify(|held| {
@@ -309,7 +312,7 @@ impl Compiler {
         self.gauges.not_compiled.set(0.0);
         for api in &broken {
             let diagnostics = api.diagnostics.len();
-            warn!(api_id = %api.api_id, revision = revision.number, diagnostics, "api kept on last good deployment");
+            warn!(api_id = %api.api_id, revision = revision.number, diagnostics, "API failed to compile; still serving its last good deployment");
         }
         let first = self.held.borrow().revision.is_none();
         if first {

@@ -138,7 +138,7 @@ impl Disk {
             Way::Thread(work, thread) => {
                 drop(work);
                 if thread.join().is_err() {
-                    error!("thread of the last-good copy panicked");
+                    error!("the thread that saves the last-good configuration panicked");
                 }
             }
             Way::Here(writer) => {
@@ -235,7 +235,7 @@ impl Writer {
     }
 
     fn fail(&mut self, failure: &io::Error) {
-        warn!(error = %failure, "last-good copy was not written; the node serves on, a restart may find an older one");
+        warn!(error = %failure, "cannot save the last-good configuration; the node keeps serving, but a restart may load an older one");
         self.deltas = None;
         self.unsynced_since = None;
         self.failed_at = Some(Instant::now());

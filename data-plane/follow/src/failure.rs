@@ -8,7 +8,7 @@ use sluice_identity::IdentityFailure;
 #[derive(Debug, thiserror::Error)]
 pub enum FollowFailure {
     /// No control node to begin with, and no last-good copy that knows one.
-    #[error("expected the address of at least one control node, found none")]
+    #[error("no control node address is configured; set --follow")]
     NoControlNode,
     /// The folder of the last-good copy cannot be used.
     #[error("cannot {action} {path}: {source}")]
@@ -22,7 +22,7 @@ pub enum FollowFailure {
         source: io::Error,
     },
     /// The key that seals secrets in the copy cannot be used.
-    #[error("key of the last-good copy: {0}")]
+    #[error("cannot use the encryption key of the last-good configuration: {0}")]
     Key(#[from] IdentityFailure),
 }
 

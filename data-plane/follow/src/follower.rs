@@ -156,7 +156,7 @@ impl Follower {
         let (cluster_id, poison) = (settings.cluster_id.clone(), settings.fail_compile.clone());
         let beginning = Beginning { cluster_id, poison, copy, cell: cell.clone(), held, gauges, threads };
         let (stop, tasks, own_holds) = (CancellationToken::new(), TaskTracker::new(), holds.clone());
-        let failure = FollowFailure::file("start the compiling thread of", &settings.data_dir);
+        let failure = FollowFailure::file("start the compiler thread for", &settings.data_dir);
         let compiling = match threads {
             Threads::Own => {
                 let thread = std::thread::Builder::new().name("compile".to_owned());
@@ -256,7 +256,7 @@ impl Follower {
         let Compiling::Thread(thread) = self.compiling else { return };
         let joined = tokio::task::spawn_blocking(|| thread.join()).await;
         if !matches!(joined, Ok(Ok(()))) {
-            error!("compiling thread panicked");
+            error!("the configuration compiler thread panicked");
         }
     }
 
@@ -292,7 +292,7 @@ fn compile_thread(beginning: Beginning, queue: mpsc::Receiver<Work>) {
         Ok(())
     };
     if let Err(failure) = run() {
-        error!(error = %failure, "compiling thread could not start: configuration is not followed");
+        error!(error = %failure, "cannot start the configuration compiler thread; this node will not receive configuration changes");
     }
 }
 
@@ -346,13 +346,13 @@ impl<W: Wire> Chase<W> {
                     }
                     Ended::Behind | Ended::Detached => {
                         if let Some(tries) = elsewhere.lost(Instant::now()) {
-                            info!(control = %address, why = ?ended, tries, "next control node is tried");
+                            info!(control = %address, why = ?ended, tries, "trying the next control node");
                         }
                     }
                     Ended::Lost(reason) => {
                         self.meters.lost.increment(1);
                         if let Some(tries) = outage.lost(Instant::now()) {
-                            warn!(control = %address, reason, tries, "control node lost");
+                            warn!(control = %address, reason, tries, "lost the connection to the control node");
                         }
                         if welcomed {
                             // All nodes lose a control node at the same instant; they come back spread over half a second.
@@ -379,7 +379,7 @@ impl<W: Wire> Chase<W> {
         let (mut welcomed, connected) = (false, connection.clone());
         let begun = || {
             welcomed = true;
-            info!(control = %address, failed_tries = outage.over(), "control node followed");
+            info!(control = %address, failed_tries = outage.over(), "connected to control node");
             self.meters.connected.set(1.0);
             self.followed.send_replace(Some(connected));
             self.status.send_modify(|status| status.control = Some(address.to_owned()));

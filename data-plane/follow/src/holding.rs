@@ -35,27 +35,30 @@ struct Arriving {
 /// Why bytes from a control node were not taken; it is asked for a whole snapshot then.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum NotTaken {
-    #[error("expected a delta from {held}, found one from {from}")]
+    #[error("expected a delta from revision {held}, found one from {from}")]
     OtherBase { held: String, from: String },
-    #[error("a delta leads from {from} to {to}, which is not a later revision of the same generation")]
+    #[error("the delta from {from} ends at {to}, which is not a later revision of the same generation")]
     NotLater { from: String, to: String },
     #[error("a row belongs to table {0}, which this release does not know")]
     UnknownTable(i32),
-    #[error("a row has a key of {0} bytes")]
+    #[error("a row key of {0} bytes is too long")]
     LongKey(usize),
-    #[error("the digest at {0} differs")]
+    #[error("configuration digest mismatch at revision {0}")]
     Digest(String),
     #[error("expected {expected} rows of a snapshot, found {found}")]
     RowCount { expected: u64, found: u64 },
-    #[error("rows or the end of a snapshot came without its start")]
+    #[error("received snapshot rows or a snapshot end without a snapshot start")]
     NoSnapshot,
-    #[error("a message lacks its revision or its digest")]
+    #[error("a message is missing its revision or digest")]
     Incomplete,
-    #[error("a snapshot of some tables at {to} came for {held}, which is not of the same generation or not as early")]
+    #[error(
+        "received a partial snapshot at {to}, which is older than the current revision {held} or of \
+         another generation"
+    )]
     OtherSnapshotBase { held: String, to: String },
-    #[error("a row of table {0} came with a snapshot of others")]
+    #[error("a partial snapshot contains a row of table {0}, which it does not cover")]
     OtherTable(i32),
-    #[error("a snapshot of {found} came, which is older than {held}")]
+    #[error("received a snapshot at {found}, which is older than the current revision {held}")]
     Older { held: String, found: String },
 }
 

@@ -79,7 +79,8 @@ impl LastGood {
         let path = folder.join(KEY_FILE);
         let key = match ClusterKey::load_or_make(&path) {
             Err(failure) if is_damage(&failure) => {
-                warn!(path = %path.display(), error = %failure, "key of the last-good copy is damaged and made anew; the copy is not served");
+                warn!(path = %path.display(), error = %failure, "the encryption key of the last-good configuration is corrupt; generating a new key \
+                     and ignoring the saved configuration");
                 let key = ClusterKey::generate()?;
                 key.save(&path)?;
                 key
@@ -101,19 +102,19 @@ impl LastGood {
             Ok(base) => base,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
-                warn!(path = %path.display(), %error, "last-good copy cannot be read and is not served");
+                warn!(path = %path.display(), %error, "cannot read the last-good configuration; ignoring it");
                 return None;
             }
         };
         let mut loaded = base.filter(|loaded| loaded.facts.cluster_id == cluster_id).or_else(|| {
-            warn!(path = %path.display(), "last-good copy is torn or of another cluster and is not served");
+            warn!(path = %path.display(), "the last-good configuration is incomplete or belongs to another cluster; ignoring it");
             None
         })?;
         if let Err(error) = self.read_deltas(&mut loaded.holding) {
-            warn!(%error, "deltas of the last-good copy cannot be read; the base is served");
+            warn!(%error, "cannot read the deltas of the last-good configuration; serving its base snapshot");
         }
         let revision = loaded.holding.revision().expect("a base has a revision");
-        info!(revision = revision.number, rows = loaded.holding.rows().len(), "last-good copy read");
+        info!(revision = revision.number, rows = loaded.holding.rows().len(), "loaded the last-good configuration");
         Some(loaded)
     }
 
@@ -232,7 +233,7 @@ impl LastGood {
         }
         drop(input);
         if whole < len {
-            warn!(cut_bytes = len - whole, "end of the deltas is torn and was cut");
+            warn!(cut_bytes = len - whole, "discarded an incomplete delta at the end of the last-good configuration");
             file.set_len(whole)?;
             (&file).seek(SeekFrom::End(0))?;
             file.sync_all()?;

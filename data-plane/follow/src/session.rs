@@ -128,7 +128,7 @@ pub(crate) async fn follow<W: Wire>(
     let run = async {
         session.say(from_data::Kind::Hello(hello))?;
         let answer = timeout(WELCOME_MAX, wire.follow(connection, ReceiverStream::new(queue))).await;
-        let stream = answer.map_err(|_| lost("no answer to the hello"))?;
+        let stream = answer.map_err(|_| lost("timed out waiting for the control node to accept the stream"))?;
         let mut stream = stream.map_err(|status| refused(&status))?;
         session.begin(&mut stream, &holds).await?;
         welcomed();
@@ -150,7 +150,9 @@ impl Session<'_> {
     /// Waits for the welcome.
     async fn begin(&mut self, stream: &mut impl Incoming, holds: &Held) -> Result<(), Ended> {
         loop {
-            let message = timeout(WELCOME_MAX, stream.next()).await.map_err(|_| lost("no welcome"))?;
+            let message = timeout(WELCOME_MAX, stream.next())
+                .await
+                .map_err(|_| lost("the control node did not start the stream with a welcome message"))?;
             match received(message)? {
                 from_control::Kind::Welcome(welcome) => {
                     self.welcome(welcome).await?;
@@ -172,7 +174,7 @@ impl Session<'_> {
             warn!(level = welcome.level, supported = LEVEL, "cluster uses features that this release does not know");
         }
         let lookup_key = <[u8; 32]>::try_from(&*welcome.lookup_key);
-        let lookup_key = lookup_key.map_err(|_| lost("the lookup key does not have 32 bytes"))?;
+        let lookup_key = lookup_key.map_err(|_| lost("the lookup key is not 32 bytes long"))?;
         self.wires.own.revoked.extend(welcome.revoked_control_nodes, REVOKED_MAX);
         self.hand(Work::Welcome { lookup_key, control_addresses: welcome.control_addresses }).await
     }
@@ -193,7 +195,7 @@ impl Session<'_> {
                 Some(outcome) = told.recv() => self.tell(outcome)?,
                 Ok(()) = self.wires.standing.changed() => self.stand()?,
                 _ = beats.tick() => self.beat()?,
-                () = sleep_until(silent_at) => return Err(lost("the control node has gone silent")),
+                () = sleep_until(silent_at) => return Err(lost("timed out waiting for a heartbeat from the control node")),
             }
         }
     }
@@ -207,7 +209,7 @@ impl Session<'_> {
             Kind::Delta(delta) => self.delta(delta).await,
             Kind::SnapshotStart(start) => {
                 self.delta = None;
-                let revision = start.revision.ok_or_else(|| lost("a snapshot without a revision"))?;
+                let revision = start.revision.ok_or_else(|| lost("received a snapshot without a revision"))?;
                 self.hand(Work::SnapshotStart(revision.into(), start.tables, reply)).await
             }
             Kind::SnapshotRows(chunk) => self.hand(Work::SnapshotRows(chunk.rows, reply)).await,
@@ -255,7 +257,11 @@ impl Session<'_> {
             let held = self.wires.held.borrow();
             held.revision != theirs.0 || theirs.1 == Some(held.digest)
         };
-        if same { Ok(()) } else { self.resync("the digests of a beat differ", Wanted::WhatDiffers) }
+        if same {
+            Ok(())
+        } else {
+            self.resync("the digest in a heartbeat differs from the local one", Wanted::WhatDiffers)
+        }
     }
 
     fn beat(&mut self) -> Result<(), Ended> {
@@ -300,7 +306,7 @@ impl Session<'_> {
         if self.resync == Resyncing::Asked {
             return Ok(());
         }
-        info!(reason, ?wanted, "configuration asked for again");
+        info!(reason, ?wanted, "requesting a configuration resync");
         self.resync = Resyncing::Asked;
         let mut resync = Resync { reason: reason.to_owned(), ..Resync::default() };
         if wanted == Wanted::WhatDiffers {
@@ -317,7 +323,7 @@ impl Session<'_> {
             if matches!(refused, TrySendError::Full(_)) {
                 self.wires.meters.outgoing_full.increment(1);
             }
-            lost("the control node does not read")
+            lost("the control node is not reading from the stream")
         })
     }
 
@@ -337,8 +343,8 @@ impl Session<'_> {
 fn received(message: Option<Result<FromControl, Status>>) -> Result<from_control::Kind, Ended> {
     match message {
         Some(Ok(FromControl { kind: Some(kind) })) => Ok(kind),
-        Some(Ok(_)) => Err(lost("a message of a kind that this release does not know")),
-        None => Err(lost("the control node has ended the stream")),
+        Some(Ok(_)) => Err(lost("received a message type that this release does not support")),
+        None => Err(lost("the control node closed the stream")),
         Some(Err(status)) => Err(refused(&status)),
     }
 }

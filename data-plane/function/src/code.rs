@@ -50,19 +50,22 @@ impl Code {
             let made = make_folder(own)
                 .and_then(|()| make_folder(&folder))
                 .and_then(|()| TempDir::with_prefix_in(&function.function_name, &folder));
-            let unpacked = made.map_err(|error| format!("no folder for the code in {}: {error}", folder.display()))?;
+            let unpacked = made
+                .map_err(|error| format!("cannot create a directory for the code in {}: {error}", folder.display()))?;
             unpack(&archive, unpacked.path(), CODE_BYTES_MAX)
                 .map_err(|problem| format!("the code cannot be unpacked: {problem}"))?;
             if let Some(user) = user {
                 give(unpacked.path(), user)
-                    .map_err(|error| format!("the code cannot be given to its user: {error}"))?;
+                    .map_err(|error| format!("cannot change the owner of the code to --functions-user: {error}"))?;
             }
             return Ok(Self::Unpacked(unpacked));
         }
         let folder = PathBuf::from(code.directory);
         if !folder.is_dir() {
             let missing = folder.display();
-            return Err(format!("the folder {missing} is not on this data node; put the function's code there"));
+            return Err(format!(
+                "the directory {missing} does not exist on this data node; put the function's code there"
+            ));
         }
         Ok(Self::Placed(folder))
     }
@@ -111,7 +114,7 @@ fn unpack(archive: &[u8], folder: &Path, bytes_max: u64) -> Result<(), String> {
         let name = entry.name().map_err(|error| said(&error))?.into_owned();
         let of_entry = |error: std::io::Error| format!("{name:?}: {error}");
         let Some(path) = entry.enclosed_name().filter(|_| !entry.is_symlink()) else {
-            return Err(format!("{name:?} is a link, or leads out of the function's folder"));
+            return Err(format!("{name:?} is a symbolic link or points outside the function's directory"));
         };
         let path = folder.join(path);
         if entry.is_dir() {
@@ -123,7 +126,7 @@ fn unpack(archive: &[u8], folder: &Path, bytes_max: u64) -> Result<(), String> {
         let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path).map_err(of_entry)?;
         // What an archive says of its sizes may be wrong.
         let written = copy(&mut entry.take(left + 1), &mut file).map_err(of_entry)?;
-        left = left.checked_sub(written).ok_or_else(|| format!("expected at most {bytes_max} bytes of files"))?;
+        left = left.checked_sub(written).ok_or_else(|| format!("the unpacked files exceed {bytes_max} bytes"))?;
     }
     Ok(())
 }
@@ -174,7 +177,9 @@ mod tests {
         assert!(!own.path().join("out.js").exists());
         let bomb = function(&[("a", &[0; 600], 0o644), ("b", &[0; 600], 0o644)]);
         let archive = STANDARD.decode(bomb.code.unwrap().zip_file).unwrap();
-        assert!(unpack(&archive, tempfile::tempdir().unwrap().path(), 1_000).unwrap_err().contains("at most 1000"));
+        assert!(
+            unpack(&archive, tempfile::tempdir().unwrap().path(), 1_000).unwrap_err().contains("exceed 1000 bytes")
+        );
         unpack(&archive, tempfile::tempdir().unwrap().path(), 1_200).unwrap();
         let broken = FunctionCode { zip_file: STANDARD.encode("PK"), ..FunctionCode::default() };
         assert!(refused(&Function { code: Some(broken), ..Function::default() }).contains("cannot be unpacked"));

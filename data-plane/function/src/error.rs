@@ -30,5 +30,5 @@ pub(crate) fn timed_out(timeout: Duration) -> String {
 
 /// A process has more memory than its function may have.
 pub(crate) fn out_of_memory(memory_mib: i32) -> String {
-    format!("Runtime ended for more than {memory_mib} MB of memory")
+    format!("Runtime exceeded the memory limit of {memory_mib} MB")
 }

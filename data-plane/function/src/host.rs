@@ -230,7 +230,7 @@ impl Host {
             News::Failed(failure) => {
                 if !pool.rests(now) {
                     let (function, failure) = (&pool.installed.function.document.function_name, &*failure);
-                    warn!(%function, failure = %String::from_utf8_lossy(failure), "a function cannot start");
+                    warn!(%function, failure = %String::from_utf8_lossy(failure), "function failed to start");
                 }
                 pool.failed(failure, now);
             }

@@ -125,7 +125,7 @@ impl Printed {
                 let all = self.lines.len() as u64 + self.left_out;
                 // Data nodes may remember some of them, which are told behind it.
                 let time_ms = at.checked_sub(1).map_or(line.time_ms, |before| self.lines[before].time_ms);
-                add(time_ms, &format!("[{} of {all} lines are left out here]", self.left_out));
+                add(time_ms, &format!("[{} of {all} lines omitted]", self.left_out));
             }
             add(line.time_ms, &line.text);
         }
@@ -182,7 +182,7 @@ mod tests {
         assert!((200..300).contains(&lines.len()), "{}", lines.len());
         assert_eq!([&lines[0], lines.last().unwrap()], [&said("line 0"), &said("line 4999")]);
         let left_out = 5_000 - (lines.len() - 1);
-        assert!(lines.contains(&said(&format!("[{left_out} of 5000 lines are left out here]"))), "{lines:#?}");
+        assert!(lines.contains(&said(&format!("[{left_out} of 5000 lines omitted]"))), "{lines:#?}");
         assert_eq!(kept(stage(), 0), [""; 0]);
         assert_eq!(kept(None, 2), [""; 0], "it comes of no stage");
     }

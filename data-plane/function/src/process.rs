@@ -374,12 +374,13 @@ impl Running {
     fn unstarted(&mut self, end: &End) -> Bytes {
         self.read();
         let why = match end {
-            End::Exited(status) => format!("its process has ended with {status}"),
-            End::OutOfMemory => "its process took more memory than the function may have".to_owned(),
-            End::TimedOut => "its process did not ask for an event in time".to_owned(),
+            End::Exited(status) => format!("its process exited with {status}"),
+            End::OutOfMemory => "its process exceeded the function's memory limit".to_owned(),
+            End::TimedOut => "its process timed out before requesting the first event".to_owned(),
         };
         let hint = if self.last_line.contains("No module named awslambdaric") {
-            "; install it on the data node, or into the function's folder by `pip install --target FOLDER awslambdaric`"
+            "; install it on the data node, or in the function's directory with `pip install --target \
+                 DIR awslambdaric`"
         } else {
             ""
         };

@@ -51,7 +51,10 @@ pub(crate) fn command(
     let find = |wanted: &str| {
         find(&path, wanted).ok_or_else(|| {
             let places = path.to_string_lossy();
-            format!("{wanted} is not in {places} of this data node; install it, or give the function a variable PATH")
+            format!(
+                "{wanted} was not found in {places} on this data node; install it, or set PATH in the \
+                 function's environment"
+            )
         })
     };
     let program: Vec<OsString> = match &*function.runtime {
@@ -66,7 +69,7 @@ pub(crate) fn command(
         _ => {
             let bootstrap = folder.join("bootstrap");
             if !is_executable(&bootstrap) {
-                return Err(format!("expected an executable file {}, found none", bootstrap.display()));
+                return Err(format!("{} does not exist or is not executable", bootstrap.display()));
             }
             vec![bootstrap.into()]
         }

@@ -150,9 +150,10 @@ async fn answer(request: Request<Incoming>, asking: &mpsc::Sender<Ask>) -> Respo
             match known.await {
                 Ok(true) if too_large => said(StatusCode::PAYLOAD_TOO_LARGE, too_large_error()),
                 Ok(true) => accepted(),
-                Ok(false) | Err(_) => {
-                    said(StatusCode::BAD_REQUEST, error("InvalidRequestID", "the process does not have this event"))
-                }
+                Ok(false) | Err(_) => said(
+                    StatusCode::BAD_REQUEST,
+                    error("InvalidRequestID", "the request ID does not match this process's current invocation"),
+                ),
             }
         }
         (&Method::POST, ["init", "error"]) => {
@@ -160,7 +161,7 @@ async fn answer(request: Request<Incoming>, asking: &mpsc::Sender<Ask>) -> Respo
             drop(asking.send(Ask::InitFailed(failed)).await);
             accepted()
         }
-        _ => said(StatusCode::NOT_FOUND, error("NotFound", "the Runtime API has no such call")),
+        _ => said(StatusCode::NOT_FOUND, error("NotFound", "unknown Runtime API operation")),
     }
 }
 
@@ -168,7 +169,7 @@ async fn next(asking: &mpsc::Sender<Ask>) -> Response<Full<Bytes>> {
     let (give, given) = oneshot::channel();
     drop(asking.send(Ask::Next(give)).await);
     let Ok(given) = given.await else {
-        return said(StatusCode::INTERNAL_SERVER_ERROR, error("Sandbox.Ended", "there is no further event"));
+        return said(StatusCode::INTERNAL_SERVER_ERROR, error("Sandbox.Ended", "there are no more events"));
     };
     let response = Response::builder()
         .header(header::CONTENT_TYPE, "application/json")
@@ -184,7 +185,7 @@ async fn whole(body: Incoming) -> Result<Bytes, Bytes> {
     match Limited::new(body, PAYLOAD_BYTES_MAX).collect().await {
         Ok(body) => Ok(body.to_bytes()),
         Err(failed) if failed.is::<LengthLimitError>() => Err(too_large_error()),
-        Err(failed) => Err(error("Runtime.BrokenResponse", &format!("the response did not come whole: {failed}"))),
+        Err(failed) => Err(error("Runtime.BrokenResponse", &format!("the response is incomplete: {failed}"))),
     }
 }
 

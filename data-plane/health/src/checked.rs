@@ -94,7 +94,7 @@ mod tests {
         checked.take(Err(ProbeFailure::Status(503)), &check);
         let health = checked.health();
         assert_eq!((health.state(), &*health.reason), (State::Healthy, "Target.ResponseCodeMismatch"));
-        assert_eq!(health.description, "answered with status 503");
+        assert_eq!(health.description, "responded with status 503");
         checked.take(Ok(()), &check);
         assert_eq!(checked.health().description, "");
     }

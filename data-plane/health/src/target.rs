@@ -96,9 +96,9 @@ impl Watched {
         match (before, checked.state) {
             (State::Initial | State::Healthy, State::Unhealthy) => {
                 let why = checked.health().description;
-                warn!(vpc_link, %address, why, "target of a VPC link is unhealthy");
+                warn!(vpc_link, %address, why, "VPC link target is unhealthy");
             }
-            (State::Unhealthy, State::Healthy) => info!(vpc_link, %address, "target of a VPC link is healthy again"),
+            (State::Unhealthy, State::Healthy) => info!(vpc_link, %address, "VPC link target is healthy again"),
             _ => {}
         }
     }

@@ -241,10 +241,13 @@ impl Download {
                 self.persistent = false;
                 Poll::Ready(Ok(()))
             }
-            Poll::Ready(Ok(0)) => Poll::Ready(Err(Fault::new(FaultKind::Reset, "connection closed inside the body"))),
-            Poll::Ready(Err(error)) => {
-                Poll::Ready(Err(Fault::new(FaultKind::Reset, format!("connection failed inside the body: {error}"))))
+            Poll::Ready(Ok(0)) => {
+                Poll::Ready(Err(Fault::new(FaultKind::Reset, "connection closed before the end of the body")))
             }
+            Poll::Ready(Err(error)) => Poll::Ready(Err(Fault::new(
+                FaultKind::Reset,
+                format!("connection failed before the end of the body: {error}"),
+            ))),
             Poll::Ready(Ok(count)) => {
                 if count >= self.room {
                     self.room = (self.room * 2).min(ROOM_BYTES_MAX);

@@ -75,7 +75,7 @@ impl Chunked {
                         *self = Chunked::Size;
                     }
                     [] | [b'\r'] => return Ok(Decoded::NeedsMore),
-                    _ => return Err("chunk data does not end where its size says"),
+                    _ => return Err("chunk data does not match the chunk size"),
                 },
                 Chunked::Trailers => return self.decode_trailers(buffer),
                 Chunked::Ended => return Ok(Decoded::End(None)),
@@ -217,7 +217,7 @@ mod tests {
             (
                 "RFC 9112, 7.1: data is as long as it says",
                 "1\r\nxy\r\n0\r\n\r\n",
-                Err("chunk data does not end where its size says"),
+                Err("chunk data does not match the chunk size"),
             ),
             ("RFC 9112, 7.1.2: a trailer is a field", "0\r\nno colon\r\n\r\n", Err("trailer section is not valid")),
             (

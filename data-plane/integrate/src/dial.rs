@@ -55,7 +55,10 @@ impl Dialer {
     pub(crate) async fn dial(&self, backend: &Backend, within: Duration) -> Result<Conn, Fault> {
         let within = within.min(self.within);
         if self.counters.open.get() >= self.connections_max {
-            return Err(Fault::before_sending(FaultKind::Exhausted, "upstream connections are at their limit"));
+            return Err(Fault::before_sending(
+                FaultKind::Exhausted,
+                "the limit on backend connections has been reached",
+            ));
         }
         let open = Open::new(&self.counters);
         match self.open(backend, within).await {
@@ -84,7 +87,7 @@ impl Dialer {
             Ok::<_, Fault>((self.handshake(backend, tcp).await?, address))
         };
         let (io, address) = timeout_at(deadline, connect).await.map_err(|_| {
-            let detail = format!("{}:{} did not accept within {within:?}", backend.host, backend.port);
+            let detail = format!("connecting to {}:{} timed out after {within:?}", backend.host, backend.port);
             Fault::before_sending(FaultKind::Connect, detail)
         })??;
         Ok((io, resolution.track(address)))
@@ -121,7 +124,7 @@ async fn connect_any(addresses: &[SocketAddr], give_up: Instant) -> Result<(TcpS
                 return Ok((tcp, *address));
             }
             Ok(Err(error)) => failed = format!("{address}: {error}"),
-            Err(_) => failed = format!("{address}: no answer in {share:?}"),
+            Err(_) => failed = format!("{address}: connection timed out after {share:?}"),
         }
     }
     Err(Fault::before_sending(FaultKind::Connect, failed))

@@ -29,7 +29,7 @@ impl Body {
         within: Duration,
         room: &Arc<Room>,
     ) -> Result<Option<Bytes>, Fault> {
-        let late = |_| Err(Fault::new(FaultKind::Timeout, "no end of the response body within the integration's time"));
+        let late = |_| Err(Fault::new(FaultKind::Timeout, "the integration timed out while reading the response body"));
         match self {
             Self::Empty => Ok(Some(Bytes::new())),
             Self::Full(bytes) => Ok((bytes.len() as u64 <= bytes_max).then_some(bytes)),

@@ -77,9 +77,9 @@ impl Inflating {
                 Next::Input | Next::End if self.input.is_empty() => match ready!(self.body.poll_data(cx)) {
                     Some(input) => self.input = input?,
                     None if self.next == Next::End => return Poll::Ready(None),
-                    None => return Poll::Ready(Some(Err(not_coded("it ends too early")))),
+                    None => return Poll::Ready(Some(Err(not_coded("the data is truncated")))),
                 },
-                Next::End => return Poll::Ready(Some(Err(not_coded("something follows its end")))),
+                Next::End => return Poll::Ready(Some(Err(not_coded("there is trailing data")))),
                 Next::Input | Next::Output => {
                     let piece = self.undo()?;
                     if !piece.is_empty() {
@@ -94,7 +94,7 @@ impl Inflating {
         let mut piece = Vec::with_capacity(PIECE_BYTES_MAX);
         let before = self.undoing.total_in();
         let status = self.undoing.decompress_vec(&self.input, &mut piece, FlushDecompress::None);
-        let status = status.map_err(|_| not_coded("it is something else"))?;
+        let status = status.map_err(|_| not_coded("the data is invalid"))?;
         // Never more than the input's length.
         self.input.advance((self.undoing.total_in() - before) as usize);
         self.next = match status {
@@ -102,12 +102,12 @@ impl Inflating {
             Status::Ok | Status::BufError if piece.len() == piece.capacity() => Next::Others,
             Status::Ok | Status::BufError => Next::Input,
         };
-        let too_large = || Fault::new(FaultKind::BodyTooLarge, "request body is above the limit without its coding");
+        let too_large = || Fault::new(FaultKind::BodyTooLarge, "the decompressed request body exceeds the size limit");
         self.left = self.left.checked_sub(piece.len() as u64).ok_or_else(too_large)?;
         Ok(piece)
     }
 }
 
 fn not_coded(why: &str) -> Fault {
-    Fault::new(FaultKind::UnsupportedMediaType, format!("request body is not in its content coding: {why}"))
+    Fault::new(FaultKind::UnsupportedMediaType, format!("request body does not match its Content-Encoding: {why}"))
 }

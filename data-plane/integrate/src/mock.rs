@@ -21,14 +21,22 @@ pub fn answer(mock: &Mock, headers: &HeaderMap, values: &dyn Values) -> Result<A
     let index = match mock.choose(&media_type(headers)) {
         Ok(MockChoice::Answer(index)) => index,
         Ok(MockChoice::NoAnswer) => {
-            return Err(Fault::new(FaultKind::NoMockAnswer, "no integration response fits the template's status"));
+            return Err(Fault::new(
+                FaultKind::NoMockAnswer,
+                "no integration response matches the statusCode of the request template",
+            ));
         }
-        Ok(MockChoice::NoStatus) => return Err(Fault::new(FaultKind::NoMockStatus, "the template names no status")),
+        Ok(MockChoice::NoStatus) => {
+            return Err(Fault::new(FaultKind::NoMockStatus, "the request template sets no statusCode"));
+        }
         Err(Passthrough::Body) => {
-            return Err(Fault::new(FaultKind::NoMockStatus, "no template for the request's media type"));
+            return Err(Fault::new(FaultKind::NoMockStatus, "no request template matches the request's Content-Type"));
         }
         Err(Passthrough::Refuse) => {
-            return Err(Fault::new(FaultKind::UnsupportedMediaType, "no template for the request's media type"));
+            return Err(Fault::new(
+                FaultKind::UnsupportedMediaType,
+                "no request template matches the request's Content-Type",
+            ));
         }
     };
     let chosen = &mock.answers[index];

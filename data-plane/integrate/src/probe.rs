@@ -38,10 +38,10 @@ pub struct Prober {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProbeFailure {
     /// The answer has a status that the check does not accept.
-    #[error("answered with status {0}")]
+    #[error("responded with status {0}")]
     Status(u16),
     /// There was no answer in time.
-    #[error("no answer in time")]
+    #[error("timed out waiting for a response")]
     Timeout,
     /// There was no answer, or none of HTTP.
     #[error("{0}")]

@@ -106,7 +106,10 @@ impl RequestBody {
         let announced = incoming.size_hint().lower();
         let stream = Stream { incoming: Some(incoming), guard, rest };
         if announced > bytes_max {
-            return Err(Fault::before_sending(FaultKind::BodyTooLarge, "announced request body is above the limit"));
+            return Err(Fault::before_sending(
+                FaultKind::BodyTooLarge,
+                "the request's Content-Length exceeds the body size limit",
+            ));
         }
         Ok(Source::Stream { stream, left: bytes_max }.into())
     }
@@ -206,7 +209,7 @@ impl RequestBody {
         room: &Arc<Room>,
         seen: &mut dyn FnMut(&[u8]),
     ) -> Result<Bytes, Fault> {
-        let too_large = || Fault::before_sending(FaultKind::BodyTooLarge, "request body is too large to be held");
+        let too_large = || Fault::before_sending(FaultKind::BodyTooLarge, "request body is too large to buffer");
         let (expected, client) = (self.exact_len(), self.client);
         if expected.is_some_and(|length| length > bytes_max) {
             return Err(too_large());
@@ -265,7 +268,10 @@ impl RequestBody {
             }
             let taken = data.remaining() as u64;
             if taken > *left {
-                return Poll::Ready(Some(Err(Fault::new(FaultKind::BodyTooLarge, "request body is above the limit"))));
+                return Poll::Ready(Some(Err(Fault::new(
+                    FaultKind::BodyTooLarge,
+                    "request body exceeds the size limit",
+                ))));
             }
             *left -= taken;
             return Poll::Ready(Some(Ok(data)));

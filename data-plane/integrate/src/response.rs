@@ -68,10 +68,10 @@ impl HeadReader {
         let Some(line) = self.locate(buffer, bytes_max)? else {
             return Ok(None);
         };
-        let status = StatusCode::from_u16(line.code).map_err(|_| bad("status code is not three digits from 100"))?;
+        let status = StatusCode::from_u16(line.code).map_err(|_| bad("status code is not between 100 and 999"))?;
         if status == StatusCode::SWITCHING_PROTOCOLS {
             // RFC 9110, section 7.8: a server must not switch to what it was not asked for, and Upgrade is not sent.
-            return Err(bad("switched protocols without being asked"));
+            return Err(bad("unexpected 101 Switching Protocols response"));
         }
         if status.is_informational() {
             buffer.advance(line.length);
@@ -90,7 +90,7 @@ impl HeadReader {
         let length = match parsed {
             Ok(httparse::Status::Complete(length)) => length,
             Ok(httparse::Status::Partial) if buffer.len() >= bytes_max => {
-                return Err(bad("response head is above the limit"));
+                return Err(bad("response headers exceed the size limit"));
             }
             Ok(httparse::Status::Partial) => return Ok(None),
             Err(error) => return Err(Fault::new(FaultKind::BadResponse, error.to_string())),
@@ -119,7 +119,7 @@ impl HeadReader {
             let [name_from, name_to, value_from, value_to] = place.map(usize::from);
             let raw_name = &head[name_from..name_to];
             let value = HeaderValue::from_maybe_shared(head.slice(value_from..value_to))
-                .map_err(|_| bad("field value has invalid bytes"))?;
+                .map_err(|_| bad("header value contains invalid bytes"))?;
             let name = match fields::of_response(raw_name) {
                 ResponseField::Dropped => continue,
                 ResponseField::KeepAlive => {
@@ -145,7 +145,7 @@ impl HeadReader {
                 ResponseField::Date => fields::REMAPPED_DATE,
                 ResponseField::Server => fields::REMAPPED_SERVER,
                 ResponseField::Passed => {
-                    HeaderName::from_bytes(raw_name).map_err(|_| bad("field name has invalid bytes"))?
+                    HeaderName::from_bytes(raw_name).map_err(|_| bad("header name contains invalid bytes"))?
                 }
             };
             headers.append(name, value);
@@ -179,7 +179,7 @@ impl Seen {
     /// Only `chunked`, once, is read: nothing else was offered in TE (RFC 9112, sections 6.1 and 7.4).
     fn transfer_encoding(&mut self, value: &HeaderValue) -> Result<(), Fault> {
         if self.chunked || !value.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked") {
-            return Err(bad("transfer coding is not chunked alone"));
+            return Err(bad("unsupported Transfer-Encoding; only chunked is allowed"));
         }
         self.chunked = true;
         Ok(())
@@ -188,13 +188,13 @@ impl Seen {
     /// Equal lengths, on several lines or in one list, are one; others are an error (RFC 9112, section 6.3, item 5).
     fn content_length(&mut self, value: &HeaderValue) -> Result<u64, Fault> {
         for item in value.as_bytes().split(|byte| *byte == b',') {
-            let length = fields::decimal(item.trim_ascii()).ok_or_else(|| bad("content length is not a number"))?;
+            let length = fields::decimal(item.trim_ascii()).ok_or_else(|| bad("Content-Length is not a number"))?;
             if self.length.is_some_and(|known| known != length) {
-                return Err(bad("content lengths differ"));
+                return Err(bad("conflicting Content-Length headers"));
             }
             self.length = Some(length);
         }
-        self.length.ok_or_else(|| bad("content length is not a number"))
+        self.length.ok_or_else(|| bad("Content-Length is not a number"))
     }
 
     fn connection(&mut self, value: &HeaderValue) {
@@ -244,7 +244,7 @@ impl Seen {
         }
         if self.chunked && minor_version == 0 {
             // Section 6.1: faulty framing, even with a length.
-            return Err(bad("transfer coding in an HTTP/1.0 response"));
+            return Err(bad("Transfer-Encoding in an HTTP/1.0 response"));
         }
         Ok(match (self.chunked, self.length) {
             (true, _) => Framing::Chunked(Chunked::Size),

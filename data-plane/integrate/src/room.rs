@@ -75,7 +75,10 @@ impl Room {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         let has = clients.get(&client).copied().unwrap_or_default();
         if has > had && has + more > self.bytes_max / 4 && self.is_scarce() {
-            return Err(Fault::before_sending(FaultKind::NoRoom, "the client has its share of the room for bodies"));
+            return Err(Fault::before_sending(
+                FaultKind::NoRoom,
+                "the client has used its share of the memory for buffered bodies (--limits-held-bodies)",
+            ));
         }
         clients.insert(client, has + more);
         Ok(())
@@ -103,7 +106,10 @@ impl Taken {
         let more = (bytes as u64).saturating_sub(self.bytes);
         let all = self.room.taken.fetch_add(more, Relaxed).saturating_add(more);
         let fits = if all > self.room.bytes_max {
-            Err(Fault::before_sending(FaultKind::NoRoom, "no room for one more body that is held whole"))
+            Err(Fault::before_sending(
+                FaultKind::NoRoom,
+                "the memory for buffered bodies is exhausted (--limits-held-bodies)",
+            ))
         } else {
             self.client.map_or(Ok(()), |client| self.room.share(client, self.bytes, more))
         };
@@ -173,7 +179,7 @@ impl Gathering {
             biased;
             piece = piece => piece,
             () = self.gives_way() => {
-                Err(Fault::before_sending(FaultKind::NoRoom, "a body that came slowly made room for others"))
+                Err(Fault::before_sending(FaultKind::NoRoom, "a slowly arriving body was dropped to free memory for other requests (--limits-held-bodies)"))
             }
         }
     }

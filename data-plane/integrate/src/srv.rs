@@ -30,7 +30,9 @@ pub(crate) struct Record {
 /// `NotFound` when the name has no record; another kind when the name servers failed.
 pub(crate) async fn lookup(name: &str, servers: &[SocketAddr]) -> io::Result<Vec<Record>> {
     match query(name, servers).await {
-        Ok(records) if records.is_empty() => Err(io::Error::new(io::ErrorKind::NotFound, "the service has no target")),
+        Ok(records) if records.is_empty() => {
+            Err(io::Error::new(io::ErrorKind::NotFound, "the SRV record has no targets"))
+        }
         Ok(records) => Ok(records),
         Err(error) if error.is_no_records_found() => Err(io::Error::new(io::ErrorKind::NotFound, error)),
         Err(error) => Err(io::Error::other(error)),

@@ -49,7 +49,7 @@ pub enum TlsFailure {
         path: PathBuf,
     },
     /// A certificate in it cannot be an authority.
-    #[error("certificate in {path} cannot be trusted as an authority: {reason}")]
+    #[error("the certificate in {path} cannot be used as a CA: {reason}")]
     NotAnAuthority {
         /// The file.
         path: PathBuf,

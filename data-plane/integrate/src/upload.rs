@@ -203,7 +203,7 @@ impl Upload {
             }
             Framing::Length { left } => {
                 let Some(rest) = left.checked_sub(piece.len() as u64) else {
-                    return Err(Fault::new(FaultKind::BadFraming, "request body is longer than announced"));
+                    return Err(Fault::new(FaultKind::BadFraming, "request body is longer than its Content-Length"));
                 };
                 *left = rest;
             }
@@ -222,7 +222,7 @@ impl Upload {
             Framing::Chunked => self.wire.extend_from_slice(b"0\r\n\r\n"),
             Framing::Length { left: 0 } => {}
             Framing::Length { left } => {
-                let detail = format!("request body ended {left} bytes before its announced length");
+                let detail = format!("request body ended {left} bytes short of its Content-Length");
                 return Err(Fault::new(FaultKind::BadFraming, detail));
             }
         }

@@ -245,7 +245,7 @@ impl Core {
     async fn call(&self, proxy: &HttpProxy, call: Call<'_>) -> Result<Answer, Fault> {
         let method = proxy.verb.as_ref().unwrap_or(call.method);
         if *method == Method::CONNECT {
-            return Err(Fault::before_sending(FaultKind::BadTarget, "CONNECT is not a call of a backend"));
+            return Err(Fault::before_sending(FaultKind::BadTarget, "CONNECT requests cannot be sent to a backend"));
         }
         let mut head = outbound::head(proxy, method, &call)?;
         let deadline = Instant::from_std(call.began) + proxy.timeout;
@@ -291,7 +291,9 @@ impl Core {
         };
         let unsigned = |why: String| Fault::before_sending(FaultKind::Unsigned, why);
         let signed = timeout_at(deadline, self.signer.sign(signing, head, payload)).await;
-        let signed = signed.map_err(|_| unsigned(format!("no access key of {} in time", signing.credential.name)))?;
+        let signed = signed.map_err(|_| {
+            unsigned(format!("timed out waiting for the access key of credential {}", signing.credential.name))
+        })?;
         signed.map_err(|failed| match failed {
             Unsigned::NoKey { .. } => unsigned(failed.to_string()),
             Unsigned::Unfit(_) => Fault::before_sending(FaultKind::Unsignable, failed.to_string()),
@@ -364,9 +366,9 @@ fn retry(upload: &Upload) -> Retry {
 
 fn out_of_time(upload: &Upload) -> Fault {
     if upload.waits_for_client() {
-        Fault::new(FaultKind::ClientStalled, "client did not send its request body within the integration's time")
+        Fault::new(FaultKind::ClientStalled, "the integration timed out while waiting for the client's request body")
     } else {
-        let detail = "no response head within the integration's time".into();
+        let detail = "the integration timed out while waiting for the response headers".into();
         Fault { kind: FaultKind::Timeout, retry: retry(upload), detail }
     }
 }

@@ -111,7 +111,7 @@ impl Exporter {
         self.stop.cancel();
         self.tasks.close();
         if timeout(FINISH_WITHIN, self.tasks.wait()).await.is_err() {
-            warn!("the otlp receiver was not told everything before the node stopped");
+            warn!("the node stopped before all telemetry was exported to the OTLP receiver");
         }
     }
 

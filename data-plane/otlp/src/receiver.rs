@@ -65,7 +65,7 @@ pub enum ReceiverFailure {
         line: usize,
     },
     /// There is no certificate to trust.
-    #[error("otlp.endpoint: TLS cannot be used: {0}; name the receiver's CA in otlp.ca_file")]
+    #[error("otlp.endpoint: cannot set up TLS: {0}; set otlp.ca_file to the receiver's CA certificate")]
     Tls(#[source] tonic::transport::Error),
     /// The CA file has no usable certificate.
     #[error("otlp.ca_file: {0}")]

@@ -102,7 +102,7 @@ async fn recall(owner: Weak<Member>, own: Cache) {
                 // One of both may not have heard of the other yet, or not any more: it comes or goes.
                 if is_news && status.code() != Code::PermissionDenied {
                     let (address, error) = (&owner.address, status.message());
-                    warn!(peer = %owner.node_id, %address, error, "answers that this data node keeps are cached here meanwhile");
+                    warn!(peer = %owner.node_id, %address, error, "cache peer is unreachable; caching its entries locally until it recovers");
                     is_news = false;
                 }
             }

@@ -55,7 +55,7 @@ impl Owner {
         if node_id.is_some_and(|node_id| self.members.load().has(node_id)) {
             return Ok(());
         }
-        Err(Status::permission_denied("this data node is not on the list of its cluster, or not yet"))
+        Err(Status::permission_denied("the calling data node is not a known member of the cluster"))
     }
 }
 

@@ -131,7 +131,7 @@ fn serve(listener: Listener, cluster_id: &str, owner: Owner) -> impl Future<Outp
         .add_service(CacheServer::new(owner));
     async move {
         if let Err(error) = router.serve_with_incoming_shutdown(listener.incoming(), stop).await {
-            warn!(%error, "other data nodes are not answered any more");
+            warn!(%error, "the peer listener failed; other data nodes cannot use this node's cache");
         }
     }
 }

@@ -83,11 +83,11 @@ impl Registration {
         let before = self.members.load_full();
         let mut members = before.listed(nodes, |node| self.dial(node));
         if members.has(&self.node_id) {
-            info!(members = members.count(), "data nodes share cached answers");
+            info!(members = members.count(), "sharing the response cache between data nodes");
         } else {
             // They answer only whom they know.
             members = Members::default();
-            warn!(address = %self.address, "other data nodes do not reach this one: --listen-peer is on loopback");
+            warn!(address = %self.address, "other data nodes cannot reach this node: --listen-peer is a loopback address");
         }
         self.count.set(members.count() as f64);
         let members = Arc::new(members);
@@ -103,8 +103,7 @@ impl Registration {
             return None;
         }
         let channel = self.dialer.channel(&node.address, NodeRole::Data, Purpose::Cache);
-        let refused =
-            |error: &_| warn!(peer = %node.node_id, address = %node.address, %error, "data node may not be called");
+        let refused = |error: &_| warn!(peer = %node.node_id, address = %node.address, %error, "cannot create a connection to a cache peer");
         channel.inspect_err(refused).ok()
     }
 }

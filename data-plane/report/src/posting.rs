@@ -54,7 +54,7 @@ pub enum HeadersFailure {
         source: io::Error,
     },
     /// A line is none.
-    #[error("expected lines such as `Authorization: Basic eDp5` in {}, found something else in line {line}", .path.display())]
+    #[error("{}: invalid header in line {line}; expected NAME: VALUE, such as `Authorization: Basic eDp5`", .path.display())]
     NoHeader {
         /// The file.
         path: PathBuf,
@@ -105,7 +105,7 @@ impl Posting {
             match self.post(&taken).await {
                 Ok(()) => {
                     if outage.over() > 0 {
-                        info!("access logs are posted again");
+                        info!("posting access logs recovered");
                     }
                     pause = PAUSE_FIRST;
                     self.spool.done(self.reader, &taken);
@@ -113,7 +113,7 @@ impl Posting {
                 Err(error) => {
                     self.spool.is_stuck(self.reader);
                     if let Some(tries) = outage.lost(Instant::now()) {
-                        warn!(%error, tries, "access logs not posted: they wait on disk");
+                        warn!(%error, tries, "cannot post access logs; spooling them on disk");
                     }
                     sleep(pause.mul_f64(rand::rng().random_range(0.5..1.0))).await;
                     pause = (pause * 2).min(PAUSE_MAX);
@@ -132,7 +132,7 @@ impl Posting {
             if status.is_success() {
                 self.meters.posted.increment(part.len() as u64);
             } else if !REFUSING_LINES.contains(&status) {
-                return Err(io::Error::other(format!("expected an answer with status 2xx, found {status}")));
+                return Err(io::Error::other(format!("expected a 2xx response, found {status}")));
             } else if let [_] = part {
                 self.meters.refused_lines.increment(1);
             } else {

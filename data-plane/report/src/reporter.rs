@@ -99,7 +99,7 @@ impl Reporter {
             let _ = self.ended.await;
         };
         if timeout(FINISH_WITHIN, finishing).await.is_err() {
-            warn!("counts and logs of the last seconds are lost: the disk has not taken them");
+            warn!("the most recent metrics and logs are lost: timed out writing them to disk");
         }
     }
 }
@@ -130,8 +130,8 @@ async fn report(settings: ReportSettings, control: ControlNodes, (queue, connect
     let spool = Rc::clone(&spool.borrow());
     if timeout(SETTLE_WITHIN, spool.settled()).await.is_err() {
         match spool.is_on_disk() {
-            true => warn!("counts and logs of the last seconds wait on disk for the next start"),
-            false => warn!("counts of the last seconds are lost: no control node has taken them in time"),
+            true => warn!("the most recent metrics and logs are spooled on disk and will be sent after the next start"),
+            false => warn!("the most recent metrics are lost: timed out sending them to a control node"),
         }
     }
 }
@@ -169,7 +169,7 @@ async fn go_on_disk(spool: Current, open: impl Fn() -> io::Result<Spool>, reader
     loop {
         sleep(OPEN_AGAIN).await;
         if let Ok(opened) = open() {
-            info!("counts and logs are spooled again");
+            info!("writing to the telemetry spool recovered");
             let in_memory = spool.replace(readers.begin(opened));
             in_memory.write();
             return;

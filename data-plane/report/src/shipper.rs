@@ -137,14 +137,14 @@ impl Shipper {
             records: taken.records.clone(),
         };
         let answered = timeout(ANSWER_MAX, TelemetryClient::new(channel.clone()).report(request)).await;
-        answered.map_err(|_| Status::deadline_exceeded("no answer in time"))??;
+        answered.map_err(|_| Status::deadline_exceeded("timed out waiting for a response"))??;
         self.connection = Some((address.to_owned(), channel));
         Ok(())
     }
 
     fn reported(&mut self, address: &str, taken: &Taken) {
         if self.outage.over() > 0 {
-            info!(control = %address, "counts and logs are reported again");
+            info!(control = %address, "reporting metrics and logs recovered");
         }
         self.pause = PAUSE_FIRST;
         self.meters.reported.increment(taken.records.len() as u64);
@@ -153,7 +153,7 @@ impl Shipper {
 
     async fn failed(&mut self, address: &str, failure: &Status) {
         if let Some(tries) = self.outage.lost(Instant::now()) {
-            warn!(control = %address, error = %status_text(failure), tries, "counts and logs not reported: they wait on disk");
+            warn!(control = %address, error = %status_text(failure), tries, "cannot report metrics and logs; spooling them on disk");
         }
         self.wait().await;
         self.choose();

@@ -151,7 +151,7 @@ impl Engine {
             if error.is_parse_too_large() {
                 session.gateway.tally().hit(Bound::HeadBytes);
             }
-            debug!(%error, "connection of a client ended");
+            debug!(%error, "client connection ended");
         }
     }
 }

@@ -22,13 +22,13 @@ pub enum StartFailure {
     #[error(transparent)]
     Listen(#[from] ListenFailure),
     /// Clients cannot reach `advertise`.
-    #[error("expected --advertise as HOST:PORT that others can reach, found {found}")]
+    #[error("--advertise must be a HOST:PORT that clients can reach, found {found}")]
     Advertise {
         /// As given.
         found: String,
     },
     /// Other data nodes cannot reach `advertise_peer`.
-    #[error("expected --advertise-peer as HOST:PORT that other data nodes reach, found {found}")]
+    #[error("--advertise-peer must be a HOST:PORT that other data nodes can reach, found {found}")]
     AdvertisePeer {
         /// As given, or the address of `listen.peer`.
         found: String,
@@ -40,10 +40,10 @@ pub enum StartFailure {
     #[error("trusted_proxies: {0}")]
     TrustedProxies(#[from] NotANetwork),
     /// `proxy_protocol` is set without trusted proxies.
-    #[error("proxy_protocol: expected proxies in trusted_proxies, found none; name those that send PROXY headers")]
+    #[error("proxy_protocol requires trusted_proxies; list the proxies that send PROXY headers")]
     NoProxies,
     /// The private HTTPS listener has no certificate.
-    #[error("listen.private_https: expected certificates in tls.certificates, found none")]
+    #[error("listen.private_https requires a certificate; set tls.certificates and tls.keys")]
     NoCertificates,
     /// The certificates for clients cannot be used.
     #[error("tls: {0}")]
@@ -58,13 +58,16 @@ pub enum StartFailure {
     #[error(transparent)]
     Configuration(#[from] ConfigurationFailure),
     /// `access_log.url` is set, but the spool is disabled.
-    #[error("access_log.url: expected room in telemetry.spool for lines that wait, found 0B")]
+    #[error("access_log.url requires a spool, but telemetry.spool is 0B; set it to a larger size")]
     NoSpool,
     /// `access_log.headers_file` cannot be used.
     #[error("access_log.headers_file: {0}")]
     Headers(#[from] HeadersFailure),
     /// Functions cannot run as `functions_user`.
-    #[error("functions_user: expected a user of this machine, and a node that runs as root, found {found}: {why}")]
+    #[error(
+        "functions_user: cannot run functions as {found}: {why}; the user must exist on this machine and \
+         the node must run as root"
+    )]
     FunctionsUser {
         /// As given.
         found: String,

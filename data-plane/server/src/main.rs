@@ -46,8 +46,8 @@ fn run(settings: Settings) -> anyhow::Result<()> {
 }
 
 async fn serve(settings: Settings) -> anyhow::Result<()> {
-    let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
+    let mut terminate = signal(SignalKind::terminate()).context("cannot install the SIGTERM handler")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot install the SIGINT handler")?;
     info!(settings = ?settings.shown(), version = env!("CARGO_PKG_VERSION"), "settings");
     let mut node = tokio::select! {
         node = DataNode::start(settings) => node?,
@@ -60,12 +60,12 @@ async fn serve(settings: Settings) -> anyhow::Result<()> {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
         failure = removed => {
-            error!("this node was removed from its cluster: it finishes its requests, stops, and does not start again");
+            error!("this node was removed from its cluster; it will finish its requests, stop, and refuse to start again");
             ended = Err(failure.into());
         }
         () = node.failed() => {
-            error!("a traffic core ended by itself, which is a defect");
-            anyhow::bail!("a traffic core ended by itself; see the log before this line");
+            error!("a traffic core exited unexpectedly; this is a bug");
+            anyhow::bail!("a traffic core exited unexpectedly; see the preceding log lines");
         }
     }
     // Only a second signal aborts the shutdown. A node that stops because of its removal has not had the first.
@@ -80,7 +80,7 @@ async fn serve(settings: Settings) -> anyhow::Result<()> {
     };
     tokio::select! {
         () = node.shutdown() => ended,
-        () = aborted => anyhow::bail!("stopped before requests in flight were finished, by a second signal"),
+        () = aborted => anyhow::bail!("a second signal aborted the shutdown before requests in flight finished"),
     }
 }
 
@@ -88,7 +88,7 @@ async fn serve(settings: Settings) -> anyhow::Result<()> {
 /// of the memory of a node under load.
 fn refuse_huge_pages() {
     if let Err(error) = nix::sys::prctl::set_thp_disable(true) {
-        warn!(%error, "this node may take more memory than it needs: huge pages stay allowed");
+        warn!(%error, "cannot disable transparent huge pages; the node may use more memory");
     }
 }
 
@@ -98,6 +98,6 @@ fn raise_descriptors() {
     let raised =
         getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
     if let Err(errno) = raised {
-        error!(%errno, "the limit of open sockets could not be raised");
+        error!(%errno, "cannot raise the open file limit");
     }
 }

@@ -169,8 +169,9 @@ impl DataNode {
             tasks.spawn_blocking(move || functions::run(host, source, stop));
         }
         if settings.insecure {
-            tasks
-                .spawn(every(WARN_EVERY, stop.clone(), || warn!("control nodes are followed without TLS: --insecure")));
+            tasks.spawn(every(WARN_EVERY, stop.clone(), || {
+                warn!("--insecure is set: connections to control nodes may be unencrypted and unauthenticated")
+            }));
         }
         let addresses = sockets.addresses;
         info!(?addresses, cores = cores.len(), "data node started");

@@ -14,126 +14,143 @@ use sluice_settings::{SettingsFailure, bytes_within, time_within};
 use self::value::{LogFormat, share, short_bytes_within, url};
 pub use self::value::{OtlpProtocol, OtlpSignal, PathAddresses};
 
-/// Waits for a client: a shorter one cuts off honest clients, a longer one keeps connections of dead ones.
+/// Client timeouts: shorter ones disconnect legitimate clients, longer ones retain dead connections.
 const WAIT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
 const DRAIN: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3_600);
 const STREAM_IDLE: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(86_400);
 const BACKEND_IDLE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3_600);
-/// Bodies are passed on as they come, so that what bounds them is the time of an integration.
+/// Bodies are streamed, so the integration timeout is their practical limit.
 const BODY: RangeInclusive<u64> = 1 << 10..=16 << 30;
-/// At least one of the largest, and what is made of it.
+/// The minimum fits the largest buffered body and its mapped result.
 const HELD_BODIES: RangeInclusive<u64> = 32 << 20..=1 << 40;
 const CACHE: RangeInclusive<u64> = 0..=1 << 40;
 const STORIES: RangeInclusive<u64> = 0..=1 << 30;
 /// At least a batch of lines.
 const ACCESS_LOG: RangeInclusive<u64> = 64 << 10..=1 << 40;
-/// At least a few files of it; nothing turns it off.
+/// Zero disables the spool.
 const SPOOL: RangeInclusive<u64> = 0..=1 << 40;
-/// As much as a head of HTTP/1.1 may have.
+/// The maximum equals the limit for an HTTP/1.1 request head.
 const HEADER_LIST: RangeInclusive<u32> = 4 << 10..=64 << 10;
 /// HTTP/2 begins with 64 KiB (RFC 9113, section 6.9.2).
 const WINDOW: RangeInclusive<u32> = 64 << 10..=1 << 30;
 
-/// A data node of Sluice: serves the APIs of a cluster to their clients.
+/// Run a Sluice data node, which serves a cluster's APIs to clients.
 ///
-/// Each setting may stand in the file under the name of its variable: SLUICE_LISTEN__HTTP is `http` in the table `[listen]`.
+/// Flags override environment variables, which override the settings file. A setting's key in the file follows its
+/// variable: SLUICE_LISTEN__HTTP is `http` in the table `[listen]`. Write durations as 250ms, 10s, 5m, 1h or 90d, and
+/// sizes as 4096, 64KiB, 64MiB or 1GiB.
+///
+/// The node raises its open file limit to the hard limit. Set the hard limit to more than twice the number of
+/// connections you expect.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "sluice-data", version)]
 pub struct Settings {
-    /// File of settings (TOML). Default: none.
+    /// Settings file (TOML). Default: none.
     #[arg(long, env = "SLUICE_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// Folder for the node's identity and its last-good configuration; made if absent.
+    /// Directory for the node's identity, its last-good configuration and its telemetry spool. Created if it does not
+    /// exist.
     #[arg(long, env = "SLUICE_DATA_DIR", value_name = "DIR", default_value = "sluice-data")]
     pub data_dir: PathBuf,
 
-    /// Control nodes to begin with, any of them; several separated by commas. On a machine with a cluster without
-    /// certificates also joins it. Default: those that the join told. Example: http://127.0.0.1:7100.
+    /// Comma-separated URLs of the control nodes to connect to first. A node with an empty data directory also joins
+    /// their cluster, which needs a join token unless it is a plaintext cluster on this machine. Default: the control
+    /// nodes recorded when the node joined. Example: http://127.0.0.1:7100.
     // `SLUICE_CONTROL` is the operator's: a data node that is started from an operator's shell must not change its cluster.
     #[arg(long, visible_alias = "control", env = "SLUICE_FOLLOW", value_name = "URL", value_delimiter = ',')]
     pub follow: Vec<String>,
 
-    /// Control nodes of the cluster to join, once; several separated by commas. Default: none. Example: https://10.0.0.1:7100.
+    /// Comma-separated URLs of control nodes of the cluster to join on the first start. Not needed with --follow.
+    /// Default: none. Example: https://10.0.0.1:7100.
     #[arg(long, env = "SLUICE_JOIN", value_name = "URL", value_delimiter = ',')]
     pub join: Vec<String>,
 
-    /// File with the join token that `sluice cluster token create --role data` printed; not needed in a cluster without
-    /// certificates on this machine. Default: none. Example: /run/sluice/join-token.
+    /// File containing the join token from `sluice cluster token create --role data`. Not needed for a plaintext
+    /// cluster on this machine. Default: none. Example: /run/sluice/join-token.
     #[arg(long, env = "SLUICE_JOIN_TOKEN_FILE", value_name = "FILE")]
     pub join_token_file: Option<PathBuf>,
 
-    /// Follow control nodes in plaintext off loopback too; logged every minute.
+    /// Allow connections without TLS to control nodes on non-loopback addresses. Logs a warning every minute.
     #[arg(long, env = "SLUICE_INSECURE")]
     pub insecure: bool,
 
-    /// Address for clients' HTTP/1.1 and HTTP/2 with prior knowledge; port 0 takes a free one.
-    #[arg(long, env = "SLUICE_LISTEN__HTTP", value_name = "HOST:PORT", default_value = "127.0.0.1:8080")]
+    /// Listen address for plaintext client traffic: HTTP/1.1, and HTTP/2 with prior knowledge. Port 0 selects a free
+    /// port.
+    #[arg(long, env = "SLUICE_LISTEN__HTTP", value_name = "IP:PORT", default_value = "127.0.0.1:8080")]
     pub listen_http: SocketAddr,
 
-    /// Address for clients' HTTPS, HTTP/2 or HTTP/1.1 as they choose (ALPN), where --tls-certificates names some; port 0 takes
-    /// a free one.
-    #[arg(long, env = "SLUICE_LISTEN__HTTPS", value_name = "HOST:PORT", default_value = "127.0.0.1:8443")]
+    /// Listen address for HTTPS client traffic: HTTP/1.1 or HTTP/2, negotiated by ALPN. Used only if --tls-certificates
+    /// is set. Port 0 selects a free port.
+    #[arg(long, env = "SLUICE_LISTEN__HTTPS", value_name = "IP:PORT", default_value = "127.0.0.1:8443")]
     pub listen_https: SocketAddr,
 
-    /// Address for callers of private APIs, which are served on private listeners alone: HTTP as at --listen-http. It is for your own
-    /// networks; port 0 takes a free one. Default: none. Example: 10.0.0.1:8090.
-    #[arg(long, env = "SLUICE_LISTEN__PRIVATE_HTTP", value_name = "HOST:PORT")]
+    /// Plaintext listen address for private APIs, which are served only on private listeners. Expose it only to your
+    /// own networks. Port 0 selects a free port. Default: none. Example: 10.0.0.1:8090.
+    #[arg(long, env = "SLUICE_LISTEN__PRIVATE_HTTP", value_name = "IP:PORT")]
     pub listen_private_http: Option<SocketAddr>,
 
-    /// The same over TLS, with the certificates of --tls-certificates. Default: none. Example: 10.0.0.1:8453.
-    #[arg(long, env = "SLUICE_LISTEN__PRIVATE_HTTPS", value_name = "HOST:PORT")]
+    /// HTTPS listen address for private APIs. Uses the certificates in --tls-certificates. Default: none. Example:
+    /// 10.0.0.1:8453.
+    #[arg(long, env = "SLUICE_LISTEN__PRIVATE_HTTPS", value_name = "IP:PORT")]
     pub listen_private_https: Option<SocketAddr>,
 
-    /// What policies know as aws:SourceVpc of callers who come by the private listeners. Default: none. Example: vpc-0a1b2c3d.
+    /// Value of the policy condition key aws:SourceVpc for requests on the private listeners. Default: none. Example:
+    /// vpc-0a1b2c3d.
     #[arg(long, env = "SLUICE_PRIVATE__VPC", value_name = "ID")]
     pub private_vpc: Option<String>,
 
-    /// What they know as aws:SourceVpce. Default: none. Example: vpce-0a1b2c3d.
+    /// Value of the policy condition key aws:SourceVpce for requests on the private listeners. Default: none. Example:
+    /// vpce-0a1b2c3d.
     #[arg(long, env = "SLUICE_PRIVATE__VPC_ENDPOINT", value_name = "ID")]
     pub private_vpc_endpoint: Option<String>,
 
-    /// Address for /healthz, /readyz and /metrics; port 0 takes a free one.
-    #[arg(long, env = "SLUICE_LISTEN__OPERATIONS", value_name = "HOST:PORT", default_value = "127.0.0.1:7280")]
+    /// Listen address for /healthz, /readyz and /metrics. Port 0 selects a free port.
+    #[arg(long, env = "SLUICE_LISTEN__OPERATIONS", value_name = "IP:PORT", default_value = "127.0.0.1:7280")]
     pub listen_operations: SocketAddr,
 
-    /// Address for other data nodes, which keep cached answers for each other; port 0 takes a free one. On loopback it is of use
-    /// where all data nodes are on the machine of a control node.
-    #[arg(long, env = "SLUICE_LISTEN__PEER", value_name = "HOST:PORT", default_value = "127.0.0.1:7290")]
+    /// Listen address for other data nodes, which share the response cache. A loopback address works only if all data
+    /// nodes run on the same machine as the control nodes. Port 0 selects a free port.
+    #[arg(long, env = "SLUICE_LISTEN__PEER", value_name = "IP:PORT", default_value = "127.0.0.1:7290")]
     pub listen_peer: SocketAddr,
 
-    /// HOST:PORT under which other data nodes reach this one. Default: the address of --listen-peer, unless that is of all interfaces.
+    /// Address that other data nodes use to reach this node. Required if --listen-peer binds all interfaces. Default:
+    /// the address of --listen-peer.
     #[arg(long, env = "SLUICE_ADVERTISE_PEER", value_name = "HOST:PORT")]
     pub advertise_peer: Option<String>,
 
-    /// HOST:PORT under which clients reach this node, shown by `sluice node list`. Default: the address of --listen-http.
+    /// Address that clients use to reach this node, as shown by `sluice node list` and `sluice api deploy`. Default:
+    /// the address of --listen-http.
     #[arg(long, env = "SLUICE_ADVERTISE", value_name = "HOST:PORT")]
     pub advertise: Option<String>,
 
-    /// Traffic cores, one thread each; 1 to 1024. Default: the processors this process may use.
+    /// Number of threads (traffic cores) that serve client requests; 1 to 1024. Default: the number of CPUs available
+    /// to the process.
     #[arg(long, env = "SLUICE_CORES", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub cores: Option<u16>,
 
-    /// Files (PEM) of certificates for clients, each with its chain; several separated by commas. A client is shown the one
-    /// that has the name it asks for, or the first. Read again when they change. Default: none, and no HTTPS. Example:
-    /// /etc/sluice/tls.crt.
+    /// Comma-separated certificate files (PEM) for HTTPS, each with its chain. A client receives the certificate that
+    /// matches its server name (SNI), or the first one. Files are reloaded when they change. Default: none, which
+    /// disables HTTPS. Example: /etc/sluice/tls.crt.
     #[arg(long, env = "SLUICE_TLS__CERTIFICATES", value_name = "FILE", value_delimiter = ',')]
     pub tls_certificates: Vec<PathBuf>,
 
-    /// Files (PEM) of their keys, in the same order. Default: none. Example: /etc/sluice/tls.key.
+    /// Comma-separated private key files (PEM), in the same order as --tls-certificates. Default: none. Example:
+    /// /etc/sluice/tls.key.
     #[arg(long, env = "SLUICE_TLS__KEYS", value_name = "FILE", value_delimiter = ',')]
     pub tls_keys: Vec<PathBuf>,
 
-    /// Connections of trusted proxies begin with a PROXY header, version 1 or 2: those that do not are closed, and who it
-    /// names is the client. Those of others are as ever.
+    /// Require a PROXY protocol header (version 1 or 2) on connections from --trusted-proxies, and take the client
+    /// address from it. Their connections are closed if the header is missing. Other connections are unaffected.
     #[arg(long, env = "SLUICE_PROXY_PROTOCOL")]
     pub proxy_protocol: bool,
 
-    /// Networks (CIDR) of proxies whose X-Forwarded-* and PROXY headers are trusted; several separated by commas. Default: none.
+    /// Comma-separated networks (CIDR) of proxies whose X-Forwarded-* and PROXY headers are trusted. Default: none.
     #[arg(long, env = "SLUICE_TRUSTED_PROXIES", value_name = "CIDR", value_delimiter = ',')]
     pub trusted_proxies: Vec<String>,
 
-    /// Who may address an API by path: /_aws/execute-api/{api}/{stage}/... and /restapis/{api}/{stage}/_user_request_/...
+    /// Which clients may select an API by URL path instead of by host name, using /_aws/execute-api/{api}/{stage}/...
+    /// or /restapis/{api}/{stage}/_user_request_/...
     #[arg(long, env = "SLUICE_PATH_ADDRESSES", value_enum, default_value_t = PathAddresses::Loopback)]
     pub path_addresses: PathAddresses,
 
@@ -142,155 +159,161 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_BACKEND__CA_FILE", value_name = "FILE")]
     pub backend_ca_file: Option<PathBuf>,
 
-    /// Connections of clients, over all cores; 1 to 4000000. More are closed at once.
+    /// Maximum number of client connections on this node; 1 to 4000000. Further connections are closed immediately.
     #[arg(long, env = "SLUICE_LIMITS__CONNECTIONS", value_name = "N", default_value = "65536",
           value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
     pub limits_connections: u32,
 
-    /// New connections per second and address (IPv6: per /64); proxies that are trusted are exempt. At least 1.
+    /// Maximum new connections per second from one IP address (one /64 for IPv6); at least 1. Trusted proxies are
+    /// exempt.
     #[arg(long, env = "SLUICE_LIMITS__CONNECTION_RATE", value_name = "N", default_value = "2000")]
     pub limits_connection_rate: NonZeroU32,
 
-    /// New connections of one address at once. At least 1.
+    /// Maximum burst of new connections from one IP address; at least 1.
     #[arg(long, env = "SLUICE_LIMITS__CONNECTION_BURST", value_name = "N", default_value = "4000")]
     pub limits_connection_burst: NonZeroU32,
 
-    /// Connections of one address at once (IPv6: of a /64), over all cores; 1 to 4000000. More are closed at once. Proxies that
-    /// are trusted are exempt; whom their PROXY headers name is not.
+    /// Maximum open connections from one IP address (one /64 for IPv6); 1 to 4000000. Further connections are closed
+    /// immediately. Trusted proxies are exempt, but the clients named in their PROXY headers are not.
     #[arg(long, env = "SLUICE_LIMITS__ADDRESS_CONNECTIONS", value_name = "N", default_value = "8192",
           value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
     pub limits_address_connections: u32,
 
-    /// TLS handshakes and PROXY headers that are under way at once, on each core; 1 to 1000000. One more ends the oldest.
+    /// Maximum connections per traffic core with an incomplete TLS handshake or PROXY header; 1 to 1000000. At the
+    /// limit, the oldest is closed.
     #[arg(long, env = "SLUICE_LIMITS__HANDSHAKES", value_name = "N", default_value = "4096",
           value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub limits_handshakes: u32,
 
-    /// Requests of one connection, which then ends in order, so that clients come back to where there is room; 1 to 4000000000.
+    /// Maximum requests per client connection; 1 to 4000000000. The connection is then closed gracefully (`Connection:
+    /// close` or GOAWAY), so that clients rebalance when they reconnect.
     #[arg(long, env = "SLUICE_LIMITS__REQUESTS", value_name = "N", default_value = "100000",
           value_parser = clap::value_parser!(u32).range(1..=4_000_000_000))]
     pub limits_requests: u32,
 
-    /// Requests in flight on one HTTP/2 connection; 1 to 10000.
+    /// Maximum concurrent requests on one HTTP/2 connection; 1 to 10000.
     #[arg(long, env = "SLUICE_LIMITS__STREAMS", value_name = "N", default_value = "128",
           value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub limits_streams: u32,
 
-    /// Requests that a client may give up on one HTTP/2 connection; beyond them no more than half of those it began. 1 to
-    /// 1000000. A client that gives up more is cut off.
+    /// Number of requests that a client may cancel (reset) on one HTTP/2 connection; 1 to 1000000. Above this number,
+    /// the connection is closed if the client has canceled more than half of its requests.
     #[arg(long, env = "SLUICE_LIMITS__RESETS", value_name = "N", default_value = "200",
           value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub limits_resets: u32,
 
-    /// Reads in a second, of up to 8 KiB each, of a connection on which no request is under way or begins; 10 to 1000000. A
-    /// client that sends more is cut off.
+    /// Maximum socket reads per second, of up to 8 KiB each, on a connection with no request in flight or starting; 10
+    /// to 1000000. A client that sends more is disconnected.
     #[arg(long, env = "SLUICE_LIMITS__IDLE_READS", value_name = "N", default_value = "300",
           value_parser = clap::value_parser!(u32).range(10..=1_000_000))]
     pub limits_idle_reads: u32,
 
-    /// Bytes of a request's head over HTTP/2, which counts 32 more for each field; from 4KiB to 64KiB.
+    /// Maximum size of the headers of an HTTP/2 request, counting 32 extra bytes per header; 4KiB to 64KiB. Larger
+    /// requests receive 431.
     #[arg(long, env = "SLUICE_LIMITS__HEADER_LIST", value_name = "BYTES", default_value = "32KiB",
           value_parser = short_bytes_within(HEADER_LIST))]
     pub limits_header_list: u32,
 
-    /// Bytes of a request's body; from 1KiB to 16GiB. A longer one is answered 413.
+    /// Maximum size of a request body; 1KiB to 16GiB. Larger requests receive 413, as on AWS above 10 MB.
     #[arg(long, env = "SLUICE_LIMITS__BODY", value_name = "BYTES", default_value = "10MiB", value_parser = bytes_within(BODY))]
     pub limits_body: u64,
 
-    /// Bytes of all bodies that are held whole at once, because a template, a validator or a conversion reads them, and of what
-    /// is made of them; from 32MiB to 1024GiB. A request that needs more is answered 503.
+    /// Total memory for bodies that are buffered for a mapping template, validator or content conversion, including the
+    /// results; 32MiB to 1024GiB. When it is exhausted, a request receives 503, or 504 if the backend's response does
+    /// not fit.
     #[arg(long, env = "SLUICE_LIMITS__HELD_BODIES", value_name = "BYTES", default_value = "512MiB",
           value_parser = bytes_within(HELD_BODIES))]
     pub limits_held_bodies: u64,
 
-    /// Bytes of the answers that the caches of stages have on this node; from 0B to 1024GiB. Those go first that nobody asks for; with
-    /// 0B none is kept.
+    /// Memory for cached responses of all stages on this node; 0B to 1024GiB. Entries that are not being requested are
+    /// evicted first. 0B disables caching on this node.
     #[arg(long, env = "SLUICE_LIMITS__CACHE", value_name = "BYTES", default_value = "256MiB", value_parser = bytes_within(CACHE))]
     pub limits_cache: u64,
 
-    /// Bytes of what the node remembers of requests that were refused or have failed, for `sluice logs request`; from 0B to 1GiB.
-    /// With 0B it remembers none.
+    /// Memory for records of rejected and failed requests, which `sluice logs request` shows; 0B to 1GiB. 0B disables
+    /// the records.
     #[arg(long, env = "SLUICE_LIMITS__STORIES", value_name = "BYTES", default_value = "4MiB", value_parser = bytes_within(STORIES))]
     pub limits_stories: u64,
 
-    /// Bytes that a client may send ahead of the backend on one HTTP/2 request; from 64KiB to 1GiB.
+    /// HTTP/2 flow-control window per request: how much a client may send before the backend reads it; 64KiB to 1GiB.
     #[arg(long, env = "SLUICE_LIMITS__STREAM_WINDOW", value_name = "BYTES", default_value = "256KiB",
           value_parser = short_bytes_within(WINDOW))]
     pub limits_stream_window: u32,
 
-    /// The same over all requests of a connection; from 64KiB to 1GiB. With less than the default, clients are cut off sooner
-    /// that send many frames of a few bytes.
+    /// HTTP/2 flow-control window per connection, shared by its requests; 64KiB to 1GiB. Below the default, clients
+    /// that send many tiny frames are disconnected sooner.
     #[arg(long, env = "SLUICE_LIMITS__CONNECTION_WINDOW", value_name = "BYTES", default_value = "1MiB",
           value_parser = short_bytes_within(WINDOW))]
     pub limits_connection_window: u32,
 
-    /// Processes of functions that this node runs at once, over all functions; 0 to 10000. With 0 it runs none. They are programs in
-    /// no sandbox, and operators with the role `deployer` choose them.
+    /// Maximum number of function processes on this node, across all functions; 0 to 10000. 0 disables functions.
+    /// Functions are not sandboxed, and any operator with the `deployer` role can choose the code they run.
     #[arg(long, env = "SLUICE_LIMITS__FUNCTIONS", value_name = "N", default_value = "0",
           value_parser = clap::value_parser!(u32).range(0..=10_000))]
     pub limits_functions: u32,
 
-    /// User of this machine who functions run as, where this node runs as root. Default: the node's own user. Example:
+    /// Local user to run functions as. Requires the node to run as root. Default: the node's own user. Example:
     /// sluice-functions.
     #[arg(long, env = "SLUICE_FUNCTIONS__USER", value_name = "NAME")]
     pub functions_user: Option<String>,
 
-    /// For a TLS handshake and a PROXY header together; a time from 1s to 1h.
+    /// Time allowed for a client's PROXY header and TLS handshake together; 1s to 1h.
     #[arg(long, env = "SLUICE_TIMEOUTS__HANDSHAKE", value_name = "TIME", default_value = "10s",
           value_parser = time_within(WAIT))]
     pub timeouts_handshake: Duration,
 
-    /// From the first byte of a request's head to its last; a time from 1s to 1h.
+    /// Time allowed to receive a request's headers, measured from their first byte; 1s to 1h.
     #[arg(long, env = "SLUICE_TIMEOUTS__HEAD", value_name = "TIME", default_value = "10s", value_parser = time_within(WAIT))]
     pub timeouts_head: Duration,
 
-    /// Between two requests of a connection; a time from 1s to 1h.
+    /// How long a client connection may be idle between requests; 1s to 1h.
     #[arg(long, env = "SLUICE_TIMEOUTS__IDLE", value_name = "TIME", default_value = "120s", value_parser = time_within(WAIT))]
     pub timeouts_idle: Duration,
 
-    /// For a client to take more of its response; a time from 1s to 1h.
+    /// How long to wait for a client to read more of its response; 1s to 1h.
     #[arg(long, env = "SLUICE_TIMEOUTS__SEND", value_name = "TIME", default_value = "60s", value_parser = time_within(WAIT))]
     pub timeouts_send: Duration,
 
-    /// Longest pause of a backend within a response body, such as a stream of server-sent events; a time from 1s to 24h.
+    /// How long to wait for more of a backend's response body, such as a stream of server-sent events; 1s to 24h.
     #[arg(long, env = "SLUICE_TIMEOUTS__STREAM_IDLE", value_name = "TIME", default_value = "60s",
           value_parser = time_within(STREAM_IDLE))]
     pub timeouts_stream_idle: Duration,
 
-    /// How long an idle backend connection is reused, unless the backend announces a shorter Keep-Alive timeout; a time from 0s
-    /// to 1h. 0s disables reuse.
+    /// How long an idle backend connection stays available for reuse, unless the backend announces a shorter Keep-Alive
+    /// timeout; 0s to 1h. 0s disables reuse.
     #[arg(long, env = "SLUICE_TIMEOUTS__BACKEND_IDLE", value_name = "TIME", default_value = "60s",
           value_parser = time_within(BACKEND_IDLE))]
     pub timeouts_backend_idle: Duration,
 
-    /// For which a process of a function is kept that has nothing to do; a time from 1s to 1h.
+    /// How long an idle function process keeps running; 1s to 1h.
     #[arg(long, env = "SLUICE_TIMEOUTS__FUNCTION", value_name = "TIME", default_value = "5m", value_parser = time_within(WAIT))]
     pub timeouts_function: Duration,
 
-    /// From failing /readyz to no longer accepting, when the node stops; a time from 0s to 1h.
+    /// On shutdown, how long the node keeps accepting connections after /readyz starts to fail; 0s to 1h.
     #[arg(long, env = "SLUICE_DRAIN_DELAY", value_name = "TIME", default_value = "10s", value_parser = time_within(DRAIN))]
     pub drain_delay: Duration,
 
-    /// For requests in flight to finish after that, when the node stops; a time from 0s to 1h.
+    /// On shutdown, how long to wait for requests in flight after --drain-delay has passed; 0s to 1h.
     #[arg(long, env = "SLUICE_DRAIN_TIMEOUT", value_name = "TIME", default_value = "35s", value_parser = time_within(DRAIN))]
     pub drain_timeout: Duration,
 
-    /// File for the access logs of all stages that have a format, a line for each request; `-` is standard output. Default: none, and
-    /// no access log. Example: /var/log/sluice/access.log.
+    /// File for the access logs of all stages that have a log format, one line per request; `-` is standard output.
+    /// Default: none. Example: /var/log/sluice/access.log.
     #[arg(long, env = "SLUICE_ACCESS_LOG__FILE", value_name = "FILE")]
     pub access_log_file: Option<PathBuf>,
 
-    /// Bytes of that file, which is renamed to FILE.1 when it is full; from 64KiB to 1024GiB.
+    /// Size at which the access log file is rotated to FILE.1; 64KiB to 1024GiB.
     #[arg(long, env = "SLUICE_ACCESS_LOG__FILE_SIZE", value_name = "BYTES", default_value = "100MiB",
           value_parser = bytes_within(ACCESS_LOG))]
     pub access_log_file_size: u64,
 
-    /// Full files that are kept, FILE.1 being the newest; 1 to 10000. Older ones are deleted.
+    /// Number of rotated access log files to retain; 1 to 10000. FILE.1 is the newest. Older files are deleted.
     #[arg(long, env = "SLUICE_ACCESS_LOG__FILES", value_name = "N", default_value = "5",
           value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub access_log_files: u32,
 
-    /// Of the requests of stages with `tracingEnabled`, those that are recorded where their clients do not decide; 0 to 1.
+    /// Fraction of requests to trace on stages with `tracingEnabled`, when the client sends no sampling decision; 0 to
+    /// 1.
     #[arg(long, env = "SLUICE_TRACE_SAMPLING", value_name = "SHARE", default_value = "0.05", value_parser = share)]
     pub trace_sampling: f64,
 
@@ -303,7 +326,7 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_OTLP__PROTOCOL", value_name = "PROTOCOL", value_enum)]
     pub otlp_protocol: Option<OtlpProtocol>,
 
-    /// Signals to export: spans of sampled requests, the metrics of /metrics, log lines; several separated by commas.
+    /// Comma-separated signals to export: spans of sampled requests, the metrics of /metrics, and log lines.
     #[arg(
         long,
         env = "SLUICE_OTLP__SIGNALS",
@@ -323,36 +346,37 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_OTLP__CA_FILE", value_name = "FILE")]
     pub otlp_ca_file: Option<PathBuf>,
 
-    /// URL to which the lines of access logs are posted, whole batches of them, until it has taken them; http or https. Default: none.
-    /// Example: https://logs.example/ingest.
+    /// HTTP or HTTPS URL to post access log lines to, in batches. A batch is retried until it is accepted. Default:
+    /// none. Example: https://logs.example/ingest.
     #[arg(long, env = "SLUICE_ACCESS_LOG__URL", value_name = "URL", value_parser = url)]
     pub access_log_url: Option<Uri>,
 
-    /// File of headers that are sent with them, one a line, such as `Authorization: Basic eDp5`. Read for each batch. Default: none.
-    /// Example: /etc/sluice/log-headers.
+    /// File of headers to send to --access-log-url, one per line, such as `Authorization: Basic eDp5`. It is read again
+    /// for each batch. Default: none. Example: /etc/sluice/log-headers.
     #[arg(long, env = "SLUICE_ACCESS_LOG__HEADERS_FILE", value_name = "FILE")]
     pub access_log_headers_file: Option<PathBuf>,
 
-    /// Bytes of counts and logs that wait in the data folder while control nodes, or the URL of access logs, do not take them; from 0B to
-    /// 1024GiB. The oldest are dropped beyond. With 0B nothing is reported.
+    /// Disk space in the data directory for metrics and logs that the control nodes or --access-log-url have not
+    /// accepted yet; 0B to 1024GiB. When it is full, the oldest are dropped. 0B disables reporting.
     #[arg(long, env = "SLUICE_TELEMETRY__SPOOL", value_name = "BYTES", default_value = "512MiB", value_parser = bytes_within(SPOOL))]
     pub telemetry_spool: u64,
 
-    /// Methods and API keys that are counted apart within a second; 1 to 1000000. More are counted with their stage.
+    /// Maximum number of methods and API keys with separate request metrics in any one second; 1 to 1000000. Further
+    /// ones are counted together under their stage.
     #[arg(long, env = "SLUICE_TELEMETRY__SERIES", value_name = "N", default_value = "20000",
           value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub telemetry_series: u32,
 
-    /// What is logged, as directives of tracing: `info`, `info,sluice_pipeline=debug`.
+    /// Log filter, as `tracing` directives. Examples: `info`, `info,sluice_pipeline=debug`.
     #[arg(long, env = "SLUICE_LOG", value_name = "FILTER", default_value = "info")]
     pub log: String,
 
-    /// How it is logged.
+    /// Format of the node's own log.
     #[arg(long, env = "SLUICE_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
 
-    /// A fail point, for tests: compiling panics over rows that hold this text. A flag only, so that no file or shell that
-    /// a node shares with another sets it by accident.
+    /// For tests: panic when compiling a row that contains this text. It has no variable or file key, so that a shared
+    /// file or shell cannot set it by accident.
     #[arg(long, value_name = "TEXT", hide = true)]
     pub fail_compile: Option<String>,
 }
@@ -365,7 +389,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The same for logs: of URLs only where they lead, since what stands behind that may be a password or a token.
+    /// A copy that is safe to log: URLs are reduced to scheme and host, because the rest may contain a secret.
     #[must_use]
     pub fn shown(&self) -> Self {
         let origin = |uri: &Uri| format!("{}://{}", uri.scheme_str().unwrap_or("http"), uri.host().unwrap_or_default());

@@ -28,8 +28,8 @@ const ALPN_HTTP1: &[u8] = b"http/1.1";
 pub enum ClientTlsFailure {
     /// The two lists do not fit each other.
     #[error(
-        "tls.certificates names {certificates} files and tls.keys {keys}; expected as many, each key in the place of its \
-         certificate"
+        "tls.certificates lists {certificates} files but tls.keys lists {keys}; list one key for each \
+             certificate, in the same order"
     )]
     Unpaired {
         /// Files of certificates.

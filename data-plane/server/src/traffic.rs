@@ -146,7 +146,7 @@ pub(crate) fn start(
         let _ending = ending;
         let outcome = LocalSet::new().block_on(&runtime, run(index, sockets, shared, lifecycle, counts));
         if let Err(error) = outcome {
-            warn!(%error, core = index, "traffic core could not use its socket");
+            warn!(%error, core = index, "traffic core cannot use its listening socket");
         }
         // Dropping the runtime would wait for DNS lookups, which block for as long as the resolver is silent.
         runtime.shutdown_background();
@@ -236,7 +236,7 @@ impl TrafficCore {
                     Ok((socket, caller)) => self.take(socket, caller),
                     Err(error) => {
                         self.gateway.tally().hit(Bound::Descriptors);
-                        debug!(%error, "connection not accepted");
+                        debug!(%error, "cannot accept a connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },
@@ -294,7 +294,10 @@ impl TrafficCore {
             self.upstreams.no_remainder().await;
         };
         if tokio::time::timeout(self.shared.drain_timeout, quiet).await.is_err() {
-            warn!(connections = self.connections.count(), "connections were still busy when their time was over");
+            warn!(
+                connections = self.connections.count(),
+                "drain timeout expired; closing connections that are still busy"
+            );
             self.connections.tell(Order::Drop, |_| true);
             let _ = tokio::time::timeout(DROP_WITHIN, self.connections.none()).await;
         }

@@ -3,7 +3,7 @@
 use std::process::{Command, Output};
 
 const OUT_OF_RANGE: &str = "0 is not in 1..=1024";
-const NO_CLUSTER: &str = "expected --follow, --join";
+const NO_CLUSTER: &str = "set --follow or --join";
 
 /// What the program says when file, variable and flag set the cores; without a cluster it starts nothing.
 fn said(file: &str, variables: &[(&str, &str)], flags: &[&str]) -> String {
@@ -92,8 +92,8 @@ fn a_setting_that_cannot_be_used_is_found_before_anyone_is_joined() {
         (vec!["--log", "sluice=loud"], "expected a log filter", 2),
         (vec!["--trusted-proxies", "foo"], "trusted_proxies: ", 2),
         (vec!["--proxy-protocol"], "proxy_protocol: ", 2),
-        (vec!["--advertise", "0.0.0.0:80"], "expected --advertise as HOST:PORT", 2),
-        ([&https[..], &[&certificate]].concat(), "tls: tls.certificates names 1 files", 2),
+        (vec!["--advertise", "0.0.0.0:80"], "--advertise must be a HOST:PORT", 2),
+        ([&https[..], &[&certificate]].concat(), "tls: tls.certificates lists 1 files", 2),
         ([&https[..], &[&certificate, "--tls-keys", &other]].concat(), &other, 1),
         ([&https[..], &["/none/a.crt", "--tls-keys", &key]].concat(), "/none/a.crt", 1),
         (vec!["--backend-ca-file", &none], &none, 1),

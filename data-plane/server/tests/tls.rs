@@ -227,7 +227,7 @@ async fn settings_that_name_no_usable_certificate_are_refused_by_name() {
         DataNode::start_with(settings, Arc::clone(&board) as _).await.unwrap_err().to_string()
     };
     let said = refused(Settings { tls_keys: Vec::new(), ..with(&certificates) }).await;
-    assert!(said.contains("tls.certificates names 1 files and tls.keys 0"), "{said}");
+    assert!(said.contains("tls.certificates lists 1 files but tls.keys lists 0"), "{said}");
     std::fs::remove_file(certificates.key("gateway.test")).unwrap();
     let said = refused(with(&certificates)).await;
     assert!(said.contains("cannot read") && said.contains("gateway.test.key"), "{said}");

@@ -162,7 +162,7 @@ async fn refresh(
                         let expires_in_s = remaining.as_secs();
                         warn!(credential = %name, %why, expires_in_s, "access key refresh failed; using the cached key");
                     } else {
-                        warn!(credential = %name, %why, "no access key");
+                        warn!(credential = %name, %why, "cannot obtain an access key");
                         latest.send_replace(Some(Err(why.into())));
                     }
                     schedule.retry
@@ -191,7 +191,7 @@ async fn fetch(sources: &[Source], context: &Context) -> Result<Credential, Stri
             break;
         }
     }
-    key.ok_or_else(|| "its source has none on this data node".to_owned())
+    key.ok_or_else(|| "its source provides none on this data node".to_owned())
 }
 
 /// An error with its context and its causes. `Display` of reqsign's error has only the outermost message.

@@ -97,7 +97,7 @@ async fn a_certificate_is_renewed_while_the_node_serves_and_its_stream_does_not_
     assert!(metrics.contains("sluice_certificate_expires_seconds"), "{metrics}");
     // One stream from the beginning on: none of its certificates ended it.
     let log = cluster.logged("data-1");
-    assert_eq!(log.matches("control node followed").count(), 1, "{log}");
+    assert_eq!(log.matches("connected to control node").count(), 1, "{log}");
     let (served, failed) = load.end().await;
     assert!(served > 0 && failed == 0, "{served} served, {failed} failed");
 }
@@ -177,7 +177,7 @@ async fn a_cluster_lives_through_many_certificates_under_load() {
     assert!(written > 0, "{deployed}");
     for name in ["data-1", "data-2"] {
         let log = cluster.logged(name);
-        assert_eq!(log.matches("control node followed").count(), 1, "{log}");
+        assert_eq!(log.matches("connected to control node").count(), 1, "{log}");
     }
     // No leader was lost for it.
     assert_eq!(cli.json(&["cluster", "status"])["term"], 1);

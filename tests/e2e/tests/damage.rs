@@ -48,7 +48,7 @@ async fn a_damaged_last_good_copy_is_not_served_and_is_fetched_again() {
         alone.process.kill();
     }
     let log = fs::read_to_string(cluster.folder("data").with_extension("log")).unwrap();
-    assert!(log.contains("last-good.base") && log.contains("is not served"), "{log}");
+    assert!(log.contains("last-good.base") && log.contains("ignoring it"), "{log}");
     let mut again = cluster.data_node("data", &[0]);
     answers(&again, &one).await;
     assert_eq!(again.process.stop(), Some(0));

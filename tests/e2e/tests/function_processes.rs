@@ -63,7 +63,7 @@ async fn a_function_that_fails_costs_its_own_request_and_says_why() {
         ("throw", "no such order"),
         ("exit", "Runtime exited with error: exit status 3"),
         ("sleep", "Task timed out after 2.00 seconds"),
-        ("grow", "more than 200 MB of memory"),
+        ("grow", "memory limit of 200 MB"),
     ] {
         let answer = ask(dev.gateway(0), &api, &format!("/?how={how}")).await;
         let expected = r#"{"message": "Internal server error"}"#;

@@ -133,7 +133,7 @@ async fn an_idle_process_that_exceeds_its_memory_is_replaced() {
     std::fs::write(&trigger, "").unwrap();
     eventually("the process is stopped", || async {
         let logs = cli.text(&["function", "logs", "leaky"]);
-        if logs.contains("128 MB of memory while it was idle") { Ok(()) } else { Err(logs) }
+        if logs.contains("memory limit of 128 MB while it was idle") { Ok(()) } else { Err(logs) }
     })
     .await;
     std::fs::remove_file(&trigger).unwrap();

@@ -168,7 +168,7 @@ async fn what_was_written_for_a_request_is_told_when_its_data_node_has_forgotten
     written(&ids[0], |lines| lines == ["line 0"]).await;
     written(&ids[1], |lines| {
         lines.first().is_some_and(|line| line == "line 0")
-            && lines.iter().any(|line| line.ends_with("of 5000 lines are left out here]"))
+            && lines.iter().any(|line| line.ends_with("of 5000 lines omitted]"))
     })
     .await;
     dev.stop();

@@ -86,7 +86,7 @@ async fn a_plan_costs_its_change(cli: &Cli, node: &DataNode, api: &str) {
         .await
     };
     let broken = state("broken").await;
-    assert!(broken[0]["notCompiled"][0].as_str().unwrap().contains("defect of sluice"), "{broken:?}");
+    assert!(broken[0]["notCompiled"][0].as_str().unwrap().contains("internal error"), "{broken:?}");
     assert_eq!(cli.json(&["api", "get", api])["brokenOn"].as_array().map(Vec::len), Some(2), "it may be an older form");
     answers(node, &fixture::route(api, "prod", "/more"), 200).await;
     answers_ready(node).await;

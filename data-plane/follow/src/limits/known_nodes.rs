@@ -30,7 +30,7 @@ impl KnownNodes {
         let path = self.path.clone();
         tokio::task::spawn_blocking(move || {
             if let Err(error) = std::fs::write(&path, format!("{count}\n")) {
-                warn!(path = %path.display(), %error, "the number of data nodes cannot be kept");
+                warn!(path = %path.display(), %error, "cannot save the number of data nodes");
             }
         });
     }

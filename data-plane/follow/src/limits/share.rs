@@ -63,7 +63,7 @@ pub(crate) async fn run(sharer: Sharer, stop: CancellationToken) {
         }
         leader.send_replace(None);
         node.sharing.cut();
-        debug!("the coordinator of limits is gone");
+        debug!("the rate limit coordinator has stopped");
     }
 }
 

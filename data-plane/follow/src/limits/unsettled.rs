@@ -41,7 +41,7 @@ impl UnsettledFile {
             Ok(left) => (true, left),
             Err(error) => {
                 if error.kind() != io::ErrorKind::NotFound {
-                    warn!(path = %path.display(), %error, "what keys used before the restart cannot be read");
+                    warn!(path = %path.display(), %error, "cannot read the API key usage saved before the restart");
                 }
                 (false, Vec::new())
             }
@@ -62,7 +62,7 @@ impl UnsettledFile {
             if let Err(error) = &written
                 && !is_failing.load(Relaxed)
             {
-                warn!(path = %path.display(), %error, "what keys use is not kept: it is lost if this process ends while no control node leads");
+                warn!(path = %path.display(), %error, "cannot save API key usage; it will be lost if this process exits while the cluster has no leader");
             }
             is_failing.store(written.is_err(), Relaxed);
         }));
@@ -89,7 +89,8 @@ impl UnsettledFile {
             // It could not be written.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                warn!(path = %path.display(), %error, "what keys used may count twice after a restart; remove this file before it");
+                warn!(path = %path.display(), %error, "cannot remove the saved API key usage; delete this file before restarting, or the \
+                     usage may be counted twice");
             }
             Ok(()) => {}
         }));

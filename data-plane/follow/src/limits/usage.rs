@@ -184,7 +184,10 @@ impl Counter {
                 }
                 Err(status) => {
                     // It was not taken in, and never will be: as another process it is.
-                    warn!(reason = status.message(), "usage is told anew");
+                    warn!(
+                        reason = status.message(),
+                        "the leader rejected a usage report; sending it again in a new session"
+                    );
                     self.file.forget().await;
                     self.speaker = Speaker::of(&self.speaker.cluster_id, None);
                 }

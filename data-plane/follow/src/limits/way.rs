@@ -87,7 +87,7 @@ impl Way {
         let first = timeout(WELCOME_MAX, incoming.next()).await.ok()??.ok()?;
         match first.kind? {
             from_coordinator::Kind::Welcome(welcome) if welcome.term >= self.hello.members_term => {
-                info!(control = %address, term = welcome.term, "limits are shared with the cluster");
+                info!(control = %address, term = welcome.term, "connected to the leader for cluster-wide limits");
                 (self.hello.members, self.hello.members_term) = (welcome.members, welcome.term);
                 Some(Stream { out, incoming, leader: channel })
             }

@@ -16,7 +16,7 @@ fn a_panic_over_a_plan_keeps_what_was_served_until_the_plan_is_gone() {
         assert_eq!(applied.revision, Some(poisoned.revision()), "it is held, so that the next delta fits");
         let why = &applied.not_compiled[0];
         assert_eq!(why.code, "compile-panicked");
-        assert!(why.message.contains("fail point") && !why.hint.is_empty(), "{why:?}");
+        assert!(why.message.contains("--fail-compile") && !why.hint.is_empty(), "{why:?}");
         assert_eq!(served(&cell), Some(good.number));
 
         let worse = poisoned.put(Table::KeyView, b"k", key("k", 1));

@@ -33,11 +33,12 @@ impl Core {
         deadline: Instant,
     ) -> Result<(Rc<Backend>, Conn, Head), Fault> {
         let resolved = timeout_at(deadline, self.links.link(link, &self.dialer.names)).await;
-        let slow = |_| Err(Fault::before_sending(FaultKind::Resolve, "no address of the VPC link was found in time"));
+        let slow =
+            |_| Err(Fault::before_sending(FaultKind::Resolve, "timed out resolving the targets of the VPC link"));
         let link = resolved.unwrap_or_else(slow)?;
         let (mut tried, mut seen_by) = (Vec::new(), 0);
         let mut next = link.next(&tried, Instant::now());
-        let mut unanswered = Fault::before_sending(FaultKind::Connect, "the VPC link has no backend");
+        let mut unanswered = Fault::before_sending(FaultKind::Connect, "the VPC link has no targets");
         while let Some(owed) = next {
             let backend = self.pool.backend(&proxy.uri.origin, proxy.tls, Some(owed.member.address))?;
             let is_last = tried.len() + 1 >= link.len().min(TRIED_MAX);

@@ -165,9 +165,9 @@ impl Files {
         // Once, not for each write.
         match &written {
             Err(error) if !self.fails => {
-                warn!(%error, "logs not spooled: their lines are lost, and counts are reported from memory");
+                warn!(%error, "cannot write to the telemetry spool; dropping log lines and reporting metrics from memory");
             }
-            Ok(()) if self.fails => info!("counts and logs are spooled again"),
+            Ok(()) if self.fails => info!("writing to the telemetry spool recovered"),
             _ => {}
         }
         self.fails = written.is_err();
@@ -271,7 +271,7 @@ impl Files {
         if lacked > 0 {
             // Once, until all is read.
             if !mem::replace(&mut self.overflows, true) {
-                warn!("no room for what waits to be reported: the oldest counts and lines of logs are lost");
+                warn!("the telemetry spool is full; dropping the oldest metrics and log lines");
             }
             self.lose_lines_of(&oldest);
             self.drop_records(lacked);

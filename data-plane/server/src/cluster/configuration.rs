@@ -45,7 +45,8 @@ const CONTROL_FILE: &str = "control";
 pub enum ConfigurationFailure {
     /// Neither a cluster nor an identity is known.
     #[error(
-        "expected --follow, --join, or the identity of an earlier join in {}, found none; name a control node",
+        "this node has not joined a cluster: {} contains no identity; set --follow or --join to the \
+             URL of a control node",
         .folder.display()
     )]
     NoCluster {
@@ -56,7 +57,7 @@ pub enum ConfigurationFailure {
     #[error(transparent)]
     Identity(#[from] IdentityFailure),
     /// The list of control nodes cannot be kept.
-    #[error("cannot keep {}: {source}", .path.display())]
+    #[error("cannot write {}: {source}", .path.display())]
     Keep {
         /// The file.
         path: PathBuf,
@@ -145,10 +146,10 @@ impl Configuration {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             fail_compile: settings.fail_compile.clone(),
         };
-        info!(node_id = %follow.node_id, cluster_id = %follow.cluster_id, "configuration is followed");
+        info!(node_id = %follow.node_id, cluster_id = %follow.cluster_id, "following the cluster's configuration");
         let mut follower = Follower::start(follow, dialer, renewal, metrics)?;
         if timeout(CONFIGURED_WITHIN, follower.configured()).await.is_err() {
-            warn!("no configuration yet: requests are answered with 503 until a control node sends one");
+            warn!("no configuration yet; responding with 503 until a control node sends one");
         }
         let source = Source(Arc::new(Followed(follower.cell())));
         let tests = follower.tests();
@@ -224,7 +225,7 @@ impl Configuration {
 /// Marks the data directory, so that the node does not start from it again.
 fn record_removal(folder: &Path) {
     if let Err(failure) = keep_removal(folder, NodeRole::Data) {
-        warn!(%failure, "the removal is not noted: the next start will be refused by the control nodes");
+        warn!(%failure, "cannot record this node's removal in its data directory; the control nodes will reject its next start");
     }
 }
 
@@ -271,7 +272,7 @@ fn control_addresses(settings: &Settings) -> Vec<String> {
     match std::fs::read_to_string(&path) {
         Ok(text) => text.lines().map(str::to_owned).collect(),
         Err(error) => {
-            warn!(%error, path = %path.display(), "control nodes of the last join are not known");
+            warn!(%error, path = %path.display(), "cannot read the saved list of control nodes");
             Vec::new()
         }
     }

@@ -21,7 +21,7 @@ const FOLDER_MODE: u32 = 0o700;
 pub enum FolderFailure {
     /// Another process uses it.
     #[error(
-        "a data node that runs uses {} already; stop it, or give this one a folder of its own (--data-dir)",
+        "another data node is using {}; stop it, or choose a different --data-dir",
         .folder.display()
     )]
     InUse {
@@ -29,7 +29,7 @@ pub enum FolderFailure {
         folder: PathBuf,
     },
     /// The folder cannot be made or locked.
-    #[error("cannot lock the folder {}: {source}", .folder.display())]
+    #[error("cannot lock the data directory {}: {source}", .folder.display())]
     File {
         /// The folder.
         folder: PathBuf,

@@ -32,16 +32,16 @@ const PEEKED_BYTES: usize = 128;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     /// The client closed it without sending data.
-    #[error("closed without a byte")]
+    #[error("closed without sending data")]
     Silent,
     /// The client named in the PROXY header exceeded the connection rate limit.
-    #[error("refused by the rate of connections")]
+    #[error("rejected by the connection rate limit")]
     Refused,
     /// A trusted proxy did not begin with a PROXY header.
     #[error(transparent)]
     Proxy(#[from] Malformed),
     /// The PROXY header is incomplete.
-    #[error("the PROXY header broke off: {0}")]
+    #[error("the PROXY header is incomplete: {0}")]
     BrokeOff(#[source] io::Error),
     /// The handshake failed.
     #[error("the TLS handshake failed: {0}")]

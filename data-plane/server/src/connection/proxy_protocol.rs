@@ -51,7 +51,7 @@ pub(crate) enum Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
     /// It begins like none.
-    #[error("expected a PROXY header, found something else")]
+    #[error("the connection does not start with a PROXY header")]
     Start,
     /// It is longer than its version allows, or than this node takes.
     #[error("expected a PROXY header of at most {0} bytes")]
@@ -60,7 +60,7 @@ pub(crate) enum Malformed {
     #[error("the PROXY header is not valid")]
     Invalid,
     /// It speaks of UDP.
-    #[error("the PROXY header is not of a TCP connection")]
+    #[error("the PROXY header does not describe a TCP connection")]
     NotTcp,
 }
 

@@ -99,7 +99,7 @@ impl Drain {
         if begun {
             *self.since() = Some(Instant::now());
             self.events.iter().for_each(|(backlog, _)| backlog.set_draining(true));
-            info!(delay_s = self.delay.as_secs(), "data node drains");
+            info!(delay_s = self.delay.as_secs(), "data node is draining");
         }
     }
 
@@ -114,7 +114,7 @@ impl Drain {
         if undone {
             *self.since() = None;
             self.events.iter().for_each(|(backlog, _)| backlog.set_draining(false));
-            info!("data node serves again");
+            info!("drain canceled; data node is serving again");
         }
     }
 

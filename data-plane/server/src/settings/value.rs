@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use http::{Uri, uri::Scheme};
 use sluice_settings::bytes_within;
 
-/// A parser of sizes that HTTP/2 says in 32 bits.
+/// Parses a size that must fit a 32-bit HTTP/2 setting.
 pub(super) fn short_bytes_within(
     range: RangeInclusive<u32>,
 ) -> impl Fn(&str) -> Result<u32, String> + Clone + Send + Sync {
@@ -14,7 +14,7 @@ pub(super) fn short_bytes_within(
     move |text| parse(text).map(|bytes| u32::try_from(bytes).expect("the range ends within 32 bits"))
 }
 
-/// A parser of shares of a whole.
+/// Parses a fraction from 0 to 1.
 pub(super) fn share(text: &str) -> Result<f64, String> {
     let share = text.parse().ok().filter(|share| (0.0..=1.0).contains(share));
     share.ok_or_else(|| "expected a number from 0 to 1".to_owned())
@@ -26,14 +26,14 @@ pub(super) fn url(text: &str) -> Result<Uri, String> {
     is_http.then_some(uri).ok_or_else(|| "expected a URL that begins with http:// or https://".to_owned())
 }
 
-/// What an OpenTelemetry receiver is told.
+/// A signal to export over OTLP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OtlpSignal {
-    /// Spans of recorded requests.
+    /// Spans of sampled requests.
     Traces,
-    /// What /metrics shows.
+    /// The metrics of /metrics.
     Metrics,
-    /// Lines of access logs.
+    /// Access log lines.
     Logs,
 }
 
@@ -56,14 +56,14 @@ impl From<OtlpProtocol> for sluice_otlp::Protocol {
     }
 }
 
-/// Who may address an API by path.
+/// Which clients may select an API by URL path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PathAddresses {
-    /// Every client.
+    /// All clients.
     On,
-    /// Clients on loopback.
+    /// Only clients on a loopback address.
     Loopback,
-    /// Nobody.
+    /// No clients.
     Off,
 }
 
@@ -86,11 +86,11 @@ impl From<LogFormat> for sluice_telemetry::LogFormat {
     }
 }
 
-/// How log lines look.
+/// The format of the node's own log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For machines.
+    /// One JSON object per line.
     Json,
 }

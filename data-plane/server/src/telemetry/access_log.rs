@@ -106,7 +106,7 @@ impl AccessLogs {
             let _ = self.ended.await;
         };
         if tokio::time::timeout(FINISH_WITHIN, finishing).await.is_err() {
-            warn!("the access log could not be written to its end");
+            warn!("could not flush the access log before shutdown");
         }
     }
 }
@@ -138,8 +138,8 @@ impl Writer {
         if failed { &self.failed } else { &self.written }.increment(batch.lines());
         // Once, not for each batch.
         match outcome {
-            Err(error) if !self.fails => warn!(%error, "access log not written: its lines are lost"),
-            Ok(()) if self.fails => info!("access log is written again"),
+            Err(error) if !self.fails => warn!(%error, "cannot write the access log; dropping lines"),
+            Ok(()) if self.fails => info!("writing the access log recovered"),
             _ => {}
         }
         self.fails = failed;

@@ -81,7 +81,7 @@ async fn accept(
     match listener.accept().await {
         Ok((socket, _)) => Some((socket, permit)),
         Err(error) => {
-            debug!(%error, "operations connection not accepted");
+            debug!(%error, "cannot accept a connection on the operations port");
             tokio::time::sleep(ACCEPT_PAUSE).await;
             None
         }

@@ -84,7 +84,7 @@ impl Pair {
         let unreadable = || CertificateFailure::NotPem {
             expected: "certificates",
             path: self.certificate.clone(),
-            reason: "the first is not a certificate of X.509".to_owned(),
+            reason: "the first certificate is not valid X.509".to_owned(),
         };
         let (names, expires_s) = read_first(&chain).ok_or_else(unreadable)?;
         let key = CertifiedKey::from_der(chain, key, provider).map_err(|reason| CertificateFailure::Unfit {
@@ -112,7 +112,7 @@ fn contents(path: &Path) -> Result<Vec<u8>, CertificateFailure> {
     let file = File::open(path).map_err(unreadable)?;
     let count = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if count as u64 > FILE_BYTES_MAX {
-        return Err(unreadable(io::Error::other(format!("expected at most {FILE_BYTES_MAX} bytes"))));
+        return Err(unreadable(io::Error::other(format!("the file is larger than {FILE_BYTES_MAX} bytes"))));
     }
     Ok(sluice_model::text::decode_if_text(bytes))
 }
@@ -120,9 +120,9 @@ fn contents(path: &Path) -> Result<Vec<u8>, CertificateFailure> {
 fn not_pem(expected: &'static str, path: &Path, error: &pem::Error) -> CertificateFailure {
     let reason = match error {
         // The error of the crate shows bytes of the file, which may be those of a key.
-        pem::Error::NoItemsFound => "there is none",
-        pem::Error::MissingSectionEnd { .. } => "the end is missing",
-        _ => "it is damaged",
+        pem::Error::NoItemsFound => "no matching PEM section was found",
+        pem::Error::MissingSectionEnd { .. } => "the END line is missing",
+        _ => "the PEM data is malformed",
     };
     CertificateFailure::NotPem { expected, path: path.to_owned(), reason: reason.to_owned() }
 }

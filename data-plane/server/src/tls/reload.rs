@@ -119,7 +119,7 @@ impl Files {
                 }
                 Err(failure) => {
                     let file = each.pair.certificate.display();
-                    warn!(%failure, %file, "changed certificate is not served; the one before it still is");
+                    warn!(%failure, %file, "cannot load the changed certificate; still serving the previous one");
                     self.refused.increment(1);
                 }
             }
@@ -134,7 +134,7 @@ impl Followed {
     fn tell(&self) {
         let Certificate { names, expires_s, .. } = &self.certificate;
         self.expiry.set(*expires_s as f64);
-        info!(file = %self.pair.certificate.display(), ?names, expires_s, "certificate is served");
+        info!(file = %self.pair.certificate.display(), ?names, expires_s, "serving certificate");
     }
 }
 

@@ -52,7 +52,7 @@ impl TrafficCore {
                 self.gateway.tally().handed.add(1);
                 permit.send(Handoff { socket, arrival });
             }
-            Err(error) => debug!(%error, "connection could not be handed to another core"),
+            Err(error) => debug!(%error, "cannot hand a connection to another core"),
         }
     }
 
@@ -60,7 +60,7 @@ impl TrafficCore {
     pub(super) fn take_handed(self: &Rc<Self>, handed: Handoff) {
         match TcpStream::from_std(handed.socket) {
             Ok(socket) => self.attend(socket, handed.arrival),
-            Err(error) => debug!(%error, "connection of another core could not be taken"),
+            Err(error) => debug!(%error, "cannot take over a connection from another core"),
         }
     }
 
@@ -123,7 +123,7 @@ impl TrafficCore {
                     HandshakeError::Proxy(_) | HandshakeError::BrokeOff(_) => tally.proxy_headers_failed.add(1),
                     HandshakeError::Tls(_) => tally.handshakes_failed.add(1),
                 }
-                debug!(%failure, peer = %caller.address, "connection of a client ended before its first request");
+                debug!(%failure, peer = %caller.address, "client connection ended before its first request");
                 None
             }
         }
