@@ -140,29 +140,13 @@ fn known(command: &Command) -> impl Iterator<Item = &str> {
 }
 
 fn unknown(command: &Command, variable: &str, place: &str, show: impl Fn(&str) -> String) -> SettingsFailure {
-    let nearest = known(command).min_by_key(|known| distance(known, variable)).unwrap_or_default();
+    let nearest = known(command).min_by_key(|known| strsim::levenshtein(known, variable)).unwrap_or_default();
     SettingsFailure::Unknown { found: show(variable), place: place.to_owned(), nearest: show(nearest) }
 }
 
 /// The key of the file that a variable stands for.
 fn as_key(variable: &str) -> String {
     variable.trim_start_matches(PREFIX).replace("__", ".").to_lowercase()
-}
-
-/// How many letters must change to make one text the other (Levenshtein).
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let change = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

@@ -128,7 +128,7 @@ impl Prober {
 }
 
 /// Sends a request, and reads the status of its answer.
-pub(crate) async fn status(mut io: Io, request: &[u8]) -> Result<u16, ProbeFailure> {
+async fn status(mut io: Io, request: &[u8]) -> Result<u16, ProbeFailure> {
     io.write_all(request).await?;
     io.flush().await?;
     let (mut buffer, mut heads) = (BytesMut::new(), HeadReader::default());

@@ -154,7 +154,11 @@ async fn why_someone_has_not_taken_a_webhook_and_when_it_is_sent_again_is_known(
             drop(stream.write_all(b"this is not TLS").await);
         }
     }));
-    let expected = ["127.0.0.1 answered 503", "127.0.0.1: no TLS: ", "127.0.0.1: no connection: Connection refused"];
+    let expected = [
+        "127.0.0.1 answered 503",
+        "127.0.0.1: TLS handshake failed: ",
+        "127.0.0.1: cannot connect: Connection refused",
+    ];
     let cluster = Cluster::founded();
     cluster.put(Alarm { alarm_actions: urls, ..told(address) });
     cluster.tell(BEGAN_MS + 70_000);
