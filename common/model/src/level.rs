@@ -6,10 +6,9 @@
 //!
 //! Promise: the level of a document follows from the document alone. Absent: raising a cluster's level, which its leader does.
 
-use sluice_proto::model::{
-    Account, Alarm, ApiKey, Authorizer, Credential, Deployment, Function, GatewayResponse, IamAccessKey, IamPolicy,
-    IamRole, IamUser, Method, Model, RequestValidator, Resource, RestApi, Stage, UsagePlan, UsagePlanKey, VpcLink,
-};
+use sluice_proto::{model, raft::Table};
+
+use crate::catalog::describe;
 
 /// The newest feature level that this release supports, which its nodes report to the leader.
 ///
@@ -38,16 +37,16 @@ pub fn leveled<D: Leveled>(mut document: D) -> D {
     document
 }
 
-/// Implements [`Leveled`] for a document. The optional predicate returns whether the document uses anything of level 2.
+/// Implements [`Leveled`] for every kind. A document needs the level of its table and of the fields that it uses.
 macro_rules! impl_leveled {
-    ($document:ident) => {
-        impl_leveled!($document, |_| false);
-    };
-    ($document:ident, $needs_second:expr) => {
-        impl Leveled for $document {
+    ($($kind:ident {
+        table: $table:ident, check: $check:path, put: $put:ident, needs_level_2: $needs_level_2:expr, $($rest:tt)*
+    })+) => {$(
+        impl Leveled for model::$kind {
             fn level_needed(&self) -> u32 {
-                let needs_second: fn(&Self) -> bool = $needs_second;
-                if needs_second(self) { SECOND } else { FIRST }
+                let needs_level_2: fn(&Self) -> bool = $needs_level_2;
+                let fields = if needs_level_2(self) { SECOND } else { FIRST };
+                fields.max(describe(Table::$table).level)
             }
 
             fn level(&self) -> u32 {
@@ -58,38 +57,15 @@ macro_rules! impl_leveled {
                 &mut self.level
             }
         }
-    };
+    )+};
 }
 
-impl_leveled!(Account, |account| account.account_id.is_some() || account.region.is_some());
-impl_leveled!(Alarm, crate::check::alarm::is_extended);
-impl_leveled!(ApiKey);
-impl_leveled!(Authorizer);
-impl_leveled!(Credential);
-impl_leveled!(Deployment);
-impl_leveled!(Function, |function| !function.sealed_variables.is_empty());
-impl_leveled!(GatewayResponse);
-impl_leveled!(IamAccessKey);
-impl_leveled!(IamPolicy);
-impl_leveled!(IamRole);
-impl_leveled!(IamUser);
-impl_leveled!(Method);
-impl_leveled!(Model);
-impl_leveled!(RequestValidator);
-// Control nodes of release 0.1.0 reject a comma whenever they check the resource again.
-impl_leveled!(Resource, |resource| resource.path_part().contains(','));
-impl_leveled!(RestApi);
-impl_leveled!(Stage, |stage| {
-    stage.previous_variables.is_some()
-        || stage.reverse_proxy.is_some()
-        || stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
-});
-impl_leveled!(UsagePlan);
-impl_leveled!(UsagePlanKey);
-impl_leveled!(VpcLink);
+crate::with_kinds!(impl_leveled);
 
 #[cfg(test)]
 mod tests {
+    use sluice_proto::model::Stage;
+
     use super::*;
 
     #[test]

@@ -5,6 +5,7 @@
 
 pub mod alarm;
 pub mod aws_account;
+pub mod catalog;
 pub mod check;
 pub mod credential;
 pub mod day;
@@ -13,6 +14,7 @@ pub mod digest;
 pub mod function;
 pub mod iam;
 pub mod ids;
+pub mod kind;
 pub mod level;
 pub mod limits;
 pub mod nearest;
@@ -20,6 +22,7 @@ pub mod part;
 pub mod revision;
 pub mod selection_pattern;
 pub mod spreadsheet;
+pub mod table;
 pub mod target;
 pub mod text;
 

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use sluice_proto::raft::{Part, PartEntry, Table};
 
-use crate::{digest::Digest, limits};
+use crate::{catalog::describe, digest::Digest, limits};
 
 /// Parts of an API.
 pub const PARTS: usize = 64;
@@ -19,61 +19,12 @@ pub fn part_of(owner: &str) -> usize {
 
 /// Whether `table` holds entries of parts: rows of an editable API.
 pub fn is_entry_table(table: Table) -> bool {
-    matches!(
-        table,
-        Table::RestApi
-            | Table::Resource
-            | Table::Method
-            | Table::Model
-            | Table::RequestValidator
-            | Table::Authorizer
-            | Table::GatewayResponse
-    )
+    describe(table).is_api_entry()
 }
 
-/// How many parts the key of a row of `table` has; `None` for a table whose keys are digests or that is unknown.
+/// The number of parts in a row key of `table`; `None` if its keys are digests or the table is unknown.
 pub fn key_len(table: Table) -> Option<usize> {
-    match table {
-        Table::Unspecified | Table::Part | Table::Content => None,
-        Table::Plan
-        | Table::KeyView
-        | Table::Domain
-        | Table::Account
-        | Table::Setting
-        | Table::VpcLink
-        | Table::Function
-        | Table::Credential
-        | Table::IamPolicy
-        | Table::IamUser
-        | Table::IamAccessKey
-        | Table::IamRole
-        | Table::RestApi
-        | Table::ApiKey
-        | Table::Node
-        | Table::JoinToken
-        | Table::Operator
-        | Table::Audit
-        | Table::RefusedCall
-        | Table::RemovedNode
-        | Table::UsageProcess
-        | Table::UsageAnswer
-        | Table::Alarm
-        | Table::AlarmState
-        | Table::AlarmsJudged
-        | Table::Probe => Some(1),
-        Table::Stage
-        | Table::Deployment
-        | Table::Resource
-        | Table::Model
-        | Table::RequestValidator
-        | Table::Authorizer
-        | Table::GatewayResponse
-        | Table::PlanKey
-        | Table::Quota
-        | Table::AlarmTransition
-        | Table::Owned => Some(2),
-        Table::Method | Table::Usage => Some(3),
-    }
+    describe(table).key_len
 }
 
 /// The owner of the entry `key` of `table`: the resource of a resource or method, else the last part of the key.

@@ -1,18 +1,18 @@
 //! The feature level that a command needs.
 //!
-//! A command that a release adds is of a new level, and is proposed once all nodes know it: a node that does not would refuse
-//! what the others carry out, and its state would be another.
+//! A command or table that a release adds has a new level, and is proposed only once every node supports that level. An older
+//! node would reject what the others apply, and its state would diverge.
 
-use sluice_model::{LEVEL, level};
-use sluice_proto::raft::{Command, command::Kind};
+use sluice_model::{LEVEL, catalog::describe, level};
+use sluice_proto::raft::{Change, Command, PutRow, RowRef, Table, command::Kind, row_change};
 
-/// The least level of a cluster that may take `command`; above every level that this release knows for one that it does not.
+/// The lowest cluster level that accepts `command`. An unknown command is above every level that this release supports.
 pub fn level_of(command: &Command) -> u32 {
     match &command.kind {
         Some(Kind::Restore(restore)) if !restore.history_cluster_id.is_empty() => level::SECOND,
+        Some(Kind::Change(change)) => tables_in(change).map(|table| describe(table).level).fold(level::FIRST, u32::max),
         Some(
-            Kind::Change(_)
-            | Kind::UploadContent(_)
+            Kind::UploadContent(_)
             | Kind::RaiseLevel(_)
             | Kind::Trim(_)
             | Kind::FoundCluster(_)
@@ -37,5 +37,53 @@ pub fn level_of(command: &Command) -> u32 {
         ) => level::FIRST,
         Some(Kind::Probe(_)) => level::SECOND + 1,
         None => LEVEL + 1,
+    }
+}
+
+/// Every table that `change` names, as a target or in a reference. An unknown table is `Unspecified`, which apply rejects.
+fn tables_in(change: &Change) -> impl Iterator<Item = Table> {
+    change.rows.iter().flat_map(|row| {
+        let (put, deleted): (Option<&PutRow>, Option<&RowRef>) = match &row.kind {
+            Some(row_change::Kind::Put(put)) => (Some(put), None),
+            Some(row_change::Kind::Deploy(deploy)) => (deploy.stage.as_ref(), None),
+            Some(row_change::Kind::Delete(delete)) => (None, delete.row.as_ref()),
+            Some(row_change::Kind::ReplaceParts(_)) | None => (None, None),
+        };
+        put.into_iter().flat_map(|put| put.row.iter().chain(&put.refs)).chain(deleted).map(RowRef::table)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::raft::{DeleteRow, Deploy, RowChange};
+
+    use super::*;
+
+    fn row(table: Table) -> RowRef {
+        RowRef { table: table.into(), key: Vec::new() }
+    }
+
+    fn change(rows: impl IntoIterator<Item = row_change::Kind>) -> Change {
+        Change { rows: rows.into_iter().map(|kind| RowChange { kind: Some(kind) }).collect(), ..Change::default() }
+    }
+
+    #[test]
+    fn targets_and_references_count_towards_the_level() {
+        let put = |table, to| PutRow { row: Some(row(table)), refs: vec![row(to)], ..PutRow::default() };
+        let change = change([
+            row_change::Kind::Put(put(Table::IamUser, Table::IamPolicy)),
+            row_change::Kind::Delete(DeleteRow { row: Some(row(Table::Alarm)), ..DeleteRow::default() }),
+            row_change::Kind::Deploy(Deploy { stage: Some(put(Table::Stage, Table::VpcLink)), ..Deploy::default() }),
+        ]);
+        let expected = [Table::IamUser, Table::IamPolicy, Table::Alarm, Table::Stage, Table::VpcLink];
+        assert_eq!(tables_in(&change).collect::<Vec<_>>(), expected);
+    }
+
+    /// Release 0.1.0 rejects such a change while applying it and records the outcome, so every release must.
+    #[test]
+    fn an_unknown_table_does_not_raise_the_level() {
+        let unknown = DeleteRow { row: Some(RowRef { table: 9_999, key: Vec::new() }), ..DeleteRow::default() };
+        let command = Command { kind: Some(Kind::Change(change([row_change::Kind::Delete(unknown)]))) };
+        assert_eq!(level_of(&command), level::FIRST);
     }
 }

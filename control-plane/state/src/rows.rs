@@ -7,7 +7,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use prost::Message;
-use sluice_model::{StateDigest, day::day_of_ms, limits};
+use sluice_model::{
+    StateDigest,
+    catalog::{TABLES, describe},
+    day::day_of_ms,
+    limits,
+    table::Visibility,
+};
 use sluice_proto::raft::{
     ApiRow, ClusterRow, DeploymentRow, Part, Progress, RefCount, RemovedNode, StoredRow, Table, UsageProcess,
 };
@@ -84,45 +90,44 @@ pub(crate) fn part<T: Tables + ?Sized>(tables: &T, digest: &[u8]) -> Option<Part
 
 /// Whether data nodes see every row of `table`.
 pub(crate) fn is_always_visible(table: Table) -> bool {
-    matches!(
-        table,
-        Table::Stage
-            | Table::Plan
-            | Table::KeyView
-            | Table::Domain
-            | Table::Setting
-            | Table::Account
-            | Table::VpcLink
-            | Table::Function
-            | Table::Credential
-            | Table::IamPolicy
-            | Table::IamUser
-            | Table::IamAccessKey
-            | Table::IamRole
-    )
+    describe(table).visibility == Visibility::Always
 }
 
 /// Whether data nodes see a row of `table` while a stage leads to it.
 pub(crate) fn is_visible_by_reference(table: Table) -> bool {
-    matches!(table, Table::Deployment | Table::Part | Table::Content)
+    describe(table).visibility == Visibility::WhenReferenced
 }
 
-/// The tables that data nodes see, in the order of snapshots: what refers comes after what it refers to.
-pub(crate) const VISIBLE: [Table; 16] = [
-    Table::Content,
-    Table::Part,
-    Table::Deployment,
-    Table::VpcLink,
-    Table::Credential,
-    Table::IamPolicy,
-    Table::IamUser,
-    Table::IamAccessKey,
-    Table::IamRole,
-    Table::Function,
-    Table::Stage,
-    Table::Plan,
-    Table::KeyView,
-    Table::Domain,
-    Table::Setting,
-    Table::Account,
-];
+/// The tables that data nodes see, in snapshot order: a table follows the tables that it refers to.
+pub(crate) fn visible_tables() -> impl Iterator<Item = Table> {
+    TABLES.iter().copied().filter(|table| describe(*table).visibility != Visibility::Never)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_tables_keep_their_snapshot_order() {
+        let released = visible_tables().filter(|table| describe(*table).level == sluice_model::level::FIRST);
+        let expected = [
+            Table::Content,
+            Table::Part,
+            Table::Deployment,
+            Table::VpcLink,
+            Table::Credential,
+            Table::IamPolicy,
+            Table::IamUser,
+            Table::IamAccessKey,
+            Table::IamRole,
+            Table::Function,
+            Table::Stage,
+            Table::Plan,
+            Table::KeyView,
+            Table::Domain,
+            Table::Setting,
+            Table::Account,
+        ];
+        assert_eq!(released.collect::<Vec<_>>(), expected);
+    }
+}

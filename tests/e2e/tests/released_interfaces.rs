@@ -14,8 +14,11 @@ use sluice_e2e::{
     process::program,
     release::{ReleasedFiles, fixture_path},
 };
-use sluice_model::level::{self, Leveled as _};
-use sluice_proto::model::{Document, document::Kind};
+use sluice_model::{
+    catalog,
+    level::{self, Leveled as _},
+};
+use sluice_proto::model::Document;
 use sluice_telemetry::metric::{COUNTERS, GAUGES, HISTOGRAMS};
 
 #[test]
@@ -146,20 +149,22 @@ fn every_released_field_enum_value_and_method_is_unchanged() {
 
 #[test]
 fn a_document_that_uses_a_new_field_needs_level_2() {
-    macro_rules! level_needed {
-        ($kind:expr, $($variant:ident)+) => {
-            match $kind { $(Kind::$variant(document) => document.level_needed(),)+ }
-        };
-    }
     let additions = Schema::current().additions(&Schema::released(), ".sluice.model.v1.Document");
     assert!(!additions.is_empty());
     for (name, bytes) in additions {
-        let needed = level_needed!(
-            Document::decode(bytes.as_slice()).unwrap().kind.unwrap(),
-            RestApi Resource Method Model RequestValidator Authorizer GatewayResponse Deployment Stage ApiKey UsagePlan
-            UsagePlanKey Account VpcLink Function Credential IamPolicy IamUser IamAccessKey IamRole Alarm
-        );
-        assert_eq!(needed, level::SECOND, "{name} needs a predicate in common/model/src/level.rs");
+        let kind = Document::decode(bytes.as_slice()).unwrap().kind.unwrap();
+        let needed = sluice_model::match_document!(kind, document => document.level_needed());
+        assert_eq!(needed, level::SECOND, "{name} needs a predicate in common/model/src/catalog.rs");
+    }
+}
+
+#[test]
+fn only_new_tables_need_level_2() {
+    let released = Schema::released();
+    for table in catalog::TABLES {
+        let is_released = released.signatures.contains_key(&format!(".sluice.raft.v1.Table.{}", table.as_str_name()));
+        let expected = if is_released { level::FIRST } else { level::SECOND };
+        assert_eq!(catalog::describe(*table).level, expected, "{table:?}: see common/model/src/catalog.rs");
     }
 }
 

@@ -37,32 +37,22 @@ pub(crate) use checker::at_key;
 
 /// Checks any document by its kind; an empty one is an error.
 pub fn document(document: &Document) -> Diagnostics {
-    match &document.kind {
-        Some(Kind::RestApi(document)) => rest_api::check(document),
-        Some(Kind::Resource(document)) => resource::check(document),
-        Some(Kind::Method(document)) => method::check(document),
-        Some(Kind::Model(document)) => model::check(document),
-        Some(Kind::RequestValidator(document)) => request_validator::check(document),
-        Some(Kind::Authorizer(document)) => authorizer::check(document),
-        Some(Kind::GatewayResponse(document)) => gateway_response::check(document),
-        Some(Kind::Deployment(document)) => deployment::check(document),
-        Some(Kind::Stage(document)) => stage::check(document),
-        Some(Kind::ApiKey(document)) => api_key::check(document),
-        Some(Kind::UsagePlan(document)) => usage_plan::check(document),
-        Some(Kind::UsagePlanKey(document)) => usage_plan_key::check(document),
-        Some(Kind::Account(document)) => account::check(document),
-        Some(Kind::VpcLink(document)) => vpc_link::check(document),
-        Some(Kind::Function(document)) => function::check(document),
-        Some(Kind::Credential(document)) => credential::check(document),
-        Some(Kind::IamPolicy(document)) => iam::policy(document),
-        Some(Kind::IamUser(document)) => iam::user(document),
-        Some(Kind::IamAccessKey(document)) => iam::access_key(document),
-        Some(Kind::IamRole(document)) => iam::role(document),
-        Some(Kind::Alarm(document)) => alarm::check(document),
-        None => {
-            let mut found = Diagnostics::new();
-            found.error("empty-document", "", "expected a document, found none");
-            found
-        }
-    }
+    let Some(kind) = &document.kind else {
+        let mut found = Diagnostics::new();
+        found.error("empty-document", "", "expected a document, found none");
+        return found;
+    };
+    check_kind(kind)
 }
+
+macro_rules! define_check_kind {
+    ($($kind:ident { table: $table:ident, check: $check:path, $($rest:tt)* })+) => {
+        fn check_kind(kind: &Kind) -> Diagnostics {
+            match kind {
+                $(Kind::$kind(document) => $check(document),)+
+            }
+        }
+    };
+}
+
+crate::with_kinds!(define_check_kind);

@@ -1,6 +1,6 @@
 //! Changes of configuration: puts and deletes of rows, whole or not at all.
 
-use sluice_model::limits;
+use sluice_model::{catalog::describe, limits, table::ChangeRule};
 use sluice_proto::raft::{Change, DeleteRow, PutRow, RowRef, StoredRow, Table, rejected::Code, row_change::Kind};
 
 use super::{
@@ -11,21 +11,6 @@ use crate::{
     keys::{self, RowId},
     tables::Tables,
 };
-
-/// What an owner's files make, and where it stands.
-const OWNED_KINDS: [(&str, Table); 11] = [
-    ("VpcLink", Table::VpcLink),
-    ("Credential", Table::Credential),
-    ("IamPolicy", Table::IamPolicy),
-    ("IamUser", Table::IamUser),
-    ("IamAccessKey", Table::IamAccessKey),
-    ("IamRole", Table::IamRole),
-    ("Function", Table::Function),
-    ("RestApi", Table::RestApi),
-    ("ApiKey", Table::ApiKey),
-    ("UsagePlan", Table::Plan),
-    ("Alarm", Table::Alarm),
-];
 
 impl<T: Tables> Run<'_, '_, T> {
     pub(super) fn change(&mut self, change: &Change) -> Flow {
@@ -51,48 +36,17 @@ impl<T: Tables> Run<'_, '_, T> {
 
     pub(super) fn put(&mut self, put: &PutRow) -> Flow {
         let id = put_id(put)?;
-        match id.table {
-            Table::RestApi => self.put_api(&id, put),
-            Table::Resource
-            | Table::Method
-            | Table::Model
-            | Table::RequestValidator
-            | Table::Authorizer
-            | Table::GatewayResponse => self.put_entry(&id, put),
-            Table::Stage => self.put_stage(&id, put),
-            Table::Deployment => self.put_deployment(&id, put),
-            Table::ApiKey => self.put_api_key(&id, put),
-            Table::PlanKey => self.put_plan_key(&id, put),
-            Table::Alarm => self.put_alarm(&id, put),
-            Table::AlarmState | Table::AlarmTransition => self.put_of_alarm(&id, put),
-            Table::Plan
-            | Table::Domain
-            | Table::Setting
-            | Table::Account
-            | Table::VpcLink
-            | Table::Function
-            | Table::Credential
-            | Table::IamPolicy
-            | Table::IamUser
-            | Table::IamAccessKey
-            | Table::IamRole
-            | Table::Owned
-            | Table::AlarmsJudged => self.put_plain(&id, put, &[]),
-            Table::Unspecified
-            | Table::Part
-            | Table::Content
-            | Table::KeyView
-            | Table::Node
-            | Table::JoinToken
-            | Table::Operator
-            | Table::Audit
-            | Table::RefusedCall
-            | Table::RemovedNode
-            | Table::Probe
-            | Table::Usage
-            | Table::Quota
-            | Table::UsageProcess
-            | Table::UsageAnswer => {
+        match describe(id.table).change_rule {
+            ChangeRule::Api => self.put_api(&id, put),
+            ChangeRule::ApiEntry => self.put_entry(&id, put),
+            ChangeRule::Stage => self.put_stage(&id, put),
+            ChangeRule::Deployment => self.put_deployment(&id, put),
+            ChangeRule::ApiKey => self.put_api_key(&id, put),
+            ChangeRule::PlanKey => self.put_plan_key(&id, put),
+            ChangeRule::Alarm => self.put_alarm(&id, put),
+            ChangeRule::AlarmHistory => self.put_of_alarm(&id, put),
+            ChangeRule::Plain | ChangeRule::PutOnly | ChangeRule::Plan => self.put_plain(&id, put, &[]),
+            ChangeRule::Rejected => {
                 invalid(format!("expected a table that changes write, found {}", id.table.as_str_name()))
             }
         }
@@ -137,9 +91,9 @@ impl<T: Tables> Run<'_, '_, T> {
         Ok(())
     }
 
-    /// Who owned a row that has gone owns it no longer.
+    /// Removes the ownership record of a deleted row.
     fn disown(&mut self, gone: &RowId) {
-        let Some((kind, _)) = OWNED_KINDS.into_iter().find(|(_, table)| *table == gone.table) else { return };
+        let Some(kind) = describe(gone.table).owned_as else { return };
         let owned = RowId::of_parts(Table::Owned, &[kind, &String::from_utf8_lossy(&gone.key)]);
         if let Some(current) = self.stored(&owned) {
             self.remove_row(&owned, current);
@@ -147,59 +101,26 @@ impl<T: Tables> Run<'_, '_, T> {
     }
 
     fn delete_of_table(&mut self, id: &RowId, delete: &DeleteRow) -> Flow {
-        match id.table {
-            Table::RestApi => self.delete_api(id, delete.expected_version.into()),
-            Table::Resource
-            | Table::Method
-            | Table::Model
-            | Table::RequestValidator
-            | Table::Authorizer
-            | Table::GatewayResponse => self.delete_entry(id, delete.expected_version.into()),
-            Table::Deployment => {
+        match describe(id.table).change_rule {
+            ChangeRule::Api => self.delete_api(id, delete.expected_version.into()),
+            ChangeRule::ApiEntry => self.delete_entry(id, delete.expected_version.into()),
+            ChangeRule::Deployment => {
                 let current = self.expect_row(id, delete.expected_version)?;
                 self.expect_unreferenced(id)?;
                 self.remove_deployment(id, current);
                 Ok(())
             }
-            Table::ApiKey => self.delete_api_key(id, delete.expected_version),
-            Table::Plan => self.delete_plan(id, delete.expected_version),
-            Table::PlanKey => self.delete_plan_key(id, delete.expected_version),
-            Table::Alarm => self.delete_alarm(id, delete.expected_version),
-            Table::Stage
-            | Table::Domain
-            | Table::Setting
-            | Table::Account
-            | Table::VpcLink
-            | Table::Function
-            | Table::Credential
-            | Table::IamPolicy
-            | Table::IamUser
-            | Table::IamAccessKey
-            | Table::IamRole
-            | Table::Owned => {
+            ChangeRule::ApiKey => self.delete_api_key(id, delete.expected_version),
+            ChangeRule::Plan => self.delete_plan(id, delete.expected_version),
+            ChangeRule::PlanKey => self.delete_plan_key(id, delete.expected_version),
+            ChangeRule::Alarm => self.delete_alarm(id, delete.expected_version),
+            ChangeRule::Plain | ChangeRule::Stage => {
                 let current = self.expect_row(id, delete.expected_version)?;
                 self.expect_unreferenced(id)?;
                 self.remove_row(id, current);
                 Ok(())
             }
-            Table::Unspecified
-            | Table::Part
-            | Table::Content
-            | Table::KeyView
-            | Table::Node
-            | Table::JoinToken
-            | Table::Operator
-            | Table::Audit
-            | Table::RefusedCall
-            | Table::RemovedNode
-            | Table::Probe
-            | Table::Usage
-            | Table::Quota
-            | Table::UsageProcess
-            | Table::UsageAnswer
-            | Table::AlarmState
-            | Table::AlarmTransition
-            | Table::AlarmsJudged => {
+            ChangeRule::Rejected | ChangeRule::PutOnly | ChangeRule::AlarmHistory => {
                 invalid(format!("expected a table that changes delete from, found {}", id.table.as_str_name()))
             }
         }

@@ -8,7 +8,7 @@ use super::View;
 use crate::{
     apply::GONE,
     keys::{self, RowId},
-    rows::{self, VISIBLE},
+    rows,
     tables::Tables,
 };
 
@@ -86,7 +86,7 @@ impl<T: Tables> View<T> {
 
     /// Every row that data nodes see: content, parts and deployments before the stages that lead to them.
     pub fn visible_rows(&self) -> Box<dyn Iterator<Item = VisibleRow> + '_> {
-        Box::new(VISIBLE.into_iter().flat_map(|table| self.visible_rows_of(table)))
+        Box::new(rows::visible_tables().flat_map(|table| self.visible_rows_of(table)))
     }
 
     fn visible_rows_of(&self, table: Table) -> Box<dyn Iterator<Item = VisibleRow> + '_> {

@@ -1,0 +1,265 @@
+//! The single declaration of every resource kind and every table of the replicated state.
+//!
+//! Other crates generate their per-kind code from [`with_kinds!`](crate::with_kinds) and look up table properties with
+//! [`describe`]. Both lists expand to exhaustive matches, so a kind or table that is missing here does not compile.
+
+use sluice_proto::raft::Table;
+
+use crate::{
+    level::FIRST,
+    table::{ChangeRule, OnRestore, TableDescriptor, Visibility, table},
+};
+
+/// Invokes the macro `$callback` with the list of resource kinds, preceded by any further arguments.
+///
+/// Each entry starts with the name that the protobuf message, its `Kind` and its `Document` variant share.
+///
+/// | field | meaning |
+/// |---|---|
+/// | `table` | The [`Table`] that stores the documents. |
+/// | `check` | The validation function, relative to [`check`](crate::check). |
+/// | `put` | The method of the admin service's planner that turns a document into rows. |
+/// | `needs_level_2` | Whether a document uses a field or value of feature level 2. |
+/// | `key` | The fields that form the row key, parents first. |
+/// | `id` | The [`IdSource`](crate::kind::IdSource) of the last key field. |
+/// | `name` | The field that a list request's name filter compares. |
+/// | `indexed` | Whether that field is stored in the name index. |
+/// | `read_only` | The JSON fields that a patch cannot change. |
+#[macro_export]
+macro_rules! with_kinds {
+    ($callback:path $(, $arguments:tt)?) => {
+        $callback! {
+            $($arguments)?
+            RestApi {
+                table: RestApi, check: rest_api::check, put: put_rest_api,
+                needs_level_2: |_| false,
+                key: [id], id: Api, name: name, indexed: true,
+                read_only: ["id", "rootResourceId", "createdDate", "warnings"],
+            }
+            Resource {
+                table: Resource, check: resource::check, put: put_resource,
+                // Control nodes of release 0.1.0 reject a comma whenever they check the resource again.
+                needs_level_2: |resource| resource.path_part().contains(','),
+                key: [api_id, id], id: Short, name: path, indexed: false,
+                read_only: ["id", "apiId", "path"],
+            }
+            Method {
+                table: Method, check: method::check, put: put_method,
+                needs_level_2: |_| false,
+                key: [api_id, resource_id, http_method], id: Client, name: http_method, indexed: false,
+                read_only: ["apiId", "resourceId", "httpMethod"],
+            }
+            Model {
+                table: Model, check: model::check, put: put_model,
+                needs_level_2: |_| false,
+                key: [api_id, name], id: Client, name: name, indexed: true,
+                read_only: ["id", "apiId", "name"],
+            }
+            RequestValidator {
+                table: RequestValidator, check: request_validator::check, put: put_request_validator,
+                needs_level_2: |_| false,
+                key: [api_id, id], id: Short, name: name, indexed: true,
+                read_only: ["id", "apiId"],
+            }
+            Authorizer {
+                table: Authorizer, check: authorizer::check, put: put_authorizer,
+                needs_level_2: |_| false,
+                key: [api_id, id], id: Short, name: name, indexed: true,
+                read_only: ["id", "apiId"],
+            }
+            GatewayResponse {
+                table: GatewayResponse, check: gateway_response::check, put: put_gateway_response,
+                needs_level_2: |_| false,
+                key: [api_id, response_type], id: Client, name: response_type, indexed: false,
+                read_only: ["apiId", "responseType"],
+            }
+            Deployment {
+                table: Deployment, check: deployment::check, put: put_deployment,
+                needs_level_2: |_| false,
+                key: [api_id, id], id: Client, name: id, indexed: false,
+                read_only: ["id", "apiId", "createdDate"],
+            }
+            Stage {
+                table: Stage, check: stage::check, put: put_stage,
+                needs_level_2: |stage| {
+                    stage.previous_variables.is_some()
+                        || stage.reverse_proxy.is_some()
+                        || stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
+                },
+                key: [api_id, stage_name], id: Client, name: stage_name, indexed: true,
+                read_only: [
+                    "apiId", "stageName", "createdDate", "lastUpdatedDate", "previousDeploymentId",
+                    "previousVariables", "cacheEpoch"
+                ],
+            }
+            ApiKey {
+                table: ApiKey, check: api_key::check, put: put_api_key,
+                needs_level_2: |_| false,
+                key: [id], id: ApiKey, name: name, indexed: true,
+                read_only: ["id", "value", "createdDate", "lastUpdatedDate"],
+            }
+            UsagePlan {
+                table: Plan, check: usage_plan::check, put: put_usage_plan,
+                needs_level_2: |_| false,
+                key: [id], id: Short, name: name, indexed: true,
+                read_only: ["id", "apiId"],
+            }
+            UsagePlanKey {
+                table: PlanKey, check: usage_plan_key::check, put: put_usage_plan_key,
+                needs_level_2: |_| false,
+                key: [plan_id, key_id], id: Client, name: key_id, indexed: false,
+                read_only: ["planId", "keyId"],
+            }
+            Account {
+                table: Account, check: account::check, put: put_account,
+                needs_level_2: |account| account.account_id.is_some() || account.region.is_some(),
+                key: [id], id: Account, name: id, indexed: false,
+                read_only: ["id"],
+            }
+            VpcLink {
+                table: VpcLink, check: vpc_link::check, put: put_vpc_link,
+                needs_level_2: |_| false,
+                key: [id], id: Short, name: name, indexed: true,
+                read_only: ["id"],
+            }
+            Function {
+                table: Function, check: function::check, put: put_function,
+                needs_level_2: |function| !function.sealed_variables.is_empty(),
+                key: [function_name], id: Client, name: function_name, indexed: true,
+                read_only: ["functionName"],
+            }
+            Credential {
+                table: Credential, check: credential::check, put: put_credential,
+                needs_level_2: |_| false,
+                key: [name], id: Client, name: name, indexed: true,
+                read_only: ["name"],
+            }
+            IamPolicy {
+                table: IamPolicy, check: iam::policy, put: put_iam_policy,
+                needs_level_2: |_| false,
+                key: [policy_name], id: Client, name: policy_name, indexed: true,
+                read_only: ["policyName", "createDate"],
+            }
+            IamUser {
+                table: IamUser, check: iam::user, put: put_iam_user,
+                needs_level_2: |_| false,
+                key: [user_name], id: Client, name: user_name, indexed: true,
+                read_only: ["userName", "userId", "createDate"],
+            }
+            IamAccessKey {
+                table: IamAccessKey, check: iam::access_key, put: put_iam_access_key,
+                needs_level_2: |_| false,
+                key: [access_key_id], id: AccessKey, name: access_key_id, indexed: true,
+                read_only: ["accessKeyId", "userName", "createDate"],
+            }
+            IamRole {
+                table: IamRole, check: iam::role, put: put_iam_role,
+                needs_level_2: |_| false,
+                key: [role_name], id: Client, name: role_name, indexed: true,
+                read_only: ["roleName", "roleId", "createDate"],
+            }
+            Alarm {
+                table: Alarm, check: alarm::check, put: put_alarm,
+                needs_level_2: $crate::check::alarm::is_extended,
+                key: [alarm_name], id: Client, name: alarm_name, indexed: true,
+                read_only: ["alarmName", "alarmConfigurationUpdatedTimestamp"],
+            }
+        }
+    };
+}
+
+/// Generates [`TABLES`] and [`describe`] from one list.
+macro_rules! tables {
+    ($($table:ident: $descriptor:expr,)+) => {
+        /// Every table. The tables that data nodes receive are in snapshot order.
+        pub const TABLES: &[Table] = &[$(Table::$table),+];
+
+        /// Returns the properties of a table.
+        pub const fn describe(id: Table) -> &'static TableDescriptor {
+            match id {
+                $(Table::$table => &const { $descriptor },)+
+            }
+        }
+    };
+}
+
+// Arguments: display name, feature level, number of key parts, visibility, change rule, restore rule. The state machine's output
+// depends on all but the display name, so they never change once a table is released.
+tables! {
+    // Tables that data nodes receive, in snapshot order: a table follows the tables that it refers to.
+    Content: table("content", FIRST, None, Visibility::WhenReferenced, ChangeRule::Rejected, OnRestore::Replaced),
+    Part: table("part", FIRST, None, Visibility::WhenReferenced, ChangeRule::Rejected, OnRestore::Replaced),
+    Deployment:
+        table("deployment", FIRST, Some(2), Visibility::WhenReferenced, ChangeRule::Deployment, OnRestore::Replaced),
+    VpcLink: table("VPC link", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("VpcLink"),
+    Credential: table("credential", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("Credential"),
+    IamPolicy: table("policy", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("IamPolicy"),
+    IamUser: table("user", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("IamUser"),
+    IamAccessKey: table("access key", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("IamAccessKey"),
+    IamRole: table("role", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("IamRole"),
+    Function: table("function", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("Function"),
+    Stage: table("stage", FIRST, Some(2), Visibility::Always, ChangeRule::Stage, OnRestore::Replaced),
+    Plan: table("usage plan", FIRST, Some(1), Visibility::Always, ChangeRule::Plan, OnRestore::Replaced)
+        .owned_as("UsagePlan"),
+    KeyView: table("row", FIRST, Some(1), Visibility::Always, ChangeRule::Rejected, OnRestore::Derived),
+    Domain: table("row", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
+    Setting: table("row", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
+    Account: table("account", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
+
+    // The entries of an editable API.
+    RestApi: table("api", FIRST, Some(1), Visibility::Never, ChangeRule::Api, OnRestore::Replaced).owned_as("RestApi"),
+    Resource: table("resource", FIRST, Some(2), Visibility::Never, ChangeRule::ApiEntry, OnRestore::Replaced),
+    Method: table("method", FIRST, Some(3), Visibility::Never, ChangeRule::ApiEntry, OnRestore::Replaced),
+    Model: table("model", FIRST, Some(2), Visibility::Never, ChangeRule::ApiEntry, OnRestore::Replaced),
+    RequestValidator:
+        table("request validator", FIRST, Some(2), Visibility::Never, ChangeRule::ApiEntry, OnRestore::Replaced),
+    Authorizer: table("authorizer", FIRST, Some(2), Visibility::Never, ChangeRule::ApiEntry, OnRestore::Replaced),
+    GatewayResponse:
+        table("gateway response", FIRST, Some(2), Visibility::Never, ChangeRule::ApiEntry, OnRestore::Replaced),
+
+    // Configuration that only control nodes use.
+    ApiKey: table("api key", FIRST, Some(1), Visibility::Never, ChangeRule::ApiKey, OnRestore::Replaced)
+        .owned_as("ApiKey"),
+    PlanKey: table("key of a usage plan", FIRST, Some(2), Visibility::Never, ChangeRule::PlanKey, OnRestore::Replaced),
+    Owned: table("ownership", FIRST, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    Alarm: table("alarm", FIRST, Some(1), Visibility::Never, ChangeRule::Alarm, OnRestore::Replaced).owned_as("Alarm"),
+
+    // Alarm evaluation.
+    AlarmState: table("state of alarm", FIRST, Some(1), Visibility::Never, ChangeRule::AlarmHistory, OnRestore::Merged),
+    AlarmTransition:
+        table("transition", FIRST, Some(2), Visibility::Never, ChangeRule::AlarmHistory, OnRestore::Merged),
+    AlarmsJudged: table("progress of alarms", FIRST, Some(1), Visibility::Never, ChangeRule::PutOnly, OnRestore::Kept),
+
+    // Cluster membership, operators and the audit trail.
+    Node: table("node", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+    JoinToken: table("join token", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+    RemovedNode: table("removed node", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+    Operator: table("operator", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+    Audit: table("entry of the audit trail", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept)
+        .history(),
+    RefusedCall:
+        table("entry of the audit trail", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept)
+        .history(),
+
+    // Usage survives a restore: an older count would let clients spend the same quota twice.
+    Usage: table("usage", FIRST, Some(3), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept).history(),
+    Quota: table("quota", FIRST, Some(2), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept).history(),
+    UsageProcess:
+        table("process of a data node", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept)
+        .history(),
+    UsageAnswer:
+        table("process of a data node", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+
+    // Written only by the `Probe` command of upgrade tests, which has its own level.
+    Probe: table("probe", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+
+    // Stands for every table number that this release does not know.
+    Unspecified: table("row", FIRST, None, Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
+}
