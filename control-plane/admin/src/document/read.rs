@@ -6,6 +6,7 @@
 use prost::Message;
 use sluice_model::{
     AwsAccount,
+    catalog::describe,
     ids::ACCOUNT_ID,
     limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX},
 };
@@ -149,7 +150,8 @@ pub(crate) fn named(name: &Ref, at: &str) -> Result<(Kind, Place), Refused> {
     let is_key = name.ids.len() == place.key_len && sluice_model::part::key_is_valid(&name.ids);
     if !is_key {
         let ids = if place.key_len == 1 { "1 id".to_owned() } else { format!("{} ids", place.key_len) };
-        let message = format!("expected {ids} to name one {}, found [{}]", place.word, name.ids.join(", "));
+        let display_name = describe(place.table).display_name;
+        let message = format!("expected {ids} to name one {display_name}, found [{}]", name.ids.join(", "));
         return Err(Refused::invalid(format!("{at}.ids"), message, ""));
     }
     Ok((kind, place))
@@ -169,41 +171,20 @@ pub(crate) fn page_size(asked: Option<u32>) -> Result<usize, Refused> {
     }
 }
 
-/// A stored row as the envelope has it.
-pub(crate) fn enveloped(kind: Kind, stored: &Stored) -> Option<Document> {
-    use document::Kind as Of;
-    let bytes = &stored.bytes;
-    macro_rules! of {
-        ($variant:ident) => {
-            Of::$variant(decode_row(Place::of(kind)?.table, bytes)?)
-        };
-    }
-    let kind = match kind {
-        Kind::Unspecified => return None,
-        Kind::RestApi => of!(RestApi),
-        Kind::Resource => of!(Resource),
-        Kind::Method => of!(Method),
-        Kind::Model => of!(Model),
-        Kind::RequestValidator => of!(RequestValidator),
-        Kind::Authorizer => of!(Authorizer),
-        Kind::GatewayResponse => of!(GatewayResponse),
-        Kind::Deployment => of!(Deployment),
-        Kind::Stage => of!(Stage),
-        Kind::ApiKey => of!(ApiKey),
-        Kind::UsagePlan => of!(UsagePlan),
-        Kind::UsagePlanKey => of!(UsagePlanKey),
-        Kind::Account => of!(Account),
-        Kind::VpcLink => of!(VpcLink),
-        Kind::Function => of!(Function),
-        Kind::Credential => of!(Credential),
-        Kind::IamPolicy => of!(IamPolicy),
-        Kind::IamUser => of!(IamUser),
-        Kind::IamAccessKey => of!(IamAccessKey),
-        Kind::IamRole => of!(IamRole),
-        Kind::Alarm => of!(Alarm),
+macro_rules! define_enveloped {
+    ($($kind:ident { table: $table:ident, $($rest:tt)* })+) => {
+        /// Decodes a stored row as a document of `kind`, in its envelope.
+        pub(crate) fn enveloped(kind: Kind, stored: &Stored) -> Option<Document> {
+            let document = match kind {
+                Kind::Unspecified => return None,
+                $(Kind::$kind => document::Kind::$kind(decode_row(Table::$table, &stored.bytes)?),)+
+            };
+            Some(Document { kind: Some(document) })
+        }
     };
-    Some(Document { kind: Some(kind) })
 }
+
+sluice_model::with_kinds!(define_enveloped);
 
 /// The document of a row; that of a deployment stands within its row.
 fn decode_row<M: Message + Default>(table: Table, bytes: &[u8]) -> Option<M> {

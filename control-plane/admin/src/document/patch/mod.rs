@@ -12,11 +12,7 @@ use serde_json::Value;
 use sluice_proto::{admin::PatchOperation, model::Diagnostic};
 
 use crate::{
-    document::{
-        patch::{edit::Edit, path::Resolved},
-        resource_kind::Noun,
-        schema::Schema,
-    },
+    document::{patch::edit::Edit, resource_kind::Noun, schema::Schema},
     error::{Refused, fault},
 };
 
@@ -37,7 +33,7 @@ pub(crate) fn patched<N: Noun>(schema: &Schema, document: &N, operations: &[Patc
     let mut value = serde_json::to_value(document).expect("documents always have a JSON form");
     let mut faults = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
-        if let Err(mut found) = carry_out(schema, N::MESSAGE, &mut value, operation) {
+        if let Err(mut found) = apply_operation::<N>(schema, &mut value, operation) {
             found.at = format!("operations[{index}].{}", found.at);
             faults.push(found);
         }
@@ -48,14 +44,14 @@ pub(crate) fn patched<N: Noun>(schema: &Schema, document: &N, operations: &[Patc
     serde_json::from_value(value).map_err(|error| Refused::invalid("", error.to_string(), ""))
 }
 
-fn carry_out(
+fn apply_operation<N: Noun>(
     schema: &Schema,
-    message: &str,
     document: &mut Value,
     operation: &PatchOperation,
 ) -> Result<(), Diagnostic> {
+    let message = N::MESSAGE;
     let target = path::resolve(schema, message, &operation.path).map_err(|found| at_path(found, "path"))?;
-    if is_read_only(message, &target) {
+    if N::READ_ONLY.contains(&target.first_field()) {
         return Err(fault(
             "read-only",
             "path",
@@ -90,40 +86,6 @@ fn carry_out(
 fn at_path(mut found: Diagnostic, field: &str) -> Diagnostic {
     field.clone_into(&mut found.at);
     found
-}
-
-/// Identity and what the leader stamps or derives.
-fn is_read_only(message: &str, target: &Resolved) -> bool {
-    let fields: &[&str] = match message {
-        "RestApi" => &["id", "rootResourceId", "createdDate", "warnings"],
-        "Resource" => &["id", "apiId", "path"],
-        "Method" => &["apiId", "resourceId", "httpMethod"],
-        "Model" => &["id", "apiId", "name"],
-        "RequestValidator" | "Authorizer" | "UsagePlan" => &["id", "apiId"],
-        "GatewayResponse" => &["apiId", "responseType"],
-        "Deployment" => &["id", "apiId", "createdDate"],
-        "Stage" => &[
-            "apiId",
-            "stageName",
-            "createdDate",
-            "lastUpdatedDate",
-            "previousDeploymentId",
-            "previousVariables",
-            "cacheEpoch",
-        ],
-        "ApiKey" => &["id", "value", "createdDate", "lastUpdatedDate"],
-        "UsagePlanKey" => &["planId", "keyId"],
-        "Account" | "VpcLink" => &["id"],
-        "Credential" => &["name"],
-        "IamPolicy" => &["policyName", "createDate"],
-        "IamUser" => &["userName", "userId", "createDate"],
-        "IamRole" => &["roleName", "roleId", "createDate"],
-        "IamAccessKey" => &["accessKeyId", "userName", "createDate"],
-        "Function" => &["functionName"],
-        "Alarm" => &["alarmName", "alarmConfigurationUpdatedTimestamp"],
-        _ => &[],
-    };
-    fields.contains(&target.first_field())
 }
 
 #[cfg(test)]

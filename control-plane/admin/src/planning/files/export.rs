@@ -20,7 +20,8 @@ use crate::{
     planning::{contents::Contents, plan::without_secrets},
 };
 
-/// Kinds that can be exported.
+/// The kinds that files hold, in the order in which they are applied: functions refer to credentials, APIs to both and to VPC links,
+/// plans to stages and keys, users and roles to policies, access keys to users, and alarms to APIs.
 pub(crate) const EXPORTED_KINDS: [(&str, Table); 12] = [
     ("Account", Table::Account),
     ("VpcLink", Table::VpcLink),

@@ -55,22 +55,10 @@ use crate::{
 /// Objects of one apply.
 const OBJECTS_MAX: usize = 5_000;
 
-/// Kinds in the order in which they are applied: functions name credentials, APIs name these and VPC links, plans name stages and
-/// keys, users and roles name policies, access keys name users, alarms name APIs.
-const ORDER: [&str; 12] = [
-    "Account",
-    "VpcLink",
-    "Credential",
-    "Function",
-    "RestApi",
-    "ApiKey",
-    "UsagePlan",
-    "IamPolicy",
-    "IamUser",
-    "IamRole",
-    "IamAccessKey",
-    "Alarm",
-];
+/// The names of [`EXPORTED_KINDS`], in the order in which they are applied.
+fn kind_names() -> impl Iterator<Item = &'static str> {
+    EXPORTED_KINDS.into_iter().map(|(kind, _)| kind)
+}
 
 /// What is to be applied. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -281,9 +269,10 @@ fn ordered(objects: &[Object]) -> Result<Vec<usize>, Refused> {
     let mut faults = Vec::new();
     let mut seen: BTreeMap<(&str, &str), &Object> = BTreeMap::new();
     for object in objects {
-        if !ORDER.contains(&object.kind.as_str()) {
-            let message = format!("expected one of {}, found `{}`", ORDER.join(", "), object.kind);
-            let hint = crate::nearest::did_you_mean(&object.kind, ORDER);
+        if !kind_names().any(|kind| kind == object.kind) {
+            let known = kind_names().collect::<Vec<_>>().join(", ");
+            let message = format!("expected one of {known}, found `{}`", object.kind);
+            let hint = crate::nearest::did_you_mean(&object.kind, kind_names());
             faults.push(fault("unknown-kind", format!("{}.kind", place(object)), message, hint));
         }
         if object.name.is_empty() {
@@ -297,7 +286,7 @@ fn ordered(objects: &[Object]) -> Result<Vec<usize>, Refused> {
     if !faults.is_empty() {
         return Err(Refused::faults(faults));
     }
-    let rank = |index: &usize| ORDER.iter().position(|kind| *kind == objects[*index].kind);
+    let rank = |index: &usize| kind_names().position(|kind| kind == objects[*index].kind);
     let mut order: Vec<usize> = (0..objects.len()).collect();
     order.sort_by_key(rank);
     Ok(order)

@@ -93,14 +93,13 @@ impl Owner {
             return Vec::new();
         }
         let owned = view.by_name(Table::Owned, &self.name);
-        let kinds = super::ORDER.iter().rev();
-        let of_kind = |kind: &&str| {
-            let table = EXPORTED_KINDS.iter().find(|(exported, _)| exported == kind).map(|(_, table)| *table)?;
-            let ids = owned.iter().filter(|key| key[0] == **kind).map(|key| key[1].clone());
-            let ids = ids.filter(|id| !held.contains(&((**kind).to_owned(), id.clone())));
-            Some(ids.filter_map(|id| pruned(view, kind, table, id)).collect::<Vec<_>>())
-        };
-        kinds.filter_map(of_kind).flatten().collect()
+        let mut removed = Vec::new();
+        for (kind, table) in EXPORTED_KINDS.into_iter().rev() {
+            let ids = owned.iter().filter(|key| key[0] == kind).map(|key| key[1].clone());
+            let ids = ids.filter(|id| !held.contains(&(kind.to_owned(), id.clone())));
+            removed.extend(ids.filter_map(|id| pruned(view, kind, table, id)));
+        }
+        removed
     }
 }
 

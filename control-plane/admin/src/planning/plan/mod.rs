@@ -1,4 +1,4 @@
-//! From an operation to rows: one file per noun.
+//! From an operation to rows: one file per resource kind.
 //!
 //! Promise: planning reads one view and has no effect; what it read and relied on stands in the rows as expected
 //! versions, so that apply refuses a plan that a race has made wrong. Absent: proposing and trying again (`config`).
@@ -30,6 +30,7 @@ mod usage_plan_key;
 mod vpc_link;
 
 use sluice_compile::{Entry, Staging};
+use sluice_model::match_document;
 use sluice_proto::{
     admin::{Delete, Operation, Patch, Put, operation},
     model::{Diagnostic, Document, Kind, Ref, Stage, document},
@@ -156,6 +157,27 @@ pub(crate) fn plan<T: Tables>(
     Ok(planned)
 }
 
+/// Dispatches a put to the planner method of the document's kind.
+trait PlanPut {
+    fn plan_put<T: Tables>(self, planner: &mut Planner<'_, T>, expected: Option<u64>) -> Result<Planned, Refused>;
+}
+
+macro_rules! impl_plan_put {
+    ($($kind:ident { table: $table:ident, check: $check:path, put: $put:ident, $($rest:tt)* })+) => {$(
+        impl PlanPut for sluice_proto::model::$kind {
+            fn plan_put<T: Tables>(
+                self,
+                planner: &mut Planner<'_, T>,
+                expected: Option<u64>,
+            ) -> Result<Planned, Refused> {
+                planner.$put(self, expected)
+            }
+        }
+    )+};
+}
+
+sluice_model::with_kinds!(impl_plan_put);
+
 impl<T: Tables> Planner<'_, T> {
     fn operation(&mut self, operation: &Operation) -> Result<Planned, Refused> {
         match &operation.kind {
@@ -176,29 +198,7 @@ impl<T: Tables> Planner<'_, T> {
         };
         // What its author says is replaced by what it needs. Callers leave it out: then it is 0, and fits.
         level_fits(level_of(&kind), &self.view)?;
-        match kind {
-            document::Kind::RestApi(document) => self.put_rest_api(document, expected),
-            document::Kind::Resource(document) => self.put_resource(document, expected),
-            document::Kind::Method(document) => self.put_method(document, expected),
-            document::Kind::Model(document) => self.put_model(document, expected),
-            document::Kind::RequestValidator(document) => self.put_request_validator(document, expected),
-            document::Kind::Authorizer(document) => self.put_authorizer(document, expected),
-            document::Kind::GatewayResponse(document) => self.put_gateway_response(document, expected),
-            document::Kind::Deployment(document) => self.put_deployment(document, expected),
-            document::Kind::Stage(document) => self.put_stage(document, expected),
-            document::Kind::ApiKey(document) => self.put_api_key(document, expected),
-            document::Kind::UsagePlan(document) => self.put_usage_plan(document, expected),
-            document::Kind::UsagePlanKey(document) => self.put_usage_plan_key(document, expected),
-            document::Kind::Account(document) => self.put_account(document, expected),
-            document::Kind::VpcLink(document) => self.put_vpc_link(document, expected),
-            document::Kind::Function(document) => self.put_function(document, expected),
-            document::Kind::Credential(document) => self.put_credential(document, expected),
-            document::Kind::IamPolicy(document) => self.put_iam_policy(document, expected),
-            document::Kind::IamUser(document) => self.put_iam_user(document, expected),
-            document::Kind::IamAccessKey(document) => self.put_iam_access_key(document, expected),
-            document::Kind::IamRole(document) => self.put_iam_role(document, expected),
-            document::Kind::Alarm(document) => self.put_alarm(document, expected),
-        }
+        match_document!(kind, document => document.plan_put(self, expected))
     }
 
     /// Gives a document the level it needs, not this release's: all nodes of the cluster have to understand it.
@@ -220,35 +220,13 @@ impl<T: Tables> Planner<'_, T> {
             None => Some(version),
             given => given,
         };
-        macro_rules! patched {
-            ($document:expr, $put:ident) => {{
-                let patched = patch::patched(&self.tools.schema, &$document, &patch.operations)?;
-                self.$put(patched, expected)
-            }};
-        }
-        match found {
-            document::Kind::RestApi(document) => patched!(document, put_rest_api),
-            document::Kind::Resource(document) => patched!(document, put_resource),
-            document::Kind::Method(document) => patched!(document, put_method),
-            document::Kind::Model(document) => patched!(document, put_model),
-            document::Kind::RequestValidator(document) => patched!(document, put_request_validator),
-            document::Kind::Authorizer(document) => patched!(document, put_authorizer),
-            document::Kind::GatewayResponse(document) => patched!(document, put_gateway_response),
-            document::Kind::Deployment(document) => patched!(document, put_deployment),
-            document::Kind::Stage(document) => patched!(document, put_stage),
-            document::Kind::ApiKey(document) => patched!(document, put_api_key),
-            document::Kind::UsagePlan(document) => patched!(document, put_usage_plan),
-            document::Kind::UsagePlanKey(document) => patched!(document, put_usage_plan_key),
-            document::Kind::Account(document) => patched!(document, put_account),
-            document::Kind::VpcLink(document) => patched!(document, put_vpc_link),
-            document::Kind::Function(document) => patched!(self.opened_function(document), put_function),
-            document::Kind::Credential(document) => patched!(document, put_credential),
-            document::Kind::IamPolicy(document) => patched!(document, put_iam_policy),
-            document::Kind::IamUser(document) => patched!(document, put_iam_user),
-            document::Kind::IamAccessKey(document) => patched!(document, put_iam_access_key),
-            document::Kind::IamRole(document) => patched!(document, put_iam_role),
-            document::Kind::Alarm(document) => patched!(document, put_alarm),
-        }
+        let found = match found {
+            document::Kind::Function(function) => document::Kind::Function(self.opened_function(function)),
+            other => other,
+        };
+        match_document!(found, document => {
+            patch::patched(&self.tools.schema, &document, &patch.operations)?.plan_put(self, expected)
+        })
     }
 
     fn delete(&mut self, delete: &Delete) -> Result<Planned, Refused> {
@@ -260,26 +238,9 @@ impl<T: Tables> Planner<'_, T> {
             Kind::Model => self.model_is_free(&key).map(|()| Vec::new())?,
             Kind::RequestValidator => self.request_validator_is_free(&key).map(|()| Vec::new())?,
             Kind::Authorizer => self.authorizer_is_free(&key).map(|()| Vec::new())?,
-            // Apply takes the memberships of a key and of a plan with it, the stages and deployments of an API, and the history of an
-            // alarm; it refuses a VPC link or a function that a stage needs.
-            Kind::ApiKey
-            | Kind::UsagePlan
-            | Kind::RestApi
-            | Kind::Method
-            | Kind::GatewayResponse
-            | Kind::Deployment
-            | Kind::Stage
-            | Kind::UsagePlanKey
-            | Kind::Account
-            | Kind::VpcLink
-            | Kind::Function
-            | Kind::Credential
-            | Kind::IamPolicy
-            | Kind::IamUser
-            | Kind::IamAccessKey
-            | Kind::IamRole
-            | Kind::Alarm
-            | Kind::Unspecified => Vec::new(),
+            // The state machine handles the other kinds: it deletes dependent rows as the table's `ChangeRule` specifies, and
+            // rejects the deletion of a row that another refers to.
+            _ => Vec::new(),
         };
         let place = Place::of(kind).ok_or_else(|| missing(kind, &key))?;
         rows.push(removal(crate::document::resource_kind::row(place.table, key.clone()), expected));
@@ -287,7 +248,7 @@ impl<T: Tables> Planner<'_, T> {
         Ok(Planned { rows, answer: Answer { name, document: None }, warnings: Vec::new() })
     }
 
-    /// The row that puts `document`, as it is written by most nouns.
+    /// The row that puts `document`, as most kinds write it.
     ///
     /// # Errors
     /// `Level`.

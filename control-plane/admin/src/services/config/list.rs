@@ -158,30 +158,7 @@ fn named<T: Tables>(
 }
 
 fn name_of(document: &Document) -> Option<&str> {
-    use document::Kind as Of;
-    Some(match document.kind.as_ref()? {
-        Of::RestApi(one) => one.name(),
-        Of::Resource(one) => &one.path,
-        Of::Method(one) => &one.http_method,
-        Of::Model(one) => one.name(),
-        Of::RequestValidator(one) => one.name(),
-        Of::Authorizer(one) => one.name(),
-        Of::GatewayResponse(one) => &one.response_type,
-        Of::Deployment(one) => &one.id,
-        Of::Stage(one) => one.name(),
-        Of::ApiKey(one) => one.name(),
-        Of::UsagePlan(one) => one.name(),
-        Of::UsagePlanKey(one) => &one.key_id,
-        Of::Account(one) => &one.id,
-        Of::VpcLink(one) => one.name(),
-        Of::Function(one) => one.name(),
-        Of::Credential(one) => one.name(),
-        Of::IamPolicy(one) => one.name(),
-        Of::IamUser(one) => one.name(),
-        Of::IamAccessKey(one) => one.name(),
-        Of::IamRole(one) => one.name(),
-        Of::Alarm(one) => one.name(),
-    })
+    Some(sluice_model::match_document!(document.kind.as_ref()?, document => document.filter_name()))
 }
 
 fn line(kind: Kind, ids: Vec<String>, document: Document, version: u64) -> Stored {

@@ -1,6 +1,6 @@
 //! The answer to a request that was carried out before: from the rows as they are now.
 
-use sluice_model::ids::ACCOUNT_ID;
+use sluice_model::{ids::ACCOUNT_ID, kind::IdSource, match_document};
 use sluice_proto::{
     admin::{Operation, Stored, operation},
     model::{Document, Kind, Ref, document},
@@ -11,7 +11,7 @@ use crate::{
     document::{
         ids::Ids,
         read,
-        resource_kind::{Noun, Place, kind_of},
+        resource_kind::{Noun, Place, ref_of},
     },
     planning::{
         function_variables::VariableReader,
@@ -87,50 +87,30 @@ fn stored<T: Tables>(view: &View<T>, tools: &Tools, name: Ref, with_value: bool)
     Stored { r#ref: Some(name), document: Some(document), version }
 }
 
-/// Makes the next id that is not taken.
-type Make = fn(&mut Ids, &dyn Fn(&str) -> bool) -> String;
-
-/// The name of a document that was put; an id that the leader made is made again.
+/// The reference of a document that was put.
 fn put_name<T: Tables>(view: &View<T>, ids: &mut Ids, document: Document) -> Option<Ref> {
-    use document::Kind as Of;
-    let mut kind = document.kind?;
-    let of = kind_of(&kind);
-    let table = Place::of(of)?.table;
-    let mut fill = |id: &mut String, parent: &[String], make: Make| {
-        if id.is_empty() {
-            let exists = |id: &str| {
-                let mut key = parent.to_vec();
-                key.push(id.to_owned());
-                read::exists(view, table, &key)
-            };
-            *id = made(ids, make, exists);
+    Some(match_document!(document.kind?, document => with_generated_id(view, ids, document)))
+}
+
+/// The reference of `document`, after generating again the ID that the leader generated for it.
+fn with_generated_id<N: Noun, T: Tables>(view: &View<T>, ids: &mut Ids, mut document: N) -> Ref {
+    let generate: fn(&mut Ids, &dyn Fn(&str) -> bool) -> String = match N::ID_SOURCE {
+        IdSource::Client => return ref_of(&document),
+        IdSource::Account => {
+            ACCOUNT_ID.clone_into(document.id_mut());
+            return ref_of(&document);
         }
+        IdSource::Short => |ids, taken| ids.short(taken),
+        IdSource::Api => |ids, taken| ids.api(taken),
+        IdSource::ApiKey => |ids, taken| ids.api_key(taken),
+        IdSource::AccessKey => |ids, taken| ids.iam(ACCESS_KEY, taken),
     };
-    let short: Make = |ids, taken| ids.short(taken);
-    match &mut kind {
-        Of::RestApi(api) => fill(&mut api.id, &[], |ids, taken| ids.api(taken)),
-        Of::ApiKey(key) => fill(&mut key.id, &[], |ids, taken| ids.api_key(taken)),
-        Of::UsagePlan(plan) => fill(&mut plan.id, &[], short),
-        Of::VpcLink(link) => fill(&mut link.id, &[], short),
-        Of::Resource(one) => fill(&mut one.id, std::slice::from_ref(&one.api_id), short),
-        Of::RequestValidator(one) => fill(&mut one.id, std::slice::from_ref(&one.api_id), short),
-        Of::Authorizer(one) => fill(&mut one.id, std::slice::from_ref(&one.api_id), short),
-        Of::Account(one) => ACCOUNT_ID.clone_into(&mut one.id),
-        Of::IamAccessKey(one) => fill(&mut one.access_key_id, &[], |ids, taken| ids.iam(ACCESS_KEY, taken)),
-        Of::Method(_)
-        | Of::Model(_)
-        | Of::GatewayResponse(_)
-        | Of::Deployment(_)
-        | Of::Stage(_)
-        | Of::UsagePlanKey(_)
-        | Of::Function(_)
-        | Of::Credential(_)
-        | Of::IamPolicy(_)
-        | Of::IamUser(_)
-        | Of::IamRole(_)
-        | Of::Alarm(_) => {}
+    let mut parent = document.key();
+    if parent.pop().is_some_and(|id| id.is_empty()) {
+        let exists = |id: &str| read::exists(view, N::TABLE, &[&parent[..], &[id.to_owned()]].concat());
+        *document.id_mut() = made(ids, generate, exists);
     }
-    Some(Ref { kind: of.into(), ids: key_of(kind) })
+    ref_of(&document)
 }
 
 /// The id of the deployment that the leader made.
@@ -147,31 +127,4 @@ fn made(
     let first = make(&mut ids.clone(), &|_| false);
     let found = make(ids, &|id| !exists(id));
     if exists(&found) { found } else { first }
-}
-
-fn key_of(kind: document::Kind) -> Vec<String> {
-    use document::Kind as Of;
-    match kind {
-        Of::RestApi(one) => one.key(),
-        Of::Resource(one) => one.key(),
-        Of::Method(one) => one.key(),
-        Of::Model(one) => one.key(),
-        Of::RequestValidator(one) => one.key(),
-        Of::Authorizer(one) => one.key(),
-        Of::GatewayResponse(one) => one.key(),
-        Of::Deployment(one) => one.key(),
-        Of::Stage(one) => one.key(),
-        Of::ApiKey(one) => one.key(),
-        Of::UsagePlan(one) => one.key(),
-        Of::UsagePlanKey(one) => one.key(),
-        Of::Account(one) => one.key(),
-        Of::VpcLink(one) => one.key(),
-        Of::Function(one) => one.key(),
-        Of::Credential(one) => one.key(),
-        Of::IamPolicy(one) => one.key(),
-        Of::IamUser(one) => one.key(),
-        Of::IamAccessKey(one) => one.key(),
-        Of::IamRole(one) => one.key(),
-        Of::Alarm(one) => one.key(),
-    }
 }
