@@ -128,9 +128,9 @@ impl CredentialKey {
         match sealed_text(value) {
             None => *value = self.seal_text(what, value),
             Some(sealed) if self.open_text(what, sealed).is_none() => {
-                let message =
-                    "expected a secret that this cluster has sealed for this field, found one that it cannot open here";
-                problems.push(Diagnostic::error("sealed-elsewhere", at, message).hint("write the secret itself"));
+                let message = "cannot decrypt the secret: it was not encrypted by this cluster for this field";
+                problems
+                    .push(Diagnostic::error("sealed-elsewhere", at, message).hint("provide the secret in plain text"));
             }
             Some(_) => {}
         }
@@ -206,8 +206,8 @@ fn secrets(credential: &mut Credential) -> impl Iterator<Item = (&'static str, &
 
 fn unopened(parameter: &str) -> Diagnostic {
     let at = format!("methodIntegration.{}", at_key("requestParameters", parameter));
-    let message = "expected a constant that this cluster has sealed, found one that it cannot open";
-    Diagnostic::error("sealed-elsewhere", at, message).hint("write the credential itself, in quotes: 'TEXT'")
+    let message = "cannot decrypt the value: it was not encrypted by this cluster";
+    Diagnostic::error("sealed-elsewhere", at, message).hint("provide the credential in plain text, in quotes: 'TEXT'")
 }
 
 #[cfg(test)]

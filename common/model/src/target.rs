@@ -25,9 +25,7 @@ pub enum Target {
 
 /// A text that is no target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "expected HOST:PORT, by address or by name, or the name of SRV records such as _http._tcp.NAME, found {found:?}"
-)]
+#[error("expected HOST:PORT or an SRV record name such as _http._tcp.NAME, found {found:?}")]
 pub struct NotATarget {
     found: String,
 }

@@ -81,7 +81,9 @@ async fn a_route_is_made_to_need_a_key_and_plan_and_key_name_each_other() {
     drop(cli.json(&["api", "deploy", &api, "--stage", "prod"]));
     drop(cli.json(&["plan", "create", "gold"]));
     let warned = |arguments: &[&str]| String::from_utf8_lossy(&succeeded(cli.run(arguments)).stderr).into_owned();
-    assert!(warned(&["plan", "attach", "gold", "pets", "prod"]).contains("no method of stage prod needs an API key"));
+    assert!(
+        warned(&["plan", "attach", "gold", "pets", "prod"]).contains("no method of stage prod requires an API key")
+    );
     let unknown = cli.refused(1, &["route", "set", "pets", "GET", "/cats", "apiKeyRequired=true"]);
     assert!(unknown["error"]["message"].as_str().unwrap().contains("sluice route list pets"), "{unknown}");
     drop(cli.json(&["route", "set", "pets", "get", "/pets", "apiKeyRequired=true"]));
@@ -100,7 +102,8 @@ async fn a_route_is_made_to_need_a_key_and_plan_and_key_name_each_other() {
     let used = cli.refused(1, &["stage", "delete", "pets", "prod", "--yes"]);
     assert!(used["error"]["message"].as_str().unwrap().contains("`sluice plan detach"), "{used}");
     assert!(
-        warned(&["stage", "set", "pets", "prod", "~1cats/GET/throttling/rateLimit=5"]).contains("serves no GET /cats")
+        warned(&["stage", "set", "pets", "prod", "~1cats/GET/throttling/rateLimit=5"])
+            .contains("does not serve GET /cats")
     );
     dev.stop();
 }
@@ -123,7 +126,7 @@ async fn a_route_is_tested_as_data_nodes_find_it() {
     let shown = cli.text(&test(&["GET", "/pets/new", "--stage", "prod"]));
     assert!(shown.contains("/pets/new") && shown.contains("deploymentId"), "{shown}");
     let refused = cli.refused(1, &test(&["DELETE", "/pets/7", "--stage", "prod"]));
-    assert_eq!(refused["error"]["message"], "/pets/7 has no DELETE, only GET");
+    assert_eq!(refused["error"]["message"], "/pets/7 has no DELETE method, only GET");
     dev.stop();
 }
 
@@ -182,7 +185,7 @@ async fn a_request_is_shown_on_its_way_through_a_method_to_the_backend_and_back(
     );
     assert!(cli.text(&test).starts_with("POST /orders/7?a=b: the backend was called"));
     let refused = cli.refused(1, &["route", "test", "orders", "GET", "/orders/7"]);
-    assert_eq!(refused["error"]["message"], "/orders/7 has no GET, only POST");
+    assert_eq!(refused["error"]["message"], "/orders/7 has no GET method, only POST");
 
     drop(cli.json(&["api", "deploy", "orders", "--stage", "prod", "--variable", &variable]));
     drop(cli.json(&["plan", "create", "gold", "--rate", "1/h", "--burst", "1"]));

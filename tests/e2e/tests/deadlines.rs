@@ -101,5 +101,5 @@ async fn ended_in_time<T: std::fmt::Debug>(mut replies: Streaming<T>) {
     };
     let status = tokio::time::timeout(LONG, ending).await.expect("the node ends the import");
     assert_eq!(status.code(), Code::DeadlineExceeded, "{status:?}");
-    assert!(status.message().contains("did not end before the deadline"), "{status:?}");
+    assert!(status.message().contains("the import timed out"), "{status:?}");
 }

@@ -151,7 +151,7 @@ pub(crate) fn named(name: &Ref, at: &str) -> Result<(Kind, Place), Refused> {
     if !is_key {
         let ids = if place.key_len == 1 { "1 id".to_owned() } else { format!("{} ids", place.key_len) };
         let display_name = describe(place.table).display_name;
-        let message = format!("expected {ids} to name one {display_name}, found [{}]", name.ids.join(", "));
+        let message = format!("expected {ids} to identify the {display_name}, found [{}]", name.ids.join(", "));
         return Err(Refused::invalid(format!("{at}.ids"), message, ""));
     }
     Ok((kind, place))

@@ -103,7 +103,7 @@ impl Schema {
                         None => faults.push(fault(
                             "unknown-field",
                             at,
-                            format!("`{field}` is not a field here"),
+                            format!("unknown field `{field}`"),
                             did_you_mean(field, fields.keys().map(String::as_str)),
                         )),
                     }

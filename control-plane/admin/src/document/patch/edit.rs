@@ -40,7 +40,7 @@ pub(crate) fn read(document: &Value, at: &Resolved) -> Option<Value> {
 pub(crate) fn copy(document: &mut Value, at: &Resolved, copied: Value) -> Result<(), Diagnostic> {
     let (parent, last) = parent_of(document, &at.steps)?;
     let Step::Key(key) = last else {
-        return Err(fault("invalid", "path", "a copy goes to a field, not to an element of a list", ""));
+        return Err(fault("invalid", "path", "the target of a copy must be a field, not a list element", ""));
     };
     let object = as_object(parent)?;
     match (object.get_mut(key), copied) {
@@ -115,7 +115,7 @@ fn edit_element(
 /// `apiStages` with the value `abc:prod`: the element is named in the value.
 fn edit_list(document: &mut Value, at: &Resolved, of: &Shape, edit: &Edit<'_>, text: &str) -> Result<(), Diagnostic> {
     let (parent, Step::Key(key)) = parent_of(document, &at.steps)? else {
-        return Err(fault("invalid", "path", "a list stands in a field", ""));
+        return Err(fault("invalid", "path", "the path must end in the name of a list field", ""));
     };
     let items = as_list(as_object(parent)?.entry(key.clone()).or_insert_with(|| Value::Array(Vec::new())))?;
     match (edit, position(items, text)) {
@@ -178,15 +178,17 @@ fn parent_of<'v, 'p>(document: &'v mut Value, steps: &'p [Step]) -> Result<(&'v 
 }
 
 fn as_object(value: &mut Value) -> Result<&mut Map<String, Value>, Diagnostic> {
-    value.as_object_mut().ok_or_else(|| fault("invalid", "path", "the path goes through something without fields", ""))
+    value
+        .as_object_mut()
+        .ok_or_else(|| fault("invalid", "path", "the path goes through a value that is not an object", ""))
 }
 
 fn as_list(value: &mut Value) -> Result<&mut Vec<Value>, Diagnostic> {
-    value.as_array_mut().ok_or_else(|| fault("invalid", "path", "the path goes through something that is no list", ""))
+    value.as_array_mut().ok_or_else(|| fault("invalid", "path", "the path goes through a value that is not a list", ""))
 }
 
 fn nothing_there(name: &str) -> Diagnostic {
-    let hint = "the command `get` of the same noun shows what there is";
+    let hint = "run the resource's `get` command to see the current elements";
     fault("invalid", "path", format!("there is no `{name}` in this list to change or remove"), hint)
 }
 

@@ -68,7 +68,7 @@ fn apply_operation<N: Noun>(
             return match edit::read(document, &from) {
                 Some(copied) => edit::copy(document, &target, copied),
                 None if aws::may_be_left_out(message, document, &from) => Ok(()),
-                None => Err(fault("invalid", "from", format!("`{}` holds nothing to copy", operation.from), "")),
+                None => Err(fault("invalid", "from", format!("`{}` has no value to copy", operation.from), "")),
             };
         }
         other => {

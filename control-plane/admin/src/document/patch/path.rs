@@ -108,7 +108,7 @@ fn unescaped(segment: &str) -> String {
 fn unknown(schema: &Schema, message: &str, raw: &str) -> Diagnostic {
     let invalid = |hint: String| fault("invalid-path", "path", format!("invalid patch path `{raw}`"), hint);
     if let Some(path) = with_slashes(schema, message, raw) {
-        return invalid(format!("fields are divided by `/`: `{path}`"));
+        return invalid(format!("separate fields with `/`: `{path}`"));
     }
     let meant = aws::escaped(message, raw);
     let known = schema.paths(message).into_iter().chain(aws::known_paths(message));

@@ -165,8 +165,8 @@ fn wrong_paths_name_the_nearest_valid_one() {
         ("replace ~1b/get/throttling/rateLimit=5", "the nearest valid path is `~1b/GET/throttling/rateLimit`"),
         ("replace */get/throttling/rateLimit=5", "the nearest valid path is `*/*/throttling/rateLimit`"),
         ("replace //GET/throttling/rateLimit=5", "the nearest valid path is `~1/GET/throttling/rateLimit`"),
-        ("replace variables.backend=b1", "fields are divided by `/`: `variables/backend`"),
-        ("replace canarySettings.percentTraffic=5", "fields are divided by `/`: `canarySettings/percentTraffic`"),
+        ("replace variables.backend=b1", "separate fields with `/`: `variables/backend`"),
+        ("replace canarySettings.percentTraffic=5", "separate fields with `/`: `canarySettings/percentTraffic`"),
     ] {
         let found = refuse::<Stage>(json!({"stageName": "prod"}), text);
         assert_eq!(
@@ -181,7 +181,7 @@ fn a_path_with_dots_between_its_fields_is_told_with_slashes_and_the_dots_of_a_na
     let text = "replace methodIntegration.requestParameters.integration.request.header.X-Id='7'";
     let found = refuse::<Method>(json!({"httpMethod": "GET"}), text);
     let meant = "methodIntegration/requestParameters/integration.request.header.X-Id";
-    assert_eq!(found.hint, format!("fields are divided by `/`: `{meant}`"));
+    assert_eq!(found.hint, format!("separate fields with `/`: `{meant}`"));
 }
 
 #[test]

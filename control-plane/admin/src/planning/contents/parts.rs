@@ -31,8 +31,8 @@ impl Parts {
         let too_large = contents.iter().find(|one| one.bytes.len() > limits::DOCUMENT_BYTES_MAX);
         if let Some(one) = too_large {
             let row = crate::error::row_in_words(&crate::document::resource_kind::row(one.table, one.key.clone()));
-            let message = format!("{row} has {} bytes, at most {} fit", one.bytes.len(), limits::DOCUMENT_BYTES_MAX);
-            return Err(Refused::invalid("", message, "split it, or leave descriptions out"));
+            let message = format!("{row} is {} bytes; the limit is {}", one.bytes.len(), limits::DOCUMENT_BYTES_MAX);
+            return Err(Refused::invalid("", message, "split it, or remove descriptions"));
         }
         let mut entries = Vec::with_capacity(contents.len());
         let mut rows = Vec::with_capacity(contents.len());
@@ -44,7 +44,8 @@ impl Parts {
         let parts: Vec<Bytes> = build_parts(rows).iter().map(|part| part.encode_to_vec().into()).collect();
         if let Some(part) = parts.iter().find(|part| part.len() > limits::PART_BYTES_MAX) {
             let message = format!(
-                "the api has too many resources, methods or models: a 64th of their list has {} bytes, at most {} fit",
+                "the API has too many resources, methods or models: one of the 64 parts of its index is {} \
+                     bytes; the limit is {}",
                 part.len(),
                 limits::PART_BYTES_MAX
             );

@@ -23,7 +23,7 @@ pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> 
         return Err(Refused::invalid("name", text, "a cluster has one account"));
     }
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
-    let wanted = spec.document::<Account>(&[("id", "the name stands beside kind")]);
+    let wanted = spec.document::<Account>(&[("id", "the name belongs in the top-level `name` field, next to `kind`")]);
     let Some(mut wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
     // `{}` is no limit.
     wanted.throttle_settings = wanted.throttle_settings.filter(|settings| *settings != ThrottleSettings::default());

@@ -37,8 +37,8 @@ pub(super) fn plan<T: Tables>(
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
     let dimensions = read_dimensions(planner, &mut spec, names);
     let not_here = [
-        ("alarmName", "the name stands beside kind"),
-        ("alarmConfigurationUpdatedTimestamp", "it is made by the leader"),
+        ("alarmName", "the name belongs in the top-level `name` field, next to `kind`"),
+        ("alarmConfigurationUpdatedTimestamp", "this field is set by the server"),
     ];
     let wanted = spec.document::<Alarm>(&not_here);
     let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
@@ -59,7 +59,7 @@ fn read_dimensions<T: Tables>(
 ) -> BTreeMap<String, String> {
     let value = spec.take("dimensions").unwrap_or_else(|| Value::Object(Default::default()));
     let Ok(mut dimensions) = serde_json::from_value::<BTreeMap<String, String>>(value) else {
-        spec.faults.push(fault("wrong-type", "spec.dimensions", "expected texts by name", ""));
+        spec.faults.push(fault("wrong-type", "spec.dimensions", "expected a mapping of strings", ""));
         return BTreeMap::new();
     };
     if let Some(name) = dimensions.remove("ApiName") {

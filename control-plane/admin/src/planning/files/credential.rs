@@ -22,7 +22,8 @@ use crate::{
 /// Plans one credential. Secrets are compared as they are stored: under one key equal ones are sealed equally.
 pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> Result<ObjectPlan, Refused> {
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
-    let wanted = spec.document::<Credential>(&[("name", "the name stands beside kind")]);
+    let wanted =
+        spec.document::<Credential>(&[("name", "the name belongs in the top-level `name` field, next to `kind`")]);
     let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
     let wanted = Credential { name: object.name.clone(), ..wanted };
     let wanted = planner.sealed(wanted).map_err(|refused| refused.under("spec"))?;

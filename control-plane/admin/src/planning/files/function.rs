@@ -24,7 +24,8 @@ use crate::{
 /// Plans one function.
 pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> Result<ObjectPlan, Refused> {
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
-    let wanted = spec.document::<Function>(&[("functionName", "the name stands beside kind")]);
+    let wanted = spec
+        .document::<Function>(&[("functionName", "the name belongs in the top-level `name` field, next to `kind`")]);
     let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
     let wanted = Function { function_name: object.name.clone(), ..wanted };
     let found = read::find::<Function, _>(&planner.view, std::slice::from_ref(&object.name));

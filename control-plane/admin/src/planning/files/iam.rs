@@ -34,8 +34,8 @@ use crate::{
     },
 };
 
-const NAMED: &str = "the name stands beside kind";
-const MADE: &str = "it is made with the object";
+const NAMED: &str = "the name belongs in the top-level `name` field, next to `kind`";
+const MADE: &str = "this field is set when the object is created";
 
 /// The kind of such an object.
 pub(super) fn kind_of(kind: &str) -> Option<Kind> {

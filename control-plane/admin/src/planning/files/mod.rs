@@ -279,7 +279,7 @@ fn ordered(objects: &[Object]) -> Result<Vec<usize>, Refused> {
             faults.push(fault("invalid", format!("{}.name", place(object)), "expected a name, found none", ""));
         }
         if let Some(first) = seen.insert((&object.kind, &object.name), object) {
-            let message = format!("{} `{}` is in {} already", object.kind, object.name, place(first));
+            let message = format!("{} `{}` is already defined in {}", object.kind, object.name, place(first));
             faults.push(fault("conflict", format!("{}.name", place(object)), message, "names are unique per kind"));
         }
     }

@@ -30,7 +30,7 @@ impl Names {
         match present(view, table, kind, name, at)? {
             Some(id) => Ok(id),
             None => {
-                let message = format!("there is no {kind} named `{name}`, here or in these files");
+                let message = format!("there is no {kind} named `{name}` in the cluster or in these files");
                 Err(Refused::invalid(at, message, ""))
             }
         }
@@ -53,7 +53,7 @@ pub(super) fn present<T: Tables>(
         0 | 1 => Ok(ids.pop()),
         many => {
             let message = format!("{many} objects of kind {kind} are named `{name}`: {}", ids.join(", "));
-            Err(Refused::invalid(at, message, "give all but one another name; files know objects by name"))
+            Err(Refused::invalid(at, message, "rename all but one; files identify objects by name"))
         }
     }
 }

@@ -52,8 +52,8 @@ impl Owner {
     pub(crate) fn of(name: Option<String>, prune: bool) -> Result<Option<Self>, Refused> {
         let Some(name) = name else {
             if prune {
-                let text = "expected an owner: only what an owner's files made is pruned";
-                return Err(Refused::invalid("owner", text, "apply with --owner NAME, the same each time"));
+                let text = "pruning requires an owner, because it deletes only objects that the owner created";
+                return Err(Refused::invalid("owner", text, "pass the same --owner NAME to every apply"));
             }
             return Ok(None);
         };
@@ -71,8 +71,8 @@ impl Owner {
             Some(found) if found.name != self.name => Err(Refused::faults(vec![fault(
                 "conflict",
                 "name",
-                format!("it was made by the files of owner {}, and these are of owner {}", found.name, self.name),
-                "keep an object in the files of one owner; without --owner it may be changed by any",
+                format!("the object belongs to owner {}, but the files are applied as owner {}", found.name, self.name),
+                "define the object in only one owner's files, or apply without --owner to change it anyway",
             )])),
             _ => Ok(()),
         }

@@ -41,8 +41,8 @@ use crate::{
     },
 };
 
-const LEADER_MAKES_IT: &str = "it is made by the leader";
-const BY_ITS_PLACE: &str = "the place in the file says it";
+const LEADER_MAKES_IT: &str = "this field is set by the server";
+const BY_ITS_PLACE: &str = "this field is implied by the position in the file";
 
 /// What an object wants.
 struct Wanted {
@@ -158,7 +158,7 @@ fn from_spec(spec: &mut Spec<'_>, object: &Object) -> Contents {
         spec.faults.push(crate::error::fault(
             "invalid",
             at,
-            "the file was not sent along",
+            "the request does not include the referenced file",
             "apply it with `sluice apply`",
         ));
     }
@@ -193,7 +193,7 @@ fn from_spec(spec: &mut Spec<'_>, object: &Object) -> Contents {
     }
     let made = [
         ("id", LEADER_MAKES_IT),
-        ("name", "the name stands beside kind"),
+        ("name", "the name belongs in the top-level `name` field, next to `kind`"),
         ("rootResourceId", LEADER_MAKES_IT),
         ("createdDate", LEADER_MAKES_IT),
         ("warnings", LEADER_MAKES_IT),
@@ -221,8 +221,8 @@ fn read_resources(spec: &mut Spec<'_>, contents: &mut Contents) {
                 ("apiId", BY_ITS_PLACE),
                 ("resourceId", BY_ITS_PLACE),
                 ("httpMethod", BY_ITS_PLACE),
-                ("requestValidatorId", "name it as requestValidator"),
-                ("authorizerId", "name it as authorizer"),
+                ("requestValidatorId", "refer to the validator by name, in `requestValidator`"),
+                ("authorizerId", "refer to the authorizer by name, in `authorizer`"),
             ];
             if let Some(found) = method.document::<Method>(&not_here) {
                 contents.methods.push(Method {
@@ -270,7 +270,7 @@ fn unknown_names(spec: &mut Spec<'_>, contents: &Contents) {
             ("authorizer", &method.authorizer_id, &authorizers),
         ] {
             let Some(name) = name.as_ref().filter(|name| !known.contains(name)) else { continue };
-            let message = format!("`{name}` is not in this file");
+            let message = format!("`{name}` is not defined in this file");
             let hint = crate::nearest::did_you_mean(name, known.iter().map(String::as_str));
             spec.faults.push(crate::error::fault("not-found", format!("{at}.{field}"), message, hint));
         }

@@ -53,7 +53,7 @@ impl<'a> Spec<'a> {
         let at = join(&self.at, field);
         let Some(value) = self.take(field) else { return Vec::new() };
         let Value::Object(objects) = value else {
-            self.faults.push(fault("wrong-type", at, "expected an object by name", ""));
+            self.faults.push(fault("wrong-type", at, "expected an object keyed by name", ""));
             return Vec::new();
         };
         let mut found = Vec::with_capacity(objects.len());
@@ -119,7 +119,7 @@ impl<'a> Spec<'a> {
         match serde_json::from_value(value) {
             Ok(texts) => Some(texts),
             Err(_) => {
-                self.faults.push(fault("wrong-type", join(&self.at, field), "expected a list of texts", ""));
+                self.faults.push(fault("wrong-type", join(&self.at, field), "expected a list of strings", ""));
                 None
             }
         }
@@ -147,7 +147,7 @@ impl<'a> Spec<'a> {
         for field in unknown {
             let names = known.keys().map(String::as_str).chain(self.taken.iter().copied());
             let hint = did_you_mean(&field, names);
-            let message = format!("`{field}` is not a field here");
+            let message = format!("unknown field `{field}`");
             self.faults.push(fault("unknown-field", join(&self.at, &field), message, hint));
             self.fields.shift_remove(&field);
         }
@@ -184,12 +184,7 @@ impl<'a> Spec<'a> {
     pub(super) fn nothing_left(&mut self) {
         for field in self.fields.keys() {
             let hint = did_you_mean(field, self.taken.iter().copied());
-            self.faults.push(fault(
-                "unknown-field",
-                join(&self.at, field),
-                format!("`{field}` is not a field here"),
-                hint,
-            ));
+            self.faults.push(fault("unknown-field", join(&self.at, field), format!("unknown field `{field}`"), hint));
         }
     }
 }

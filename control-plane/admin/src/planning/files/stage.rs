@@ -43,15 +43,15 @@ pub(super) struct StagesPlan {
 
 /// Reads `stages` of a spec.
 pub(super) fn read(spec: &mut Spec<'_>) -> Vec<WantedStage> {
-    const LEADER: &str = "it is made by the leader";
+    const LEADER: &str = "this field is set by the server";
     let mut stages = Vec::new();
     for (name, mut one) in spec.take_objects("stages") {
         let deploy = one.take_flag("deploy");
         let not_here = [
-            ("apiId", "the place in the file says it"),
-            ("stageName", "the place in the file says it"),
-            ("deploymentId", "say deploy: true; deployments have no names"),
-            ("canarySettings", "a canary names a deployment; set it with `sluice stage set`"),
+            ("apiId", "this field is implied by the position in the file"),
+            ("stageName", "this field is implied by the position in the file"),
+            ("deploymentId", "a file cannot refer to a deployment; set `deploy: true` instead"),
+            ("canarySettings", "a file cannot define a canary, which refers to a deployment; use `sluice stage set`"),
             ("createdDate", LEADER),
             ("lastUpdatedDate", LEADER),
             ("previousDeploymentId", LEADER),
@@ -85,7 +85,7 @@ pub(super) fn plan<T: Tables>(
         let new_deployment = deploy && !is_served;
         if before.is_none() && !deploy {
             let message = format!("stage {name} does not exist");
-            return Err(Refused::invalid(at, message, "say deploy: true to make it"));
+            return Err(Refused::invalid(at, message, "set `deploy: true` to create it"));
         }
         if new_deployment {
             before.iter().try_for_each(|before| no_canary(before, &at))?;

@@ -41,7 +41,10 @@ pub(super) fn plan<T: Tables>(
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
     let stages = read_stages(planner, &mut spec, names);
     let keys = read_keys(planner, &mut spec, names);
-    let made = [("id", "it is made by the leader"), ("name", "the name stands beside kind")];
+    let made = [
+        ("id", "this field is set by the server"),
+        ("name", "the name belongs in the top-level `name` field, next to `kind`"),
+    ];
     let wanted = spec.document::<UsagePlan>(&made);
     let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
 

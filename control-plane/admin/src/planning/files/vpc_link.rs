@@ -21,14 +21,15 @@ use crate::{
 /// Plans one VPC link.
 pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> Result<ObjectPlan, Refused> {
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
-    let wanted = spec.document::<VpcLink>(&[("name", "the name stands beside kind")]);
+    let wanted =
+        spec.document::<VpcLink>(&[("name", "the name belongs in the top-level `name` field, next to `kind`")]);
     let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
     let mut wanted = VpcLink { name: object.name.clone(), ..wanted };
     let id = names::present(&planner.view, Table::VpcLink, "VpcLink", &object.name, "name")?;
     let before = id.and_then(|id| read::find::<VpcLink, _>(&planner.view, &[id])).map(|found| found.document);
     if let Some(before) = &before {
         if !wanted.id.is_empty() && wanted.id != before.id {
-            let message = format!("expected {}, which this VPC link has already, found {}", before.id, wanted.id);
+            let message = format!("expected {}, the ID of the existing VPC link, found {}", before.id, wanted.id);
             return Err(Refused::invalid("spec.id", message, "leave it out, or give the link another name"));
         }
         wanted.id.clone_from(&before.id);

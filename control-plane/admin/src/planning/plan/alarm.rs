@@ -31,7 +31,7 @@ impl<T: Tables> Planner<'_, T> {
         let dimension = |name: &str| alarm.dimensions.get(name);
         let warning = |name: &str, missing: String, hint: String| {
             let (at, message) =
-                (format!("dimensions[\"{name}\"]"), format!("{missing}: the alarm has no data until there is"));
+                (format!("dimensions[\"{name}\"]"), format!("{missing}, so the alarm has no data for now"));
             Some(Diagnostic { severity: "warning".to_owned(), ..fault("nothing-to-watch", at, message, hint) })
         };
         if let Some(link) = dimension("VpcLinkId")
@@ -66,8 +66,8 @@ impl<T: Tables> Planner<'_, T> {
             return None;
         }
         let words: Vec<&str> = [method, resource].into_iter().flatten().map(String::as_str).collect();
-        let hint = format!("see `sluice route list {api}`; requests of a method ANY are counted as ANY");
-        warning(name, format!("no stage that it watches serves {}", words.join(" ")), hint)
+        let hint = format!("see `sluice route list {api}`; requests that match an ANY method are counted under ANY");
+        warning(name, format!("no monitored stage serves {}", words.join(" ")), hint)
     }
 
     /// The alarm as it is stored, if it can be.

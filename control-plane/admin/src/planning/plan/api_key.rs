@@ -58,7 +58,10 @@ impl<T: Tables> Planner<'_, T> {
     /// Puts the sealed value and its hash into the key.
     pub(crate) fn seal(&self, key: &mut ApiKey, value: &str) -> Result<(), Refused> {
         let cluster = self.view.cluster().ok_or_else(|| {
-            Refused::new(Reason::Unavailable, "this node holds no cluster yet; try again when it has caught up")
+            Refused::new(
+                Reason::Unavailable,
+                "this node has not received the cluster state yet; retry when it has caught up",
+            )
         })?;
         let hash = self.tools.secrets.hash(&cluster.sealed_lookup_key, value)?;
         let sealing = sluice_state::sealing_key(&cluster);
@@ -80,7 +83,10 @@ pub(crate) fn key_row<T: Tables>(
     expected_version: Option<u64>,
 ) -> Result<PutRow, Refused> {
     let hash = key.value_hash.as_deref().and_then(unhex).ok_or_else(|| {
-        Refused::new(Reason::Unavailable, format!("the row of key {} holds no hash; restore it from a backup", key.id))
+        Refused::new(
+            Reason::Unavailable,
+            format!("stored API key {} has no value hash; restore it from a backup", key.id),
+        )
     })?;
     let fields = KeyFields {
         hash: hash.clone().into(),

@@ -21,7 +21,7 @@ impl Limiting for Account {
         let sides = self.throttle_settings.into_iter().flat_map(zeros);
         let warning = |side| {
             let undo = format!("`sluice account set --{side} none`");
-            warning(format!("throttleSettings.{side}Limit"), "every request to the cluster is", &undo)
+            warning(format!("throttleSettings.{side}Limit"), "all requests to the cluster are", &undo)
         };
         sides.map(warning).collect()
     }
@@ -77,7 +77,7 @@ fn zeros(throttle: ThrottleSettings) -> impl Iterator<Item = &'static str> {
 }
 
 fn warning(at: String, refused: &str, undo: &str) -> Diagnostic {
-    let message = format!("0 lets nothing in: {refused} answered with 429");
-    let hint = format!("{undo} takes it away");
+    let message = format!("the limit is 0, so {refused} rejected with 429");
+    let hint = format!("to remove the limit, run {undo}");
     Diagnostic { severity: "warning".to_owned(), ..fault("closed", at, message, hint) }
 }

@@ -65,7 +65,7 @@ impl<T: Tables> Planner<'_, T> {
         let key = [deploy.api_id.clone(), deploy.stage_name.clone()];
         let Some(Found { document: before, version }) = read::find::<Stage, _>(&self.view, &key) else {
             let message =
-                format!("stage {} does not exist, and a canary takes a share of its requests", deploy.stage_name);
+                format!("stage {} does not exist; a canary deployment needs an existing stage", deploy.stage_name);
             return Err(Refused::invalid("stageName", message, "deploy to the stage without a canary first"));
         };
         let deployment = self.new_deployment(&deploy.api_id, deploy.description.clone())?;
@@ -128,7 +128,11 @@ impl<T: Tables> Planner<'_, T> {
             read::find::<Deployment, _>(&self.view, &key).ok_or_else(|| missing(Deployment::KIND, &key))?.document;
         let (stage, expected) = staged(deploy, id, before, self.now_ms)?;
         let Some(stage) = stage.map(|stage| Stage { canary_settings: None, ..stage }) else {
-            return Err(Refused::invalid("stageName", "expected the stage to point at the deployment, found none", ""));
+            return Err(Refused::invalid(
+                "stageName",
+                "a stage name is required to switch to an existing deployment",
+                "",
+            ));
         };
         let entries = self.tools.compiler.entries_of_deployment(&self.view, &deploy.api_id, id);
         let warnings = self.tools.compile(&self.view, &deploy.api_id, &entries, Some(&stage))?;
@@ -142,8 +146,12 @@ fn expected(deploy: &Deploy, stage: Option<&Stage>) -> Result<(), Refused> {
     let served = stage.map(|stage| stage.deployment_id.as_str());
     match deploy.expected_deployment_id.as_deref() {
         Some(id) if served != Some(id) => {
-            let served = served.map_or_else(|| "does not exist".to_owned(), |served| format!("serves {served}"));
-            let message = format!("stage {} {served}, not deployment {id} any more; look again", deploy.stage_name);
+            let served =
+                served.map_or_else(|| "does not exist".to_owned(), |served| format!("serves deployment {served}"));
+            let message = format!(
+                "stage {} {served}, but deployment {id} was expected; check the stage and retry",
+                deploy.stage_name
+            );
             Err(Refused::new(Reason::VersionChanged, message))
         }
         Some(_) | None => Ok(()),

@@ -19,7 +19,7 @@ impl<T: Tables> Planner<'_, T> {
     /// Refuses an API that does not exist.
     pub(super) fn api_of(&self, api_id: &str) -> Result<(), Refused> {
         if api_id.is_empty() {
-            return Err(Refused::invalid("apiId", "expected the id of an api, found none", ""));
+            return Err(Refused::invalid("apiId", "the API ID is required", ""));
         }
         if read::api_exists(&self.view, api_id) {
             return Ok(());
@@ -61,7 +61,7 @@ impl<T: Tables> Planner<'_, T> {
             .into_iter()
             .any(|other| other.document.name() == document.name() && other.document.key() != key);
         if taken {
-            return Err(Refused::conflict(format!("this api has another one named `{}`", document.name())));
+            return Err(Refused::conflict(format!("the name `{}` is already in use in this API", document.name())));
         }
         Ok(())
     }

@@ -51,8 +51,8 @@ impl<T: Tables> Planner<'_, T> {
         let can_seal = level_fits(level::SECOND, &self.view).is_ok();
         let stored = if can_seal { key.seal_variables(function.clone()) } else { function.clone() };
         if has_plain_variables(&stored) {
-            let message = "the values are stored in plain text, because some nodes do not support sealed variables";
-            let hint = "upgrade all nodes; the leader then seals the values";
+            let message = "the values are stored in plain text, because some nodes do not support encrypted variables";
+            let hint = "upgrade all nodes; the leader then encrypts the values";
             warnings.push(warning(fault("variables-not-sealed", "environment.variables", message, hint)));
         }
         let rows = vec![self.row(&stored, refs, expected)?];

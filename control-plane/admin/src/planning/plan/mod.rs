@@ -187,7 +187,9 @@ impl<T: Tables> Planner<'_, T> {
             Some(operation::Kind::Deploy(deploy)) => self.deploy(deploy),
             Some(operation::Kind::DeployCanary(deploy)) => self.deploy_canary(deploy),
             Some(operation::Kind::FlushStageCache(flush)) => self.flush_stage_cache(flush),
-            None => Err(Refused::invalid("", "expected put, patch, delete, deploy or flush, found nothing", "")),
+            None => {
+                Err(Refused::invalid("", "the operation is empty; expected put, patch, delete, deploy or flush", ""))
+            }
         }
     }
 
@@ -317,7 +319,7 @@ fn check_id(id: &str, at: &str) -> Result<(), Refused> {
         return Ok(());
     }
     let message = format!("expected an id of a-z and 0-9, found `{id}`");
-    Err(Refused::invalid(at, message, "leave it out: the leader makes one"))
+    Err(Refused::invalid(at, message, "omit the ID to have one generated"))
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ impl<T: Tables> Planner<'_, T> {
         if was_root != resource.parent_id.is_none() {
             return Err(Refused::invalid(
                 "parentId",
-                "the root stays the root, and every other resource has a parent",
+                "the root resource cannot have a parent, and every other resource must have one",
                 "",
             ));
         }
@@ -62,7 +62,7 @@ impl<T: Tables> Planner<'_, T> {
         let mut above = Some(*parent);
         while let Some(ancestor) = above {
             if ancestor.id == resource.id {
-                return Err(Refused::invalid("parentId", "a resource cannot stand below itself", ""));
+                return Err(Refused::invalid("parentId", "a resource cannot be moved below itself", ""));
             }
             above = ancestor.parent_id.as_deref().and_then(|id| by_id.get(id).copied());
         }
@@ -86,8 +86,10 @@ impl<T: Tables> Planner<'_, T> {
                 return Err(Refused::conflict(message));
             }
             if is_variable(&sibling.path_part) && is_variable(&resource.path_part) {
-                let message =
-                    format!("{} stands beside {}: AWS refuses two variables at one place", resource.path, sibling.path);
+                let message = format!(
+                    "{} and {} are sibling path variables, which AWS does not allow",
+                    resource.path, sibling.path
+                );
                 let mut warning = crate::error::fault("sibling-variables", "pathPart", message, "");
                 "warning".clone_into(&mut warning.severity);
                 warnings.push(warning);
@@ -120,7 +122,7 @@ impl<T: Tables> Planner<'_, T> {
             return Err(missing(Resource::KIND, key));
         };
         if first.document.parent_id.is_none() {
-            return Err(Refused::invalid("target", "the root resource goes only with its api", "delete the api"));
+            return Err(Refused::invalid("target", "the root resource cannot be deleted", "delete the API instead"));
         }
         let mut going = vec![&first.document];
         let mut next = 0;

@@ -78,8 +78,8 @@ impl Served {
         if self.at(&path, verb).next().is_some() || (path.as_str(), verb) == ("/*", "*") {
             return None;
         }
-        let message = format!("stage {stage} serves no {verb} {path}: this {what}");
-        let hint = "deploy the method, or correct the name of this one";
+        let message = format!("stage {stage} does not serve {verb} {path}, so this {what}");
+        let hint = "deploy the method, or correct the path and HTTP method";
         Some(Diagnostic { severity: "warning".to_owned(), ..fault("method-not-served", "", message, hint) })
     }
 }

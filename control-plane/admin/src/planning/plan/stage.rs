@@ -90,8 +90,7 @@ impl<T: Tables> Planner<'_, T> {
         if present < AWS_STAGES_MAX {
             return None;
         }
-        let message =
-            format!("this is stage {} of the api: AWS allows {AWS_STAGES_MAX} unless its quota is raised", present + 1);
+        let message = format!("the API would have {} stages; AWS allows {AWS_STAGES_MAX} by default", present + 1);
         let mut warning = fault("aws-limit", "stageName", message, "");
         "warning".clone_into(&mut warning.severity);
         Some(warning)
@@ -122,7 +121,7 @@ pub(crate) fn unserved_settings(
     let served = served();
     let unserved = gained.filter_map(|place| {
         let method = place.replace("~1", "/").replace("~0", "~");
-        let warning = served.missing(&method, &stage.stage_name, "setting does nothing")?;
+        let warning = served.missing(&method, &stage.stage_name, "setting has no effect")?;
         Some(Diagnostic { at: format!("methodSettings[\"{place}\"]"), ..warning })
     });
     unserved.collect()
@@ -142,7 +141,8 @@ pub(crate) fn canary_as_stage(stage: &Stage) -> Option<Stage> {
 pub(crate) fn no_canary(stage: &Stage, at: &str) -> Result<(), Refused> {
     let Some(canary) = &stage.canary_settings else { return Ok(()) };
     let message = format!("stage {} has a canary, deployment {}", stage.stage_name, canary.deployment_id);
-    let hint = "end it first, by `sluice stage promote` or `sluice stage rollback`, or deploy to it with --canary";
+    let hint = "end the canary with `sluice stage promote` or `sluice stage rollback`, or replace it by deploying \
+         with --canary";
     Err(Refused::invalid(at, message, hint))
 }
 

@@ -402,7 +402,8 @@ async fn a_setting_of_a_method_that_a_stage_does_not_serve_is_taken_with_a_warni
     for served in ["*/*/throttling/rateLimit", "~1pets/GET/throttling/rateLimit"] {
         assert_eq!(warned(&admin, set(served)).await, [], "{served}");
     }
-    let expected = ("methodSettings[\"~1nope/GET\"]", "stage prod serves no GET /nope: this setting does nothing");
+    let expected =
+        ("methodSettings[\"~1nope/GET\"]", "stage prod does not serve GET /nope, so this setting has no effect");
     let found = warned(&admin, set("~1nope/GET/throttling/rateLimit")).await;
     assert_eq!(found, [(expected.0.to_owned(), expected.1.to_owned())]);
     assert_eq!(warned(&admin, set("*/GET/throttling/rateLimit")).await.len(), 1, "only */* stands for all");
@@ -431,7 +432,7 @@ async fn a_plan_that_would_limit_nothing_is_warned_of_when_it_gains_the_stage() 
         let path = format!("apiStages/{stage}/throttle/{method}/rateLimit");
         patch(Kind::UsagePlan, &[&gold], &[("replace", &path, "5")])
     };
-    let useless = "no method of stage prod needs an API key: the plan limits nothing there";
+    let useless = "no method of stage prod requires an API key, so the usage plan has no effect there";
     let expected = || ("apiStages[0]".to_owned(), useless.to_owned());
     assert_eq!(warned(&admin, attach).await, [expected()]);
     assert_eq!(warned(&admin, limit("~1pets/GET")).await, [expected()]);
@@ -445,12 +446,12 @@ async fn a_plan_that_would_limit_nothing_is_warned_of_when_it_gains_the_stage() 
     assert_eq!(warned(&admin, limit("~1pets/ANY")).await, []);
     let found = warned(&admin, limit("~1nope/GET")).await;
     assert_eq!(found.len(), 1);
-    assert!(found[0].1.ends_with("serves no GET /nope: this limit throttles nothing"), "{found:?}");
+    assert!(found[0].1.ends_with("does not serve GET /nope, so this limit has no effect"), "{found:?}");
 
     admin.done(put(method(&resource(&admin, &api.root_resource_id, &api, "open").await, "GET"))).await;
     admin.done(deploy(&api.id, "prod")).await;
     let found = warned(&admin, limit("~1open/GET")).await;
-    let useless = "/open/GET of stage prod needs no API key: this limit throttles nothing";
+    let useless = "/open/GET of stage prod does not require an API key, so this limit has no effect";
     assert_eq!(found, [("apiStages[0].throttle[\"/open/GET\"]".to_owned(), useless.to_owned())]);
 }
 

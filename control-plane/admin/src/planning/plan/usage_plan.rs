@@ -59,22 +59,26 @@ impl<T: Tables> Planner<'_, T> {
         let served = self.served(&deployed.document);
         let is_gained = |place: &&String| before.is_none_or(|before| !before.throttle.contains_key(*place));
         let unserved = stage.throttle.keys().filter(is_gained).filter_map(|place| {
-            let warning = served.missing(place, &stage.stage, "limit throttles nothing")?;
+            let warning = served.missing(place, &stage.stage, "limit has no effect")?;
             Some(Diagnostic { at: format!("{at}.throttle[\"{place}\"]"), ..warning })
         });
         let mut warnings: Vec<_> = unserved.collect();
         let keyless = |at: &str, message: String| {
-            let hint = "set apiKeyRequired of its methods (`sluice route set`), and deploy the api";
+            let hint = "set apiKeyRequired on the methods (`sluice route set`), then deploy the API";
             Diagnostic { severity: "warning".to_owned(), ..fault("no-key-needed", at, message, hint) }
         };
         if !served.needs_keys() {
-            let message = format!("no method of stage {} needs an API key: the plan limits nothing there", stage.stage);
+            let message = format!(
+                "no method of stage {} requires an API key, so the usage plan has no effect there",
+                stage.stage
+            );
             warnings.push(keyless(at, message));
             return warnings;
         }
         let open = stage.throttle.keys().filter(is_gained).filter(|place| served.is_open(place));
         warnings.extend(open.map(|place| {
-            let message = format!("{place} of stage {} needs no API key: this limit throttles nothing", stage.stage);
+            let message =
+                format!("{place} of stage {} does not require an API key, so this limit has no effect", stage.stage);
             keyless(&format!("{at}.throttle[\"{place}\"]"), message)
         }));
         warnings

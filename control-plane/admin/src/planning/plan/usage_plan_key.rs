@@ -39,7 +39,7 @@ impl<T: Tables> Planner<'_, T> {
         let warnings = checked(&member)?;
         let (found, expected) = self.present(&member, expected)?;
         if found.is_some() {
-            let message = format!("api key {} is in usage plan {} already", member.key_id, member.plan_id);
+            let message = format!("api key {} is already in usage plan {}", member.key_id, member.plan_id);
             return Err(Refused::conflict(message));
         }
         let plan_key = [member.plan_id.clone()];
@@ -122,7 +122,8 @@ pub(crate) fn joined<T: Tables>(
 pub(crate) fn shared_stage(key_id: &str, plan: &UsagePlan, other: &UsagePlan) -> Option<Refused> {
     let shared = plan.api_stages.iter().find(|stage| other.api_stages.iter().any(|theirs| same(theirs, stage)))?;
     Some(Refused::conflict(format!(
-        "api key {key_id} is in usage plan {} ({}), which has stage {} of api {} too; a key may be in one plan per stage",
+        "api key {key_id} is in usage plan {} ({}), which also covers stage {} of api {}; a key can be in \
+             only one plan per stage",
         other.id, other.name, shared.stage, shared.api_id
     )))
 }

@@ -17,7 +17,7 @@ pub(super) async fn describe_request<R: Replica>(
 ) -> Result<DescribeRequestReply, Refused> {
     let Ok(id) = Uuid::parse_str(&request_id) else {
         let message = format!("expected a UUID, found {request_id:?}");
-        return Err(Refused::invalid("requestId", message, "take it from the header x-amzn-RequestId of the answer"));
+        return Err(Refused::invalid("requestId", message, "copy it from the x-amzn-RequestId response header"));
     };
     let question = Test { story_of: id.to_string(), ..Test::default() };
     let answers = ask_everywhere(admin, call, &question).await;
@@ -32,10 +32,11 @@ pub(super) async fn describe_request<R: Replica>(
     }
     let silent = match answers.missing.as_slice() {
         [] => String::new(),
-        missing => format!("; not asked are data nodes that do not answer: {}", missing.join(", ")),
+        missing => format!("; these data nodes did not respond: {}", missing.join(", ")),
     };
     let message = format!(
-        "no data node remembers request {id}: it was answered as its API wants, or others were refused since that took its place{silent}"
+        "no data node has a record of request {id}: either the gateway did not reject it, or newer \
+             failures replaced its record{silent}"
     );
     Err(Refused::not_found(message))
 }

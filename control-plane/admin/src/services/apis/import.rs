@@ -138,7 +138,9 @@ async fn started(
 ) -> Result<ImportStart, Refused> {
     match import_limit::next(requests).await? {
         Some(ImportRequest { kind: Some(import_request::Kind::Start(start)) }) => Ok(start),
-        Some(_) | None => Err(Refused::invalid("start", "expected the start of an import first", "")),
+        Some(_) | None => {
+            Err(Refused::invalid("start", "the first message of an import must be its `start` message", ""))
+        }
     }
 }
 
@@ -186,9 +188,11 @@ fn target<T: Tables>(view: &View<T>, start: &ImportStart, ids: &mut Ids) -> Resu
     match &start.api_id {
         Some(id) if read::api_exists(view, id) => Ok((id.clone(), Some(mode))),
         Some(id) => Err(Refused::not_found(format!("api {id} does not exist"))),
-        None if start.mode.is_some() => {
-            Err(Refused::invalid("mode", "a mode is for an update, and no api was named", "name the api"))
-        }
+        None if start.mode.is_some() => Err(Refused::invalid(
+            "mode",
+            "a mode applies only when updating an existing API",
+            "specify the API to update",
+        )),
         // Not one that exists, but one that a first execution of this request made is the same again.
         None => Ok((ids.api(|_| false), None)),
     }
@@ -232,7 +236,7 @@ fn planned<T: Tables>(
     let present = Contents::load(view, &parsed.api_id);
     match (&parsed.update, &present) {
         (Some(_), None) => return Err(Refused::not_found(format!("api {} does not exist", parsed.api_id))),
-        (None, Some(_)) => return Err(Refused::conflict(format!("api {} exists already", parsed.api_id))),
+        (None, Some(_)) => return Err(Refused::conflict(format!("api {} already exists", parsed.api_id))),
         (Some(_), Some(_)) | (None, None) => {}
     }
     let owner = Owner { api_id: parsed.api_id.clone(), now: seconds(stamp.time_ms) };
@@ -251,7 +255,7 @@ fn planned<T: Tables>(
     let mut warnings = parsed.warnings.clone();
     warnings.extend(contents.check_and_seal(view, secrets)?);
     if parsed.fail_on_warnings && !warnings.is_empty() {
-        let message = "the file has warnings, and was to be refused for any; nothing was changed";
+        let message = "the file has warnings and the import is set to fail on warnings; nothing was changed";
         return Err(Refused { diagnostics: warnings, ..Refused::new(Reason::Invalid, message) });
     }
     let parts = Parts::of(contents.entries())?;

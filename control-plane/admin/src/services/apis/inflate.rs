@@ -33,13 +33,17 @@ fn bounded(decoder: impl Read, bytes_max: usize, form: &str) -> Result<Vec<u8>, 
 
 /// The refusal of a file that is too large.
 pub(super) fn too_large(bytes_max: usize) -> Refused {
-    Refused::invalid("file", format!("expected at most {bytes_max} bytes of text, found more"), "split the api")
+    Refused::invalid(
+        "file",
+        format!("the text of the file is larger than the limit of {bytes_max} bytes"),
+        "split the api",
+    )
 }
 
 fn broken(form: &str, error: &std::io::Error) -> Refused {
     Refused::invalid(
         "file",
-        format!("expected {form} as the file's name says: {error}"),
+        format!("the file name indicates {form}, but the file cannot be decompressed: {error}"),
         "rename it, or compress it again",
     )
 }
@@ -60,7 +64,7 @@ mod tests {
         for (bytes, name) in [(gzip, "a.json.gz"), (zst, "a.json.zst"), (text.clone(), "a.json")] {
             assert_eq!(inflated(bytes.clone(), name, 10_000).unwrap(), (text.clone(), "a.json".to_owned()), "{name}");
             if name != "a.json" {
-                assert!(inflated(bytes, name, 9_999).unwrap_err().message.contains("at most 9999"), "{name}");
+                assert!(inflated(bytes, name, 9_999).unwrap_err().message.contains("limit of 9999 bytes"), "{name}");
             }
         }
         assert!(inflated(b"no".to_vec(), "a.gz", 10).is_err());

@@ -37,7 +37,7 @@ pub(super) async fn match_route<R: Replica>(
 ) -> Result<Response<MatchRouteReply>, Refused> {
     if !message.path.starts_with('/') {
         let text = format!("expected a path that begins with /, found `{}`", message.path);
-        return Err(Refused::invalid("path", text, "write it as it stands behind the stage's name"));
+        return Err(Refused::invalid("path", text, "give the part of the URL path that follows the stage name"));
     }
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     if !read::api_exists(&view, &message.api_id) {
@@ -78,8 +78,8 @@ pub(super) fn found<T: Tables>(
     // As a data node reads the target of a request.
     let Ok(target) = PathAndQuery::try_from(&*message.path) else {
         let reason = format!(
-            "the gateway answers 400: {:?} is no path that can be sent; a space (%20), control characters, `<`, `>` and backticks \
-             stand in it percent-encoded",
+            "the gateway returns 400: {:?} is not a valid path; percent-encode spaces (%20), control \
+                 characters, `<`, `>` and backticks",
             message.path
         );
         return Ok(unanswered(reason));
@@ -136,8 +136,8 @@ fn described<T: Tables>(
     if let Some(asked) = asked.filter(|asked| has_dot_segment(asked.as_bytes())) {
         let (verb, path) = (method.verb.as_str(), &method.resource.path);
         return unanswered(format!(
-            "the gateway answers 400: {verb} {path} matches, but its backend would be asked for {asked}, and no value of a request \
-             may put `.` or `..` there"
+            "the gateway returns 400: {verb} {path} matches, but the backend path would be {asked}, and \
+                 request values must not add `.` or `..` segments"
         ));
     }
     let link = link_called(&integration, stage);
@@ -166,23 +166,23 @@ fn document<N: Noun>(entries: &[Entry], key: &[&str]) -> Option<N> {
 fn reason(api: &CompiledApi, word: &str, path: &str, stage: Option<&str>) -> String {
     let listed = |verbs: &[Verb]| verbs.iter().map(|verb| verb.as_str()).collect::<Vec<_>>().join(", ");
     if Verb::parse(word).is_none() {
-        return format!("{word} is no verb of an API: expected one of {}", listed(&Verb::ALL));
+        return format!("{word} is not a supported HTTP method; expected one of {}", listed(&Verb::ALL));
     }
     let there = api.verbs(path);
     if !there.is_empty() {
-        return format!("{path} has no {word}, only {}", listed(&there));
+        return format!("{path} has no {word} method, only {}", listed(&there));
     }
     let below =
         stage.and_then(|stage| path.strip_prefix('/')?.strip_prefix(stage)).filter(|rest| rest.starts_with('/'));
     if let Some(below) = below.filter(|below| !api.verbs(below).is_empty()) {
-        return format!("no method has the path {path}: without the stage's name it is {below}");
+        return format!("no method matches {path}; omit the stage name and use {below}");
     }
     let above = path.rmatch_indices('/').map(|(at, _)| &path[..at.max(1)]).filter(|above| *above != path);
     let nearest = above.map(|above| (above, api.verbs(above))).find(|(_, verbs)| !verbs.is_empty());
     match nearest {
         Some((above, verbs)) => {
-            format!("no method has the path {path}; the nearest above it is {above} with {}", listed(&verbs))
+            format!("no method matches {path}; the nearest parent path is {above} with {}", listed(&verbs))
         }
-        None => format!("no method has the path {path}, nor one above it"),
+        None => format!("no method matches {path} or any of its parent paths"),
     }
 }

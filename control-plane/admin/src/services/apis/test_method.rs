@@ -47,7 +47,7 @@ pub(super) async fn test_method<R: Replica>(
     let path = message.path.split('?').next().unwrap_or_default();
     if !path.starts_with('/') {
         let text = format!("expected a path that begins with /, found `{path}`");
-        return Err(Refused::invalid("path", text, "write it as it stands behind the stage's name"));
+        return Err(Refused::invalid("path", text, "give the part of the URL path that follows the stage name"));
     }
     let view = fresh_view(&admin.replica, call, false).await?;
     if !read::api_exists(&view, &message.api_id) {
@@ -73,8 +73,7 @@ fn prepared<T: Tables>(view: &View<T>, tools: &Tools, request: TestMethodRequest
     if request.as_client {
         let stage_name = request.stage_name.clone().unwrap_or_default();
         if !read::exists(view, Table::Stage, &[request.api_id.clone(), stage_name.clone()]) {
-            let text =
-                format!("expected a stage of api {} that clients can call, found {stage_name:?}", request.api_id);
+            let text = format!("expected an existing stage of api {}, found {stage_name:?}", request.api_id);
             return Err(Refused::invalid("stageName", text, "see `sluice stage list`"));
         }
         let stage = Stage { api_id: request.api_id.clone(), stage_name, ..Stage::default() };
@@ -174,7 +173,7 @@ async fn anywhere<R: Replica>(admin: &Admin<R>, call: &Call, test: Test) -> Resu
     let deadline = leave_by(call.deadline);
     let left = deadline.saturating_duration_since(Instant::now());
     let test = Test { timeout_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX), ..test };
-    let late = "there was no answer in time; the backend may have been called";
+    let late = "the test timed out; the backend may have been called";
     match timeout_at(deadline.into(), admin.sessions.test(test.clone())).await {
         Ok(Some(tested)) => return Ok(tested),
         Ok(None) => {}
@@ -199,6 +198,7 @@ async fn anywhere<R: Replica>(admin: &Admin<R>, call: &Call, test: Test) -> Resu
             return Ok(tested);
         }
     }
-    let message = "no data node runs the test: expected one of this release that is connected, see `sluice node list`";
+    let message =
+        "no data node can run the test: it needs a connected data node of this release; see `sluice node list`";
     Err(Refused::new(Reason::Unavailable, message))
 }

@@ -157,7 +157,9 @@ async fn started(
 ) -> Result<ImportCsvStart, Refused> {
     match import_limit::next(requests).await? {
         Some(ImportCsvRequest { kind: Some(import_csv_request::Kind::Start(start)) }) => Ok(start),
-        Some(_) | None => Err(Refused::invalid("start", "expected the start of an import first", "")),
+        Some(_) | None => {
+            Err(Refused::invalid("start", "the first message of an import must be its `start` message", ""))
+        }
     }
 }
 
@@ -167,10 +169,10 @@ async fn received(
     let mut bytes = Vec::new();
     while let Some(request) = import_limit::next(requests).await? {
         let Some(import_csv_request::Kind::Chunk(chunk)) = request.kind else {
-            return Err(Refused::invalid("chunk", "expected a piece of the file, found something else", ""));
+            return Err(Refused::invalid("chunk", "every message after `start` must be a chunk of the file", ""));
         };
         if bytes.len() + chunk.len() > IMPORT_BYTES_MAX {
-            let message = format!("expected at most {IMPORT_BYTES_MAX} bytes, found more");
+            let message = format!("the file is larger than the limit of {IMPORT_BYTES_MAX} bytes");
             return Err(Refused::invalid("file", message, "split the file"));
         }
         bytes.extend_from_slice(&chunk);

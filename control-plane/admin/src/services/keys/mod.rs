@@ -36,7 +36,7 @@ impl<R: Replica> keys_server::Keys for Admin<R> {
                 // Not cancel safe, and need not be: what was committed stays, and is found again by a resumed import.
                 result = importing => result.map_err(Status::from),
                 () = tokio::time::sleep_until(call.deadline.into()) => {
-                    Err(Status::deadline_exceeded("the import did not end before the deadline; give it more time"))
+                    Err(Status::deadline_exceeded("the import timed out; retry with a longer timeout"))
                 }
                 () = replies.closed() => return,
             };

@@ -25,11 +25,11 @@ pub(super) async fn grant<R: Replica>(
     let view = fresh_view(&admin.replica, call, false).await?;
     let mut today = Today::of(&view, admin.sessions.here());
     let Some(quota) = today.known_plan(&view, &plan_id)?.quota else {
-        let message = format!("usage plan {plan_id} has no quota: its keys have no end of requests");
+        let message = format!("usage plan {plan_id} has no quota to adjust");
         return Err(Refused::invalid(
             "planId",
             message,
-            format!("give it one: `sluice plan set {plan_id} --quota 1000/day`"),
+            format!("set one first, for example `sluice plan set {plan_id} --quota 1000/day`"),
         ));
     };
     if !read::exists(&view, Table::PlanKey, &[plan_id.clone(), key_id.clone()]) {

@@ -43,13 +43,13 @@ pub(super) async fn list<R: Replica>(
 /// The first and the last day that are asked for.
 fn days(today: &Today, from: Option<&str>, to: Option<&str>) -> Result<(u32, u32), Refused> {
     let read = |at: &str, text: &str| {
-        let wrong = || Refused::invalid(at, format!("expected a day as 2026-12-20, found `{text}`"), "");
+        let wrong = || Refused::invalid(at, format!("expected a date such as 2026-12-20, found `{text}`"), "");
         day::parse(text).ok_or_else(wrong)
     };
     let to = to.map_or(Ok(today.day), |text| read("to", text))?;
     let from = from.map_or(Ok(to.min(today.day)), |text| read("from", text))?;
     if from > to {
-        let message = format!("expected a day up to {}, found {}", day::text(to), day::text(from));
+        let message = format!("expected a start date no later than {}, found {}", day::text(to), day::text(from));
         return Err(Refused::invalid("from", message, ""));
     }
     // Nothing is kept of days before, and nothing is known of those to come.

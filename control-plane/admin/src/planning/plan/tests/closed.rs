@@ -16,8 +16,8 @@ async fn who_closes_the_account_is_told_so_once_and_how_to_open_it() {
     let admin = founded();
     let closed = ThrottleSettings { rate_limit: Some(0.0), burst_limit: None };
     let account = Account { throttle_settings: Some(closed), ..Account::default() };
-    let expected = "throttleSettings.rateLimit: 0 lets nothing in: every request to the cluster is answered with 429; \
-                    `sluice account set --rate none` takes it away";
+    let expected = "throttleSettings.rateLimit: the limit is 0, so all requests to the cluster are rejected with \
+                    429; to remove the limit, run `sluice account set --rate none`";
     assert_eq!(told(&admin, put(account)).await, [expected]);
     let set = |path, value| patch(Kind::Account, &[ACCOUNT_ID], &[("replace", path, value)]);
     let burst = told(&admin, set("throttleSettings/burstLimit", "0")).await;
@@ -36,13 +36,13 @@ async fn a_plan_and_a_stage_that_let_nothing_in_say_so_too() {
         ..UsagePlan::default()
     };
     let of_plan = told(&admin, put(closed)).await;
-    assert!(of_plan[0].starts_with("throttle.burstLimit: 0 lets nothing in: requests with keys of this plan"));
+    assert!(of_plan[0].starts_with("throttle.burstLimit: the limit is 0, so requests with keys of this plan"));
     assert!(of_plan[1].starts_with("quota.limit: ") && of_plan[1].contains("--quota none"), "{of_plan:?}");
 
     let set = |path| patch(Kind::Stage, &[&api.id, "prod"], &[("replace", path, "0")]);
     let of_stage = told(&admin, set("*/*/throttling/rateLimit")).await;
-    let expected = "methodSettings[\"*/*\"]: 0 lets nothing in: requests to stage prod are answered with 429; \
-                    `sluice stage set` with '*/*/throttling/rateLimit-' takes it away";
+    let expected = "methodSettings[\"*/*\"]: the limit is 0, so requests to stage prod are rejected with 429; \
+                    to remove the limit, run `sluice stage set` with '*/*/throttling/rateLimit-'";
     assert_eq!(of_stage, [expected]);
     let of_method = told(&admin, set("~1pets/GET/throttling/burstLimit")).await;
     assert!(of_method[0].contains("requests to /pets/GET of stage prod are"), "{of_method:?}");

@@ -79,25 +79,28 @@ async fn a_request_without_a_route_is_told_why() {
     let api = run(&admin, start(), SHOP.as_bytes()).await.unwrap().0.api_id;
     admin.done(deploy(&api, "prod")).await;
     for (request, reason) in [
-        ("BREW /orders", "BREW is no verb of an API: expected one of DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT"),
-        ("POST /orders/7", "/orders/7 has no POST, only DELETE, GET"),
+        (
+            "BREW /orders",
+            "BREW is not a supported HTTP method; expected one of DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT",
+        ),
+        ("POST /orders/7", "/orders/7 has no POST method, only DELETE, GET"),
         (
             "GET /orders/7/lines",
-            "no method has the path /orders/7/lines; the nearest above it is /orders/7 with DELETE, GET",
+            "no method matches /orders/7/lines; the nearest parent path is /orders/7 with DELETE, GET",
         ),
-        ("GET /cats", "no method has the path /cats, nor one above it"),
-        ("GET /prod/orders", "no method has the path /prod/orders: without the stage's name it is /orders"),
+        ("GET /cats", "no method matches /cats or any of its parent paths"),
+        ("GET /prod/orders", "no method matches /prod/orders; omit the stage name and use /orders"),
     ] {
         let found = ask(&admin, &api, request, Some("prod")).await.unwrap().remove(0);
         assert_eq!((found.route, found.reason.as_str()), (None, reason), "{request}");
     }
     for (request, reason) in [
-        ("GET /a b", "the gateway answers 400: \"/a b\" is no path"),
+        ("GET /a b", "the gateway returns 400: \"/a b\" is not a valid path"),
         (
             "GET /orders/..",
-            "the gateway answers 400: GET /orders/{id} matches, but its backend would be asked for /orders/..,",
+            "the gateway returns 400: GET /orders/{id} matches, but the backend path would be /orders/..,",
         ),
-        ("GET /files/a/%2E%2e/b", "the gateway answers 400: ANY /files/{path+} matches"),
+        ("GET /files/a/%2E%2e/b", "the gateway returns 400: ANY /files/{path+} matches"),
     ] {
         let found = ask(&admin, &api, request, Some("prod")).await.unwrap().remove(0);
         assert!(found.route.is_none() && found.reason.starts_with(reason), "{request}: {}", found.reason);
