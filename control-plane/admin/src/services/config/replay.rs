@@ -87,6 +87,9 @@ fn stored<T: Tables>(view: &View<T>, tools: &Tools, name: Ref, with_value: bool)
     Stored { r#ref: Some(name), document: Some(document), version }
 }
 
+/// Generates the next ID that is not taken.
+type GenerateId = fn(&mut Ids, &dyn Fn(&str) -> bool) -> String;
+
 /// The reference of a document that was put.
 fn put_name<T: Tables>(view: &View<T>, ids: &mut Ids, document: Document) -> Option<Ref> {
     Some(match_document!(document.kind?, document => with_generated_id(view, ids, document)))
@@ -94,7 +97,7 @@ fn put_name<T: Tables>(view: &View<T>, ids: &mut Ids, document: Document) -> Opt
 
 /// The reference of `document`, after generating again the ID that the leader generated for it.
 fn with_generated_id<N: Noun, T: Tables>(view: &View<T>, ids: &mut Ids, mut document: N) -> Ref {
-    let generate: fn(&mut Ids, &dyn Fn(&str) -> bool) -> String = match N::ID_SOURCE {
+    let generate: GenerateId = match N::ID_SOURCE {
         IdSource::Client => return ref_of(&document),
         IdSource::Account => {
             ACCOUNT_ID.clone_into(document.id_mut());
