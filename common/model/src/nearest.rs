@@ -4,21 +4,23 @@ use std::cmp::Reverse;
 
 /// The candidate with the smallest edit distance to `word`, if it is near enough to be what was meant.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let word: Vec<char> = word.to_lowercase().chars().collect();
-    let edits_max = edits_max(word.len());
+    let word = word.to_lowercase();
+    let length = word.chars().count();
+    let edits_max = edits_max(length);
+    let distance = |candidate: &str| strsim::levenshtein(&word, &candidate.to_lowercase());
     candidates
         .into_iter()
         // Costs little whatever the length of `word`: each letter too many is an edit.
-        .filter(|candidate| candidate.chars().count().abs_diff(word.len()) <= edits_max)
-        .map(|candidate| (distance(&word, candidate), Reverse(beginning(&word, candidate)), candidate))
+        .filter(|candidate| candidate.chars().count().abs_diff(length) <= edits_max)
+        .map(|candidate| (distance(candidate), Reverse(beginning(&word, candidate)), candidate))
         .min()
         .filter(|(edits, ..)| *edits <= edits_max)
         .map(|(.., candidate)| candidate)
 }
 
 /// How many letters both begin with: of equally near words the one that goes on alike is meant.
-fn beginning(word: &[char], candidate: &str) -> usize {
-    candidate.to_lowercase().chars().zip(word).take_while(|(wanted, found)| wanted == *found).count()
+fn beginning(word: &str, candidate: &str) -> usize {
+    candidate.to_lowercase().chars().zip(word.chars()).take_while(|(wanted, found)| wanted == found).count()
 }
 
 /// A slip of the fingers changes a third of a word at most; what differs by more is another word.
@@ -29,21 +31,6 @@ fn edits_max(chars: usize) -> usize {
 /// A hint of the form "did you mean `x`"; empty when nothing is near.
 pub fn did_you_mean<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> String {
     nearest(word, candidates).map(|near| format!("did you mean `{near}`")).unwrap_or_default()
-}
-
-/// Levenshtein's distance, one row at a time.
-fn distance(word: &[char], candidate: &str) -> usize {
-    let mut row: Vec<usize> = (0..=word.len()).collect();
-    for (line, wanted) in candidate.to_lowercase().chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = line + 1;
-        for (column, found) in word.iter().enumerate() {
-            let replaced = diagonal + usize::from(*found != wanted);
-            diagonal = row[column + 1];
-            row[column + 1] = replaced.min(row[column] + 1).min(diagonal + 1);
-        }
-    }
-    row[word.len()]
 }
 
 #[cfg(test)]

@@ -7,18 +7,7 @@ use std::time::Duration;
 /// # Errors
 /// A message for clap that describes the expected format.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("expected a duration such as 500ms, 10s, 5m, 1h or 2d, found `{text}`");
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let number: u64 = text[..digits].parse().map_err(|_| wrong())?;
-    let millis = match &text[digits..] {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(wrong()),
-    };
-    number.checked_mul(millis).map(Duration::from_millis).ok_or_else(wrong)
+    sluice_settings::time_within(Duration::ZERO..=Duration::MAX)(text)
 }
 
 #[cfg(test)]
