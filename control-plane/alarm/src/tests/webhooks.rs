@@ -155,7 +155,7 @@ async fn why_someone_has_not_taken_a_webhook_and_when_it_is_sent_again_is_known(
         }
     }));
     let expected = [
-        "127.0.0.1 answered 503",
+        "127.0.0.1 responded with 503",
         "127.0.0.1: TLS handshake failed: ",
         "127.0.0.1: cannot connect: Connection refused",
     ];

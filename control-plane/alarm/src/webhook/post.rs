@@ -1,6 +1,4 @@
-//! Sending a webhook: one connection, one request.
-//!
-//! Absent: connections that are kept, and redirects, which are answers that take nothing.
+//! Sends a webhook. A redirect counts as a failed delivery.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,10 +11,10 @@ use tracing::warn;
 
 use super::signature::Signed;
 
-/// From the look-up of the name to the head of the answer. Standard Webhooks: 15 to 30 seconds.
+/// From the DNS lookup to the response head. Standard Webhooks: 15 to 30 seconds.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Calls receivers of webhooks; those behind https are known by the authorities of this system.
+/// Calls webhook receivers, verifying HTTPS against the system's CAs.
 #[derive(Debug)]
 pub(crate) struct Client {
     http: HttpClient,
@@ -43,16 +41,16 @@ impl Client {
     /// Sends a webhook.
     ///
     /// # Errors
-    /// Why it was not taken, in words: no answer in time, or one with another status than 2xx.
+    /// A description of the failure: no response in time, or a status other than 2xx.
     pub(crate) async fn post(&self, url: &str, signed: &Signed) -> Result<(), String> {
         let request = request(url, signed).map_err(|error| format!("invalid URL: {error}"))?;
-        // A URL may have a secret in its path: it is not told.
+        // Errors name only the host, because the URL's path may contain a secret.
         let host = request.uri().host().unwrap_or_default().to_owned();
         match timeout(TIMEOUT, self.http.status(request)).await {
             Ok(Ok(status)) if status.is_success() => Ok(()),
-            Ok(Ok(status)) => Err(format!("{host} answered {status}")),
+            Ok(Ok(status)) => Err(format!("{host} responded with {status}")),
             Ok(Err(error)) => Err(format!("{host}: {error}")),
-            Err(_) => Err(format!("{host} did not answer within {} s", TIMEOUT.as_secs())),
+            Err(_) => Err(format!("{host} did not respond within {} s", TIMEOUT.as_secs())),
         }
     }
 }
