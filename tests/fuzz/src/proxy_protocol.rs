@@ -5,7 +5,7 @@
 
 use crate::{
     Target,
-    taken::proxy_protocol::{HEADER_BYTES_MAX, Malformed, SpokenFor, Step, step},
+    taken::proxy_protocol::{HEADER_BYTES_MAX, Malformed, ProxiedPeer, Step, step},
 };
 
 const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
@@ -70,7 +70,7 @@ pub fn run(input: &[u8]) {
 }
 
 /// What the bytes say, `None` where they end too early, and how many of them were taken.
-fn read(bytes: &[u8], at_once: usize) -> (Result<Option<SpokenFor>, Malformed>, usize) {
+fn read(bytes: &[u8], at_once: usize) -> (Result<Option<ProxiedPeer>, Malformed>, usize) {
     let mut taken = 0;
     loop {
         let left = &bytes[taken..];
