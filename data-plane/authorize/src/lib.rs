@@ -12,7 +12,6 @@ mod kept;
 mod key_sets;
 mod keys;
 mod seats;
-mod signature;
 mod token;
 
 pub use decision::{Decision, Malformed};
@@ -20,5 +19,5 @@ pub use decisions::{Decisions, Outcome, Refusal};
 pub use identity::Identity;
 pub use key_sets::{Fetched, KeySets};
 pub use keys::{Key, Keys};
-pub use signature::{BodyHash, Request, Signature, SigningKeys, Unverified};
+pub use sluice_sigv4::{BodyHash, Request, Signature, SigningKeys, Unverified};
 pub use token::{Flaw, Token};

@@ -4,11 +4,9 @@
 //! An input is the head of a request as text: verb, path and query on the first line, and a field on each other.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use sluice_sigv4::{BodyHash, Request, Signature, SigningKeys, Unverified};
 
-use crate::{
-    Target,
-    taken::signature::{BodyHash, Request, Signature, SigningKeys, Unverified},
-};
+use crate::Target;
 
 /// 20150830T123600Z
 const NOW: i64 = 1_440_938_160;

@@ -43,10 +43,6 @@ pub(crate) mod record;
 #[path = "../../../data-plane/follow/src/row_store.rs"]
 pub(crate) mod row_store;
 
-// Signatures of clients (`sluice-authorize`).
-#[path = "../../../data-plane/authorize/src/signature/mod.rs"]
-pub(crate) mod signature;
-
 // PROXY headers (`sluice-data`).
 #[path = "../../../data-plane/server/src/connection/proxy_protocol.rs"]
 pub(crate) mod proxy_protocol;

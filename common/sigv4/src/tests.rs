@@ -7,7 +7,7 @@ use super::{
     *,
 };
 
-const SUITE: &str = include_str!("../../../../tests/data/signatures.json");
+const SUITE: &str = include_str!("../../../tests/data/signatures.json");
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 /// 20150830T123600Z
 const THEN: i64 = 1_440_938_160;
@@ -191,4 +191,17 @@ fn a_key_that_is_kept_is_found_by_its_secret_too() {
     for (secret, is_good) in [("old", false), (SECRET, true), ("new", false), (SECRET, true)] {
         assert_eq!(keys.verify(&signature, secret, &written.request(), BodyHash::default()).is_ok(), is_good);
     }
+}
+
+#[test]
+fn a_signature_is_valid_only_for_the_service_in_its_scope() {
+    let authorization = "AWS4-HMAC-SHA256 Credential=AKID/20150830/us-east-1/apigateway/aws4_request, \
+                         SignedHeaders=host, Signature=00";
+    let mut headers = HeaderMap::new();
+    headers.insert("authorization", HeaderValue::from_static(authorization));
+    headers.insert("x-amz-date", HeaderValue::from_static("20150830T123600Z"));
+    let request = Request { verb: "GET", path: "/restapis", query: "", host: "example.com", headers: &headers };
+    assert_eq!(Signature::read_for_service(&request, "apigateway", THEN).unwrap().access_key_id(), "AKID");
+    let error = Signature::read(&request, THEN).unwrap_err();
+    assert_eq!(error.to_string(), "Credential should be scoped to correct service: 'execute-api'.");
 }

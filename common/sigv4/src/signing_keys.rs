@@ -1,4 +1,4 @@
-//! The keys of signatures, which follow from an access key, a day, a region and a service.
+//! Derives and caches signing keys, one for each access key, date, region and service.
 
 use std::cell::RefCell;
 
@@ -12,9 +12,9 @@ use super::{ALGORITHM, BodyHash, Request, Signature, Unverified, canonical};
 ///
 /// Cost: making one takes four times as long as verifying a signature by it.
 #[derive(Default)]
-pub struct SigningKeys(RefCell<AHashMap<Box<str>, Kept>>);
+pub struct SigningKeys(RefCell<AHashMap<Box<str>, CachedKey>>);
 
-struct Kept {
+struct CachedKey {
     secret: Box<str>,
     scope: Box<str>,
     key: hmac::Key,
@@ -52,16 +52,16 @@ impl SigningKeys {
     fn with<T>(&self, signature: &Signature<'_>, secret: &str, used: impl FnOnce(&hmac::Key) -> T) -> T {
         let (id, scope) = (signature.access_key_id(), signature.scope());
         let mut keys = self.0.borrow_mut();
-        if let Some(kept) = keys.get(id).filter(|kept| *kept.secret == *secret && *kept.scope == *scope) {
-            return used(&kept.key);
+        if let Some(cached) = keys.get(id).filter(|cached| *cached.secret == *secret && *cached.scope == *scope) {
+            return used(&cached.key);
         }
         if keys.len() >= limits::SIGNING_KEYS_MAX {
             // Each is made again in no time: to know the oldest would cost more.
             keys.clear();
         }
-        let kept = Kept { secret: secret.into(), scope: scope.into(), key: signing_key(secret, scope) };
-        let result = used(&kept.key);
-        keys.insert(id.into(), kept);
+        let cached = CachedKey { secret: secret.into(), scope: scope.into(), key: signing_key(secret, scope) };
+        let result = used(&cached.key);
+        keys.insert(id.into(), cached);
         result
     }
 }

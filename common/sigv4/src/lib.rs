@@ -1,11 +1,11 @@
-//! Requests that are signed, and by whose access key.
+//! Verifies AWS Signature Version 4, in the `Authorization` header or in a presigned URL.
 //!
-//! AWS: "Signature Version 4 for API requests". Promise: a request is of whom it says only where the signature covers its verb, its path,
-//! its query, its host, its body and all fields that it names, and is of now; what is wrong is said in AWS's words, in AWS's order.
-//! Absent: signing (`sluice-sign`); whose access key it is, and what that one may do.
+//! AWS: "Signature Version 4 for API requests". A valid signature is current and covers the method, path, query, host, body and
+//! every header that it names. Errors have AWS's texts and are checked in AWS's order. The caller looks up the access key and
+//! authorizes the request. `sluice-sign` signs outgoing requests.
 //!
-//! Written here, because crates that sign choose themselves which fields they cover, and when they sign: to verify is to follow the
-//! client's choice. The one that verifies (`scratchstack-aws-signature`) takes paths that are encoded once, which no SDK sends here.
+//! Signing crates choose the signed headers and the time themselves, so they cannot verify a client's choice. The crate that
+//! verifies (`scratchstack-aws-signature`) expects paths that are encoded once, which no SDK sends to API Gateway.
 
 mod canonical;
 mod read;
@@ -22,8 +22,8 @@ pub use signing_keys::SigningKeys;
 
 /// The one algorithm that is verified.
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// What signatures of clients are made for.
-const SERVICE: &str = "execute-api";
+/// The service name for which clients sign requests to deployed APIs.
+const EXECUTE_API: &str = "execute-api";
 /// What a scope ends with.
 const TERMINATOR: &str = "aws4_request";
 /// Seconds by which clocks may differ.

@@ -1,4 +1,4 @@
-//! From a request to its signature, with all that is wrong with it before a key is looked for.
+//! Parses a signature and makes the checks that need no secret key.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use percent_encoding::percent_decode_str;
 use ring::digest;
 use time::{Date, Month, PrimitiveDateTime, Time, UtcDateTime};
 
-use super::{ALGORITHM, Place, Request, SERVICE, SKEW_S, Signature, TERMINATOR, Unverified};
+use super::{ALGORITHM, EXECUTE_API, Place, Request, SKEW_S, Signature, TERMINATOR, Unverified};
 
 /// Seconds for which a presigned URL is good, at most. AWS: seven days.
 const EXPIRES_S_MAX: i64 = 7 * 24 * 60 * 60;
@@ -17,18 +17,26 @@ const PARAMETERS: [&str; 5] =
     ["X-Amz-Credential", "X-Amz-SignedHeaders", "X-Amz-Signature", "X-Amz-Date", "X-Amz-Expires"];
 
 impl<'a> Signature<'a> {
-    /// Reads the signature of a request that comes at `now`, in seconds since the epoch.
+    /// Reads the signature of a request to a deployed API, whose service name is `execute-api`.
     ///
     /// # Errors
-    /// What is wrong with it, but for what only a key can tell.
+    /// See [`Signature::read_for_service`].
     pub fn read(request: &Request<'a>, now: i64) -> Result<Self, Unverified> {
+        Self::read_for_service(request, EXECUTE_API, now)
+    }
+
+    /// Reads the signature of a request to `service` that arrives at `now`, in seconds since the epoch.
+    ///
+    /// # Errors
+    /// The signature is missing, malformed, not current, or scoped to another service.
+    pub fn read_for_service(request: &Request<'a>, service: &str, now: i64) -> Result<Self, Unverified> {
         let (read, good_for) = match request.headers.get(header::AUTHORIZATION) {
             Some(value) => (of_header(value.as_bytes(), request.headers)?, SKEW_S),
             None => of_query(request.query)?,
         };
         read.check_time(now, good_for)?;
         read.check_headers(request.headers)?;
-        read.check_scope()?;
+        read.check_scope(service)?;
         Ok(read)
     }
 
@@ -69,8 +77,8 @@ impl<'a> Signature<'a> {
         Ok(())
     }
 
-    /// Whether it is made for what it is used for.
-    fn check_scope(&self) -> Result<(), Unverified> {
+    /// Checks the credential scope.
+    fn check_scope(&self, expected_service: &str) -> Result<(), Unverified> {
         let mut parts = self.credential.split('/');
         let (Some(_), Some(day), Some(region), Some(service), Some(terminator), None) =
             (parts.next(), parts.next(), parts.next(), parts.next(), parts.next(), parts.next())
@@ -83,8 +91,8 @@ impl<'a> Signature<'a> {
         if !is_region(region) {
             faults.push("Credential should be scoped to a valid region.".to_owned());
         }
-        if service != SERVICE {
-            faults.push(format!("Credential should be scoped to correct service: '{SERVICE}'."));
+        if service != expected_service {
+            faults.push(format!("Credential should be scoped to correct service: '{expected_service}'."));
         }
         if terminator != TERMINATOR {
             faults.push(format!("Credential should be scoped with a valid terminator: '{TERMINATOR}'."));

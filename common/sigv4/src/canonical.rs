@@ -1,7 +1,7 @@
-//! What is signed of a request: its canonical form.
+//! Builds the canonical request.
 //!
-//! AWS: "Create a signed AWS API request", step 1. For all services but S3 the path is without dot segments and empty ones, and
-//! encoded once more than it was sent.
+//! AWS: "Create a signed AWS API request", step 1. For every service except S3, dot segments and empty segments are removed from
+//! the path, and the path is encoded once more than it was sent.
 
 use ring::digest::{self, Digest};
 
