@@ -6,8 +6,8 @@
 use prost::Message as _;
 use sluice_proto::{
     admin::ErrorDetails,
-    model::Diagnostic,
-    raft::{Rejected, RowRef, Table, rejected},
+    model::{Diagnostic, Kind, Ref},
+    raft::{RowRef, Table},
 };
 use tonic::{Code, Status};
 
@@ -133,13 +133,21 @@ pub struct Refused {
     pub message: String,
     /// Faults by field path; empty where the message says it all.
     pub diagnostics: Vec<Diagnostic>,
+    /// The kind and IDs of the resource that the error concerns, if it concerns one.
+    pub resource: Option<Ref>,
     /// What the call was to do, for the audit trail.
     pub(crate) attempted: Attempted,
 }
 
 impl Refused {
     pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), diagnostics: Vec::new(), attempted: Attempted::default() }
+        Self {
+            reason,
+            message: message.into(),
+            diagnostics: Vec::new(),
+            resource: None,
+            attempted: Attempted::default(),
+        }
     }
 
     pub(crate) fn not_found(message: impl Into<String>) -> Self {
@@ -148,6 +156,12 @@ impl Refused {
 
     pub(crate) fn conflict(message: impl Into<String>) -> Self {
         Self::new(Reason::Conflict, message)
+    }
+
+    /// Sets the resource that the error concerns.
+    pub(crate) fn about(self, kind: Kind, ids: &[impl AsRef<str>]) -> Self {
+        let ids = ids.iter().map(|id| id.as_ref().to_owned()).collect();
+        Self { resource: Some(Ref { kind: kind.into(), ids }), ..self }
     }
 
     /// One fault at one field.
@@ -225,6 +239,7 @@ impl From<Refused> for Status {
             diagnostics: refused.diagnostics,
             attempted: rows,
             more_attempted: more_rows,
+            resource: refused.resource,
         };
         let mut status = Status::with_details(refused.reason.status(), refused.message, details.encode_to_vec().into());
         if refused.reason == Reason::NotLeader {
@@ -234,91 +249,9 @@ impl From<Refused> for Status {
     }
 }
 
-/// What apply answered, in the words of the caller.
-impl From<Rejected> for Refused {
-    fn from(rejected: Rejected) -> Self {
-        use rejected::Code;
-        let reason = match rejected.code() {
-            Code::NotFound => Reason::NotFound,
-            Code::AlreadyExists | Code::NotUnique => Reason::Conflict,
-            Code::VersionChanged => Reason::VersionChanged,
-            Code::Referenced => Reason::Referenced,
-            Code::RequestReused => Reason::RequestReused,
-            Code::RequestTooOld => Reason::RequestTooOld,
-            Code::Capacity => Reason::Capacity,
-            Code::Level => Reason::Level,
-            Code::Expired => Reason::Expired,
-            Code::Invalid | Code::Unspecified => Reason::Invalid,
-        };
-        let refused = Refused::new(reason, rejection_in_words(&rejected));
-        // A bound is met by a change that is right in itself: say what to do with it.
-        let diagnostics = match reason {
-            Reason::Capacity => {
-                let row = rejected.row.as_ref().map(row_in_words).unwrap_or_default();
-                vec![fault(reason.code(), row, refused.message.as_str(), "split it into smaller ones")]
-            }
-            _ => Vec::new(),
-        };
-        Refused { diagnostics, ..refused }
-    }
-}
-
-fn rejection_in_words(rejected: &Rejected) -> String {
-    use rejected::Code;
-    let (code, message) = (rejected.code(), &rejected.message);
-    let row = rejected.row.as_ref().map(row_in_words).unwrap_or_default();
-    let other = rejected.other.as_ref().map(row_in_words).unwrap_or_default();
-    match code {
-        Code::NotFound if !row.is_empty() => format!("{row} does not exist"),
-        Code::AlreadyExists if !row.is_empty() => match rejected.row.as_ref().map(RowRef::table) {
-            Some(Table::Operator) => format!("{row} already exists; use another name, or delete that one first"),
-            _ => exists(&row),
-        },
-        Code::VersionChanged if !row.is_empty() => {
-            format!("{row} was changed by someone else; read it again and repeat the change")
-        }
-        Code::Referenced if !other.is_empty() => format!("{row} is still used by {other}; {}", way_out(rejected)),
-        Code::NotUnique if !other.is_empty() => format!("{other} already has this value"),
-        Code::RequestReused => "this request id is another change's, whose outcome stands; see what is there now, and make this one without the id".to_owned(),
-        Code::RequestTooOld => {
-            "this request id is older than what is remembered; whether it was carried out is not known".to_owned()
-        }
-        _ if !message.is_empty() => message.to_owned(),
-        _ => format!("the change was refused: {}", code.as_str_name().to_lowercase()),
-    }
-}
-
 /// That something is there already which is to be made, and what to do about it.
 pub(crate) fn exists(what: &str) -> String {
     format!("{what} already exists; use another name, or change that one with `set` or `apply`")
-}
-
-/// What to do about a row that another refers to.
-fn way_out(rejected: &Rejected) -> String {
-    match (&rejected.row, &rejected.other) {
-        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Stage, Table::Plan) => {
-            let names = [&other.key[..], &row.key].concat().join(" ");
-            format!("take it out of the plan first: `sluice plan detach {names}`")
-        }
-        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::VpcLink, Table::Stage) => {
-            "deploy an api to it that names another link, or none".to_owned()
-        }
-        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Function, Table::Stage) => {
-            "deploy an api to it that calls another function, or none".to_owned()
-        }
-        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Credential, Table::Stage) => {
-            "deploy an api to it whose integrations name another credential, or none".to_owned()
-        }
-        (Some(row), Some(other)) if row.table() == Table::IamPolicy => {
-            let noun = if other.table() == Table::IamRole { "role" } else { "user" };
-            let names = [&other.key[..], &row.key].concat().join(" ");
-            format!("detach it first: `sluice iam {noun} detach-policy {names}`")
-        }
-        (Some(row), Some(other)) if row.table() == Table::IamUser => {
-            format!("delete its access keys first: `sluice iam access-key delete {}`", other.key.join(" "))
-        }
-        _ => "remove that first".to_owned(),
-    }
 }
 
 /// A row as people name it: `stage prod of abc`.
@@ -342,46 +275,5 @@ mod tests {
         let details = ErrorDetails::decode(status.details()).unwrap();
         assert_eq!(details.code, "invalid");
         assert_eq!(details.diagnostics[0].at, "stage.deploymentId");
-    }
-
-    #[test]
-    fn a_bound_that_is_met_has_a_code_and_says_what_to_do() {
-        let message = "expected at most 10 rows, found 11".to_owned();
-        let rejected = Rejected { code: rejected::Code::Capacity.into(), message, ..Rejected::default() };
-        let refused = Refused::from(rejected);
-        assert_eq!(refused.reason, Reason::Capacity);
-        let [one] = refused.diagnostics.as_slice() else { panic!("{:?}", refused.diagnostics) };
-        assert_eq!((one.code.as_str(), one.message.as_str()), ("capacity", "expected at most 10 rows, found 11"));
-        assert!(!one.hint.is_empty());
-    }
-
-    #[test]
-    fn what_is_there_already_is_refused_with_a_way_to_change_it() {
-        let words = |table: Table| {
-            let row = RowRef { table: table.into(), key: vec!["judge".into()] };
-            let code = rejected::Code::AlreadyExists.into();
-            Refused::from(Rejected { code, row: Some(row), ..Rejected::default() }).message
-        };
-        let expected = "function judge already exists; use another name, or change that one with `set` or `apply`";
-        assert_eq!(words(Table::Function), expected);
-        assert_eq!(words(Table::Operator), "operator judge already exists; use another name, or delete that one first");
-    }
-
-    #[test]
-    fn a_rejection_names_both_rows() {
-        let row = |table: Table, key: &[&str]| RowRef {
-            table: table.into(),
-            key: key.iter().map(|part| (*part).to_owned()).collect(),
-        };
-        let rejected = Rejected {
-            code: rejected::Code::Referenced.into(),
-            row: Some(row(Table::Stage, &["abc", "prod"])),
-            other: Some(row(Table::Plan, &["gold"])),
-            ..Rejected::default()
-        };
-        let refused = Refused::from(rejected);
-        let expected = "stage prod of abc is still used by usage plan gold; take it out of the plan first: \
-                        `sluice plan detach gold abc prod`";
-        assert_eq!(refused.message, expected);
     }
 }

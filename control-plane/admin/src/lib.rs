@@ -12,8 +12,8 @@
 //! | `services` | implements the gRPC methods |
 //! | `planning` | turns operations and files into row changes |
 //! | `proposal` | commits commands, with retries and idempotency |
-//! | `document` | reads, patches and identifies stored documents |
 //! | `access` | identifies the caller and checks its permissions |
+//! | `document` | reads, patches and identifies stored documents |
 //! | `node` | interfaces to Raft and to data node sessions |
 //! | `error` | the error type |
 
@@ -30,11 +30,13 @@ mod testing;
 
 use sluice_model::nearest;
 
-pub use access::operators::KnownOperators;
+pub use access::{iam::SignedRequest, operators::KnownOperators};
 pub use entry::{
+    EntryPoint,
     assembly::{AdminSettings, Services, SoftState},
     audit::{AuditLayer, Audited},
     catch_up::{NewcomerLayer, Newcomers},
+    client::{AdminChannel, ClientCredential},
     forward::{Forward, ForwardLayer, PeerCalls},
 };
 pub use error::{Reason, Refused};

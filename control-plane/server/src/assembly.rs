@@ -79,7 +79,7 @@ pub(crate) async fn assemble(
         data.founded()?;
     }
     let of_data_nodes = OfDataNodes { sync, limits, health, directory: DirectoryServer::new(raft.clone()) };
-    wiring.serve_admin(listeners.admin, &services, of_data_nodes, &keepers, report.clone());
+    let entry_point = wiring.serve_admin(listeners.admin, &services, of_data_nodes, &keepers, report.clone());
     wiring.keep_telemetry(observer);
     wiring.watch_alarms(watch);
     wiring.keep_audit(&services);
@@ -96,7 +96,19 @@ pub(crate) async fn assemble(
 
     info!(admin = %addresses.admin, peer = %addresses.peer, http = %addresses.http, "control node listens");
     let (drain_timeout, parts) = (settings.drain_timeout, wiring.parts());
-    Ok(ControlNode { raft, fleet, services, report, addresses, identity, folder, drain_timeout, stops, parts })
+    Ok(ControlNode {
+        raft,
+        fleet,
+        services,
+        entry_point,
+        report,
+        addresses,
+        identity,
+        folder,
+        drain_timeout,
+        stops,
+        parts,
+    })
 }
 
 /// Where a node listens.

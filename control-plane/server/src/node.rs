@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use sluice_admin::Services;
+use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, Services};
 use sluice_identity::{Identity, IdentityFailure};
 use sluice_raft::Raft;
 use sluice_sync::Fleet;
@@ -36,6 +36,7 @@ pub struct ControlNode {
     pub(crate) raft: Raft,
     pub(crate) fleet: Fleet,
     pub(crate) services: Services,
+    pub(crate) entry_point: EntryPoint,
     pub(crate) report: Arc<Report>,
     pub(crate) addresses: Addresses,
     pub(crate) identity: Identity,
@@ -73,6 +74,11 @@ impl ControlNode {
     /// Where operators and data nodes reach this node: a URL.
     pub fn admin_url(&self) -> String {
         self.url(self.addresses.admin)
+    }
+
+    /// Returns an in-process channel to the admin services, on behalf of the client at `address`.
+    pub fn admin_channel(&self, credential: ClientCredential, address: SocketAddr) -> AdminChannel {
+        AdminChannel::new(self.entry_point.clone(), credential, address)
     }
 
     /// Where `/healthz`, `/readyz` and `/metrics` are: a URL.

@@ -1,6 +1,7 @@
 //! Whole nodes in this process, over real sockets and disks.
 
 mod several;
+mod transports;
 
 use std::{path::Path, time::Duration};
 

@@ -5,7 +5,7 @@
 
 use std::{future::Future, path::Path, sync::Arc, time::Duration};
 
-use sluice_admin::Services;
+use sluice_admin::{EntryPoint, Services};
 use sluice_alarm::Watch;
 use sluice_identity::{Listener, PeerLayer, Renewal, Revoked, RolesLayer, grpc_server};
 use sluice_observe::{Keepers, Observer};
@@ -92,7 +92,7 @@ impl Wiring {
         });
     }
 
-    /// 7100: the admin services and the config stream.
+    /// Serves the admin services and the configuration stream on 7100. Returns their entry point, for other transports.
     pub(crate) fn serve_admin(
         &mut self,
         listener: Listener,
@@ -100,16 +100,10 @@ impl Wiring {
         of_data_nodes: OfDataNodes,
         keepers: &Keepers,
         report: Arc<Report>,
-    ) {
+    ) -> EntryPoint {
         let OfDataNodes { sync, limits, health, directory } = of_data_nodes;
-        let router = grpc_server()
-            .layer(CallsLayer::new(&self.metrics))
-            .layer(services.audit_layer())
-            .layer(services.newcomer_layer())
-            .layer(self.peer_layer(services))
-            .layer(RolesLayer)
-            .layer(services.forward_layer())
-            .add_routes(services.routes())
+        let routes = services
+            .routes()
             .add_service(GrpcHealth::server(report, self.stops.all_but_peers.clone()))
             .add_service(sync.into_service())
             .add_service(limits.into_service())
@@ -118,9 +112,12 @@ impl Wiring {
             .add_service(keepers.this().telemetry_service())
             .add_service(keepers.metrics_service())
             .add_service(keepers.logs_service());
+        let entry_point = services.entry_point(routes.prepare(), &self.peer_layer(services));
+        let (server, service) = (grpc_server().layer(CallsLayer::new(&self.metrics)), entry_point.clone());
         let stop = self.stops.all_but_peers.clone().cancelled_owned();
-        let serving = async move { router.serve_with_incoming_shutdown(listener.incoming(), stop).await };
+        let serving = async move { server.serve_with_incoming_shutdown(service, listener.incoming(), stop).await };
         self.start("the admin port", async { serving.await.map_err(|error| error.to_string()) });
+        entry_point
     }
 
     /// What is refused on 7100, into the audit trail.

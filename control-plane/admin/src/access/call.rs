@@ -2,56 +2,67 @@
 
 use std::time::{Duration, Instant};
 
-use sluice_identity::{Peer, Role, Shown};
+use sluice_identity::{LOCAL, OperatorRole, Peer, Role, roles};
 use sluice_proto::raft::{AuditCall, RequestId, Stamp};
+use sluice_state::{Tables, View};
 use uuid::Uuid;
 
-use crate::{access::origin::Origin, error::Refused};
+use super::{
+    iam::IamPrincipal,
+    operators::look_up,
+    origin::Origin,
+    permission::{Action, Permission, Resource},
+    principal::Principal,
+};
+use crate::error::{Reason, Refused};
 
-/// A call without a deadline of its own ends after this.
+/// Timeout of a unary call that sets none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-/// An import without a deadline of its own ends after this.
+/// Timeout of a stream that sets none.
 const STREAM_TIMEOUT_DEFAULT: Duration = Duration::from_secs(3_600);
-/// The last of a deadline that is kept for the way back.
-const WAY_BACK: Duration = Duration::from_millis(50);
+/// Time reserved before the deadline for sending the response.
+const RESPONSE_RESERVE: Duration = Duration::from_millis(50);
 /// Bytes of a UUID.
 const REQUEST_ID_BYTES: usize = 16;
 
-/// The request id that the node which took the call made for it; a request extension.
+/// The request ID that the receiving node generated, so that its retries are one request; a request extension.
 #[derive(Debug, Clone)]
-pub(crate) struct CarriedRequestId(pub(crate) Vec<u8>);
+pub(crate) struct ForwardedRequestId(pub(crate) Vec<u8>);
 
-/// What a handler knows of a call beside its message.
+/// The context of one call, independent of its transport.
 #[derive(Debug, Clone)]
 pub(crate) struct Call {
-    /// What commands carry.
+    pub(crate) principal: Principal,
+    /// The principal's name in commands and in the audit trail.
     pub(crate) actor: String,
-    /// The node that calls; none for others.
-    pub(crate) node_id: Option<String>,
-    /// What the caller may do.
-    pub(crate) role: Role,
-    /// By what an operator has proved who it is.
-    pub(crate) shown: Shown,
+    permission: Permission,
     /// When the caller stops waiting.
     pub(crate) deadline: Instant,
-    carried: Option<Vec<u8>>,
-    /// Where it came from; none for a call that came by no port.
+    forwarded_id: Option<Vec<u8>>,
+    /// Absent for a call that the node makes itself.
     origin: Option<Origin>,
 }
 
 impl Call {
-    /// Reads metadata and extensions of a request.
-    pub(crate) fn from_request<T>(request: &tonic::Request<T>) -> Self {
-        let peer = request.extensions().get().cloned().unwrap_or_else(Peer::anonymous);
-        let Peer { actor, node_id, role, shown, .. } = peer;
-        let timeout = request.metadata().get("grpc-timeout").and_then(|value| timeout_of(value.to_str().ok()?));
-        let carried = request.extensions().get::<CarriedRequestId>().map(|id| id.0.clone());
-        let origin = request.extensions().get::<Origin>().cloned();
-        let deadline = Instant::now() + timeout.unwrap_or(TIMEOUT_DEFAULT);
-        Self { actor, node_id, role, shown, deadline, carried, origin }
+    pub(crate) fn new(principal: Principal, action: Action, resource: Resource, deadline: Instant) -> Self {
+        let (actor, permission) = (principal.actor().to_owned(), Permission { action, resource });
+        Self { principal, actor, permission, deadline, forwarded_id: None, origin: None }
     }
 
-    /// As [`Call::from_request`], for a stream: one without a deadline may take long.
+    /// Returns the call that the entry point has described in the extensions of `request`.
+    pub(crate) fn from_request<T>(request: &tonic::Request<T>) -> Self {
+        let extensions = request.extensions();
+        let timeout = request.metadata().get("grpc-timeout").and_then(|value| timeout_of(value.to_str().ok()?));
+        let deadline = Instant::now() + timeout.unwrap_or(TIMEOUT_DEFAULT);
+        let Permission { action, resource } = extensions.get::<Permission>().cloned().unwrap_or_default();
+        Self {
+            forwarded_id: extensions.get::<ForwardedRequestId>().map(|id| id.0.clone()),
+            origin: extensions.get::<Origin>().cloned(),
+            ..Self::new(Principal::from_extensions(extensions), action, resource, deadline)
+        }
+    }
+
+    /// Like [`Call::from_request`], with the longer default timeout of a stream.
     pub(crate) fn from_stream<T>(request: &tonic::Request<T>) -> Self {
         let call = Self::from_request(request);
         match request.metadata().get("grpc-timeout") {
@@ -60,24 +71,62 @@ impl Call {
         }
     }
 
-    /// The stamp of a command that the call causes.
+    /// Checks that the caller is an operator with at least the role `least`, which is needed for `what`.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub(crate) fn require(&self, least: OperatorRole, what: &str) -> Result<(), Refused> {
+        let message = match &self.principal {
+            principal if principal.operator_role() >= Some(least) => return Ok(()),
+            Principal::Peer(peer) => roles::lacking(what, least, peer.role),
+            Principal::Iam(_) => format!("{what} is not available to IAM principals"),
+        };
+        Err(Refused::new(Reason::Denied, message))
+    }
+
+    /// Authorizes the call again on `view`, which may be newer than the state on which it was accepted.
+    ///
+    /// # Errors
+    /// `Denied` if the caller's credential is no longer valid or its permissions were reduced.
+    pub(crate) fn reauthorize<T: Tables>(&self, view: &View<T>) -> Result<(), Refused> {
+        match &self.principal {
+            Principal::Peer(Peer { role: Role::Operator(role), actor, shown, .. }) if actor != LOCAL => {
+                if look_up(view, actor, shown).is_some_and(|operator| operator.role >= *role) {
+                    return Ok(());
+                }
+                Err(Refused::new(
+                    Reason::Denied,
+                    format!("the token or certificate of operator {actor} is no longer valid"),
+                ))
+            }
+            Principal::Peer(_) => Ok(()),
+            Principal::Iam(accepted) => {
+                let current = IamPrincipal::look_up(view, accepted.caller.clone());
+                current.map_err(|error| Refused::new(Reason::Denied, error.to_string()))?.check_policies(view)?;
+                self.permission.check(&self.principal)
+            }
+        }
+    }
+
+    /// Returns the stamp for a command that the call causes.
     pub(crate) fn stamp(&self, time_ms: u64, request: Option<RequestId>) -> Stamp {
         Stamp { actor: self.actor.clone(), time_ms, request, audit: self.audited() }
     }
 
-    /// What the audit trail says of the call.
+    /// Returns the description of the call for the audit trail.
     pub(crate) fn audited(&self) -> Option<AuditCall> {
         let Origin { address, taken_by, method } = self.origin.clone()?;
-        Some(AuditCall { role: self.role.as_str().to_owned(), address, taken_by, method, ..AuditCall::default() })
+        let role = self.principal.role_name().to_owned();
+        Some(AuditCall { role, address, taken_by, method, ..AuditCall::default() })
     }
 
-    /// The id of the call's request: the caller's (`id`), else the one made where the call arrived, else a new one.
+    /// Returns the request ID: the caller's `id`, else the receiving node's, else a new one.
     ///
     /// # Errors
     /// `Invalid` for an id that is no UUIDv7.
     pub(crate) fn request_id(&self, id: &[u8]) -> Result<Vec<u8>, Refused> {
-        let id = match (id, &self.carried) {
-            ([], Some(carried)) => carried.clone(),
+        let id = match (id, &self.forwarded_id) {
+            ([], Some(forwarded)) => forwarded.clone(),
             ([], None) => new_request_id(),
             (given, _) => given.to_vec(),
         };
@@ -112,10 +161,10 @@ pub(crate) fn timeout_of(text: &str) -> Option<Duration> {
     })
 }
 
-/// When to stop waiting, so that an answer can still reach a caller who waits until `deadline`.
+/// Returns when to stop waiting so that the response still reaches the caller by `deadline`.
 pub(crate) fn leave_by(deadline: Instant) -> Instant {
     let left = deadline.saturating_duration_since(Instant::now());
-    deadline - WAY_BACK.min(left / 4)
+    deadline - RESPONSE_RESERVE.min(left / 4)
 }
 
 #[cfg(test)]

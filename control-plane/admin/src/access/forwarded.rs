@@ -9,43 +9,64 @@ use sluice_proto::raft::ForwardRequest;
 use sluice_state::{Tables, View};
 use tonic::Status;
 
-use super::operators::again;
+use super::{
+    iam::{IamPrincipal, unauthenticated},
+    operators::look_up,
+    principal::Principal,
+};
 
-/// The caller of a carried call, who is at most what the other node says.
+/// Returns the caller of a forwarded request, with no more privileges than the forwarding node reported.
 ///
 /// # Errors
-/// `invalid_argument` for a role that is none, `unauthenticated` for an operator who is not known here.
-pub(crate) fn carried<T: Tables>(view: &View<T>, call: &ForwardRequest) -> Result<Peer, Status> {
+/// `invalid_argument` for an unknown role, `unauthenticated` for a credential that is not valid on this node.
+pub(crate) fn principal<T: Tables>(view: &View<T>, call: &ForwardRequest) -> Result<Principal, Status> {
+    let Some(caller) = &call.iam_caller else { return peer(view, call).map(Principal::Peer) };
+    let principal = IamPrincipal::look_up(view, caller.clone()).map_err(|error| unauthenticated(&error))?;
+    Ok(Principal::Iam(Box::new(principal)))
+}
+
+/// Returns a request that identifies `principal` to the leader and has no other field set.
+pub(crate) fn request_for(principal: &Principal) -> ForwardRequest {
+    let (actor, role) = (principal.actor().to_owned(), principal.role_name().to_owned());
+    let request = ForwardRequest { actor, role, ..ForwardRequest::default() };
+    match principal {
+        Principal::Peer(peer) => with_credential(request, &peer.shown),
+        Principal::Iam(principal) => ForwardRequest { iam_caller: Some(principal.caller.clone()), ..request },
+    }
+}
+
+fn peer<T: Tables>(view: &View<T>, call: &ForwardRequest) -> Result<Peer, Status> {
     let ForwardRequest { actor, role, .. } = call;
-    let said = Role::parse(role).ok_or_else(|| Status::invalid_argument(format!("expected a role, found `{role}`")))?;
-    match said {
+    let reported =
+        Role::parse(role).ok_or_else(|| Status::invalid_argument(format!("expected a role, found `{role}`")))?;
+    match reported {
         Role::Anonymous => Ok(Peer::anonymous()),
         Role::Control | Role::Data => {
-            let role = if said == Role::Data { NodeRole::Data } else { NodeRole::Control };
+            let role = if reported == Role::Data { NodeRole::Data } else { NodeRole::Control };
             let node_id = actor.strip_prefix("node:").filter(|id| !id.is_empty());
             let node_id = node_id.ok_or_else(|| Status::invalid_argument("expected the actor of a node"))?;
             Ok(Peer::node(&view.cluster().unwrap_or_default().cluster_id, role, node_id))
         }
-        Role::Operator(said) => {
+        Role::Operator(reported) => {
             let is_plaintext = view.cluster().is_some_and(|cluster| cluster.plaintext);
-            let shown = shown(call);
+            let shown = credential(call);
             let known = match actor.as_str() {
-                LOCAL if is_plaintext => Some(Operator::new(LOCAL, said)),
+                LOCAL if is_plaintext => Some(Operator::new(LOCAL, reported)),
                 LOCAL => None,
-                _ => again(view, actor, &shown),
+                _ => look_up(view, actor, &shown),
             };
             let known = known.ok_or_else(|| {
                 Status::unauthenticated(format!(
                     "{actor} has shown what is good no longer; an admin makes another with `sluice operator rotate` or `create`"
                 ))
             })?;
-            Ok(Peer::operator(&Operator { role: known.role.min(said), ..known }, shown))
+            Ok(Peer::operator(&Operator { role: known.role.min(reported), ..known }, shown))
         }
     }
 }
 
-/// What the caller has shown to the other node.
-fn shown(call: &ForwardRequest) -> Shown {
+/// Returns the credential that the caller presented to the forwarding node.
+fn credential(call: &ForwardRequest) -> Shown {
     match (blake3::Hash::from_slice(&call.token_hash), call.certificate_serial.as_str()) {
         (Ok(hash), _) => Shown::Token(hash),
         (Err(_), "") => Shown::Nothing,
@@ -53,8 +74,8 @@ fn shown(call: &ForwardRequest) -> Shown {
     }
 }
 
-/// Says in a call that is carried what its caller has shown.
-pub(crate) fn with_shown(call: ForwardRequest, shown: &Shown) -> ForwardRequest {
+/// Adds an operator's credential to a forwarded request.
+pub(crate) fn with_credential(call: ForwardRequest, shown: &Shown) -> ForwardRequest {
     match shown {
         Shown::Nothing => call,
         Shown::Token(hash) => ForwardRequest { token_hash: hash.as_bytes().to_vec().into(), ..call },

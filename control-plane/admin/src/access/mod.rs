@@ -2,5 +2,8 @@
 
 pub(crate) mod call;
 pub(crate) mod forwarded;
+pub(crate) mod iam;
 pub(crate) mod operators;
 pub(crate) mod origin;
+pub(crate) mod permission;
+pub(crate) mod principal;

@@ -2,18 +2,12 @@
 //!
 //! A deleted or expired operator, or a replaced credential, is rejected as soon as this node has applied the change.
 
-use sluice_identity::{
-    BOOTSTRAP, LOCAL, Operator, OperatorCertificate, OperatorRefused, OperatorRole, Operators, Role, Shown, roles,
-};
+use sluice_identity::{BOOTSTRAP, Operator, OperatorCertificate, OperatorRefused, OperatorRole, Operators, Shown};
 use sluice_proto::raft;
 use sluice_raft::Raft;
 use sluice_state::{Tables, View};
 
-use crate::{
-    access::call::Call,
-    error::{Reason, Refused},
-    node::{clock::now_ms, replica::Replica},
-};
+use crate::node::{clock::now_ms, replica::Replica};
 
 /// The operators of the cluster of a replica.
 #[derive(Debug, Clone)]
@@ -37,30 +31,8 @@ impl<R: Replica> Operators for KnownOperators<R> {
     }
 }
 
-/// Refuses a caller whose role is less than `least`; `what` is what it asked for.
-pub(crate) fn require(call: &Call, least: OperatorRole, what: &str) -> Result<(), Refused> {
-    match call.role {
-        Role::Operator(role) if role >= least => Ok(()),
-        role => Err(Refused::new(Reason::Denied, roles::lacking(what, least, role))),
-    }
-}
-
-/// Refuses a caller whose token or certificate is good no longer, or whose role is less than when its call was taken.
-pub(crate) fn still_known<T: Tables>(view: &View<T>, call: &Call) -> Result<(), Refused> {
-    match call.role {
-        Role::Operator(role) if call.actor != LOCAL => match again(view, &call.actor, &call.shown) {
-            Some(known) if known.role >= role => Ok(()),
-            _ => Err(Refused::new(
-                Reason::Denied,
-                format!("operator {} has shown a token or a certificate that is good no longer", call.actor),
-            )),
-        },
-        Role::Operator(_) | Role::Control | Role::Data | Role::Anonymous => Ok(()),
-    }
-}
-
-/// The operator who acts as `actor` and has shown this, if it is one still.
-pub(super) fn again<T: Tables>(view: &View<T>, actor: &str, shown: &Shown) -> Option<Operator> {
+/// Returns the operator named `actor` if the credential that it presented is still valid.
+pub(super) fn look_up<T: Tables>(view: &View<T>, actor: &str, shown: &Shown) -> Option<Operator> {
     let found = match shown {
         Shown::Nothing => return None,
         Shown::Token(hash) => by_token(view, hash),
@@ -78,14 +50,14 @@ fn by_token<T: Tables>(view: &View<T>, hash: &blake3::Hash) -> Result<Operator, 
     }
     // Found by an index of hashes: what the time of a lookup tells is nothing about a token of 256 random bits.
     let found = view.operator_of_token(hash.as_bytes()).ok_or(OperatorRefused::Token)?;
-    good(found, now_ms(view.stamp()))
+    unexpired(found, now_ms(view.stamp()))
 }
 
 fn by_certificate<T: Tables>(view: &View<T>, certificate: &OperatorCertificate) -> Result<Operator, OperatorRefused> {
     let found = view.operator(&certificate.name);
     let found = found.filter(|found| found.certificate_serial == certificate.serial);
     let refused = || OperatorRefused::Certificate { name: certificate.name.clone() };
-    good(found.ok_or_else(refused)?, now_ms(view.stamp()))
+    unexpired(found.ok_or_else(refused)?, now_ms(view.stamp()))
 }
 
 /// The hash of the token that was made with the cluster, until it is deleted.
@@ -93,8 +65,8 @@ fn bootstrap_hash<T: Tables>(view: &View<T>) -> Option<blake3::Hash> {
     blake3::Hash::from_slice(&view.cluster()?.bootstrap_token_hash).ok()
 }
 
-/// The operator of a row, when its time is not over. A role that this release does not know is the least one.
-fn good(found: raft::Operator, now_ms: u64) -> Result<Operator, OperatorRefused> {
+/// Returns the operator of a row unless it has expired. An unknown role counts as the least privileged one.
+fn unexpired(found: raft::Operator, now_ms: u64) -> Result<Operator, OperatorRefused> {
     if found.expires_ms != 0 && found.expires_ms <= now_ms {
         return Err(OperatorRefused::Expired { name: found.name });
     }

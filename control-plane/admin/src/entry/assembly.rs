@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use sluice_identity::Keyring;
+use sluice_identity::{Keyring, PeerLayer};
 use sluice_raft::Raft;
 use sluice_rpc::{
     admin::{
@@ -22,10 +22,11 @@ use crate::{
     access::operators::KnownOperators,
     document::{schema::Schema, secrets::Secrets},
     entry::{
+        EntryPoint,
         audit::AuditLayer,
         catch_up::NewcomerLayer,
         denial_recorder::Recorder,
-        forward::{Forward, ForwardLayer, PeerCalls, Room},
+        forward::{Forward, ForwardLayer, MessageBudget, PeerCalls},
     },
     node::{
         replica::{PEER_MESSAGE_BYTES_MAX, Replica},
@@ -43,22 +44,22 @@ use crate::{
     },
 };
 
-/// What the services are told when they start.
+/// Settings of the admin services.
 #[derive(Debug, Clone)]
 pub struct AdminSettings {
-    /// This node, as `cluster status` names who answered.
+    /// The ID of this node.
     pub node_id: String,
     /// The cluster's keys: they seal values, and go to control nodes that join.
     pub keys: Keyring,
-    /// How long a certificate is good that this node signs.
+    /// The lifetime of the certificates that this node signs.
     pub certificate_lifetime: Duration,
 }
 
-/// What other parts of the node know that is nowhere stored.
+/// In-memory state that other components of the node maintain.
 pub struct SoftState {
-    /// Of data nodes.
+    /// Data node sessions.
     pub sessions: Arc<dyn Sessions>,
-    /// Of alarms.
+    /// The progress of alarm evaluation.
     pub alarm_progress: Arc<dyn AlarmProgress>,
 }
 
@@ -67,53 +68,63 @@ pub struct SoftState {
 pub struct Services {
     admin: Admin<Raft>,
     recorder: Recorder,
-    room: Room,
+    budget: MessageBudget,
 }
 
 impl Services {
     /// The services of the node of `raft`.
     pub fn new(raft: Raft, soft_state: SoftState, settings: AdminSettings, metrics: &Metrics) -> Self {
-        Self { admin: admin(raft, soft_state, settings), recorder: Recorder::new(metrics), room: Room::default() }
+        Self {
+            admin: admin(raft, soft_state, settings),
+            recorder: Recorder::new(metrics),
+            budget: MessageBudget::default(),
+        }
     }
 
-    /// The services of 7100: Config, Apis, Keys, Backups, Fleet, Cluster, Operators, Audit, Usage, VpcLinks, Functions, Iam, Alarms and server reflection. They go behind
-    /// [`Services::audit_layer`], [`Services::newcomer_layer`], `PeerLayer`, `RolesLayer` and [`Services::forward_layer`].
+    /// Returns the entry point that every transport must call.
+    ///
+    /// `routes` are [`Services::routes`] and the other services of the admin port. `peer_layer` authenticates operators and nodes.
+    pub fn entry_point(&self, routes: Routes, peer_layer: &PeerLayer) -> EntryPoint {
+        EntryPoint::new(&self.admin, routes, peer_layer, self.recorder.clone(), self.budget.clone())
+    }
+
+    /// Returns the admin services and server reflection, without access control. Serve them through [`Services::entry_point`].
     pub fn routes(&self) -> Routes {
         routes(&self.admin)
     }
 
-    /// Carries what runs on the leader to the leader.
+    /// Returns the layer that forwards calls to the leader. The entry point includes it.
     pub fn forward_layer(&self) -> ForwardLayer {
-        ForwardLayer::new(self.admin.replica.clone(), self.room.clone())
+        ForwardLayer::new(self.admin.replica.clone(), self.budget.clone())
     }
 
-    /// The cluster as this node calls it: what runs on the leader is carried there. Requests need a [`sluice_identity::Peer`]
-    /// among their extensions; no gate stands before it.
+    /// Returns a client for this node's own calls, which are forwarded to the leader but not authenticated. Each request needs
+    /// a [`sluice_identity::Peer`] extension.
     pub fn cluster_client(&self) -> ClusterClient<Forward<Routes, Raft>> {
         ClusterClient::new(self.forward_layer().layer(self.routes()))
     }
 
-    /// Notes where calls come from, and those that are refused. The outermost but for what counts calls.
+    /// Returns the layer that audits rejected calls. The entry point includes it.
     pub fn audit_layer(&self) -> AuditLayer {
         AuditLayer::new(self.recorder.clone(), &self.admin.about.node_id)
     }
 
-    /// Writes what was refused into the audit trail, until it is dropped.
+    /// Writes rejected calls to the audit trail until the future is dropped.
     pub fn write_audit(&self) -> impl Future<Output = ()> + Send + use<> {
         self.recorder.clone().write(self.admin.replica.clone(), self.admin.about.node_id.clone())
     }
 
-    /// Lets this node hear of a token that was made elsewhere before `PeerLayer` refuses it.
+    /// Returns the layer that catches up before an unknown token is rejected. The entry point includes it.
     pub fn newcomer_layer(&self) -> NewcomerLayer {
         NewcomerLayer::of(self.admin.replica.clone())
     }
 
-    /// Who the operators are, for `PeerLayer`.
+    /// Returns the operator lookup for `PeerLayer`.
     pub fn operators(&self) -> KnownOperators {
         KnownOperators::of(self.admin.replica.clone())
     }
 
-    /// The service `Peer` of 7101. Carried calls run on the runtime on which this is called.
+    /// The service `Peer` of 7101. Forwarded calls run on the runtime on which this is called.
     pub fn peer_service(&self) -> PeerServer<PeerCalls> {
         PeerCalls::server(self.routes(), self.admin.clone())
     }

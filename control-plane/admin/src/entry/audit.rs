@@ -6,6 +6,7 @@
 use std::{
     future::Future,
     pin::Pin,
+    sync::{Arc, OnceLock},
     task::{Context, Poll},
 };
 
@@ -21,13 +22,17 @@ use tonic::{Code, Status, body::Body};
 use tower::{Layer, Service};
 
 use crate::{
-    access::origin::Origin,
+    access::{origin::Origin, principal::IAM_ROLE},
     entry::denial_recorder::Recorder,
     node::clock::now_ms,
     services::audit::{DENIED, REFUSED},
 };
 
-/// Notes where calls come from and which are refused. Goes before `PeerLayer`.
+/// Receives the ARN of an authenticated IAM principal, as [`Seen`] receives a peer; a request extension.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SeenIamPrincipal(pub(super) Arc<OnceLock<String>>);
+
+/// Records the origin of calls and audits rejected calls. Goes before `PeerLayer`.
 #[derive(Clone)]
 pub struct AuditLayer {
     recorder: Recorder,
@@ -72,34 +77,36 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let origin = Origin::of(&request, &self.layer.node_id);
         let changes = roles::find(&origin.method).is_some_and(roles::Method::changes);
-        let seen = Seen::default();
+        let (seen, seen_iam) = (Seen::default(), SeenIamPrincipal::default());
+        request.extensions_mut().insert(seen_iam.clone());
         request.extensions_mut().insert(origin.clone());
         request.extensions_mut().insert(seen.clone());
-        let watch = Watch { recorder: self.layer.recorder.clone(), origin, seen, changes };
-        let answering = self.inner.call(request);
-        Box::pin(async move { Ok(watch.over(answering.await?)) })
+        let watch = AuditedCall { recorder: self.layer.recorder.clone(), origin, seen, seen_iam, changes };
+        let responding = self.inner.call(request);
+        Box::pin(async move { Ok(watch.over(responding.await?)) })
     }
 }
 
-/// A call under way.
-struct Watch {
+/// A call in flight.
+struct AuditedCall {
     recorder: Recorder,
     origin: Origin,
     seen: Seen,
+    seen_iam: SeenIamPrincipal,
     changes: bool,
 }
 
-impl Watch {
-    /// Records a refusal in the answer's headers at once, and one in its trailers when they come.
-    fn over(self, answer: Response<Body>) -> Response<Body> {
-        if answer.headers().contains_key(Status::GRPC_STATUS) {
-            self.record(answer.headers());
-            return answer;
+impl AuditedCall {
+    /// Records an error in the response's headers at once, and one in its trailers when they come.
+    fn over(self, response: Response<Body>) -> Response<Body> {
+        if response.headers().contains_key(Status::GRPC_STATUS) {
+            self.record(response.headers());
+            return response;
         }
         if !self.changes {
-            return answer;
+            return response;
         }
-        answer.map(|body| {
+        response.map(|body| {
             Body::new(body.map_frame(move |frame| {
                 if let Some(trailers) = frame.trailers_ref() {
                     self.record(trailers);
@@ -114,12 +121,14 @@ impl Watch {
         let ErrorDetails { code, attempted, more_attempted, .. } =
             ErrorDetails::decode(status.details()).unwrap_or_default();
         let Some(outcome) = outcome_of(&status, code, self.changes) else { return };
-        let Peer { actor, role, .. } = self.seen.peer().cloned().unwrap_or_else(Peer::anonymous);
+        let peer = self.seen.peer().cloned().unwrap_or_else(Peer::anonymous);
+        let (actor, role) =
+            self.seen_iam.0.get().map_or((peer.actor, peer.role.as_str()), |arn| (arn.clone(), IAM_ROLE));
         if says_removed(&status) && !self.recorder.should_record_removed_node(&actor) {
             return;
         }
         let Origin { address, taken_by, method } = self.origin.clone();
-        let role = role.as_str().to_owned();
+        let role = role.to_owned();
         let call = AuditCall { role, address, taken_by, method, rows: attempted, more_rows: more_attempted };
         self.recorder.take(AuditEntry {
             actor,
@@ -131,7 +140,7 @@ impl Watch {
     }
 }
 
-/// What an entry says of a call that ended so; none for one that is not recorded.
+/// Returns the outcome to record for `status`, or `None` if the call is not recorded.
 fn outcome_of(status: &Status, code: String, changes: bool) -> Option<String> {
     match status.code() {
         Code::PermissionDenied | Code::Unauthenticated => Some(DENIED.to_owned()),

@@ -21,18 +21,18 @@ use crate::{access::operators::KnownOperators, node::replica::Replica};
 /// Calls with an unknown token that wait at once; further ones are refused at once.
 const WAITING_MAX: usize = 4;
 /// How long one waits at most.
-const PATIENCE: Duration = Duration::from_secs(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the node catch up before an unknown operator is refused. Goes before `PeerLayer`.
 #[derive(Clone)]
 pub struct NewcomerLayer<R = Raft> {
     replica: R,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl<R> NewcomerLayer<R> {
     pub(crate) fn of(replica: R) -> Self {
-        Self { replica, places: Arc::new(Semaphore::new(WAITING_MAX)) }
+        Self { replica, permits: Arc::new(Semaphore::new(WAITING_MAX)) }
     }
 }
 
@@ -70,13 +70,13 @@ where
         // The clone takes the place of the service that was polled ready.
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
-        let NewcomerLayer { replica, places } = self.layer.clone();
+        let NewcomerLayer { replica, permits } = self.layer.clone();
         Box::pin(async move {
             if is_unknown(&replica, &request)
-                && let Ok(_place) = places.try_acquire()
+                && let Ok(_permit) = permits.try_acquire()
             {
                 // Without an answer the call is judged by what this node knows.
-                let _ = replica.read_barrier(Instant::now() + PATIENCE).await;
+                let _ = replica.read_barrier(Instant::now() + CATCH_UP_TIMEOUT).await;
             }
             inner.call(request).await
         })

@@ -1,7 +1,84 @@
-//! The entry point to the admin services: authentication, authorization, auditing and forwarding to the leader.
+//! The entry point to the admin services. Every transport calls it, and none calls a service directly.
+//!
+//! A call passes these steps in order:
+//! 1. `audit` notes its origin, and records it later if it is rejected.
+//! 2. `authentication` identifies the caller and checks that it may use the method.
+//! 3. `forward` reads the message, authorizes its action and resource kinds, and runs it here or on the leader.
+//!
+//! The leader authenticates and authorizes a forwarded call again.
 
 pub(crate) mod assembly;
 pub(crate) mod audit;
+mod authentication;
 pub(crate) mod catch_up;
+pub(crate) mod client;
 pub(crate) mod denial_recorder;
 pub(crate) mod forward;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    convert::Infallible,
+    fmt,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use futures_util::future::BoxFuture;
+use http::{Request, Response};
+use sluice_identity::{PeerLayer, RolesLayer};
+use tonic::{body::Body, service::Routes};
+use tower::{Layer as _, Service, util::BoxCloneSyncService};
+
+use self::{
+    audit::AuditLayer,
+    authentication::Authentication,
+    catch_up::NewcomerLayer,
+    denial_recorder::Recorder,
+    forward::{Forward, MessageBudget},
+};
+use crate::{node::replica::Replica, services::admin::Admin};
+
+type BoxedService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
+
+/// The admin services behind authentication, authorization, auditing and forwarding to the leader.
+///
+/// The gRPC port serves it. Other transports call it through an [`AdminChannel`](crate::AdminChannel).
+#[derive(Clone)]
+pub struct EntryPoint(BoxedService);
+
+impl EntryPoint {
+    fn new<R: Replica>(
+        admin: &Admin<R>,
+        routes: Routes,
+        peer_layer: &PeerLayer,
+        recorder: Recorder,
+        budget: MessageBudget,
+    ) -> Self {
+        let authenticated = BoxedService::new(Forward::new(routes, admin.replica.clone(), budget));
+        let peers = peer_layer.layer(RolesLayer.layer(authenticated.clone()));
+        let peers = BoxedService::new(NewcomerLayer::of(admin.replica.clone()).layer(peers));
+        let authentication = Authentication { admin: Arc::new(admin.clone()), peers, authenticated };
+        Self(BoxedService::new(AuditLayer::new(recorder, &admin.about.node_id).layer(authentication)))
+    }
+}
+
+impl fmt::Debug for EntryPoint {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("EntryPoint").finish_non_exhaustive()
+    }
+}
+
+impl Service<Request<Body>> for EntryPoint {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        self.0.call(request)
+    }
+}

@@ -2,7 +2,7 @@
 //!
 //! Sealed values never appear in a response. Sealing is in `sluice_model::function`.
 
-use sluice_identity::{OperatorRole, Role};
+use sluice_identity::OperatorRole;
 use sluice_model::{
     CredentialKey,
     function::{MASK, mask_variables},
@@ -55,5 +55,5 @@ pub(crate) fn mask_differences(call: &Call, results: &mut [ObjectResult]) {
 }
 
 fn sees_values(call: &Call) -> bool {
-    matches!(call.role, Role::Operator(role) if role >= OperatorRole::Deployer)
+    call.principal.operator_role() >= Some(OperatorRole::Deployer)
 }

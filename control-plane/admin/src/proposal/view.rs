@@ -5,10 +5,7 @@ use std::time::Instant;
 use sluice_state::View;
 
 use crate::{
-    access::{
-        call::{Call, leave_by},
-        operators::still_known,
-    },
+    access::call::{Call, leave_by},
     error::{Reason, Refused},
     node::replica::Replica,
     proposal::timeout::LEADER_WITHIN,
@@ -24,7 +21,7 @@ pub(crate) async fn fresh_view<R: Replica>(replica: &R, call: &Call, stale: bool
     }
     barrier(replica, call.deadline).await?;
     let view = replica.view();
-    still_known(&view, call)?;
+    call.reauthorize(&view)?;
     Ok(view)
 }
 

@@ -69,7 +69,9 @@ impl<R: Replica> alarms_server::Alarms for Admin<R> {
 fn known<T: Tables>(view: &View<T>, name: &str) -> Result<AlarmLine, Refused> {
     let key = [name.to_owned()];
     let found = if name.contains('/') { None } else { read::find::<Alarm, _>(view, &key) };
-    let found = found.ok_or_else(|| Refused::not_found(format!("{} does not exist", described(Kind::Alarm, &key))))?;
+    let found = found.ok_or_else(|| {
+        Refused::not_found(format!("{} does not exist", described(Kind::Alarm, &key))).about(Kind::Alarm, &key)
+    })?;
     Ok(line(view, found.document))
 }
 

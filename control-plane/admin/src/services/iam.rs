@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use sluice_model::{check::iam::is_name, limits};
 use sluice_proto::{
     admin::{AssumeRoleReply, AssumeRoleRequest},
-    model::{IamRole, IamSession},
+    model::{IamRole, IamSession, Kind},
 };
 use sluice_rpc::admin::iam_server;
 use tonic::{Request, Response, Status};
@@ -38,7 +38,11 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
         }
         let view = fresh_view(&self.replica, &call, false).await?;
         let found = read::find::<IamRole, _>(&view, std::slice::from_ref(&role_name));
-        let role = found.ok_or_else(|| Refused::not_found(format!("role {role_name} does not exist")))?.document;
+        let role = found
+            .ok_or_else(|| {
+                Refused::not_found(format!("role {role_name} does not exist")).about(Kind::IamRole, &[&role_name])
+            })?
+            .document;
         let seconds = if duration_seconds == 0 { limits::ROLE_SESSION_SECONDS_DEFAULT } else { duration_seconds };
         let (least, most) = (*limits::ROLE_SESSION_SECONDS.start(), longest(&role));
         if !(least..=most).contains(&seconds) {

@@ -4,7 +4,7 @@
 
 use sluice_proto::{
     admin::{DescribeTargetHealthReply, DescribeTargetHealthRequest},
-    model::VpcLink,
+    model::{Kind, VpcLink},
 };
 use sluice_rpc::admin::vpc_links_server;
 use tonic::{Request, Response, Status};
@@ -24,7 +24,9 @@ impl<R: Replica> vpc_links_server::VpcLinks for Admin<R> {
         let id = request.into_inner().vpc_link_id;
         let view = fresh_view(&self.replica, &call, false).await?;
         let found = read::find::<VpcLink, _>(&view, std::slice::from_ref(&id));
-        let link = found.ok_or_else(|| Refused::not_found(format!("VPC link {id} does not exist")))?.document;
+        let link = found
+            .ok_or_else(|| Refused::not_found(format!("VPC link {id} does not exist")).about(Kind::VpcLink, &[&id]))?
+            .document;
         if link.health_check.is_none() {
             let message = format!("VPC link {id} has no health check: nobody probes its targets");
             let hint = format!("give it one: `sluice vpc-link set {id} --health-check-protocol HTTP`");

@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use futures_util::StreamExt as _;
 use sluice_identity::{
-    Channel, Dialer, Identity, NodeRole, OperatorProof, Plaintext, Purpose, ServerTrust, read_secret,
+    Channel, Dialer, Identity, NodeRole, OperatorProof, Plaintext, Purpose, Secret, ServerTrust, read_secret,
 };
 use sluice_proto::{
     admin::CreateTokenRequest,
@@ -19,7 +19,7 @@ use super::{DEADLINE, founding, get, settings, start};
 use crate::{ControlNode, Settings};
 
 /// Waits until every node sees `count` voters.
-async fn voters(nodes: &[&ControlNode], count: usize) {
+pub(super) async fn voters(nodes: &[&ControlNode], count: usize) {
     let all_vote = async {
         for node in nodes {
             while node.raft().members().iter().filter(|member| member.voter).count() != count {
@@ -195,11 +195,15 @@ async fn a_control_node_that_was_removed_is_refused_ends_and_does_not_start_agai
 }
 
 /// A channel of the operator whose token the founding left.
-fn operator(folder: &Path, node: &ControlNode) -> Channel {
-    let token = read_secret(&folder.join("operator.token")).unwrap();
+pub(super) fn operator(folder: &Path, node: &ControlNode) -> Channel {
+    with_token(folder, node, &read_secret(&folder.join("operator.token")).unwrap())
+}
+
+/// Returns a channel that presents `token`. `folder` is the data directory of the first node.
+pub(super) fn with_token(folder: &Path, node: &ControlNode, token: &Secret<String>) -> Channel {
     let ca = std::fs::read_to_string(Identity::ca_path(&folder.join("identity"))).unwrap();
     let dialer =
-        Dialer::of_operator(&ServerTrust::Ca(ca), OperatorProof::Token(&token), Plaintext::LoopbackOnly).unwrap();
+        Dialer::of_operator(&ServerTrust::Ca(ca), OperatorProof::Token(token), Plaintext::LoopbackOnly).unwrap();
     dialer.channel(&node.admin_url(), NodeRole::Control, Purpose::Admin).unwrap()
 }
 

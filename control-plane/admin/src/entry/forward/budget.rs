@@ -43,14 +43,14 @@ const LARGE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Room on one node. Clones share it.
 #[derive(Debug, Clone)]
-pub(crate) struct Room {
+pub(crate) struct MessageBudget {
     strangers: Arc<Semaphore>,
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
     staying: Arc<Semaphore>,
 }
 
-impl Default for Room {
+impl Default for MessageBudget {
     fn default() -> Self {
         let of = |bytes| Arc::new(Semaphore::new(bytes));
         Self {
@@ -69,7 +69,7 @@ pub(crate) struct Received {
     _room: OwnedSemaphorePermit,
 }
 
-impl Room {
+impl MessageBudget {
     /// Reads the message of a caller who is `role`, of at most `bytes_max` and with that `stay`, by `deadline`. Dropping this
     /// future leaves the room to others.
     ///

@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use http::{Request, Response, request::Parts};
 use sluice_identity::{
-    Peer, Role,
+    OperatorRole, Role,
     roles::{self, Message, Method, Runs},
 };
 use sluice_proto::raft::{ForwardReply, ForwardRequest};
@@ -22,11 +22,13 @@ use tower::{Layer, Service};
 
 use crate::{
     access::{
-        call::{CarriedRequestId, leave_by, new_request_id, timeout_of},
-        forwarded::with_shown,
+        call::{ForwardedRequestId, leave_by, new_request_id, timeout_of},
+        forwarded,
         origin::Origin,
+        permission::Permission,
+        principal::Principal,
     },
-    entry::forward::{budget::Room, frame},
+    entry::forward::{budget::MessageBudget, frame},
     error::{NOT_LEADER, Reason, Refused},
     node::replica::{Leader, Replica},
     proposal::{
@@ -37,21 +39,20 @@ use crate::{
 
 /// A call without a deadline of its own looks for a leader for this long.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-/// First and longest pause between tries: an election takes 600 to 1,200 ms.
-const PAUSE_FIRST: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// Initial and maximum backoff between retries: an election takes 600 to 1,200 ms.
+const BACKOFF_FIRST: Duration = Duration::from_millis(5);
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
 
-/// Carries calls that run on the leader to the leader. Goes behind `PeerLayer` and `RolesLayer`.
+/// Authorizes calls by resource kind and forwards leader-only calls to the leader. Goes behind `PeerLayer` and `RolesLayer`.
 #[derive(Clone)]
 pub struct ForwardLayer {
     raft: Raft,
-    room: Room,
+    budget: MessageBudget,
 }
 
 impl ForwardLayer {
-    /// For the node of `raft`, which has `room` for messages.
-    pub(crate) fn new(raft: Raft, room: Room) -> Self {
-        Self { raft, room }
+    pub(crate) fn new(raft: Raft, budget: MessageBudget) -> Self {
+        Self { raft, budget }
     }
 }
 
@@ -59,7 +60,7 @@ impl<S> Layer<S> for ForwardLayer {
     type Service = Forward<S, Raft>;
 
     fn layer(&self, inner: S) -> Self::Service {
-        Forward { inner, replica: self.raft.clone(), room: self.room.clone() }
+        Forward { inner, replica: self.raft.clone(), budget: self.budget.clone() }
     }
 }
 
@@ -68,7 +69,7 @@ impl<S> Layer<S> for ForwardLayer {
 pub struct Forward<S, R> {
     inner: S,
     replica: R,
-    room: Room,
+    budget: MessageBudget,
 }
 
 impl<S, R> Service<Request<Body>> for Forward<S, R>
@@ -90,46 +91,68 @@ where
         // The clone takes the place of the service that was polled ready.
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
-        let method = roles::find(request.uri().path());
+        let (mut parts, body) = request.into_parts();
+        let method = roles::find(parts.uri.path());
         let Some(&Method { message: Message::Whole { bytes_max, stay }, runs, .. }) = method else {
-            return Box::pin(inner.call(request));
+            return match authorize(&mut parts, None) {
+                Ok(()) => Box::pin(inner.call(Request::from_parts(parts, body))),
+                Err(denied) => Box::pin(async move { Ok(Status::from(denied).into_http()) }),
+            };
         };
-        let stays = runs != Runs::Leader || request.headers().contains_key(roles::LOCAL_METADATA);
-        let (replica, room) = (self.replica.clone(), self.room.clone());
+        let is_local = runs != Runs::Leader || parts.headers.contains_key(roles::LOCAL_METADATA);
+        let (replica, budget) = (self.replica.clone(), self.budget.clone());
         Box::pin(async move {
-            let (parts, body) = request.into_parts();
             let deadline = deadline_of(&parts);
-            let received = match room.receive(body, role_of(&parts), bytes_max, stay, deadline).await {
+            let received = match budget.receive(body, role_of(&parts), bytes_max, stay, deadline).await {
                 Ok(received) => received,
                 Err(status) => return Ok(status.into_http()),
             };
-            if stays {
+            if let Err(denied) = authorize(&mut parts, frame::message_of(&received.framed).ok().as_deref()) {
+                return Ok(Status::from(denied).into_http());
+            }
+            if is_local {
                 return inner.call(Request::from_parts(parts, frame::raw_body(received.framed.clone()))).await;
             }
-            at_the_leader(inner, replica, parts, &received.framed, deadline).await
+            run_on_leader(inner, replica, parts, &received.framed, deadline).await
         })
     }
 }
 
-#[cfg(test)]
 impl<S, R> Forward<S, R> {
+    pub(crate) fn new(inner: S, replica: R, budget: MessageBudget) -> Self {
+        Self { inner, replica, budget }
+    }
+
+    #[cfg(test)]
     pub(crate) fn over(inner: S, replica: R) -> Self {
-        Self { inner, replica, room: Room::default() }
+        Self::new(inner, replica, MessageBudget::default())
     }
 }
 
-/// Until when an answer is of use to the caller.
+/// Checks the caller's permission for the action and the resource kinds of `message`, and adds it to the request.
+pub(super) fn authorize(parts: &mut Parts, message: Option<&[u8]>) -> Result<(), Refused> {
+    let permission = Permission::required(parts.uri.path(), message);
+    permission.check(&Principal::from_extensions(&parts.extensions))?;
+    parts.extensions.insert(permission);
+    Ok(())
+}
+
+/// Returns the latest time at which a response is useful to the caller.
 fn deadline_of(parts: &Parts) -> Instant {
     let header = parts.headers.get("grpc-timeout").and_then(|value| value.to_str().ok());
     leave_by(Instant::now() + header.and_then(timeout_of).unwrap_or(TIMEOUT_DEFAULT))
 }
 
+/// Returns the role whose share of the memory budget the message uses.
 fn role_of(parts: &Parts) -> Role {
-    parts.extensions.get::<Peer>().map_or(Role::Anonymous, |peer| peer.role)
+    match Principal::from_extensions(&parts.extensions) {
+        Principal::Peer(peer) => peer.role,
+        Principal::Iam(_) => Role::Operator(OperatorRole::Deployer),
+    }
 }
 
-/// Tries until a leader has answered or the caller's time is over.
-async fn at_the_leader<S, R>(
+/// Retries until a leader responds or the deadline passes.
+async fn run_on_leader<S, R>(
     mut inner: S,
     replica: R,
     mut parts: Parts,
@@ -140,15 +163,15 @@ where
     S: Service<Request<Body>, Response = Response<Body>> + Clone,
     R: Replica,
 {
-    let request_id = match parts.extensions.get::<CarriedRequestId>() {
-        Some(carried) => carried.0.clone(),
+    let request_id = match parts.extensions.get::<ForwardedRequestId>() {
+        Some(forwarded) => forwarded.0.clone(),
         None => new_request_id(),
     };
-    parts.extensions.insert(CarriedRequestId(request_id.clone()));
+    parts.extensions.insert(ForwardedRequestId(request_id.clone()));
     let changes = roles::find(parts.uri.path()).is_some_and(Method::changes);
-    // Whether a leader was asked for a change, and its answer was lost.
+    // Whether a write was sent to a leader whose response was lost.
     let mut is_lost = false;
-    let mut pause = PAUSE_FIRST;
+    let mut backoff = BACKOFF_FIRST;
     loop {
         match replica.leader() {
             Leader::This => {
@@ -160,23 +183,23 @@ where
                 }
             }
             Leader::Other(leader) => {
-                let reply = carry(&replica, leader, &parts, framed, &request_id, deadline).await;
+                let reply = forward(&replica, leader, &parts, framed, &request_id, deadline).await;
                 is_lost |= changes && reply.is_err();
-                if let Some(response) = answer_of(reply, deadline) {
+                if let Some(response) = response_for(reply, deadline) {
                     return Ok(response);
                 }
             }
             Leader::Unknown => {}
         }
-        if Instant::now() + pause >= deadline {
+        if Instant::now() + backoff >= deadline {
             return Ok(Status::from(no_answer(is_lost)).into_http());
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 2).min(BACKOFF_MAX);
     }
 }
 
-async fn carry<R: Replica>(
+async fn forward<R: Replica>(
     replica: &R,
     leader: u64,
     parts: &Parts,
@@ -184,26 +207,22 @@ async fn carry<R: Replica>(
     request_id: &[u8],
     deadline: Instant,
 ) -> Result<ForwardReply, Status> {
-    let peer = parts.extensions.get::<Peer>().cloned().unwrap_or_else(Peer::anonymous);
     let origin = parts.extensions.get::<Origin>().cloned().unwrap_or_default();
     let left = deadline.saturating_duration_since(Instant::now());
     let request = ForwardRequest {
         path: parts.uri.path().to_owned(),
         message: frame::message_of(framed)?,
-        actor: peer.actor.clone(),
-        role: peer.role.as_str().to_owned(),
         timeout_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
         request_id: request_id.to_vec().into(),
         caller_address: origin.address,
         taken_by: origin.taken_by,
-        ..ForwardRequest::default()
+        ..forwarded::request_for(&Principal::from_extensions(&parts.extensions))
     };
-    let request = with_shown(request, &peer.shown);
     unless_replaced(replica, leader, replica.forward(leader, request, deadline)).await
 }
 
-/// The answer for the caller; none when the call has to be tried again.
-fn answer_of(reply: Result<ForwardReply, Status>, deadline: Instant) -> Option<Response<Body>> {
+/// Returns the response for the caller, or `None` if the call must be retried.
+fn response_for(reply: Result<ForwardReply, Status>, deadline: Instant) -> Option<Response<Body>> {
     match reply {
         Ok(reply) if reply.not_leader => None,
         Ok(reply) if reply.code == 0 => Some(success(&reply.message)),
@@ -216,7 +235,7 @@ fn answer_of(reply: Result<ForwardReply, Status>, deadline: Instant) -> Option<R
         Err(status) if status.code() == Code::DeadlineExceeded || Instant::now() >= deadline => {
             Some(Status::from(outcome_unknown("the leader did not answer in time")).into_http())
         }
-        // It may be what the caller asked for; then it is done, and any other node answers so.
+        // The removal may be the result of this very call. Any other node can confirm that.
         Err(status) if sluice_identity::says_removed(&status) => {
             let message = "this control node was removed from the cluster while it asked the leader; the change may have \
                            been made: ask another with the same request id";
@@ -226,7 +245,7 @@ fn answer_of(reply: Result<ForwardReply, Status>, deadline: Instant) -> Option<R
     }
 }
 
-/// A unary answer: one message, and the trailer that says OK.
+/// Builds a unary response: one message and an OK trailer.
 fn success(message: &[u8]) -> Response<Body> {
     use http_body_util::BodyExt as _;
     let mut trailers = http::HeaderMap::new();

@@ -9,8 +9,8 @@ pub(crate) mod frame;
 mod layer;
 mod serve;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
-pub(crate) use budget::Room;
+pub(crate) use budget::MessageBudget;
 pub use layer::{Forward, ForwardLayer};
 pub use serve::PeerCalls;

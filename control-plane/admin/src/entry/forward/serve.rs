@@ -8,10 +8,7 @@ use std::{
 use http::{HeaderMap, HeaderValue, Request, header::CONTENT_TYPE};
 use http_body_util::BodyExt as _;
 use prost::Message as _;
-use sluice_identity::{
-    Keyring,
-    roles::{self, Runs},
-};
+use sluice_identity::{Keyring, roles::Runs};
 use sluice_proto::{
     raft::{
         DrainReply, DrainRequest, ForwardReply, ForwardRequest, GetKeysReply, GetKeysRequest, KeepKeyReply,
@@ -28,11 +25,14 @@ use tower::ServiceExt as _;
 
 use crate::{
     access::{
-        call::{CarriedRequestId, leave_by},
+        call::{ForwardedRequestId, leave_by},
         forwarded,
         origin::Origin,
     },
-    entry::forward::frame,
+    entry::{
+        authentication::allow_method,
+        forward::{frame, layer::authorize},
+    },
     error::NOT_LEADER,
     node::{
         replica::{Leader, PEER_MESSAGE_BYTES_MAX, Replica},
@@ -42,19 +42,19 @@ use crate::{
     services::{admin::Admin, key_rotation},
 };
 
-/// The peer service: carried calls, carried commands, and reports of sessions.
+/// The peer service: forwarded calls, forwarded commands, and reports of sessions.
 pub struct PeerCalls<R = sluice_raft::Raft> {
     routes: Routes,
     replica: R,
     sessions: Arc<dyn Sessions>,
     keys: Keyring,
-    /// Where carried calls run: the peer port is served on Raft's own threads, which must not wait for them.
+    /// Where forwarded calls run: the peer port is served on Raft's own threads, which must not wait for them.
     runtime: tokio::runtime::Handle,
 }
 
 #[expect(private_bounds, reason = "outside this crate it is served over Raft; tests have other replicas")]
 impl<R: Replica> PeerCalls<R> {
-    /// Serves carried calls with `routes`, on the current runtime, and all else with what `admin` has.
+    /// Serves forwarded calls with `routes`, on the current runtime, and all else with what `admin` has.
     pub(crate) fn server(routes: Routes, admin: Admin<R>) -> PeerServer<Self> {
         PeerServer::new(Self::over(routes, admin.replica, admin.sessions, admin.tools.secrets.keys().clone()))
             .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
@@ -91,8 +91,8 @@ impl<R: Replica> peer_server::Peer for PeerCalls<R> {
         }
         let call = request_of(&self.replica.view(), request.into_inner())?;
         let routes = self.routes.clone();
-        // Dropping the carried call drops this one: the handle aborts its task.
-        let running = AbortOnDropHandle::new(self.runtime.spawn(answered(routes, call)));
+        // Dropping the forwarded call drops this one: the handle aborts its task.
+        let running = AbortOnDropHandle::new(self.runtime.spawn(run(routes, call)));
         let answer = running.await.map_err(|error| Status::internal(format!("the call ended: {error}")))?;
         match answer? {
             Some(reply) => Ok(Response::new(reply)),
@@ -172,9 +172,9 @@ impl<R: Replica> peer_server::Peer for PeerCalls<R> {
 }
 
 /// Runs a call on the services of this node; none when it turned out that another node leads.
-async fn answered(routes: Routes, call: Request<tonic::body::Body>) -> Result<Option<ForwardReply>, Status> {
-    let Ok(answer) = routes.oneshot(call).await;
-    let (parts, body) = answer.into_parts();
+async fn run(routes: Routes, call: Request<tonic::body::Body>) -> Result<Option<ForwardReply>, Status> {
+    let Ok(response) = routes.oneshot(call).await;
+    let (parts, body) = response.into_parts();
     if parts.headers.contains_key(NOT_LEADER) {
         return Ok(None);
     }
@@ -188,34 +188,36 @@ fn not_leader(leader: u64) -> ForwardReply {
     ForwardReply { not_leader: true, leader, ..ForwardReply::default() }
 }
 
-/// The call as it would have come from the caller itself, who may make it as this node knows it.
-fn request_of<T: Tables>(view: &View<T>, carried: ForwardRequest) -> Result<Request<tonic::body::Body>, Status> {
-    let peer = forwarded::carried(view, &carried)?;
-    if roles::allow(&carried.path, peer.role)?.runs != Runs::Leader {
+/// Rebuilds a forwarded request and authorizes it on this node's state.
+fn request_of<T: Tables>(view: &View<T>, call: ForwardRequest) -> Result<Request<tonic::body::Body>, Status> {
+    let principal = forwarded::principal(view, &call)?;
+    if allow_method(view, &principal, &call.path)?.runs != Runs::Leader {
         return Err(Status::invalid_argument(format!(
-            "{} is carried nowhere: it runs where it is called",
-            carried.path
+            "{} cannot be forwarded: it runs on the node that receives it",
+            call.path
         )));
     }
-    let mut request = Request::post(&carried.path)
-        .body(frame::body_of(&carried.message))
-        .map_err(|_| Status::invalid_argument(format!("expected the path of a method, found `{}`", carried.path)))?;
+    let mut request = Request::post(&call.path)
+        .body(frame::body_of(&call.message))
+        .map_err(|_| Status::invalid_argument(format!("expected the path of a method, found `{}`", call.path)))?;
     let headers: &mut HeaderMap = request.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert("te", HeaderValue::from_static("trailers"));
     // gRPC allows eight digits: 27 hours in milliseconds.
-    let timeout = format!("{}m", carried.timeout_ms.min(99_999_999));
+    let timeout = format!("{}m", call.timeout_ms.min(99_999_999));
     headers.insert("grpc-timeout", HeaderValue::from_str(&timeout).expect("digits and a letter are a header value"));
-    request.extensions_mut().insert(peer);
+    principal.insert_into(request.extensions_mut());
     request.extensions_mut().insert(Origin {
-        address: carried.caller_address,
-        taken_by: carried.taken_by,
-        method: carried.path,
+        address: call.caller_address,
+        taken_by: call.taken_by,
+        method: call.path,
     });
-    if !carried.request_id.is_empty() {
-        request.extensions_mut().insert(CarriedRequestId(carried.request_id.to_vec()));
+    if !call.request_id.is_empty() {
+        request.extensions_mut().insert(ForwardedRequestId(call.request_id.to_vec()));
     }
-    Ok(request)
+    let (mut parts, body) = request.into_parts();
+    authorize(&mut parts, Some(&call.message))?;
+    Ok(Request::from_parts(parts, body))
 }
 
 fn reply_of(status: Option<Status>, framed: &bytes::Bytes) -> Result<ForwardReply, Status> {

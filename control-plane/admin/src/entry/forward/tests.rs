@@ -44,7 +44,7 @@ use crate::{
 
 /// A follower whose leader is in the same process, and is not there for the first calls.
 #[derive(Clone)]
-struct Follower {
+pub(crate) struct Follower {
     leader: Arc<PeerCalls<MemoryReplica>>,
     state: MemoryReplica,
     refusals: Arc<AtomicUsize>,
@@ -165,7 +165,7 @@ impl Replica for Follower {
     }
 }
 
-fn cluster(refusals: usize) -> (crate::services::admin::Admin<MemoryReplica>, Follower) {
+pub(crate) fn cluster(refusals: usize) -> (crate::services::admin::Admin<MemoryReplica>, Follower) {
     let admin = founded();
     let calls = PeerCalls::over(
         routes(&admin),
@@ -324,7 +324,7 @@ async fn a_carried_call_may_do_no_more_than_the_leader_lets_its_caller() {
         let (path, actor, role) = (format!("/sluice.{path}"), actor.into(), role.into());
         let request = ForwardRequest { path, message, actor, role, timeout_ms: 5_000, ..ForwardRequest::default() };
         // Whoever it is said to be, the viewer's token is what was shown.
-        let request = crate::access::forwarded::with_shown(request, &Shown::Token(token_hash(&token)));
+        let request = crate::access::forwarded::with_credential(request, &Shown::Token(token_hash(&token)));
         follower.leader.forward(tonic::Request::new(request)).await.err().map(|status| status.code())
     };
     const CHANGE: &str = "admin.v1.Config/Change";

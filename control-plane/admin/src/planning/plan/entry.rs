@@ -1,7 +1,7 @@
 //! What the entries of an API have in common: they belong to an API that exists, and refer to each other by id.
 
 use sluice_proto::{
-    model::RestApi,
+    model::{Kind, RestApi},
     raft::{RowChange, RowRef},
 };
 use sluice_state::Tables;
@@ -24,7 +24,7 @@ impl<T: Tables> Planner<'_, T> {
         if read::api_exists(&self.view, api_id) {
             return Ok(());
         }
-        Err(Refused::not_found(format!("api {api_id} does not exist")))
+        Err(Refused::not_found(format!("api {api_id} does not exist")).about(Kind::RestApi, &[api_id]))
     }
 
     /// A row that changes nothing, but makes apply refuse when anything of the API was changed since it was read. For

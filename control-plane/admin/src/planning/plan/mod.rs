@@ -234,7 +234,8 @@ impl<T: Tables> Planner<'_, T> {
     fn delete(&mut self, delete: &Delete) -> Result<Planned, Refused> {
         let (kind, key) = target(delete.target.as_ref())?;
         let version = read::version(&self.view, kind, &key).ok_or_else(|| missing(kind, &key))?;
-        let expected = expect(delete.expected_version, Some(version), || described(kind, &key))?;
+        let expected = expect(delete.expected_version, Some(version), || described(kind, &key))
+            .map_err(|error| error.about(kind, &key))?;
         let mut rows = match kind {
             Kind::Resource => self.below_resource(&key)?,
             Kind::Model => self.model_is_free(&key).map(|()| Vec::new())?,
@@ -271,7 +272,8 @@ impl<T: Tables> Planner<'_, T> {
     ) -> Result<(Option<Found<N>>, Option<u64>), Refused> {
         let key = document.key();
         let found = read::find::<N, _>(&self.view, &key);
-        let expected = expect(expected, found.as_ref().map(|found| found.version), || described(N::KIND, &key))?;
+        let expected = expect(expected, found.as_ref().map(|found| found.version), || described(N::KIND, &key))
+            .map_err(|error| error.about(N::KIND, &key))?;
         Ok((found, expected))
     }
 }
@@ -297,7 +299,7 @@ fn target(target: Option<&Ref>) -> Result<(Kind, Vec<String>), Refused> {
 }
 
 fn missing(kind: Kind, key: &[String]) -> Refused {
-    Refused::not_found(format!("{} does not exist", described(kind, key)))
+    Refused::not_found(format!("{} does not exist", described(kind, key))).about(kind, key)
 }
 
 /// A document as people name it.

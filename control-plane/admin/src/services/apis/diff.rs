@@ -2,7 +2,10 @@
 //!
 //! Promise: compared is what files would hold, so that ids which the leader made anew are no difference.
 
-use sluice_proto::admin::{DiffReply, DiffRequest};
+use sluice_proto::{
+    admin::{DiffReply, DiffRequest},
+    model::Kind,
+};
 use sluice_state::{Tables, View};
 use tonic::Response;
 
@@ -45,7 +48,8 @@ fn state<T: Tables>(view: &View<T>, compiler: &Compiler, api_id: &str, id: Optio
         None => Contents::load(view, api_id),
     };
     found.ok_or_else(|| match id {
-        Some(id) => Refused::not_found(format!("deployment {id} of api {api_id} does not exist")),
-        None => Refused::not_found(format!("api {api_id} does not exist")),
+        Some(id) => Refused::not_found(format!("deployment {id} of api {api_id} does not exist"))
+            .about(Kind::Deployment, &[api_id, id]),
+        None => Refused::not_found(format!("api {api_id} does not exist")).about(Kind::RestApi, &[api_id]),
     })
 }

@@ -5,7 +5,7 @@
 use sluice_openapi::{Extensions, Format, write};
 use sluice_proto::{
     admin::{ExportApiReply, ExportApiRequest},
-    model::Stage,
+    model::{Kind, Stage},
 };
 use sluice_state::{Tables, View};
 use tonic::Response;
@@ -55,9 +55,13 @@ fn contents<T: Tables>(
         None => compiler.entries_of_api(view, api_id),
         Some(name) => {
             let stage = read::find::<Stage, _>(view, &[api_id.to_owned(), name.to_owned()]);
-            let missing = || Refused::not_found(format!("stage {name} of api {api_id} does not exist"));
+            let missing = || {
+                Refused::not_found(format!("stage {name} of api {api_id} does not exist"))
+                    .about(Kind::Stage, &[api_id, name])
+            };
             compiler.entries_of_deployment(view, api_id, &stage.ok_or_else(missing)?.document.deployment_id)
         }
     };
-    Contents::of_entries(&entries).ok_or_else(|| Refused::not_found(format!("api {api_id} does not exist")))
+    Contents::of_entries(&entries)
+        .ok_or_else(|| Refused::not_found(format!("api {api_id} does not exist")).about(Kind::RestApi, &[api_id]))
 }

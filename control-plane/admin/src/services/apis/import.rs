@@ -13,7 +13,7 @@ use sluice_proto::{
         ImportParameters, ImportProgress, ImportReply, ImportRequest, ImportResult, ImportStart, import_reply,
         import_request,
     },
-    model::Diagnostic,
+    model::{Diagnostic, Kind},
     raft::{ReplaceParts, RowChange, Stamp, row_change},
 };
 use sluice_state::{Tables, View};
@@ -187,7 +187,7 @@ fn target<T: Tables>(view: &View<T>, start: &ImportStart, ids: &mut Ids) -> Resu
     };
     match &start.api_id {
         Some(id) if read::api_exists(view, id) => Ok((id.clone(), Some(mode))),
-        Some(id) => Err(Refused::not_found(format!("api {id} does not exist"))),
+        Some(id) => Err(Refused::not_found(format!("api {id} does not exist")).about(Kind::RestApi, &[id])),
         None if start.mode.is_some() => Err(Refused::invalid(
             "mode",
             "a mode applies only when updating an existing API",
@@ -235,8 +235,14 @@ fn planned<T: Tables>(
 ) -> Result<Intent<Told>, Refused> {
     let present = Contents::load(view, &parsed.api_id);
     match (&parsed.update, &present) {
-        (Some(_), None) => return Err(Refused::not_found(format!("api {} does not exist", parsed.api_id))),
-        (None, Some(_)) => return Err(Refused::conflict(format!("api {} already exists", parsed.api_id))),
+        (Some(_), None) => {
+            return Err(Refused::not_found(format!("api {} does not exist", parsed.api_id))
+                .about(Kind::RestApi, &[&parsed.api_id]));
+        }
+        (None, Some(_)) => {
+            return Err(Refused::conflict(format!("api {} already exists", parsed.api_id))
+                .about(Kind::RestApi, &[&parsed.api_id]));
+        }
         (Some(_), Some(_)) | (None, None) => {}
     }
     let owner = Owner { api_id: parsed.api_id.clone(), now: seconds(stamp.time_ms) };

@@ -12,7 +12,7 @@ use sluice_compile::{
 use sluice_model::Digest;
 use sluice_proto::{
     admin::{MatchRouteReply, MatchRouteRequest, RouteMatch},
-    model::{Authorizer, Integration, Method, RestApi, Stage, VpcLink},
+    model::{Authorizer, Integration, Kind, Method, RestApi, Stage, VpcLink},
     raft::Table,
 };
 use sluice_state::{Tables, View};
@@ -41,7 +41,8 @@ pub(super) async fn match_route<R: Replica>(
     }
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     if !read::api_exists(&view, &message.api_id) {
-        return Err(Refused::not_found(format!("api {} does not exist", message.api_id)));
+        return Err(Refused::not_found(format!("api {} does not exist", message.api_id))
+            .about(Kind::RestApi, &[&message.api_id]));
     }
     let (stale, number, tools) = (message.stale, view.number(), admin.tools.clone());
     let items = run_blocking(move || matches(&view, &tools, &message)).await??;
@@ -55,7 +56,9 @@ fn matches<T: Tables>(view: &View<T>, tools: &Tools, message: &MatchRouteRequest
         return Ok(vec![found(view, tools, message, &entries, &Stage::default())?]);
     };
     let stage = read::find::<Stage, _>(view, &[api_id.clone(), name.clone()]);
-    let missing = || Refused::not_found(format!("stage {name} of api {api_id} does not exist"));
+    let missing = || {
+        Refused::not_found(format!("stage {name} of api {api_id} does not exist")).about(Kind::Stage, &[api_id, name])
+    };
     let stage = stage.ok_or_else(missing)?.document;
     let percent = stage.canary_settings.as_ref().map(|canary| canary.percent_traffic.unwrap_or(0.0));
     let canary = canary_as_stage(&stage).filter(|canary| !canary.deployment_id.is_empty());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sluice_proto::{
     admin::{ListRoutesReply, ListRoutesRequest, RouteLine},
-    model::{Method, Resource},
+    model::{Kind, Method, Resource},
 };
 use sluice_state::{Tables, View};
 use tonic::Response;
@@ -28,7 +28,8 @@ pub(super) async fn list<R: Replica>(
     let after = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0);
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     if !read::api_exists(&view, &message.api_id) {
-        return Err(Refused::not_found(format!("api {} does not exist", message.api_id)));
+        return Err(Refused::not_found(format!("api {} does not exist", message.api_id))
+            .about(Kind::RestApi, &[&message.api_id]));
     }
     let (stale, number) = (message.stale, view.number());
     let reply = run_blocking(move || page(&view, &message.api_id, after, size)).await?;

@@ -12,7 +12,7 @@ use sluice_identity::has_cause;
 use sluice_model::{Digest, credential, level, part::join_key};
 use sluice_proto::{
     admin::{MatchRouteRequest, RouteLine, TestMethodReply, TestMethodRequest},
-    model::{Method, RestApi, Stage},
+    model::{Kind, Method, RestApi, Stage},
     raft::{Table, TestRequest},
     sync::{Row, Test, TestEntry, Tested},
 };
@@ -51,7 +51,8 @@ pub(super) async fn test_method<R: Replica>(
     }
     let view = fresh_view(&admin.replica, call, false).await?;
     if !read::api_exists(&view, &message.api_id) {
-        return Err(Refused::not_found(format!("api {} does not exist", message.api_id)));
+        return Err(Refused::not_found(format!("api {} does not exist", message.api_id))
+            .about(Kind::RestApi, &[&message.api_id]));
     }
     let what = format!("test {} {path} of api {}", message.http_method, message.api_id);
     let tools = admin.tools.clone();
@@ -83,7 +84,10 @@ fn prepared<T: Tables>(view: &View<T>, tools: &Tools, request: TestMethodRequest
         None => (tools.compiler.entries_of_api(view, &request.api_id), Default::default()),
         Some(name) => {
             let stage = read::find::<Stage, _>(view, &[request.api_id.clone(), name.clone()]);
-            let missing = || Refused::not_found(format!("stage {name} of api {} does not exist", request.api_id));
+            let missing = || {
+                Refused::not_found(format!("stage {name} of api {} does not exist", request.api_id))
+                    .about(Kind::Stage, &[&request.api_id, name])
+            };
             let stage = stage.ok_or_else(missing)?.document;
             let entries = tools.compiler.entries_of_deployment(view, &request.api_id, &stage.deployment_id);
             (entries, stage.variables)

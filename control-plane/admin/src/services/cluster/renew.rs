@@ -26,7 +26,7 @@ pub(super) async fn renew<R: Replica>(
     message: RenewRequest,
 ) -> Result<RenewReply, Refused> {
     let node_id =
-        call.node_id.as_deref().ok_or_else(|| Refused::new(Reason::Denied, "expected a node, found another"))?;
+        call.principal.node_id().ok_or_else(|| Refused::new(Reason::Denied, "expected a node, found another"))?;
     barrier(&admin.replica, call.deadline).await?;
     let (cluster, node) = {
         let view = admin.replica.view();

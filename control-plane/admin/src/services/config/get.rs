@@ -8,7 +8,7 @@ use sluice_proto::{
 use tonic::Response;
 
 use crate::{
-    access::{call::Call, operators::require},
+    access::call::Call,
     document::{read, resource_kind::Noun as _},
     error::Refused,
     node::replica::Replica,
@@ -30,11 +30,12 @@ pub(super) async fn get<R: Replica>(
         message.r#ref.ok_or_else(|| Refused::invalid("ref", "expected the name of a document, found none", ""))?;
     let (kind, _) = read::named(&name, "ref")?;
     if message.show_value {
-        require(call, OperatorRole::Admin, "the value of an API key")?;
+        call.require(OperatorRole::Admin, "the value of an API key")?;
     }
     let view = fresh_view(&admin.replica, call, message.stale).await?;
-    let (document, version) = read::document(&view, kind, &name.ids)
-        .ok_or_else(|| Refused::not_found(format!("{} does not exist", described(kind, &name.ids))))?;
+    let (document, version) = read::document(&view, kind, &name.ids).ok_or_else(|| {
+        Refused::not_found(format!("{} does not exist", described(kind, &name.ids))).about(kind, &name.ids)
+    })?;
     let document = match document.kind {
         Some(document::Kind::ApiKey(key)) => {
             let value = match (message.show_value, &key.sealed_value) {

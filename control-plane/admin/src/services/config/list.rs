@@ -69,11 +69,11 @@ pub(super) async fn list<R: Replica>(
 
 fn parent_exists<T: Tables>(view: &View<T>, parent: &[String], place: Place) -> Result<(), Refused> {
     let Some(id) = parent.first() else { return Ok(()) };
-    let (there, noun) = match place.table {
-        Table::PlanKey => (read::plan(view, id).is_some(), "usage plan"),
-        _ => (read::api_exists(view, id), "api"),
+    let (there, kind, noun) = match place.table {
+        Table::PlanKey => (read::plan(view, id).is_some(), Kind::UsagePlan, "usage plan"),
+        _ => (read::api_exists(view, id), Kind::RestApi, "api"),
     };
-    if there { Ok(()) } else { Err(Refused::not_found(format!("{noun} {id} does not exist"))) }
+    if there { Ok(()) } else { Err(Refused::not_found(format!("{noun} {id} does not exist")).about(kind, parent)) }
 }
 
 type Paged = (Vec<Stored>, Option<Vec<String>>);

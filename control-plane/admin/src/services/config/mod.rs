@@ -10,7 +10,7 @@ mod replay;
 #[cfg(test)]
 mod tests;
 
-use sluice_identity::{OperatorRole, Role};
+use sluice_identity::OperatorRole;
 use sluice_proto::admin::{
     ApplyReply, ApplyRequest, ChangeReply, ChangeRequest, ExportReply, ExportRequest, GetReply, GetRequest, ListReply,
     ListRequest,
@@ -46,7 +46,7 @@ impl<R: Replica> config_server::Config for Admin<R> {
 
     async fn dry_run(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
         let call = Call::from_request(&request);
-        let is_deployer = matches!(call.role, Role::Operator(role) if role >= OperatorRole::Deployer);
+        let is_deployer = call.principal.operator_role() >= Some(OperatorRole::Deployer);
         let secrets = if is_deployer { SecretMode::Compare } else { SecretMode::Ignore };
         let message = ApplyRequest { dry_run: true, ..request.into_inner() };
         Ok(Response::new(apply::apply(self, &call, message, secrets).await?))

@@ -6,7 +6,7 @@ use prost::Message;
 use sluice_model::{credential, level, limits, part::join_key};
 use sluice_proto::{
     admin::{InvokeReply, InvokeRequest, TestHeader, TestMethodReply, TestMethodRequest},
-    model::{Function, Integration, IntegrationResponse, Method, Resource, RestApi, Stage},
+    model::{Function, Integration, IntegrationResponse, Kind, Method, Resource, RestApi, Stage},
     raft::Table,
     sync::{Row, Test, TestEntry},
 };
@@ -35,7 +35,9 @@ pub(super) async fn invoke<R: Replica>(
 ) -> Result<InvokeReply, Refused> {
     let view = fresh_view(&admin.replica, call, false).await?;
     let found = read::find::<Function, _>(&view, std::slice::from_ref(&function_name));
-    let function = found.ok_or_else(|| Refused::not_found(format!("function {function_name} does not exist")))?;
+    let function = found.ok_or_else(|| {
+        Refused::not_found(format!("function {function_name} does not exist")).about(Kind::Function, &[&function_name])
+    })?;
     let key_row = view.get(Table::Setting, &[credential::KEY_ROW]).map(|row| row.bytes.to_vec());
     drop(view);
     let payload = if payload.is_empty() { b"{}".to_vec() } else { payload };

@@ -5,7 +5,7 @@
 
 use sluice_proto::{
     admin::{GetLogEventsReply, GetLogEventsRequest, LogEvent},
-    model::Function,
+    model::{Function, Kind},
     sync::Test,
 };
 
@@ -25,7 +25,9 @@ pub(super) async fn log_events<R: Replica>(
 ) -> Result<GetLogEventsReply, Refused> {
     let view = fresh_view(&admin.replica, call, false).await?;
     let function = read::find::<Function, _>(&view, std::slice::from_ref(&function_name));
-    let function = function.ok_or_else(|| Refused::not_found(format!("function {function_name} does not exist")))?;
+    let function = function.ok_or_else(|| {
+        Refused::not_found(format!("function {function_name} does not exist")).about(Kind::Function, &[&function_name])
+    })?;
     drop(view);
     if function.document.code.is_none() {
         let message = format!("function {function_name} runs elsewhere, and so does its log");

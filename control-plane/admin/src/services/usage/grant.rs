@@ -2,6 +2,7 @@
 
 use sluice_proto::{
     admin::{GrantUsageReply, GrantUsageRequest},
+    model::Kind,
     raft::{Command, GrantUsage, Table, command},
 };
 
@@ -33,7 +34,8 @@ pub(super) async fn grant<R: Replica>(
         ));
     };
     if !read::exists(&view, Table::PlanKey, &[plan_id.clone(), key_id.clone()]) {
-        return Err(Refused::not_found(format!("api key {key_id} is not in usage plan {plan_id}")));
+        return Err(Refused::not_found(format!("api key {key_id} is not in usage plan {plan_id}"))
+            .about(Kind::UsagePlanKey, &[&plan_id, &key_id]));
     }
     let stamp = Some(call.stamp(now_ms(view.stamp()), Some(request)));
     let (of_plan, of_key) = (plan_id.clone(), key_id.clone());

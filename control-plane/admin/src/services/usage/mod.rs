@@ -16,7 +16,7 @@ use sluice_proto::{
         GrantUsageReply, GrantUsageRequest, ListHoldingsReply, ListHoldingsRequest, ListUsageReply, ListUsageRequest,
         UsageLine,
     },
-    model::UsagePlan,
+    model::{Kind, UsagePlan},
     raft::{Quota, Table},
 };
 use sluice_rpc::admin::usage_server;
@@ -97,7 +97,8 @@ impl Today {
     /// # Errors
     /// `NotFound` for a plan that there is not.
     fn known_plan<T: Tables>(&mut self, view: &View<T>, plan_id: &str) -> Result<Plan, Refused> {
-        let missing = || Refused::not_found(format!("usage plan {plan_id} does not exist"));
+        let missing =
+            || Refused::not_found(format!("usage plan {plan_id} does not exist")).about(Kind::UsagePlan, &[plan_id]);
         self.plan(view, plan_id).ok_or_else(missing)
     }
 

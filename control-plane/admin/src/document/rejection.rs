@@ -1,0 +1,143 @@
+//! Converts the state machine's rejection of a command into an error for the caller.
+
+use sluice_proto::{
+    model::{Kind, Ref},
+    raft::{Rejected, RowRef, Table, rejected},
+};
+
+use super::resource_kind::Place;
+use crate::error::{Reason, Refused, exists, fault, row_in_words};
+
+impl From<Rejected> for Refused {
+    fn from(rejected: Rejected) -> Self {
+        use rejected::Code;
+        let reason = match rejected.code() {
+            Code::NotFound => Reason::NotFound,
+            Code::AlreadyExists | Code::NotUnique => Reason::Conflict,
+            Code::VersionChanged => Reason::VersionChanged,
+            Code::Referenced => Reason::Referenced,
+            Code::RequestReused => Reason::RequestReused,
+            Code::RequestTooOld => Reason::RequestTooOld,
+            Code::Capacity => Reason::Capacity,
+            Code::Level => Reason::Level,
+            Code::Expired => Reason::Expired,
+            Code::Invalid | Code::Unspecified => Reason::Invalid,
+        };
+        let refused = Refused::new(reason, rejection_in_words(&rejected));
+        // A bound is met by a change that is right in itself: say what to do with it.
+        let diagnostics = match reason {
+            Reason::Capacity => {
+                let row = rejected.row.as_ref().map(row_in_words).unwrap_or_default();
+                vec![fault(reason.code(), row, refused.message.as_str(), "split it into smaller ones")]
+            }
+            _ => Vec::new(),
+        };
+        Refused { diagnostics, resource: rejected.row.and_then(resource_of), ..refused }
+    }
+}
+
+/// Returns the document that `row` stores, if it stores one.
+fn resource_of(row: RowRef) -> Option<Ref> {
+    let mut kinds = (1..).map_while(|number: i32| Kind::try_from(number).ok());
+    let kind = kinds.find(|kind| Place::of(*kind).is_some_and(|place| place.table == row.table()))?;
+    Some(Ref { kind: kind.into(), ids: row.key })
+}
+
+fn rejection_in_words(rejected: &Rejected) -> String {
+    use rejected::Code;
+    let (code, message) = (rejected.code(), &rejected.message);
+    let row = rejected.row.as_ref().map(row_in_words).unwrap_or_default();
+    let other = rejected.other.as_ref().map(row_in_words).unwrap_or_default();
+    match code {
+        Code::NotFound if !row.is_empty() => format!("{row} does not exist"),
+        Code::AlreadyExists if !row.is_empty() => match rejected.row.as_ref().map(RowRef::table) {
+            Some(Table::Operator) => format!("{row} already exists; use another name, or delete that one first"),
+            _ => exists(&row),
+        },
+        Code::VersionChanged if !row.is_empty() => {
+            format!("{row} was changed by someone else; read it again and repeat the change")
+        }
+        Code::Referenced if !other.is_empty() => format!("{row} is still used by {other}; {}", way_out(rejected)),
+        Code::NotUnique if !other.is_empty() => format!("{other} already has this value"),
+        Code::RequestReused => "this request id is another change's, whose outcome stands; see what is there now, and make this one without the id".to_owned(),
+        Code::RequestTooOld => {
+            "this request id is older than what is remembered; whether it was carried out is not known".to_owned()
+        }
+        _ if !message.is_empty() => message.to_owned(),
+        _ => format!("the change was refused: {}", code.as_str_name().to_lowercase()),
+    }
+}
+
+/// What to do about a row that another refers to.
+fn way_out(rejected: &Rejected) -> String {
+    match (&rejected.row, &rejected.other) {
+        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Stage, Table::Plan) => {
+            let names = [&other.key[..], &row.key].concat().join(" ");
+            format!("take it out of the plan first: `sluice plan detach {names}`")
+        }
+        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::VpcLink, Table::Stage) => {
+            "deploy an api to it that names another link, or none".to_owned()
+        }
+        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Function, Table::Stage) => {
+            "deploy an api to it that calls another function, or none".to_owned()
+        }
+        (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Credential, Table::Stage) => {
+            "deploy an api to it whose integrations name another credential, or none".to_owned()
+        }
+        (Some(row), Some(other)) if row.table() == Table::IamPolicy => {
+            let noun = if other.table() == Table::IamRole { "role" } else { "user" };
+            let names = [&other.key[..], &row.key].concat().join(" ");
+            format!("detach it first: `sluice iam {noun} detach-policy {names}`")
+        }
+        (Some(row), Some(other)) if row.table() == Table::IamUser => {
+            format!("delete its access keys first: `sluice iam access-key delete {}`", other.key.join(" "))
+        }
+        _ => "remove that first".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bound_that_is_met_has_a_code_and_says_what_to_do() {
+        let message = "expected at most 10 rows, found 11".to_owned();
+        let rejected = Rejected { code: rejected::Code::Capacity.into(), message, ..Rejected::default() };
+        let refused = Refused::from(rejected);
+        assert_eq!(refused.reason, Reason::Capacity);
+        let [one] = refused.diagnostics.as_slice() else { panic!("{:?}", refused.diagnostics) };
+        assert_eq!((one.code.as_str(), one.message.as_str()), ("capacity", "expected at most 10 rows, found 11"));
+        assert!(!one.hint.is_empty());
+    }
+
+    #[test]
+    fn what_is_there_already_is_refused_with_a_way_to_change_it() {
+        let words = |table: Table| {
+            let row = RowRef { table: table.into(), key: vec!["judge".into()] };
+            let code = rejected::Code::AlreadyExists.into();
+            Refused::from(Rejected { code, row: Some(row), ..Rejected::default() }).message
+        };
+        let expected = "function judge already exists; use another name, or change that one with `set` or `apply`";
+        assert_eq!(words(Table::Function), expected);
+        assert_eq!(words(Table::Operator), "operator judge already exists; use another name, or delete that one first");
+    }
+
+    #[test]
+    fn a_rejection_names_both_rows() {
+        let row = |table: Table, key: &[&str]| RowRef {
+            table: table.into(),
+            key: key.iter().map(|part| (*part).to_owned()).collect(),
+        };
+        let rejected = Rejected {
+            code: rejected::Code::Referenced.into(),
+            row: Some(row(Table::Stage, &["abc", "prod"])),
+            other: Some(row(Table::Plan, &["gold"])),
+            ..Rejected::default()
+        };
+        let refused = Refused::from(rejected);
+        let expected = "stage prod of abc is still used by usage plan gold; take it out of the plan first: \
+                        `sluice plan detach gold abc prod`";
+        assert_eq!(refused.message, expected);
+    }
+}

@@ -1,0 +1,128 @@
+//! Authenticates a request and checks that its caller may use the method, before the message is read.
+
+use std::{
+    convert::Infallible,
+    net::SocketAddr,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use futures_util::future::BoxFuture;
+use http::{HeaderValue, Request, Response, header::AUTHORIZATION};
+use sluice_identity::{
+    ConnectionPeer, OperatorRole, Proof, Role,
+    roles::{self, Method},
+};
+use sluice_model::level;
+use sluice_state::{Tables, View};
+use tonic::{Status, body::Body};
+use tower::{Service, ServiceExt as _};
+
+use super::{
+    BoxedService,
+    audit::SeenIamPrincipal,
+    client::{ClientCredential, InProcessCaller},
+};
+use crate::{
+    access::{
+        iam::{IamPrincipal, SignedRequest, unauthenticated},
+        principal::Principal,
+    },
+    node::replica::Replica,
+    planning::plan::level_fits,
+    services::admin::Admin,
+};
+
+/// Authenticates IAM principals itself, and passes all other callers to the layers of `sluice-identity`.
+#[derive(Clone)]
+pub(super) struct Authentication<R> {
+    pub(super) admin: Arc<Admin<R>>,
+    /// `authenticated` behind the layers that authenticate operators and nodes.
+    pub(super) peers: BoxedService,
+    /// Serves a request whose caller may use the method.
+    pub(super) authenticated: BoxedService,
+}
+
+impl<R: Replica> Service<Request<Body>> for Authentication<R> {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let next = match request.extensions_mut().remove::<Arc<InProcessCaller>>() {
+            Some(caller) => self.present(&caller, &mut request),
+            None => Ok(&self.peers),
+        };
+        match next {
+            Ok(next) => Box::pin(next.clone().oneshot(request)),
+            Err(status) => Box::pin(std::future::ready(Ok(status.into_http()))),
+        }
+    }
+}
+
+impl<R: Replica> Authentication<R> {
+    /// Adds the credential of an in-process caller to `request`, in the form that it has on the gRPC port. Returns the service
+    /// that handles the request next.
+    fn present(&self, caller: &InProcessCaller, request: &mut Request<Body>) -> Result<&BoxedService, Status> {
+        let is_plaintext = || self.admin.replica.view().cluster().is_some_and(|cluster| cluster.plaintext);
+        let proof = match &caller.credential {
+            ClientCredential::Iam(signed) => {
+                self.authenticate_iam(signed, caller.address, request)?;
+                return Ok(&self.authenticated);
+            }
+            ClientCredential::OperatorToken(token) => {
+                let value = HeaderValue::try_from(format!("Bearer {}", token.expose()));
+                let value = value.map_err(|_| Status::unauthenticated("the operator token has invalid characters"))?;
+                request.headers_mut().insert(AUTHORIZATION, value);
+                Proof::NoCertificate
+            }
+            ClientCredential::OperatorCertificate(certificate) => Proof::Operator(certificate.clone()),
+            ClientCredential::None if is_plaintext() => Proof::Plaintext,
+            ClientCredential::None => Proof::NoCertificate,
+        };
+        request.extensions_mut().insert(ConnectionPeer::new(caller.address, proof));
+        Ok(&self.peers)
+    }
+
+    fn authenticate_iam(
+        &self,
+        signed: &SignedRequest,
+        address: SocketAddr,
+        request: &mut Request<Body>,
+    ) -> Result<(), Status> {
+        let view = self.admin.replica.view();
+        // A leader of level 1 does not know IAM principals.
+        level_fits(level::SECOND, &view)?;
+        let key = self.admin.tools.secrets.credentials(&view)?;
+        let principal = IamPrincipal::authenticate(&view, &key, signed, address.ip());
+        let principal = principal.map_err(|error| unauthenticated(&error))?;
+        if let Some(SeenIamPrincipal(seen)) = request.extensions().get() {
+            seen.get_or_init(|| principal.arn.clone());
+        }
+        let principal = Principal::Iam(Box::new(principal));
+        allow_method(&view, &principal, request.uri().path())?;
+        principal.insert_into(request.extensions_mut());
+        Ok(())
+    }
+}
+
+/// Returns the method at `path` if `principal` may use it. An IAM principal needs a policy that allows its request, and is
+/// limited to the methods of a deployer.
+pub(super) fn allow_method<T: Tables>(
+    view: &View<T>,
+    principal: &Principal,
+    path: &str,
+) -> Result<&'static Method, Status> {
+    match principal {
+        Principal::Peer(peer) => roles::allow(path, peer.role),
+        Principal::Iam(principal) => {
+            principal.check_policies(view)?;
+            let method = roles::allow(path, Role::Operator(OperatorRole::Deployer));
+            method.map_err(|_| Status::permission_denied(format!("{path} is not available to IAM principals")))
+        }
+    }
+}

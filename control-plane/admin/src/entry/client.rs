@@ -1,0 +1,89 @@
+//! The in-process client, for transports other than the gRPC port.
+
+use std::{
+    convert::Infallible,
+    fmt,
+    net::SocketAddr,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use futures_util::future::BoxFuture;
+use http::{Extensions, Request, Response};
+use sluice_identity::{ConnectionPeer, OperatorCertificate, Proof, Secret};
+use tonic::body::Body;
+use tower::Service;
+
+use super::EntryPoint;
+use crate::access::iam::SignedRequest;
+
+/// The request metadata that is passed on. Any other could claim an identity.
+const ALLOWED_METADATA: [&str; 3] = ["content-type", "te", "grpc-timeout"];
+
+/// The credential that a client presented to a transport. The entry point verifies it on every call.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum ClientCredential {
+    /// No credential. As on the gRPC port, this is the `local` admin in a cluster without TLS and anonymous in any other.
+    None,
+    /// An operator's bearer token.
+    OperatorToken(Secret<String>),
+    /// An operator's client certificate, verified by the TLS handshake.
+    OperatorCertificate(OperatorCertificate),
+    /// A request that is signed with an IAM access key.
+    Iam(Box<SignedRequest>),
+}
+
+/// The client on whose behalf a transport calls; a request extension.
+#[derive(Debug)]
+pub(super) struct InProcessCaller {
+    pub(super) credential: ClientCredential,
+    pub(super) address: SocketAddr,
+}
+
+/// An in-process channel to the [`EntryPoint`], on behalf of one client.
+///
+/// Pass it to a generated gRPC client, such as `ConfigClient::new(channel)`. Calls are authenticated, authorized, audited and
+/// forwarded to the leader like those on the gRPC port. The details of an error status are an encoded `ErrorDetails`.
+#[derive(Clone)]
+pub struct AdminChannel {
+    entry_point: EntryPoint,
+    caller: Arc<InProcessCaller>,
+}
+
+impl AdminChannel {
+    /// Returns a channel for the client at `address`, which the audit trail records.
+    pub fn new(entry_point: EntryPoint, credential: ClientCredential, address: SocketAddr) -> Self {
+        Self { entry_point, caller: Arc::new(InProcessCaller { credential, address }) }
+    }
+}
+
+impl fmt::Debug for AdminChannel {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("AdminChannel").field("caller", &self.caller).finish_non_exhaustive()
+    }
+}
+
+impl Service<Request<Body>> for AdminChannel {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.entry_point.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let (mut parts, body) = request.into_parts();
+        let mut metadata = std::mem::take(&mut parts.headers);
+        for name in ALLOWED_METADATA {
+            if let Some(value) = metadata.remove(name) {
+                parts.headers.insert(name, value);
+            }
+        }
+        parts.extensions = Extensions::new();
+        parts.extensions.insert(ConnectionPeer::new(self.caller.address, Proof::NoCertificate));
+        parts.extensions.insert(Arc::clone(&self.caller));
+        self.entry_point.call(Request::from_parts(parts, body))
+    }
+}
