@@ -156,7 +156,7 @@ impl Authority {
         request.params = params;
         let key_hash = *blake3::hash(request.public_key.der_bytes()).as_bytes();
         let signed = request.signed_by(&self.issuer).map_err(failure("the certificate request"))?;
-        let serial = serial.iter().map(|byte| format!("{byte:02x}")).collect();
+        let serial = hex::encode(serial);
         let expires = until.duration_since(UNIX_EPOCH).unwrap_or_default();
         let expires_ms = u64::try_from(expires.as_millis()).unwrap_or(u64::MAX);
         Ok(SignedCertificate { pem: signed.pem(), serial, key_hash, expires_ms })

@@ -106,7 +106,7 @@ impl Shown {
             from: instant(parsed.validity().not_before.timestamp()),
             until: instant(parsed.validity().not_after.timestamp()),
         };
-        let serial = parsed.raw_serial().iter().map(|byte| format!("{byte:02x}")).collect();
+        let serial = hex::encode(parsed.raw_serial());
         let certified = CertifiedKey::from_der(chain, tls::private_key(&key_pem)?, &tls::provider())
             .map_err(|error| IdentityFailure::certificate("the certificate and its key", error))?;
         let certificate_pem = certificate_pem.to_owned();

@@ -49,7 +49,7 @@ impl JoinToken {
         let bytes: [u8; SECRET_BYTES + ID_BYTES] = key.derive(CONTEXT, &input);
         let (secret, id) = bytes.split_at(SECRET_BYTES);
         Self {
-            id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
+            id: hex::encode(id),
             role,
             secret: Secret::new(format!("slj_{}", URL_SAFE_NO_PAD.encode(secret))),
             cluster_id: cluster_id.to_owned(),

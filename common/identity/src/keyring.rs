@@ -134,7 +134,7 @@ impl Keyring {
         let last = self.ids().iter().filter_map(number).max().unwrap_or(0);
         // Two nodes that are asked the same without knowing of each other make two keys.
         let random: [u8; 4] = random_bytes()?;
-        let letters: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        let letters = hex::encode(random);
         ClusterKey::generate_as(&format!("k{}-{mark}{letters}", last.saturating_add(1)))
     }
 

@@ -158,7 +158,7 @@ pub(crate) fn cluster_of_ca(ca_pem: &str) -> Result<String, IdentityFailure> {
 fn serial_of(certificate: &CertificateDer<'_>) -> Result<String, IdentityFailure> {
     let (_, parsed) = x509_parser::certificate::X509Certificate::from_der(certificate)
         .map_err(|error| IdentityFailure::certificate("a certificate", error))?;
-    Ok(parsed.raw_serial().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(parsed.raw_serial()))
 }
 
 /// What follows `sluice://` in the one such URI of a certificate.

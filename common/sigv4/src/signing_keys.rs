@@ -44,7 +44,8 @@ impl SigningKeys {
             signed.push(b'\n');
         }
         canonical::put_hex(canonical::hash(request, signature, body).as_ref(), &mut signed);
-        let tag = unhex(&signature.signature).ok_or_else(Unverified::mismatch)?;
+        let mut tag = [0; 32];
+        hex::decode_to_slice(&*signature.signature, &mut tag).map_err(|_| Unverified::mismatch())?;
         let verified = self.with(signature, secret, |key| hmac::verify(key, &signed, &tag));
         verified.map_err(|_| Unverified::mismatch())
     }
@@ -71,15 +72,4 @@ fn signing_key(secret: &str, scope: &str) -> hmac::Key {
     scope
         .split('/')
         .fold(first, |key, part| hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref()))
-}
-
-fn unhex(text: &str) -> Option<[u8; 32]> {
-    let mut bytes = [0; 32];
-    if text.len() != 64 || !text.is_ascii() {
-        return None;
-    }
-    for (place, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[place * 2..place * 2 + 2], 16).ok()?;
-    }
-    Some(bytes)
 }

@@ -1,22 +1,20 @@
-//! The HTTP port (7180): `/healthz`, `/readyz`, `/metrics`.
+//! The HTTP port (7180): `/healthz`, `/readyz` and `/metrics`.
 //!
-//! Promise: `/healthz` answers 200 while the process lives; `/readyz` answers 200 when the node can serve linearizable
-//! calls, and else 503 with the reason; neither needs a token. Absent: the AWS-compatible API and the console.
+//! `/healthz` returns 200 while the process runs. `/readyz` returns 200 if the node can serve linearizable calls, and otherwise
+//! 503 with the reason. No route needs a token.
 
 use std::{
-    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
+use axum::{Router, extract::State, response::IntoResponse, routing::get};
 use futures_util::StreamExt as _;
-use http::{Method, Request, Response, StatusCode, header::CONTENT_TYPE};
-use http_body_util::Full;
-use hyper::{body::Incoming as Received, service::service_fn};
+use http::{Method, StatusCode, header::CONTENT_TYPE};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::{conn::auto::Builder, graceful::GracefulShutdown},
+    service::TowerToHyperService,
 };
 use sluice_identity::Incoming;
 use sluice_raft::Raft;
@@ -35,26 +33,25 @@ const CONNECTIONS_MAX: usize = 256;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node that cannot confirm its state with the leader within this time is not ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(1);
-/// A leader that no quorum has confirmed for so long is told as none: it can change nothing.
+/// A leader that no quorum has confirmed for so long is not reported as the leader: it cannot commit.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(5);
-const TEXT: &str = "text/plain; charset=utf-8";
 /// Prometheus' text format.
 const EXPOSITION: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// What the port tells of a node.
+/// The readiness and metrics of a node.
 pub(crate) struct Report {
     raft: Raft,
     metrics: Metrics,
     gauges: Gauges,
-    /// Connections that waited for a place.
+    /// Connections that waited for a permit.
     crowded: Counter,
-    /// What an operator wants of the node: it is not ready while it drains.
+    /// The state that an operator requested: the node is not ready while it drains.
     orders: watch::Receiver<Order>,
     /// Set when the node stops: it is not ready from then on.
     stop: CancellationToken,
 }
 
-/// Numbers that are read when they are asked for.
+/// Gauges that are updated on each scrape.
 struct Gauges {
     term: Gauge,
     leader: Gauge,
@@ -89,25 +86,6 @@ impl Report {
         };
         let crowded = metrics.counter(&metric::BOUNDS_HIT, &[bound::OPERATIONS_CONNECTIONS]);
         Self { raft, metrics, gauges, crowded, orders, stop }
-    }
-
-    async fn answer(&self, request: &Request<Received>) -> Response<Full<Bytes>> {
-        if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "expected GET\n".to_owned());
-        }
-        match request.uri().path() {
-            "/healthz" => text(StatusCode::OK, "ok\n".to_owned()),
-            "/readyz" => match self.readiness().await {
-                Ok(()) => text(StatusCode::OK, "ready\n".to_owned()),
-                Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
-            },
-            "/metrics" => {
-                let mut answer = text(StatusCode::OK, self.exposition());
-                answer.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(EXPOSITION));
-                answer
-            }
-            _ => text(StatusCode::NOT_FOUND, "expected /healthz, /readyz or /metrics\n".to_owned()),
-        }
     }
 
     /// Whether the node can serve, or why not.
@@ -150,27 +128,51 @@ impl Report {
     }
 }
 
-fn text(status: StatusCode, body: String) -> Response<Full<Bytes>> {
-    let mut answer = Response::new(Full::new(Bytes::from(body)));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(TEXT));
-    answer
+fn router(report: Arc<Report>) -> Router {
+    Router::new()
+        .route("/healthz", get(|| async { "ok\n" }))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .method_not_allowed_fallback(unrouted)
+        .fallback(unrouted)
+        .with_state(report)
 }
 
-/// Serves until `stop`, then lets requests under way finish.
+async fn readyz(State(report): State<Arc<Report>>) -> (StatusCode, String) {
+    match report.readiness().await {
+        Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
+    }
+}
+
+async fn metrics(State(report): State<Arc<Report>>) -> impl IntoResponse {
+    ([(CONTENT_TYPE, EXPOSITION)], report.exposition())
+}
+
+async fn unrouted(method: Method) -> (StatusCode, &'static str) {
+    match method {
+        Method::GET | Method::HEAD => (StatusCode::NOT_FOUND, "expected /healthz, /readyz or /metrics\n"),
+        _ => (StatusCode::METHOD_NOT_ALLOWED, "expected GET\n"),
+    }
+}
+
+/// Serves until `stop`, then lets requests in flight finish.
+///
+/// `axum::serve` has neither a connection limit nor a header timeout, so the accept loop is written here.
 pub(crate) async fn serve(mut incoming: Incoming, report: Arc<Report>, stop: CancellationToken) {
     // HTTP/1 only: finding out the version waits for a client's first bytes without a deadline.
     let mut builder = Builder::new(TokioExecutor::new()).http1_only();
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let service = TowerToHyperService::new(router(report.clone()));
     let graceful = GracefulShutdown::new();
     let mut connections = JoinSet::new();
     loop {
-        let place = match places.clone().try_acquire_owned() {
-            Ok(place) => place,
+        let permit = match permits.clone().try_acquire_owned() {
+            Ok(permit) => permit,
             Err(_) => {
                 report.crowded.increment(1);
-                places.clone().acquire_owned().await.expect("the semaphore is never closed")
+                permits.clone().acquire_owned().await.expect("the semaphore is never closed")
             }
         };
         // Cancel safe: a connection that is not taken stays in the listener's queue.
@@ -179,18 +181,13 @@ pub(crate) async fn serve(mut incoming: Incoming, report: Arc<Report>, stop: Can
             () = stop.cancelled() => None,
         };
         let Some(Ok(connection)) = connection else { break };
-        let report = report.clone();
-        let service = service_fn(move |request| {
-            let report = report.clone();
-            async move { Ok::<_, Infallible>(report.answer(&request).await) }
-        });
-        let served = builder.serve_connection(TokioIo::new(connection), service).into_owned();
+        let served = builder.serve_connection(TokioIo::new(connection), service.clone()).into_owned();
         let served = graceful.watch(served);
         connections.spawn(async move {
             if let Err(error) = served.await {
                 debug!(%error, "connection to the http port ended");
             }
-            drop(place);
+            drop(permit);
         });
         while connections.try_join_next().is_some() {}
     }

@@ -58,6 +58,7 @@ async fn a_founded_node_is_ready_tells_its_numbers_and_lists_itself() {
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {answer}");
     }
     let metrics = get(&node.http_url(), "/metrics").await;
+    assert!(metrics.contains("content-type: text/plain; version=0.0.4; charset=utf-8\r\n"), "{metrics}");
     assert!(metrics.contains("sluice_raft_leader 1"), "{metrics}");
     let listed = async {
         while node.raft().view().nodes().is_empty() {
