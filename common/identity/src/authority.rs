@@ -190,7 +190,7 @@ fn subject_names(cluster_id: &str, names: &NodeNames<'_>) -> Result<Vec<SanType>
         vec![name(&dns_name(names.role, cluster_id))?, uri_name(&node_uri(cluster_id, names.role, names.node_id))?];
     // Beside what it announces, a node is reached from its own machine: by curl for health, by grpcurl.
     for host in names.hosts.iter().chain(&["localhost", "127.0.0.1", "::1"]) {
-        let host = match Host::parse(host).map_err(failure("an announced host"))? {
+        let host = match Host::parse(host).map_err(failure("an advertised host"))? {
             Host::Ip(address) => SanType::IpAddress(address),
             Host::Name(host) => name(host.as_str())?,
         };

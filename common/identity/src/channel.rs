@@ -60,7 +60,7 @@ pub fn status_text(status: &Status) -> String {
     }
     if text.contains(TLS_AS_FRAME) {
         text.push_str(
-            "; if the cluster has certificates, say https://, and give a node that joins a --join-token-file",
+            "; if the cluster uses TLS, use an https:// address, and pass --join-token-file to a joining node",
         );
     }
     text
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn plaintext_to_a_port_with_tls_is_told_to_say_https() {
         let told = |words: &str| status_text(&Status::unknown(words));
-        assert!(told("h2 protocol error: frame with invalid size").contains("say https://"));
+        assert!(told("h2 protocol error: frame with invalid size").contains("use an https:// address"));
         assert_eq!(told("connection refused"), "connection refused");
     }
 }

@@ -225,7 +225,7 @@ mod tests {
         let refused =
             |pem: &str, key: &str| Credentials::new(pem, Secret::new(key.to_owned())).unwrap_err().to_string();
         let cut = refused(&pem[..pem.len() / 2], key.expose());
-        assert!(cut.contains("the file is cut off") && !cut.contains('['), "{cut}");
+        assert!(cut.contains("the file is truncated") && !cut.contains('['), "{cut}");
         let missing = refused(&pem, &pem);
         assert_eq!(missing, "the private key cannot be used: expected a PEM block PRIVATE KEY, found none");
     }

@@ -208,9 +208,10 @@ impl Dialer {
         match (&self.tls, target.scheme) {
             (Some(tls), Scheme::Unsaid | Scheme::Https) => Ok(Some(tls)),
             // An operator may hold a CA file and still speak to a plaintext cluster on this machine.
-            (Some(_), Scheme::Http) if !target.is_loopback() => scheme("expected https://: this side requires TLS"),
+            (Some(_), Scheme::Http) if !target.is_loopback() => scheme("TLS is required; use an https:// address"),
             (None, Scheme::Https) => scheme(
-                "this side trusts no cluster CA yet; an operator gives its certificate (--ca-file), a node that joins its token (--join-token-file)",
+                "no cluster CA is configured; pass its certificate with --ca-file, or a join token with \
+                 --join-token-file on a joining node",
             ),
             (None, Scheme::Unsaid) | (_, Scheme::Http) => {
                 if target.is_loopback() || self.plaintext == Plaintext::Anywhere {
@@ -239,7 +240,7 @@ fn headers(pairs: &[(&'static str, &str)]) -> Result<Arc<HeaderMap>, IdentityFai
     let mut headers = HeaderMap::new();
     for (name, value) in pairs {
         let mut value = HeaderValue::from_str(value)
-            .map_err(|_| IdentityFailure::certificate("a token or id", "expected visible ASCII characters"))?;
+            .map_err(|_| IdentityFailure::certificate("a token or ID", "expected visible ASCII characters"))?;
         value.set_sensitive(true);
         headers.insert(HeaderName::from_static(name), value);
     }
@@ -290,7 +291,10 @@ async fn connect(
     };
     let expected = name.to_str().into_owned();
     let stream = connector.connect(name, stream).await.map_err(|error| {
-        io::Error::new(error.kind(), format!("tls handshake with {}, expected {expected}: {error}", target.authority))
+        io::Error::new(
+            error.kind(),
+            format!("TLS handshake with {} failed (expected server name {expected}): {error}", target.authority),
+        )
     })?;
     let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     // The name alone is what a certificate was given; who its node is, is what the cluster decided.
@@ -301,6 +305,6 @@ async fn connect(
             Ok(Connection::tls(stream.into(), ConnectionPeer::new(address, Proof::NoCertificate)))
         }
         Some(node_id) => Err(io::Error::other(format!("{} is node {node_id}, which was removed", target.authority))),
-        None => Err(io::Error::other(format!("{} showed no certificate", target.authority))),
+        None => Err(io::Error::other(format!("{} presented no certificate", target.authority))),
     }
 }

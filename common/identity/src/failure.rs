@@ -29,7 +29,7 @@ pub enum IdentityFailure {
     },
     /// The folder of a node of the other role.
     #[error(
-        "{} holds a {} node, as {} shows; give this {role} node a folder of its own (--data-dir)",
+        "{} holds a {} node, according to {}; give this {role} node its own data directory (--data-dir)",
         .folder.display(), .role.other(), .mark.display()
     )]
     OtherRole {
@@ -42,8 +42,8 @@ pub enum IdentityFailure {
     },
     /// The folder of a node that was removed from its cluster.
     #[error(
-        "the node in {} was removed from its cluster; to come back, the machine joins as a new node: give it an empty \
-         --data-dir, --join and a new token (--join-token-file)",
+        "the node in {} was removed from its cluster; to rejoin as a new node, start it with an empty --data-dir, \
+         --join and a new token (--join-token-file)",
         .folder.display()
     )]
     Removed {
@@ -66,7 +66,8 @@ pub enum IdentityFailure {
     },
     /// Plaintext would leave this machine.
     #[error(
-        "{address} is not on loopback and this side has no TLS; use a loopback address, a cluster with certificates, or --insecure"
+        "{address} is not a loopback address and TLS is disabled; use a loopback address, a cluster with \
+         certificates, or --insecure"
     )]
     PlaintextOffLoopback {
         /// HOST:PORT.
@@ -95,13 +96,13 @@ pub enum IdentityFailure {
         advice: String,
     },
     /// A sealed value cannot be opened.
-    #[error("a sealed value cannot be opened: {reason}")]
+    #[error("cannot decrypt a stored secret: {reason}")]
     Sealed {
         /// Wrong key, tampered, malformed.
         reason: String,
     },
     /// A join token's text is none.
-    #[error("expected a join token (sluice-join-1.…) as `sluice cluster token create` prints it: {reason}")]
+    #[error("invalid join token: {reason}; expected the output of `sluice cluster token create` (sluice-join-1.…)")]
     JoinToken {
         /// What is wrong with it.
         reason: String,
@@ -113,7 +114,7 @@ pub enum IdentityFailure {
         reason: String,
     },
     /// The system has no randomness.
-    #[error("the system gave no random bytes")]
+    #[error("the operating system's random number generator failed")]
     Random,
 }
 

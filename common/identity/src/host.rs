@@ -50,7 +50,7 @@ pub enum HostRefused {
         found: String,
     },
     /// It is a name by which nodes verify each other.
-    #[error("expected a host outside {RESERVED_DOMAIN}, whose names are the cluster's own, found `{found:.80}`")]
+    #[error("host names under {RESERVED_DOMAIN} are reserved for the cluster, found `{found:.80}`")]
     Reserved {
         /// What was given.
         found: String,

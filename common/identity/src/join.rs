@@ -120,21 +120,21 @@ pub async fn join(
 fn begin_again(request: &Join<'_>) -> String {
     match request.token {
         Some(_) => format!(
-            "this attempt is over: make a token with `sluice cluster token create --role {}` and start the node again with it",
+            "to retry, create a token with `sluice cluster token create --role {}` and restart the node with it",
             request.role
         ),
-        None => "this attempt is over: start the node again to make another".to_owned(),
+        None => "restart the node to try again".to_owned(),
     }
 }
 
 fn check_token(request: &Join<'_>) -> Result<(), IdentityFailure> {
     let refuse = |reason: String| Err(IdentityFailure::Join { reason });
     if request.control.is_empty() {
-        return refuse("expected the address of a control node (--join URL), found none".to_owned());
+        return refuse("the address of a control node is required (--join URL)".to_owned());
     }
     match request.token {
         Some(token) if token.role != request.role => {
-            refuse(format!("the join token is for a {} node, this is a {} node", token.role, request.role))
+            refuse(format!("the join token is for a {} node, but this is a {} node", token.role, request.role))
         }
         _ => Ok(()),
     }
@@ -194,7 +194,7 @@ impl From<Unanswered> for IdentityFailure {
     fn from(unanswered: Unanswered) -> Self {
         let reason = match unanswered {
             Unanswered::Refused(status) => status_text(&status),
-            Unanswered::Silence(last) => format!("no control node could take the request; the last said: {last}"),
+            Unanswered::Silence(last) => format!("no control node accepted the request; last error: {last}"),
         };
         Self::Join { reason }
     }
@@ -255,7 +255,7 @@ fn keep(
 ) -> Result<Joined, IdentityFailure> {
     let refuse = |reason: &str| IdentityFailure::Join { reason: reason.to_owned() };
     if request.token.is_some_and(|token| token.cluster_id != reply.cluster_id) {
-        return Err(refuse("the answer is of another cluster than the token"));
+        return Err(refuse("the response came from a different cluster than the one that issued the token"));
     }
     let trust = if attempt.csr_pem.is_empty() {
         Trust::Plaintext

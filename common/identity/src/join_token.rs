@@ -91,17 +91,18 @@ impl JoinToken {
 pub enum JoinRefused {
     /// Unknown, used, revoked, or the secret is another.
     #[error(
-        "the join token is not accepted: it was used, revoked or never made here; make one with `sluice cluster token create`"
+        "the join token is not accepted: it was already used, was revoked or belongs to another cluster; create one \
+         with `sluice cluster token create`"
     )]
     Unknown,
     /// Its time is over.
-    #[error("the join token expired {ago_ms} ms ago; make a new one with `sluice cluster token create`")]
+    #[error("the join token expired {ago_ms} ms ago; create a new one with `sluice cluster token create`")]
     Expired {
         /// Milliseconds since it expired.
         ago_ms: u64,
     },
     /// It is for the other kind of node.
-    #[error("the join token is for a {token} node, the joining node is a {node} node")]
+    #[error("the join token is for a {token} node, but the joining node is a {node} node")]
     Role {
         /// What the token is for.
         token: String,

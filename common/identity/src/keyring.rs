@@ -151,10 +151,11 @@ impl Keyring {
                 held.wanted = Instant::now();
                 return Ok(());
             }
-            Some(_) => return refuse(format!("this node holds another key of the id {}", key.id())),
+            Some(_) => return refuse(format!("this node already has a different key with the ID {}", key.id())),
             None if room == 0 => {
                 return refuse(format!(
-                    "this node holds {KEYS_MAX} keys; it forgets those with which no rotation has begun: try again in half an hour"
+                    "this node already has the maximum of {KEYS_MAX} keys; try again in 30 minutes, when the keys of \
+                     rotations that never started are deleted"
                 ));
             }
             None => {}

@@ -148,7 +148,7 @@ impl Gate for PeerGate {
             }
             Some(Proof::NoCertificate) => self.by_token(headers)?,
             Some(Proof::Plaintext) => self.by_statement(headers)?,
-            None => return refuse(Status::internal("the connection is not of a sluice listener")),
+            None => return refuse(Status::internal("the connection was not accepted by a Sluice listener")),
         };
         if let Some(Seen(seen)) = extensions.get() {
             // Set once per call, and before the check below, so that the audit trail names a removed node.
@@ -169,7 +169,7 @@ impl PeerGate {
     fn by_token(&self, headers: &HeaderMap) -> Result<Peer, Box<Status>> {
         let Some(value) = headers.get(AUTHORIZATION) else { return Ok(Peer::anonymous()) };
         let Some(token) = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer ")) else {
-            return refuse(Status::unauthenticated("expected authorization \"Bearer TOKEN\", found another form"));
+            return refuse(Status::unauthenticated("the authorization header must have the form \"Bearer TOKEN\""));
         };
         let hash = token_hash(token.trim());
         operator(self.operators.by_token(&hash), Shown::Token(hash))
@@ -182,7 +182,8 @@ impl PeerGate {
         {
             let (ours, theirs) = (&self.cluster_id, cluster);
             return refuse(Status::failed_precondition(format!(
-                "this node is of cluster {ours}, the caller of cluster {theirs}; check the address it was given"
+                "this node belongs to cluster {ours}, but the caller belongs to cluster {theirs}; check the address \
+                 that the caller uses"
             )));
         }
         match (stated(ROLE_HEADER), stated(NODE_HEADER)) {

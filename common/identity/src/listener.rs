@@ -176,7 +176,7 @@ async fn accept(listener: Listener, ready: mpsc::Sender<Connection>) {
             accepted = tcp.accept(), if handshakes.len() < HANDSHAKES_MAX => accepted,
             Some(_) = handshakes.join_next() => continue,
             _ = reminder.tick(), if exposed => {
-                warn!(%address, "listening without tls off loopback: anyone who reaches it is believed");
+                warn!(%address, "TLS is disabled on a non-loopback address; clients are not authenticated");
                 continue;
             }
         };
@@ -193,8 +193,8 @@ async fn accept(listener: Listener, ready: mpsc::Sender<Connection>) {
             match timeout(HANDSHAKE_TIMEOUT, handshake(stream, caller, acceptor, (door, &cluster_id))).await {
                 // The server may be gone: then the connection is dropped with the message.
                 Ok(Ok(connection)) => drop(ready.send(connection).await),
-                Ok(Err(error)) => debug!(%caller, %error, "caller refused during the handshake"),
-                Err(_) => debug!(%caller, "caller did not finish its handshake in time"),
+                Ok(Err(error)) => debug!(%caller, %error, "client rejected during the TLS handshake"),
+                Err(_) => debug!(%caller, "TLS handshake timed out"),
             }
         });
     }
@@ -225,13 +225,15 @@ fn proof_of(
     const WHAT: &str = "the caller's certificate";
     if let Some(operator) = tls::operator_of(certificate, cluster_id)? {
         return match door {
-            Door::Peer => Err(IdentityFailure::certificate(WHAT, "it is an operator's; this port is for nodes")),
+            Door::Peer => {
+                Err(IdentityFailure::certificate(WHAT, "it belongs to an operator, but this port accepts only nodes"))
+            }
             Door::Admin | Door::Http => Ok(Proof::Operator(operator)),
         };
     }
     let peer = tls::peer_of(certificate)?;
     if peer.cluster.as_deref() != Some(cluster_id) {
-        return Err(IdentityFailure::certificate(WHAT, "it is of another cluster"));
+        return Err(IdentityFailure::certificate(WHAT, "it belongs to another cluster"));
     }
     Ok(Proof::Certificate(peer))
 }

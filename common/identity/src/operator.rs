@@ -104,11 +104,12 @@ pub struct OperatorCertificate {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorRefused {
     /// No operator has this token.
-    #[error("the operator's token is not one of this cluster; check --token-file and the cluster it belongs to")]
+    #[error("the operator token is not valid for this cluster; check --token-file and the cluster address")]
     Token,
     /// The operator has no such certificate, or is none.
     #[error(
-        "the certificate of operator {name} is not accepted: the operator was deleted, or has a newer certificate; an admin makes another with `sluice operator certificate {name}`"
+        "the certificate of operator {name} is not accepted: the operator was deleted or has a newer certificate; ask \
+         an admin to run `sluice operator certificate {name}`"
     )]
     Certificate {
         /// As the certificate says.
@@ -116,7 +117,7 @@ pub enum OperatorRefused {
     },
     /// The operator's time is over.
     #[error(
-        "operator {name} has expired; an admin makes it anew with `sluice operator delete {name}` and `sluice operator create {name}`"
+        "operator {name} has expired; ask an admin to run `sluice operator delete {name}` and `sluice operator create {name}`"
     )]
     Expired {
         /// Who it was.
@@ -146,7 +147,7 @@ pub trait Operators: Send + Sync + 'static {
 /// What was expected, in words.
 pub fn check_operator_name(name: &str) -> Result<(), String> {
     if RESERVED.contains(&name) {
-        return Err(format!("expected another name than {name}, which the cluster uses itself"));
+        return Err(format!("the name {name} is reserved; choose another"));
     }
     let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let fits = (1..=NAME_CHARS_MAX).contains(&name.len())
@@ -156,7 +157,8 @@ pub fn check_operator_name(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "expected a name of 1 to {NAME_CHARS_MAX} of a-z, 0-9, `.`, `_`, `-` and `@`, beginning with a letter or digit, found {name:?}"
+        "expected 1 to {NAME_CHARS_MAX} characters from a-z, 0-9, `.`, `_`, `-` and `@`, starting with a letter or \
+         digit, found {name:?}"
     ))
 }
 

@@ -117,7 +117,7 @@ impl Renewal {
         if named != Peer::node(&self.cluster_id, self.role, &self.node_id) {
             return Err(IdentityFailure::certificate(
                 WHAT,
-                format!("expected one of this node, found one of {named:?}"),
+                format!("it was not issued for this node, but for {named:?}"),
             ));
         }
         Credentials::new(certificate_pem, key_pem.clone())?.save(&self.folder)?;
@@ -140,9 +140,9 @@ impl Renewal {
         let expired = self.credentials.validity().until_text();
         let noun = if *role == NodeRole::Control { "cluster" } else { "node" };
         format!(
-            "the certificate of this node expired on {expired}, and no other node believes it: stop it, remove it with `sluice \
-             {noun} remove {node_id}`, make a token with `sluice cluster token create --role {role}`, and start it again with an \
-             empty --data-dir, --join and --join-token-file"
+            "the certificate of this node expired on {expired}, and other nodes reject it: stop the node, remove it \
+             with `sluice {noun} remove {node_id}`, create a token with `sluice cluster token create --role {role}`, \
+             and start it again with an empty --data-dir, --join and --join-token-file"
         )
     }
 
@@ -242,7 +242,7 @@ mod tests {
         let tried = Mutex::default();
         let cluster = Signs { authority: &authority, node_id: "d2", refusals: AtomicU32::new(0), tried: &tried };
         let refused = Renewal::of(&identity, folder.path()).unwrap().attempt(&cluster).await.unwrap_err();
-        assert!(refused.contains("expected one of this node"), "{refused}");
+        assert!(refused.contains("not issued for this node"), "{refused}");
         assert_eq!(identity.credentials().unwrap().serial(), first);
         assert_eq!(Identity::load(folder.path()).unwrap().unwrap().credentials().unwrap().serial(), first);
     }

@@ -53,8 +53,7 @@ impl Revoked {
 /// What a removed node is told.
 pub fn removed(node_id: &str) -> Status {
     let mut status = Status::permission_denied(format!(
-        "node {node_id} was removed from this cluster and is refused; to come back, the machine joins as a new node, with a \
-         new token and an empty --data-dir"
+        "node {node_id} was removed from this cluster; to rejoin as a new node, start it with a new token and an empty --data-dir"
     ));
     status.metadata_mut().insert(REMOVED_METADATA, MetadataValue::from_static("true"));
     status

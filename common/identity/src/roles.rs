@@ -204,21 +204,23 @@ pub fn find(path: &str) -> Option<&'static Method> {
 /// `permission_denied` for a role that the method is not for.
 pub fn allow(path: &str, role: Role) -> Result<&'static Method, Status> {
     let Some(method) = find(path) else {
-        return Err(Status::unimplemented(format!("{path} is not a method of this release; check the versions")));
+        return Err(Status::unimplemented(format!(
+            "{path} is not a method of this release; check that the client and server versions match"
+        )));
     };
     if method.roles.contains(&role) {
         return Ok(method);
     }
     if role == Role::Anonymous {
         return Err(Status::unauthenticated(format!(
-            "{path} needs an operator's token (--token-file) or a node's certificate; the caller showed neither"
+            "{path} requires an operator token (--token-file) or a node certificate, and the request has neither"
         )));
     }
     let refused = match (method.least(), role) {
         (Some(least), Role::Operator(_)) => lacking(path, least, role),
         _ => {
             let expected: Vec<_> = method.roles.iter().map(|role| role.as_str()).collect();
-            format!("{path} is for {}; the caller is {role}", expected.join(" or "))
+            format!("{path} requires the role {}, but the caller has the role {role}", expected.join(" or "))
         }
     };
     Err(Status::permission_denied(refused))
@@ -227,7 +229,7 @@ pub fn allow(path: &str, role: Role) -> Result<&'static Method, Status> {
 /// What an operator is told whose role is less than what `what` needs.
 pub fn lacking(what: &str, least: OperatorRole, role: Role) -> String {
     format!(
-        "{what} needs the role {least}, the caller has {role}; an admin makes an operator with it: `sluice operator create \
-         NAME --role {least}`"
+        "{what} needs the role {least}, but the caller has the role {role}; ask an admin to run `sluice operator \
+         create NAME --role {least}`"
     )
 }

@@ -165,13 +165,13 @@ impl Keyring {
         let (key_id, encoded) =
             sealed.split_once(':').ok_or_else(|| wrong("expected KEY:BASE64, found no colon".to_owned()))?;
         let key = self.get(key_id).ok_or_else(|| wrong(not_held(self, key_id)))?;
-        let whole = STANDARD.decode(encoded).map_err(|_| wrong("expected base64 after the key's id".to_owned()))?;
+        let whole = STANDARD.decode(encoded).map_err(|_| wrong("expected base64 after the key ID".to_owned()))?;
         let (nonce, sealed) =
             whole.split_first_chunk::<NONCE_LEN>().ok_or_else(|| wrong("it is too short".to_owned()))?;
         let mut opened = sealed.to_vec();
         let length = cipher(&key)
             .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::from(place.as_bytes()), &mut opened)
-            .map_err(|_| wrong("it was changed, moved, or sealed with another cluster's key".to_owned()))?
+            .map_err(|_| wrong("it was modified, moved, or encrypted with another cluster's key".to_owned()))?
             .len();
         opened.truncate(length);
         Ok(Secret::new(opened))
@@ -179,7 +179,7 @@ impl Keyring {
 }
 
 fn not_held(ring: &Keyring, key_id: &str) -> String {
-    format!("it was sealed with key {key_id}, this node has {}", ring.ids().join(", "))
+    format!("it was encrypted with key {key_id}, but this node has only {}", ring.ids().join(", "))
 }
 
 /// Made for each use: a few hundred nanoseconds, for values that are rarely touched.

@@ -45,7 +45,7 @@ pub(crate) fn ca_uri(cluster_id: &str) -> String {
 
 pub(crate) fn server_name(role: NodeRole, cluster_id: &str) -> Result<ServerName<'static>, IdentityFailure> {
     ServerName::try_from(dns_name(role, cluster_id))
-        .map_err(|error| IdentityFailure::certificate("the cluster id as a server name", error))
+        .map_err(|error| IdentityFailure::certificate("the cluster ID as a server name", error))
 }
 
 /// A client that trusts `ca_pem` and shows what `own` holds at each handshake, when it has some.
@@ -150,7 +150,9 @@ pub(crate) fn cluster_of_ca(ca_pem: &str) -> Result<String, IdentityFailure> {
     let uri = sluice_uri(&certificate, WHAT)?;
     match uri.strip_suffix("/ca") {
         Some(cluster) => Ok(cluster.to_owned()),
-        None => Err(IdentityFailure::certificate(WHAT, "it is a node's; expected the file ca.pem of a control node")),
+        None => {
+            Err(IdentityFailure::certificate(WHAT, "it is a node certificate; use the file ca.pem of a control node"))
+        }
     }
 }
 
@@ -173,7 +175,9 @@ fn sluice_uri(certificate: &CertificateDer<'_>, what: &'static str) -> Result<St
             GeneralName::URI(uri) => uri.strip_prefix("sluice://").map(str::to_owned),
             _ => None,
         })
-        .ok_or_else(|| IdentityFailure::certificate(what, "it has no sluice:// URI; it is not of a Sluice cluster"))
+        .ok_or_else(|| {
+            IdentityFailure::certificate(what, "it has no sluice:// URI, so it does not belong to a Sluice cluster")
+        })
 }
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
@@ -209,10 +213,10 @@ fn pem_words(error: &pem::Error, block: &str) -> String {
     match error {
         pem::Error::NoItemsFound => format!("expected a PEM block {block}, found none"),
         pem::Error::MissingSectionEnd { .. } => {
-            format!("expected a whole PEM block {block}, found one without its end: the file is cut off")
+            format!("the PEM block {block} has no end line; the file is truncated")
         }
         pem::Error::IllegalSectionStart { .. } => {
-            format!("expected a PEM block {block}, found one whose first line is damaged")
+            format!("the first line of the PEM block {block} is malformed")
         }
         other => format!("expected a PEM block {block}: {other}"),
     }

@@ -238,7 +238,7 @@ async fn a_data_node_may_not_call_what_is_for_control_nodes() {
     let address = serve(&cluster.node(NodeRole::Control, "n1"), Door::Peer).await;
     let refused = forward(&of_node(&cluster.node(NodeRole::Data, "d1")), &address).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    assert!(refused.message().contains("is for control; the caller is data"), "{refused}");
+    assert!(refused.message().contains("requires the role control, but the caller has the role data"), "{refused}");
 }
 
 #[tokio::test]
@@ -350,7 +350,7 @@ async fn on_plaintext_the_stated_cluster_is_checked_and_the_role_believed() {
     let stranger = of_node(&Identity::plaintext("c2", NodeRole::Control, "n9"));
     let refused = forward(&stranger, &address).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("of cluster c1, the caller of cluster c2"), "{refused}");
+    assert!(refused.message().contains("belongs to cluster c1, but the caller belongs to cluster c2"), "{refused}");
 }
 
 #[tokio::test]

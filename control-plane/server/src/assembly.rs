@@ -94,7 +94,7 @@ pub(crate) async fn assemble(
         wiring.keep_certificate(renewal, ByLeader::new(services.clone(), &identity, meters));
     }
 
-    info!(admin = %addresses.admin, peer = %addresses.peer, http = %addresses.http, "control node listens");
+    info!(admin = %addresses.admin, peer = %addresses.peer, http = %addresses.http, "control node listening");
     let (drain_timeout, parts) = (settings.drain_timeout, wiring.parts());
     Ok(ControlNode {
         raft,
@@ -215,7 +215,7 @@ fn raft_settings(
     let raft_id = identity.raft_id.ok_or_else(|| IdentityFailure::Malformed {
         path: data.identity_folder(),
         expected: "the identity of a control node",
-        reason: "its number in Raft is missing".to_owned(),
+        reason: "its Raft ID is missing".to_owned(),
     })?;
     let (folder, cluster_id) = (data.root().to_owned(), identity.cluster_id.clone());
     Ok(timed(settings, RaftSettings::new(folder, raft_id, cluster_id, announced.peer.clone())))

@@ -109,6 +109,6 @@ pub(crate) fn renew_if_expired(
     let names = NodeNames { role: NodeRole::Control, node_id: &identity.node_id, hosts: &hosts };
     let signed = authority.sign(&request, &names, life)?;
     renewal.take(&signed.pem, key_pem)?;
-    warn!(expired, serial = signed.serial, "the certificate had expired; this node has signed itself another");
+    warn!(expired, serial = signed.serial, "the node's certificate had expired; issued a new one with the cluster CA");
     Ok(())
 }

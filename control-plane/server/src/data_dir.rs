@@ -96,7 +96,7 @@ impl DataDir {
         };
         let command = FoundCluster::decode(&*bytes).map_err(|error| IdentityFailure::Malformed {
             path,
-            expected: "the first command of a cluster",
+            expected: "the cluster's bootstrap command",
             reason: error.to_string(),
         })?;
         Ok(Some(command))

@@ -36,10 +36,10 @@ pub(crate) async fn run(raft: Raft, fleet: Fleet) {
 async fn hand_over(raft: &Raft, fleet: &Fleet) {
     let draining = fleet.draining().into_iter().map(|(raft_id, _)| raft_id).collect();
     let Some(heir) = raft.heir(&draining) else {
-        return warn!("this node drains and leads on: no other voter answers that does not drain");
+        return warn!("draining, but still the leader: no other voter is reachable and not draining");
     };
     match raft.hand_over(heir, Instant::now() + HANDOVER).await {
-        Ok(now) => info!(leader = now.leader, "this node drains and has handed over"),
-        Err(failure) => warn!(%failure, "this node drains and has not handed over yet"),
+        Ok(now) => info!(leader = now.leader, "draining; leadership transferred"),
+        Err(failure) => warn!(%failure, "draining; leadership not transferred yet"),
     }
 }

@@ -35,7 +35,7 @@ impl StartFailure {
 #[derive(Debug, thiserror::Error)]
 pub enum StartFailure {
     /// `--bootstrap` on a folder that has state.
-    #[error("{} holds a node of cluster {cluster} already; start it without --bootstrap, or give an empty --data-dir", .folder.display())]
+    #[error("{} already holds a node of cluster {cluster}; start it without --bootstrap, or use an empty --data-dir", .folder.display())]
     AlreadyFounded {
         /// The folder.
         folder: PathBuf,
@@ -43,19 +43,19 @@ pub enum StartFailure {
         cluster: String,
     },
     /// An empty folder, and no word of what to do.
-    #[error("{} holds no node; give --bootstrap to start a new cluster, or --join URL --join-token-file FILE", .folder.display())]
+    #[error("{} holds no node; pass --bootstrap to start a new cluster, or --join URL --join-token-file FILE to join one", .folder.display())]
     Nothing {
         /// The folder.
         folder: PathBuf,
     },
     /// A file that must be there is not.
-    #[error("{} is missing; restore it from a copy of this node's folder, or remove the node and join it again", .path.display())]
+    #[error("{} is missing; restore it from a copy of this node's data directory, or remove the node and join it again", .path.display())]
     Missing {
         /// The file.
         path: PathBuf,
     },
     /// An address to announce that others could not use.
-    #[error("expected --{setting} as HOST:PORT that others can reach, found {found}")]
+    #[error("--{setting} must be a HOST:PORT that other nodes can reach, found {found}")]
     Advertise {
         /// The setting.
         setting: &'static str,
@@ -63,7 +63,7 @@ pub enum StartFailure {
         found: String,
     },
     /// `--plaintext` where certificates are.
-    #[error("--plaintext starts a cluster without certificates; it goes with --bootstrap only")]
+    #[error("--plaintext starts a new cluster without certificates and requires --bootstrap")]
     PlaintextWithoutBootstrap,
     /// Log lines cannot be written as `--log` says.
     #[error(transparent)]
@@ -75,7 +75,7 @@ pub enum StartFailure {
     #[error(transparent)]
     Raft(#[from] RaftFailure),
     /// The first commands of the cluster.
-    #[error("the cluster could not be founded: {0}")]
+    #[error("cannot initialize the cluster: {0}")]
     Founding(#[from] ProposeFailure),
     /// A part of the node stopped by itself.
     #[error("{part} stopped: {reason}")]

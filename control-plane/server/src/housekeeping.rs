@@ -84,7 +84,7 @@ async fn move_members(raft: &Raft) {
     let nodes = raft.view().nodes();
     for node in moved(&members, &nodes) {
         if let Err(failure) = raft.set_address(node.raft_id, &node.peer_address).await {
-            warn!(%failure, moved = node.id, address = node.peer_address, "raft member not followed to its address yet");
+            warn!(%failure, moved = node.id, address = node.peer_address, "could not update the address of a Raft member yet");
         }
     }
 }

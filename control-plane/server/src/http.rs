@@ -99,7 +99,7 @@ impl Report {
         self.raft.read_barrier(Instant::now() + READY_TIMEOUT).await.map_err(|failure| failure.to_string())?;
         match self.raft.view().cluster() {
             Some(_) => Ok(()),
-            None => Err("the cluster is not founded yet".to_owned()),
+            None => Err("the cluster is not initialized yet".to_owned()),
         }
     }
 
@@ -185,7 +185,7 @@ pub(crate) async fn serve(mut incoming: Incoming, report: Arc<Report>, stop: Can
         let served = graceful.watch(served);
         connections.spawn(async move {
             if let Err(error) = served.await {
-                debug!(%error, "connection to the http port ended");
+                debug!(%error, "HTTP connection closed with an error");
             }
             drop(permit);
         });

@@ -50,7 +50,7 @@ async fn serve(settings: Settings) -> anyhow::Result<()> {
         }
     };
     info!(
-        admin = %node.admin_url(), http = %node.http_url(), peer = %node.peer_address(), "the node is up"
+        admin = %node.admin_url(), http = %node.http_url(), peer = %node.peer_address(), "node started"
     );
     // Cancel safe: both only wait.
     let ended = tokio::select! {
@@ -62,7 +62,7 @@ async fn serve(settings: Settings) -> anyhow::Result<()> {
     };
     tokio::select! {
         () = node.shutdown() => {}
-        name = signals.next() => warn!(signal = name, "told twice: stopping at once"),
+        name = signals.next() => warn!(signal = name, "received a second signal; stopping immediately"),
     }
     Ok(ended?)
 }

@@ -113,7 +113,7 @@ fn found_here(settings: &Settings, data: &DataDir, announced: &Announced) -> Res
         node_id = %identity.node_id,
         token_file = %data.operator_token_path().display(),
         ca_file = %Identity::ca_path(&data.identity_folder()).display(),
-        "founding a cluster"
+        "initializing a new cluster"
     );
     Ok(Membership { identity, keys: data.cluster_keys()?, founding: Some(founding.command) })
 }

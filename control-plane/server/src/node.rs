@@ -118,10 +118,10 @@ impl ControlNode {
         let stopped = |part, reason| StartFailure::Stopped { part, reason };
         match self.parts.join_next().await {
             Some(Ok((MEMBERSHIP, Err(_)))) => IdentityFailure::Removed { folder: self.folder.clone() }.into(),
-            Some(Ok((part, Ok(())))) => stopped(part, "it ended by itself".to_owned()),
+            Some(Ok((part, Ok(())))) => stopped(part, "it exited unexpectedly".to_owned()),
             Some(Ok((part, Err(reason)))) => stopped(part, reason),
-            Some(Err(panic)) => stopped("a part of the node", panic.to_string()),
-            None => stopped("the node", "it has no parts".to_owned()),
+            Some(Err(panic)) => stopped("a background task", panic.to_string()),
+            None => stopped("the node", "it has no running tasks".to_owned()),
         }
     }
 
@@ -138,7 +138,7 @@ impl ControlNode {
             self.services.drain().await;
         });
         if drained.await.is_err() {
-            info!("calls under way were cut off");
+            info!("drain timeout reached; aborted requests in flight");
         }
         self.stops.peers.cancel();
         // Other nodes keep their connections open; what they asked last is answered by now.

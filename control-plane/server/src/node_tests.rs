@@ -183,8 +183,8 @@ async fn a_node_that_cannot_join_says_why() {
         ..settings(&folder.path().join("node"))
     };
     let refused = ControlNode::start(join.clone()).await.unwrap_err().to_string();
-    assert!(refused.contains("for a data node, this is a control node"), "{refused}");
+    assert!(refused.contains("for a data node, but this is a control node"), "{refused}");
     let unreachable = Settings { join_token_file: None, ..join };
     let refused = ControlNode::start(unreachable).await.unwrap_err().to_string();
-    assert!(refused.contains("no control node could take the request"), "{refused}");
+    assert!(refused.contains("no control node accepted the request"), "{refused}");
 }

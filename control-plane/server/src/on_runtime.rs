@@ -50,7 +50,9 @@ where
         Box::pin(async move {
             match call.await {
                 Ok(answer) => answer,
-                Err(panic) => Ok(Status::internal(format!("the call failed inside: {panic}")).into_http()),
+                Err(panic) => {
+                    Ok(Status::internal(format!("internal error while handling the request: {panic}")).into_http())
+                }
             }
         })
     }

@@ -132,7 +132,7 @@ impl Wiring {
     /// 7180: health and metrics.
     pub(crate) fn serve_http(&mut self, listener: Listener, report: Arc<Report>) {
         let stop = self.stops.all_but_peers.clone();
-        self.start("the http port", async {
+        self.start("the HTTP port", async {
             http::serve(listener.incoming(), report, stop).await;
             Ok(())
         });
@@ -144,7 +144,9 @@ impl Wiring {
         self.start("raft", async move {
             match stop.run_until_cancelled(raft.stopped()).await {
                 None => Ok(()),
-                Some(()) => Err("it could not go on; the log says why: check the disk, then start the node".to_owned()),
+                Some(()) => {
+                    Err("fatal error; see the log for the cause, check the disk, then restart the node".to_owned())
+                }
             }
         });
     }
@@ -165,12 +167,12 @@ impl Wiring {
     pub(crate) fn keep_house(&mut self, this: Node, fleet: Fleet) {
         let stop = self.stops.all_but_peers.clone();
         let leveling = stop.clone().run_until_cancelled_owned(levels::run(self.raft.clone(), fleet, this.clone()));
-        self.start("the feature level", async {
+        self.start("the feature level task", async {
             leveling.await;
             Ok(())
         });
         let keeping = stop.clone().run_until_cancelled_owned(housekeeping::run(self.raft.clone(), this));
-        self.start("the housekeeping", async {
+        self.start("the housekeeping task", async {
             keeping.await;
             Ok(())
         });
@@ -182,7 +184,7 @@ impl Wiring {
                 metrics.upkeep();
             }
         });
-        self.start("the metrics", async {
+        self.start("the metrics task", async {
             folding.await;
             Ok(())
         });
@@ -191,7 +193,7 @@ impl Wiring {
     /// The cluster keys that the cluster has.
     pub(crate) fn keep_keys(&mut self, services: Services) {
         let keeping = self.stops.all_but_peers.clone().run_until_cancelled_owned(services.keep_keys());
-        self.start("the cluster keys", async {
+        self.start("the cluster key task", async {
             keeping.await;
             Ok(())
         });
@@ -200,7 +202,7 @@ impl Wiring {
     /// What data nodes report of their requests.
     pub(crate) fn keep_telemetry(&mut self, observer: Observer) {
         let keeping = self.stops.all_but_peers.clone().run_until_cancelled_owned(observer.run());
-        self.start("the metrics and logs of requests", async {
+        self.start("the telemetry store", async {
             keeping.await;
             Ok(())
         });
@@ -209,7 +211,7 @@ impl Wiring {
     /// Alarms, while the node leads.
     pub(crate) fn watch_alarms(&mut self, watch: Watch<Raft, Keepers>) {
         let watching = self.stops.all_but_peers.clone().run_until_cancelled_owned(watch.run());
-        self.start("the alarms", async {
+        self.start("alarm evaluation", async {
             watching.await;
             Ok(())
         });
@@ -219,7 +221,7 @@ impl Wiring {
     pub(crate) fn obey(&mut self, fleet: Fleet) {
         let stop = self.stops.all_but_peers.clone();
         let obeying = stop.run_until_cancelled_owned(drain::run(self.raft.clone(), fleet));
-        self.start("the drain", async {
+        self.start("the drain task", async {
             obeying.await;
             Ok(())
         });
@@ -228,7 +230,7 @@ impl Wiring {
     /// A certificate that lives as long as the node does.
     pub(crate) fn keep_certificate(&mut self, renewal: Renewal, by: ByLeader) {
         let keeping = self.stops.all_but_peers.clone().run_until_cancelled_owned(renewal.run(by));
-        self.start("the renewal of the certificate", async {
+        self.start("certificate renewal", async {
             keeping.await;
             Ok(())
         });

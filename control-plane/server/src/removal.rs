@@ -27,8 +27,8 @@ pub(crate) async fn watch(raft: &Raft, revoked: &Revoked, node_id: &str, data_di
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
     }
-    error!(node_id, "this node was removed from the cluster: it stops, and does not start again");
+    error!(node_id, "this node was removed from the cluster; it is stopping and cannot be restarted");
     if let Err(failure) = keep_removal(data_dir, NodeRole::Control) {
-        warn!(%failure, "the removal is not noted: the next start will be refused by the others");
+        warn!(%failure, "could not record the removal on disk; other nodes will reject this node if it restarts");
     }
 }

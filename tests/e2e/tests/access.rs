@@ -20,7 +20,7 @@ fn denied(cli: &Cli, needs: &str, arguments: &[&str]) {
     let error = &cli.refused(1, arguments)["error"];
     let message = error["message"].as_str().unwrap_or_default();
     assert!(message.contains(&format!("needs the role {needs}")), "{arguments:?}: {error}");
-    assert!(message.contains("an admin makes an operator with it"), "{arguments:?}: {error}");
+    assert!(message.contains("ask an admin to run `sluice operator create NAME --role"), "{arguments:?}: {error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

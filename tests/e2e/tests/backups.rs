@@ -110,12 +110,12 @@ async fn a_new_cluster_takes_over_from_a_lost_one_with_its_backup_and_its_cluste
     let before = cli.json(&["cluster", "status"]);
     let refused = cli.refused(1, &["cluster", "restore", text(&file), "--yes"]);
     let said = refused["error"]["message"].as_str().unwrap();
-    assert!(said.contains("sealed with the cluster key of cluster"), "{refused}");
+    assert!(said.contains("encrypted with the cluster key of cluster"), "{refused}");
     let hint = refused["error"]["diagnostics"][0]["hint"].as_str().unwrap();
     assert!(hint.contains("--cluster-key-file"), "{refused}");
     let own_key = new.data_dir(0).join("cluster.key");
     let wrong = cli.refused(1, &["cluster", "restore", text(&file), "--cluster-key-file", text(&own_key), "--yes"]);
-    assert!(wrong["error"]["message"].as_str().unwrap().contains("is another"), "{wrong}");
+    assert!(wrong["error"]["message"].as_str().unwrap().contains("does not match"), "{wrong}");
     assert_eq!(cli.json(&["cluster", "status"])["revision"], before["revision"], "nothing was changed");
 
     let restored = cli.json(&["cluster", "restore", text(&file), "--cluster-key-file", text(&old_key), "--yes"]);

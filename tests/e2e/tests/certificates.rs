@@ -203,7 +203,7 @@ async fn control_nodes_whose_certificates_expired_while_all_were_off_start_and_a
         cluster.restart_control(index);
     }
     cluster.states("voter", 3).await;
-    assert!(cluster.logged("control-1").contains("the certificate had expired"));
+    assert!(cluster.logged("control-1").contains("the node's certificate had expired"));
     cluster.restart_data(0);
     let words = format!("sluice node remove {id}");
     eventually("the data node says what to do", || async {

@@ -134,7 +134,7 @@ async fn a_port_with_tls_that_is_asked_in_plaintext_is_told_from_a_silent_one() 
     });
     let folder = tempfile::tempdir().unwrap();
     let refused = joined(&address, folder.path(), None).await.unwrap_err().to_string();
-    assert!(refused.contains("say https://") && refused.contains("--join-token-file"), "{refused}");
+    assert!(refused.contains("use an https:// address") && refused.contains("--join-token-file"), "{refused}");
 }
 
 #[tokio::test]
@@ -150,7 +150,7 @@ async fn an_attempt_that_is_refused_for_good_is_forgotten_and_the_next_start_mak
         let folder = tempfile::tempdir().unwrap();
         control.answer(Err(refusal.clone()));
         let failure = joined(&address, folder.path(), None).await.unwrap_err().to_string();
-        for words in [refusal.message(), "start the node again"] {
+        for words in [refusal.message(), "restart the node"] {
             assert!(failure.contains(words), "{words} in {failure}");
         }
         assert!(!folder.path().join(JOINING_FILE).exists());

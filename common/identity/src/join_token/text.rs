@@ -29,10 +29,10 @@ impl Text {
     /// Reads what `write` wrote, with white space around it.
     pub(crate) fn read(text: &str) -> Result<Self, &'static str> {
         if text.len() > CHARS_MAX {
-            return Err("it is longer than any token");
+            return Err("it is too long");
         }
-        let encoded = text.trim().strip_prefix(PREFIX).ok_or("it begins otherwise")?;
-        let json = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| "it is cut off or has stray characters")?;
-        serde_json::from_slice(&json).map_err(|_| "its contents are of another release")
+        let encoded = text.trim().strip_prefix(PREFIX).ok_or("it has the wrong prefix")?;
+        let json = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| "it is truncated or contains invalid characters")?;
+        serde_json::from_slice(&json).map_err(|_| "its format belongs to a different release")
     }
 }

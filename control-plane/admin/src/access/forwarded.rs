@@ -44,7 +44,11 @@ fn peer<T: Tables>(view: &View<T>, call: &ForwardRequest) -> Result<Peer, Status
         Role::Control | Role::Data => {
             let role = if reported == Role::Data { NodeRole::Data } else { NodeRole::Control };
             let node_id = actor.strip_prefix("node:").filter(|id| !id.is_empty());
-            let node_id = node_id.ok_or_else(|| Status::invalid_argument("expected the actor of a node"))?;
+            let node_id = node_id.ok_or_else(|| {
+                Status::invalid_argument(
+                    "the forwarded request has a node's role, but its actor is not of the form node:ID",
+                )
+            })?;
             Ok(Peer::node(&view.cluster().unwrap_or_default().cluster_id, role, node_id))
         }
         Role::Operator(reported) => {
@@ -57,7 +61,8 @@ fn peer<T: Tables>(view: &View<T>, call: &ForwardRequest) -> Result<Peer, Status
             };
             let known = known.ok_or_else(|| {
                 Status::unauthenticated(format!(
-                    "{actor} has shown what is good no longer; an admin makes another with `sluice operator rotate` or `create`"
+                    "the token or certificate of {actor} is no longer valid; ask an admin to run `sluice operator \
+                     rotate` or `sluice operator create`"
                 ))
             })?;
             Ok(Peer::operator(&Operator { role: known.role.min(reported), ..known }, shown))

@@ -28,7 +28,7 @@ impl From<Rejected> for Refused {
         let diagnostics = match reason {
             Reason::Capacity => {
                 let row = rejected.row.as_ref().map(row_in_words).unwrap_or_default();
-                vec![fault(reason.code(), row, refused.message.as_str(), "split it into smaller ones")]
+                vec![fault(reason.code(), row, refused.message.as_str(), "split the change into smaller changes")]
             }
             _ => Vec::new(),
         };
@@ -59,12 +59,15 @@ fn rejection_in_words(rejected: &Rejected) -> String {
         }
         Code::Referenced if !other.is_empty() => format!("{row} is still used by {other}; {}", way_out(rejected)),
         Code::NotUnique if !other.is_empty() => format!("{other} already has this value"),
-        Code::RequestReused => "this request id is another change's, whose outcome stands; see what is there now, and make this one without the id".to_owned(),
+        Code::RequestReused => {
+            "request ID already used for a different change; check the current state, then retry without the ID"
+                .to_owned()
+        }
         Code::RequestTooOld => {
-            "this request id is older than what is remembered; whether it was carried out is not known".to_owned()
+            "the request ID is too old to check whether its change was applied; check the current state".to_owned()
         }
         _ if !message.is_empty() => message.to_owned(),
-        _ => format!("the change was refused: {}", code.as_str_name().to_lowercase()),
+        _ => format!("the change was rejected: {}", code.as_str_name().to_lowercase()),
     }
 }
 
@@ -73,16 +76,16 @@ fn way_out(rejected: &Rejected) -> String {
     match (&rejected.row, &rejected.other) {
         (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Stage, Table::Plan) => {
             let names = [&other.key[..], &row.key].concat().join(" ");
-            format!("take it out of the plan first: `sluice plan detach {names}`")
+            format!("detach it from the usage plan first: `sluice plan detach {names}`")
         }
         (Some(row), Some(other)) if (row.table(), other.table()) == (Table::VpcLink, Table::Stage) => {
-            "deploy an api to it that names another link, or none".to_owned()
+            "first deploy a version of the API that does not use this VPC link to the stage".to_owned()
         }
         (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Function, Table::Stage) => {
-            "deploy an api to it that calls another function, or none".to_owned()
+            "first deploy a version of the API that does not call this function to the stage".to_owned()
         }
         (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Credential, Table::Stage) => {
-            "deploy an api to it whose integrations name another credential, or none".to_owned()
+            "first deploy a version of the API that does not use this credential to the stage".to_owned()
         }
         (Some(row), Some(other)) if row.table() == Table::IamPolicy => {
             let noun = if other.table() == Table::IamRole { "role" } else { "user" };
@@ -92,7 +95,7 @@ fn way_out(rejected: &Rejected) -> String {
         (Some(row), Some(other)) if row.table() == Table::IamUser => {
             format!("delete its access keys first: `sluice iam access-key delete {}`", other.key.join(" "))
         }
-        _ => "remove that first".to_owned(),
+        _ => "delete that resource first".to_owned(),
     }
 }
 
@@ -136,7 +139,7 @@ mod tests {
             ..Rejected::default()
         };
         let refused = Refused::from(rejected);
-        let expected = "stage prod of abc is still used by usage plan gold; take it out of the plan first: \
+        let expected = "stage prod of abc is still used by usage plan gold; detach it from the usage plan first: \
                         `sluice plan detach gold abc prod`";
         assert_eq!(refused.message, expected);
     }

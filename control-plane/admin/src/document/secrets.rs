@@ -77,8 +77,9 @@ impl Secrets {
     /// `Unavailable` when this node's cluster key is another, or the row was changed from outside.
     pub(crate) fn open(&self, id: &str, sealed: &str) -> Result<String, Refused> {
         let opened = self.keys.open(&place(id), sealed).map_err(unavailable)?;
-        String::from_utf8(opened.expose().clone())
-            .map_err(|_| Refused::new(Reason::Unavailable, "a sealed value is not text; restore it from a backup"))
+        String::from_utf8(opened.expose().clone()).map_err(|_| {
+            Refused::new(Reason::Unavailable, "an encrypted value is not valid UTF-8; restore it from a backup")
+        })
     }
 
     /// What data nodes find the key by. `sealed_lookup_key` is the cluster's.
@@ -114,7 +115,7 @@ impl Secrets {
         if let Some(key) = self.lookup_key.get() {
             return Ok(&key.0);
         }
-        let unfounded = "this node holds no cluster yet; try again when it has caught up";
+        let unfounded = "this node has not received the cluster state yet; retry when it has caught up";
         let cluster = view.cluster().ok_or_else(|| Refused::new(Reason::Unavailable, unfounded))?;
         self.lookup_key(&cluster.sealed_lookup_key)
     }

@@ -9,7 +9,7 @@ use crate::error::{Reason, Refused};
 pub(crate) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Refused> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| {
-        Refused::new(Reason::Unavailable, format!("this control node did not finish the call: {error}"))
+        Refused::new(Reason::Unavailable, format!("this control node could not complete the request: {error}"))
     })
 }
 

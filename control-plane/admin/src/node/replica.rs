@@ -306,7 +306,10 @@ impl Replica for Raft {
 async fn changed(change: impl Future<Output = Result<(), RaftFailure>>, deadline: Instant) -> Result<(), Refused> {
     match tokio::time::timeout_at(deadline.into(), change).await {
         Ok(changed) => changed.map_err(|failure| of_members(&failure)),
-        Err(_) => Err(Refused::new(Reason::OutcomeUnknown, "members were not changed before the deadline; ask again")),
+        Err(_) => Err(Refused::new(
+            Reason::OutcomeUnknown,
+            "the membership change did not complete before the deadline; try again",
+        )),
     }
 }
 

@@ -39,7 +39,7 @@ impl Turns {
     /// `Unavailable` when they take until `deadline`.
     pub(crate) async fn next(&self, deadline: Instant) -> Result<Turn, Refused> {
         let waited = tokio::time::timeout_at(leave_by(deadline).into(), self.0.clone().lock_owned()).await;
-        let late = "others were applying files until the deadline; try again";
+        let late = "timed out waiting for other `apply` requests to finish; try again";
         waited.map(|held| Turn { _held: held }).map_err(|_| Refused::new(Reason::Unavailable, late))
     }
 }

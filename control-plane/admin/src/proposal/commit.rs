@@ -102,7 +102,8 @@ where
     P: Send + 'static,
     F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<P>, Refused> + Clone + Send + 'static,
 {
-    let mut last = Refused::new(Reason::VersionChanged, "others kept changing the same rows; try again");
+    let mut last =
+        Refused::new(Reason::VersionChanged, "the change conflicted with concurrent changes too many times; try again");
     let mut fresh = false;
     let mut attempt = 0;
     while attempt < ATTEMPTS_MAX {
@@ -223,8 +224,8 @@ async fn propose_change<R: Replica>(
     let command = propose::change(stamp, rows);
     let bytes = command.encoded_len();
     if bytes > limits::ENTRY_BYTES_MAX {
-        let message = format!("the change has {bytes} bytes, at most {} fit in one", limits::ENTRY_BYTES_MAX);
-        return Err(Refused::new(Reason::Capacity, format!("{message}; make it in several")));
+        let message = format!("the change has {bytes} bytes, but the limit is {}", limits::ENTRY_BYTES_MAX);
+        return Err(Refused::new(Reason::Capacity, format!("{message}; split it into smaller changes")));
     }
     propose_at(replica, command, place, call).await
 }
@@ -253,7 +254,8 @@ fn known<T: sluice_state::Tables>(
     };
     let Some(row) = view.request(actor, &id) else { return Ok(None) };
     if row.hash != request.hash {
-        let message = "this request id is another change's, whose outcome stands; see what is there now, and make this one without the id";
+        let message =
+            "request ID already used for a different change; check the current state, then retry without the ID";
         return Err(Refused::new(Reason::RequestReused, message));
     }
     Ok(match row.outcome {

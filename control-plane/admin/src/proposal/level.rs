@@ -16,10 +16,14 @@ pub(crate) fn above<T: Tables>(what: &str, needed: u32, supported: u32, view: &V
     if more > 0 {
         names.push(format!("{more} more"));
     }
-    let message = format!("the {what} is of feature level {needed}, the cluster has level {supported}");
+    let message = format!("the {what} requires feature level {needed}, but the cluster is at level {supported}");
     let advice = match names.as_slice() {
-        [] => "its leader raises it when all its nodes are known to support it: try again in a moment".to_owned(),
-        names => format!("not supported yet by {}: upgrade them, and the leader raises it", names.join(", ")),
+        [] => "the leader raises the level once all nodes have reported that they support it: try again shortly"
+            .to_owned(),
+        names => format!(
+            "not supported yet by {}: upgrade these nodes, and the leader raises the level automatically",
+            names.join(", ")
+        ),
     };
     Refused::new(Reason::Level, format!("{message}; {advice}"))
 }

@@ -97,12 +97,12 @@ fn unanswered<R: Replica>(replica: &R, asked: bool) -> Refused {
         let leader = replica.standing().leader;
         return Refused::new(Reason::Unavailable, ReadFailure::Timeout { leader }.to_string());
     }
-    outcome_unknown(&format!("no leader has confirmed itself for {} s", LEADER_WITHIN.as_secs()))
+    outcome_unknown(&format!("no leader has reached a quorum for {} s", LEADER_WITHIN.as_secs()))
 }
 
 /// For who has waited for a leader until the deadline, of which one was `asked` or not.
 pub(crate) fn no_answer(asked: bool) -> Refused {
-    let why = "no leader answered before the deadline";
+    let why = "no leader responded before the deadline";
     match asked {
         true => outcome_unknown(why),
         false => Refused::new(Reason::Unavailable, format!("{why}; is a majority of the control nodes running?")),
@@ -111,7 +111,7 @@ pub(crate) fn no_answer(asked: bool) -> Refused {
 
 /// For who waits no more, because of `why`, for the outcome of what a leader was asked for.
 pub(crate) fn outcome_unknown(why: &str) -> Refused {
-    let hint = "the change may have been made: ask again with the same request id";
+    let hint = "the change may have been made: retry with the same request ID";
     Refused::new(Reason::OutcomeUnknown, format!("{why}; {hint}"))
 }
 
@@ -204,14 +204,17 @@ fn committed(applied: Applied) -> Result<Committed, Refused> {
             Ok(Committed { number: done.number, version: done.version, replayed })
         }
         Some(outcome::Kind::Rejected(rejected)) => Err(rejected.into()),
-        None => Err(Refused::new(Reason::Unavailable, "the leader is of a release whose outcome is not understood")),
+        None => Err(Refused::new(
+            Reason::Unavailable,
+            "the leader returned a result that this release does not understand; upgrade this node",
+        )),
     }
 }
 
 pub(crate) fn refusal<R: Replica>(replica: &R, failure: &ProposeFailure) -> Refused {
     match failure {
         ProposeFailure::NotLeader { .. } => Refused::new(Reason::NotLeader, failure.to_string()),
-        ProposeFailure::Timeout => outcome_unknown("no outcome before the deadline"),
+        ProposeFailure::Timeout => outcome_unknown("the change was not confirmed before the deadline"),
         ProposeFailure::TooLarge { .. } => Refused::new(Reason::Capacity, failure.to_string()),
         ProposeFailure::Level { needed, level } => above("command", *needed, *level, &replica.view()),
         ProposeFailure::DiskFull { .. } => Refused::new(Reason::DiskFull, failure.to_string()),

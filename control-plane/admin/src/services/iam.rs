@@ -34,7 +34,12 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
         let AssumeRoleRequest { role_name, role_session_name, duration_seconds } = request.into_inner();
         if !is_name(&role_session_name) {
             let message = format!("expected letters, digits and _+=,.@-, found {role_session_name:?}");
-            return Err(Refused::invalid("roleSessionName", message, "say who acts as the role").into());
+            return Err(Refused::invalid(
+                "roleSessionName",
+                message,
+                "set a session name that identifies the user of the role",
+            )
+            .into());
         }
         let view = fresh_view(&self.replica, &call, false).await?;
         let found = read::find::<IamRole, _>(&view, std::slice::from_ref(&role_name));
@@ -47,7 +52,8 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
         let (least, most) = (*limits::ROLE_SESSION_SECONDS.start(), longest(&role));
         if !(least..=most).contains(&seconds) {
             let message = format!("expected {least} to {most} seconds, found {seconds}");
-            let hint = format!("give it more time: `sluice iam role set {role_name} --max-session-duration 12h`");
+            let hint =
+                format!("to allow longer sessions: `sluice iam role set {role_name} --max-session-duration 12h`");
             return Err(Refused::invalid("durationSeconds", message, hint).into());
         }
         record_done(self, &call, format!("assume role {role_name} as {role_session_name}")).await?;

@@ -41,10 +41,10 @@ impl Imports {
     pub(crate) fn admit(&self) -> Result<Place, Refused> {
         let permit = self.places.clone().try_acquire_owned().map_err(|_| {
             let most = limits::IMPORTS_MAX;
-            let message = format!("{most} imports are under way on this control node, and it takes no more at once");
+            let message = format!("this control node is already running its maximum of {most} concurrent imports");
             Refused::new(
                 Reason::Capacity,
-                format!("{message}; try again when one has ended, or ask another control node"),
+                format!("{message}; retry when one has finished, or use another control node"),
             )
         })?;
         Ok(Place { _permit: Arc::new(permit) })
@@ -64,7 +64,7 @@ pub(crate) async fn next<M>(
         Ok(None) => Ok(None),
         Err(_) => {
             let most = SILENCE_MAX.as_secs();
-            let message = format!("expected the next piece of the file, or its end, within {most} s, found neither");
+            let message = format!("the upload stalled: no data arrived for {most} s");
             Err(Refused::new(Reason::Silent, format!("{message}; nothing was changed; send the file again")))
         }
     }
@@ -118,7 +118,7 @@ mod tests {
         for method in ["Apis/Import", "Keys/ImportCsv"] {
             let status = refusal(&begin(&admin, method).await).unwrap();
             assert_eq!(status.code(), Code::ResourceExhausted);
-            assert!(status.message().contains("try again when one has ended"), "{status:?}");
+            assert!(status.message().contains("retry when one has finished"), "{status:?}");
         }
         // Its caller hangs up.
         drop(under_way.pop());
@@ -143,7 +143,7 @@ mod tests {
                 let trailers = response.into_body().collect().await.unwrap().trailers().cloned().unwrap();
                 let status = Status::from_header_map(&trailers).unwrap();
                 assert_eq!(status.code(), Code::DeadlineExceeded, "{method} after {sent:?}");
-                assert!(status.message().contains("within 30 s"), "{status:?}");
+                assert!(status.message().contains("for 30 s"), "{status:?}");
             }
         }
         admin.tasks.close();

@@ -18,8 +18,8 @@ impl PageToken {
         match key {
             Some(key) => Ok(Some(Self(key.split('\u{1f}').map(str::to_owned).collect()))),
             None => {
-                let message = "expected a token of an earlier page, found something else";
-                Err(Refused::invalid("pageToken", message, "leave it out to begin with the first page"))
+                let message = "the page token is not valid; it must come from a previous page";
+                Err(Refused::invalid("pageToken", message, "omit it to start at the first page"))
             }
         }
     }

@@ -28,8 +28,8 @@ impl<R: Replica> vpc_links_server::VpcLinks for Admin<R> {
             .ok_or_else(|| Refused::not_found(format!("VPC link {id} does not exist")).about(Kind::VpcLink, &[&id]))?
             .document;
         if link.health_check.is_none() {
-            let message = format!("VPC link {id} has no health check: nobody probes its targets");
-            let hint = format!("give it one: `sluice vpc-link set {id} --health-check-protocol HTTP`");
+            let message = format!("VPC link {id} has no health check, so its targets are not probed");
+            let hint = format!("add one: `sluice vpc-link set {id} --health-check-protocol HTTP`");
             return Err(Refused::invalid("vpcLinkId", message, hint).into());
         }
         Ok(Response::new(DescribeTargetHealthReply { items: self.sessions.target_health(&id) }))

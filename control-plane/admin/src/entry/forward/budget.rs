@@ -87,7 +87,9 @@ impl MessageBudget {
         let begun = by(deadline, SMALL_WITHIN, Arriving::begin(body)).await?;
         let bytes = begun.bytes();
         if bytes > bytes_max {
-            let message = format!("expected a message of at most {bytes_max} bytes, found {bytes}; send less at once");
+            let message = format!(
+                "the request message has {bytes} bytes, but the limit is {bytes_max}; split it into smaller requests"
+            );
             return Err(Refused::new(Reason::Capacity, message).into());
         }
         let room = self.take(bytes, role, stay, deadline).await?;
@@ -113,8 +115,7 @@ impl MessageBudget {
         match timeout_at(deadline.into(), Arc::clone(place).acquire_many_owned(counted)).await {
             Ok(room) => Ok(room.expect("room is never closed")),
             Err(_) => {
-                let message = "this control node has no room for the message beside those that it has; ask again later, \
-                               or another control node";
+                let message = "this control node has no memory left for request messages; retry later, or use another control node";
                 Err(Refused::new(Reason::Capacity, message).into())
             }
         }
@@ -129,9 +130,11 @@ async fn by<T>(
 ) -> Result<T, Status> {
     match timeout(most, timeout_at(deadline.into(), arriving)).await {
         Ok(Ok(arrived)) => arrived,
-        Ok(Err(_)) => Err(Status::deadline_exceeded("expected the whole message in time, found a part")),
+        Ok(Err(_)) => {
+            Err(Status::deadline_exceeded("the request message did not arrive completely before the deadline"))
+        }
         Err(_) => Err(Status::deadline_exceeded(format!(
-            "expected the whole message within {} s, found a part; send it faster, or less at once",
+            "the request message did not arrive completely within {} s; use a faster connection or a smaller request",
             most.as_secs()
         ))),
     }

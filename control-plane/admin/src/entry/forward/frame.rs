@@ -50,7 +50,7 @@ impl Arriving {
             let Some(data) = next(&mut body).await? else { return Ok(read.freeze()) };
             read.extend_from_slice(&data);
         }
-        Err(Status::invalid_argument(format!("expected one message of {bytes} bytes, found more")))
+        Err(Status::invalid_argument(format!("the request has extra data after its message of {bytes} bytes")))
     }
 }
 
@@ -74,8 +74,8 @@ pub(crate) fn message_of(framed: &Bytes) -> Result<Bytes, Status> {
         [0, a, b, c, d, ref message @ ..] if u32::from_be_bytes([a, b, c, d]) as usize == message.len() => {
             Ok(framed.slice(HEAD_BYTES..))
         }
-        [1, ..] => Err(Status::unimplemented("expected a message without compression, found a compressed one")),
-        [..] => Err(Status::internal("expected one gRPC frame, found something else")),
+        [1, ..] => Err(Status::unimplemented("compressed gRPC messages are not supported")),
+        [..] => Err(Status::internal("the body is not a single complete gRPC frame")),
     }
 }
 

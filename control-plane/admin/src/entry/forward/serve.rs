@@ -70,7 +70,9 @@ impl<R: Replica> PeerCalls<R> {
         if ours.is_empty() || ours == cluster_id {
             return Ok(());
         }
-        Err(Status::failed_precondition(format!("this node is of cluster {ours}, the caller of cluster {cluster_id}")))
+        Err(Status::failed_precondition(format!(
+            "this node belongs to cluster {ours}, but the caller belongs to cluster {cluster_id}"
+        )))
     }
 
     /// The other node that leads, if this one does not.
@@ -93,7 +95,7 @@ impl<R: Replica> peer_server::Peer for PeerCalls<R> {
         let routes = self.routes.clone();
         // Dropping the forwarded call drops this one: the handle aborts its task.
         let running = AbortOnDropHandle::new(self.runtime.spawn(run(routes, call)));
-        let answer = running.await.map_err(|error| Status::internal(format!("the call ended: {error}")))?;
+        let answer = running.await.map_err(|error| Status::internal(format!("the request was aborted: {error}")))?;
         match answer? {
             Some(reply) => Ok(Response::new(reply)),
             None => Ok(Response::new(not_leader(self.elsewhere().unwrap_or(0)))),
@@ -199,7 +201,7 @@ fn request_of<T: Tables>(view: &View<T>, call: ForwardRequest) -> Result<Request
     }
     let mut request = Request::post(&call.path)
         .body(frame::body_of(&call.message))
-        .map_err(|_| Status::invalid_argument(format!("expected the path of a method, found `{}`", call.path)))?;
+        .map_err(|_| Status::invalid_argument(format!("`{}` is not a valid gRPC method path", call.path)))?;
     let headers: &mut HeaderMap = request.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert("te", HeaderValue::from_static("trailers"));

@@ -260,7 +260,7 @@ async fn a_call_that_may_take_an_hour_waits_half_a_minute_for_a_leader() {
     let waited = async |follower: Follower| {
         let (began, deadline) = (tokio::time::Instant::now(), Instant::now() + Duration::from_secs(3_600));
         let refused = propose::anywhere(&follower, propose::change(stamp(), Vec::new()), deadline).await.unwrap_err();
-        (refused.reason, refused.message.contains("request id"), began.elapsed().as_secs())
+        (refused.reason, refused.message.contains("request ID"), began.elapsed().as_secs())
     };
     let (_, nobody) = cluster(usize::MAX);
     assert_eq!(waited(nobody).await, (Reason::Unavailable, false, 30));
@@ -275,7 +275,7 @@ async fn a_change_whose_answer_was_lost_is_not_said_to_have_failed() {
     let follower = Follower { is_deaf: true, ..follower };
     let status = change(&follower, "200m", &new_api()).await.unwrap_err();
     assert_eq!(ErrorDetails::decode(status.details()).unwrap().code, "outcome-unknown");
-    assert!(status.message().contains("request id"), "{status}");
+    assert!(status.message().contains("request ID"), "{status}");
     assert_eq!(admin.replica.log_index(), 3, "it was made");
 
     let soon = Instant::now() + Duration::from_millis(200);

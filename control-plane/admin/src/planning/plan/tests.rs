@@ -55,7 +55,7 @@ async fn a_document_above_the_level_of_the_cluster_is_refused() {
     let named = |level| RestApi { name: "pets".into(), level, ..RestApi::default() };
     let (code, message) = admin.refused(put(named(2))).await;
     assert_eq!(code, "level");
-    assert!(message.contains("level 2") && message.contains("has level 1"), "{message}");
+    assert!(message.contains("level 2") && message.contains("is at level 1"), "{message}");
     admin.done(put(named(1))).await;
 }
 

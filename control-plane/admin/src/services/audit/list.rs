@@ -43,7 +43,7 @@ pub(super) async fn list<R: Replica>(
 fn are_known(message: &ListAuditRequest) -> Result<(), Refused> {
     let outcomes: Vec<_> = [DONE, DENIED, REFUSED].into_iter().chain(Reason::ALL.map(Reason::code)).collect();
     if let Some(outcome) = message.outcome.as_deref().filter(|outcome| !outcomes.contains(outcome)) {
-        let text = format!("expected {DONE}, {DENIED} or the code of a refusal, found `{outcome}`");
+        let text = format!("expected {DONE}, {DENIED} or an error code, found `{outcome}`");
         return Err(Refused::invalid("outcome", text, did_you_mean(outcome, outcomes)));
     }
     let Some(method) = message.method.as_deref() else { return Ok(()) };
@@ -56,7 +56,7 @@ fn are_known(message: &ListAuditRequest) -> Result<(), Refused> {
         let name = known.path.rsplit_once('.').map_or(known.path, |(_, name)| name);
         [Some(name), name.split_once('/').map(|(_, method)| method)]
     });
-    let text = format!("expected a method, or a part of its name, such as Config/Change, found `{method}`");
+    let text = format!("expected all or part of a method name, such as Config/Change, found `{method}`");
     Err(Refused::invalid("method", text, did_you_mean(method, names.flatten())))
 }
 

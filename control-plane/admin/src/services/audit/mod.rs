@@ -75,7 +75,7 @@ pub(crate) async fn to_its_end<R: Replica, T: Send + 'static>(
     work: impl Future<Output = Result<T, Refused>> + Send + 'static,
 ) -> Result<T, Refused> {
     let working = admin.tasks.spawn(work);
-    working.await.map_err(|error| Refused::new(Reason::Unavailable, format!("the call ended: {error}")))?
+    working.await.map_err(|error| Refused::new(Reason::Unavailable, format!("the request was aborted: {error}")))?
 }
 
 /// Builds the command that appends `entries` to the audit trail.

@@ -40,11 +40,11 @@ pub(super) async fn create<R: Replica>(
     admin.tasks.spawn_blocking(move || {
         let _place = place;
         match write(&view, &header, ChunkWriter { replies: replies.clone(), chunk: Vec::new() }) {
-            Ok(rows) => info!(actor, revision = header.number, rows, "backup made"),
+            Ok(rows) => info!(actor, revision = header.number, rows, "backup created"),
             Err(damage) => {
-                warn!(actor, error = %damage, "backup given up");
+                warn!(actor, error = %damage, "backup aborted");
                 // Whoever still reads is told; most have hung up.
-                let _ = replies.blocking_send(Err(Status::unavailable(format!("the backup ended: {damage}"))));
+                let _ = replies.blocking_send(Err(Status::unavailable(format!("the backup failed: {damage}"))));
             }
         }
     });
@@ -67,8 +67,12 @@ async fn record<R: Replica>(admin: &Admin<R>, call: &Call, stale: bool, what: St
 
 /// What a backup of `view` says of itself.
 pub(super) fn header_of<T: Tables>(view: &View<T>) -> Result<BackupHeader, Refused> {
-    let unfounded =
-        || Refused::new(Reason::Unavailable, "this node holds no cluster yet; try again when it has caught up");
+    let unfounded = || {
+        Refused::new(
+            Reason::Unavailable,
+            "this node has not received the cluster state yet; retry when it has caught up",
+        )
+    };
     let cluster = view.cluster().ok_or_else(unfounded)?;
     Ok(BackupHeader {
         cluster_id: cluster.cluster_id,
@@ -110,7 +114,7 @@ impl Write for ChunkWriter {
             return Ok(());
         }
         let chunk = std::mem::take(&mut self.chunk);
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the caller has hung up");
+        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
         self.replies.blocking_send(Ok(CreateBackupReply { chunk })).map_err(gone)
     }
 }

@@ -19,7 +19,9 @@ use crate::{
 };
 
 /// What to do about a key that is lacking.
-const HINT: &str = "give the cluster.key of then, of a --data-dir of that cluster's control nodes or a copy from before the rotation, as --cluster-key-file; without it no key value can be restored";
+const HINT: &str = "pass the matching cluster.key with --cluster-key-file: use the file in the --data-dir of a \
+                    control node of the source cluster, or a copy from before the key rotation; API key values cannot \
+                    be restored without it";
 
 /// Opens and seals the secrets of one restore.
 pub(super) struct Resealer {
@@ -68,11 +70,8 @@ impl Resealer {
         let lookup_key_by = |secrets: &Secrets| secrets.keys().open_lookup_key(sealed).ok();
         let Some(found) = lookup_key_by(ours).or_else(|| given.as_ref().and_then(lookup_key_by)) else {
             let whose = whose(header, ours, cluster);
-            let problem = if given.is_none() {
-                "which this cluster does not have"
-            } else {
-                "and the key that was given is another"
-            };
+            let problem =
+                if given.is_none() { "which this cluster does not have" } else { "and the given key does not match" };
             return Err(refusal(format!("{whose}, {problem}")));
         };
         let credentials = CredentialKey::of(&found, None);
@@ -106,7 +105,7 @@ impl Resealer {
 
     fn api_key(&mut self, row: BackupRow) -> Result<BackupRow, Refused> {
         let id = String::from_utf8_lossy(&row.key).into_owned();
-        let unread = |problem: &str| Refused::new(Reason::Invalid, format!("api key {id} of the backup: {problem}"));
+        let unread = |problem: &str| Refused::new(Reason::Invalid, format!("API key {id} in the backup: {problem}"));
         let mut stored = StoredRow::decode(row.row.clone()).map_err(|error| unread(&error.to_string()))?;
         let mut key = ApiKey::decode(stored.document.clone()).map_err(|error| unread(&error.to_string()))?;
         let sealed = key.sealed_value.clone().unwrap_or_default();
@@ -140,7 +139,7 @@ impl Resealer {
 fn whose(header: &BackupHeader, ours: &Secrets, cluster: &ClusterRow) -> String {
     let (key_id, cluster_id) = (sealing_key(&header.sealed_lookup_key), &header.cluster_id);
     if *cluster_id == cluster.cluster_id && ours.keys().get(key_id).is_none() {
-        return format!("the secrets of then are sealed with cluster key {key_id}, which was rotated out");
+        return format!("the secrets to restore are encrypted with cluster key {key_id}, which was rotated out");
     }
-    format!("the secrets of this backup are sealed with the cluster key of cluster {cluster_id}")
+    format!("the secrets in this backup are encrypted with the cluster key of cluster {cluster_id}")
 }

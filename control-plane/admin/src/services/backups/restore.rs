@@ -41,9 +41,9 @@ pub(super) async fn restore<R: Replica>(
 ) -> Result<RestoreReply, Refused> {
     let start = match import_limit::next(&mut requests).await? {
         Some(RestoreRequest { kind: Some(restore_request::Kind::Start(start)) }) => start,
-        Some(_) | None => return Err(Refused::invalid("start", "expected the start of a restore first", "")),
+        Some(_) | None => return Err(Refused::invalid("start", "the first message of a restore must be `start`", "")),
     };
-    let unfounded = || Refused::new(Reason::Unavailable, "this node holds no cluster yet");
+    let unfounded = || Refused::new(Reason::Unavailable, "this node has not received the cluster state yet");
     let view = fresh_view(&admin.replica, call, false).await?;
     let (cluster, sealing) = (view.cluster().ok_or_else(unfounded)?, view.sealing_key());
     drop(view);
@@ -69,7 +69,7 @@ pub(super) async fn restore<R: Replica>(
             rows.into_iter().try_for_each(|row| packer.add(row))?;
         }
         if reader.end().is_none_or(|end| end.digest != start.digest) {
-            let message = "expected the file whose digest was said at its start, found another; nothing was changed";
+            let message = "the uploaded file does not match the digest in the `start` message; nothing was changed";
             return Err(Refused::invalid("digest", message, "").into());
         }
         packer.finish(reader.header().level)
@@ -82,8 +82,8 @@ pub(super) fn level_fits(level: u32, cluster: &ClusterRow) -> Result<(), Refused
     if level <= cluster.level {
         return Ok(());
     }
-    let message = format!("the backup is of feature level {level}, the cluster is at {}", cluster.level);
-    let hint = "raise the cluster's level first, with every node of a release that knows it";
+    let message = format!("the backup requires feature level {level}, but the cluster is at level {}", cluster.level);
+    let hint = "first upgrade every node to a release that supports this level";
     Err(Refused::new(Reason::Level, format!("{message}; {hint}; nothing was changed")))
 }
 
@@ -96,7 +96,7 @@ async fn receive(
         let piece = match import_limit::next(requests).await {
             Ok(Some(RestoreRequest { kind: Some(restore_request::Kind::Chunk(chunk)) })) => chunk,
             Ok(Some(_)) => {
-                return Err(Refused::invalid("chunk", "expected a piece of the file, found something else", ""));
+                return Err(Refused::invalid("chunk", "every message after `start` must be a chunk of the file", ""));
             }
             Ok(None) => return Ok(()),
             Err(refused) => {

@@ -40,12 +40,12 @@ pub(super) async fn rewind<R: Replica>(
     let to = match message.to {
         Some(rewind_request::To::Number(number)) => RewindTo::Number(number),
         Some(rewind_request::To::TimeMs(time_ms)) => RewindTo::Time(time_ms),
-        None => return Err(Refused::invalid("to", "expected the number of a revision or a time, found neither", "")),
+        None => return Err(Refused::invalid("to", "specify a revision number or a time", "")),
     };
     // The key is a secret, and says nothing of what is asked.
     let asked = RewindRequest { cluster_key: String::new(), ..message.clone() };
     let request = admin.request_id(call, &message.request_id, &asked)?;
-    let unfounded = || Refused::new(Reason::Unavailable, "this node holds no cluster yet");
+    let unfounded = || Refused::new(Reason::Unavailable, "this node has not received the cluster state yet");
     let present = fresh_view(&admin.replica, call, false).await?;
     has_passed(to, now_ms(present.stamp()))?;
     let (cluster, sealing) = (present.cluster().ok_or_else(unfounded)?, present.sealing_key());
@@ -57,7 +57,7 @@ pub(super) async fn rewind<R: Replica>(
         let view = replica.rewind(to).map_err(refusal)?;
         let header = header_of(&view)?;
         level_fits(header.level, &cluster)?;
-        info!(revision = header.number, ?to, "an earlier state was made again");
+        info!(revision = header.number, ?to, "rebuilt an earlier revision");
         let resealer = Resealer::of(&header, &message.cluster_key, &secrets, &cluster, &sealing)?;
         let mut packer = Packer::new(out, resealer, HistoryImport::default());
         view.backup_rows().try_for_each(|row| packer.add(row))?;
@@ -76,8 +76,8 @@ pub(super) async fn history<R: Replica>(admin: &Admin<R>) -> Result<HistoryReply
 fn has_passed(to: RewindTo, now_ms: u64) -> Result<(), Refused> {
     match to {
         RewindTo::Time(time_ms) if time_ms > now_ms.saturating_add(AHEAD_MS_MAX) => {
-            let message = format!("expected a time that has passed, found {}; nothing was changed", utc(time_ms));
-            let hint = format!("it is {}; see `sluice cluster restore --list`", utc(now_ms));
+            let message = format!("expected a time in the past, found {}; nothing was changed", utc(time_ms));
+            let hint = format!("the current time is {}; see `sluice cluster restore --list`", utc(now_ms));
             Err(Refused::invalid("to", message, hint))
         }
         RewindTo::Time(_) | RewindTo::Number(_) => Ok(()),
@@ -100,8 +100,8 @@ fn refusal(failure: RewindFailure) -> Refused {
         RewindFailure::OutOfWindow(HistoryWindow { from, to }) => {
             let (since, until) = (utc(from.time_ms), utc(to.time_ms));
             let window = format!("from {} (at {since}) to {} (at {until})", from.number, to.number);
-            let message = format!("this control node can make revisions again {window}, and none beside them");
-            let hint = "see `sluice cluster restore --list`; another control node may keep more, a backup any";
+            let message = format!("this control node can restore only the revisions {window}");
+            let hint = "see `sluice cluster restore --list`; for other revisions, try another control node or restore a backup";
             Refused::invalid("to", format!("{message}; nothing was changed"), hint)
         }
         RewindFailure::Storage(_) => Refused::new(Reason::Unavailable, format!("{failure}; nothing was changed")),

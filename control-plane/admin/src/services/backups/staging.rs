@@ -72,8 +72,7 @@ impl<'a, R: Replica> Staging<'a, R> {
         let staged = view.staged_restore().unwrap_or_default();
         drop(view);
         if staged.restore_id != self.restore_id || staged.chunks != self.chunks {
-            let message =
-                "another restore was begun meanwhile and has taken the place of this one; nothing was changed";
+            let message = "a newer restore has replaced this one; nothing was changed";
             return Err(Refused::new(Reason::Conflict, message));
         }
         let time_ms = now_ms(self.admin.replica.view().stamp());

@@ -126,7 +126,7 @@ async fn the_backup_of_another_cluster_needs_its_key_and_its_values_work_on() {
     let (new, _) = configured(1).await;
     let before = seen(&new);
     let refused = restore(&new, start(&file), &file).await.unwrap_err();
-    assert!(refused.message.contains("sealed with the cluster key of cluster c1"), "{}", refused.message);
+    assert!(refused.message.contains("encrypted with the cluster key of cluster c1"), "{}", refused.message);
     assert!(refused.diagnostics[0].hint.contains("--cluster-key-file"));
     for wrong in ["nonsense", "k1:AAAA", new.tools.secrets.keys().to_text().expose()] {
         let start = RestoreStart { cluster_key: wrong.to_owned(), ..start(&file) };
@@ -212,7 +212,8 @@ async fn an_earlier_revision_needs_the_cluster_key_that_was_rotated_out_since() 
     admin.done(delete(Kind::ApiKey, &[&keys[0].0])).await;
     let before = seen(&admin);
     let present = admin.tools.secrets.keys().to_text().expose().clone();
-    for (given, said) in [("", "cluster key k1, which was rotated out"), (present.as_str(), "is another"), ("?", "key")]
+    for (given, said) in
+        [("", "cluster key k1, which was rotated out"), (present.as_str(), "does not match"), ("?", "key")]
     {
         let refused = rewind(&admin, given).await.unwrap_err();
         assert!(refused.message.contains(said), "{given}: {}", refused.message);

@@ -170,9 +170,9 @@ pub(super) async fn carry_out<R: Replica>(
         // Not cancel safe, and need not be: what was staged is dropped.
         whole = staged => whole,
         () = tokio::time::sleep_until(call.deadline.into()) => {
-            Err(Refused::new(Reason::Silent, "the rows did not come before the deadline; nothing was changed; give it more time"))
+            Err(Refused::new(Reason::Silent, "reading the data to restore timed out; nothing was changed; retry with a longer timeout"))
         }
-        () = replies.closed() => Err(Refused::new(Reason::Silent, "the caller has hung up; nothing was changed")),
+        () = replies.closed() => Err(Refused::new(Reason::Silent, "the client disconnected; nothing was changed")),
     };
     let taken = match whole {
         Ok(whole) => {
@@ -203,7 +203,12 @@ async fn stage<R: Replica>(staging: &mut Staging<'_, R>, rows: &mut Rows, replie
             }
             Some(Ok(Read::Whole(whole))) => return Ok(*whole),
             Some(Err(refused)) => return Err(refused),
-            None => return Err(Refused::new(Reason::Unavailable, "reading ended early; nothing was changed")),
+            None => {
+                return Err(Refused::new(
+                    Reason::Unavailable,
+                    "reading the data to restore stopped unexpectedly; nothing was changed",
+                ));
+            }
         }
     }
 }

@@ -24,7 +24,8 @@ pub(super) fn hosts(node: &Node, role: NodeRole) -> Result<Vec<String>, Refused>
     announced
         .map(|(at, address, setting)| {
             let host = Host::of_address(address).map_err(|refused| {
-                let hint = format!("start the node with {setting} HOST:PORT, its own machine's name or IP address");
+                let hint =
+                    format!("start the node with {setting} HOST:PORT, where HOST is its own host name or IP address");
                 Refused::invalid(at, refused.to_string(), hint)
             })?;
             Ok(host.to_string())

@@ -44,8 +44,8 @@ pub(super) async fn join<R: Replica>(
     let wanted = message.node.clone().ok_or_else(|| Refused::invalid("node", "expected a node, found none", ""))?;
     // One that chose its id could choose another's, and be taken for it.
     if !wanted.id.is_empty() {
-        let text = format!("expected no id, found `{}`", wanted.id);
-        return Err(Refused::invalid("node.id", text, "leave it out: the leader makes one"));
+        let text = format!("a joining node must not have an ID, found `{}`", wanted.id);
+        return Err(Refused::invalid("node.id", text, "omit the ID; the leader assigns it"));
     }
     let role = NodeRole::parse(&wanted.role).ok_or_else(|| {
         Refused::invalid("node.role", format!("expected control or data, found `{}`", wanted.role), "")
@@ -55,7 +55,8 @@ pub(super) async fn join<R: Replica>(
     let cluster = admin.replica.view().cluster().unwrap_or_default();
     if wanted.level < cluster.level {
         let message = format!(
-            "expected a node that knows feature level {}, which the cluster has, found one that knows {}; install the release of the others",
+            "the cluster is at feature level {}, but the joining node supports only level {}; install the release \
+             that the other nodes run",
             cluster.level, wanted.level
         );
         return Err(Refused::new(Reason::Level, message));
@@ -92,7 +93,7 @@ pub(super) async fn join<R: Replica>(
             Err(refused) => return Err(refused),
         }
     }
-    Err(Refused::new(Reason::Unavailable, "other nodes kept joining at the same moment; try again"))
+    Err(Refused::new(Reason::Unavailable, "the join conflicted with concurrent joins too many times; try again"))
 }
 
 fn known(nodes: &[Node], id: &str) -> Option<Node> {
@@ -109,7 +110,7 @@ async fn again<R: Replica>(
     certificate: Option<SignedCertificate>,
 ) -> Result<JoinReply, Refused> {
     if known.joined_by.is_empty() || known.joined_by != asked.joined_by || known.role != asked.role {
-        let message = "expected the token and the key with which this request was sent before, found others";
+        let message = "this request ID was already used to join with a different token or key";
         return Err(Refused::new(Reason::RequestReused, message));
     }
     if let Some(certificate) = &certificate {

@@ -53,7 +53,7 @@ pub(super) async fn promote<R: Replica>(
         return Ok(reply(admin, &control.node, "voter", true));
     }
     if control.member.is_none() {
-        let message = format!("node {} is not a member of Raft's group yet; is it running?", control.node.id);
+        let message = format!("node {} is not a Raft member yet; check that it is running", control.node.id);
         return Err(Refused::new(Reason::Members, message));
     }
     admin.replica.may_change(Vote::Given(raft_id))?;
@@ -64,7 +64,7 @@ pub(super) async fn promote<R: Replica>(
         return Ok(reply(admin, &control.node, "voter", false));
     }
     let mut told = reply(admin, &control.node, "learner", false);
-    let message = "it has not caught up yet; the leader makes it a voter when it has";
+    let message = "the node has not caught up yet; the leader promotes it to voter when it has";
     told.warnings.push(warning("catching-up", &control.node.id, message, "see `sluice cluster status`"));
     Ok(told)
 }
@@ -98,7 +98,7 @@ pub(super) async fn remove<R: Replica>(
         }
     };
     if let Some(role) = message.role.filter(|role| *role != node.role) {
-        let text = format!("expected a {role} node, found {}, a {} node", node.id, node.role);
+        let text = format!("expected a {role} node, but {} is a {} node", node.id, node.role);
         return Err(Refused::invalid("node", text, format!("use `sluice {} remove`", noun_of(&node.role))));
     }
     if node.role == NodeRole::Control.as_str() {
@@ -163,7 +163,7 @@ async fn hand_over<R: Replica>(admin: &Admin<R>, call: &Call, to: u64) -> Result
     let now = admin.replica.hand_over(to, leave_by(call.deadline)).await?;
     let leader = now.leader.unwrap_or_default();
     if leader != to {
-        let message = format!("raft node {to} has not taken over: raft node {leader} leads now; try again");
+        let message = format!("Raft node {to} did not take over, and Raft node {leader} is the leader; try again");
         return Err(Refused::new(Reason::Members, message));
     }
     let leads = leads(admin, to, now.term);
@@ -199,13 +199,13 @@ async fn take_vote<R: Replica>(admin: &Admin<R>, call: &Call, control: &Control)
 async fn step_down<R: Replica>(admin: &Admin<R>, call: &Call) -> Refused {
     let Some(heir) = admin.replica.heir() else { return no_heir() };
     match admin.replica.hand_over(heir, leave_by(call.deadline)).await {
-        Ok(_) => Refused::new(Reason::NotLeader, "another node leads now and goes on"),
+        Ok(_) => Refused::new(Reason::NotLeader, "the leader changed; the new leader continues the operation"),
         Err(refused) => refused,
     }
 }
 
 fn no_heir() -> Refused {
-    Refused::new(Reason::Members, "no other voter answers the leader: there is none that could lead instead")
+    Refused::new(Reason::Members, "cannot transfer leadership: no other voter is reachable from the leader")
 }
 
 async fn hold<R: Replica>(admin: &Admin<R>, call: &Call, node: &Node, held: bool) -> Result<(), Refused> {
@@ -229,7 +229,8 @@ async fn gone<R: Replica>(admin: &Admin<R>, call: &Call, raft_id: u64) -> Result
     if raft_id == 0 || wait_until(admin, leave_by(call.deadline), is_gone).await? {
         return Ok(());
     }
-    let message = "the node is removed, and its member of Raft's group goes as soon as a majority answers; ask again";
+    let message =
+        "the node is removed, but its Raft membership ends only when a majority of the voters is reachable; try again";
     Err(Refused::new(Reason::OutcomeUnknown, message))
 }
 
@@ -244,7 +245,7 @@ async fn wait_until<R: Replica>(
             return Ok(true);
         }
         if admin.replica.leader() != Leader::This {
-            return Err(Refused::new(Reason::NotLeader, "another node leads now and goes on"));
+            return Err(Refused::new(Reason::NotLeader, "the leader changed; the new leader continues the operation"));
         }
         if Instant::now() >= until {
             return Ok(false);
@@ -271,20 +272,22 @@ fn reply<R: Replica>(admin: &Admin<R>, node: &Node, state: &str, unchanged: bool
 /// it needs one more for a majority.
 fn frail(voters: u32) -> Option<Diagnostic> {
     if voters == 1 {
-        let message = "1 control node votes: while it is down nothing can be changed, and its disk holds the only copy";
+        let message = "the cluster has only 1 voter: no changes are possible while it is down, and its disk holds the \
+                       only copy of the configuration";
         return Some(warning(
             "one-voter",
             "cluster",
             message,
-            "join two more, or keep backups: `sluice cluster backup`",
+            "add two more control nodes, or take regular backups: `sluice cluster backup`",
         ));
     }
     if voters == 0 || !voters.is_multiple_of(2) {
         return None;
     }
     let bears = voters / 2 - 1;
-    let message = format!("{voters} control nodes vote: {bears} of them may be lost, as with {}", voters - 1);
-    Some(warning("even-voters", "cluster", message, "join one more, or demote or remove one"))
+    let message =
+        format!("the cluster has {voters} voters and tolerates the loss of {bears}, the same as with {}", voters - 1);
+    Some(warning("even-voters", "cluster", message, "add a control node, or demote or remove one"))
 }
 
 pub(super) fn warning(code: &str, at: &str, message: impl Into<String>, hint: &str) -> Diagnostic {
@@ -369,7 +372,7 @@ mod tests {
     fn one_voter_and_an_even_count_of_them_are_worth_a_word() {
         assert!([3, 5, 7].into_iter().all(|voters| frail(voters).is_none()));
         assert_eq!(frail(1).unwrap().code, "one-voter");
-        assert!(frail(2).unwrap().message.contains("0 of them may be lost, as with 1"));
-        assert!(frail(4).unwrap().message.contains("1 of them may be lost, as with 3"));
+        assert!(frail(2).unwrap().message.contains("the loss of 0, the same as with 1"));
+        assert!(frail(4).unwrap().message.contains("the loss of 1, the same as with 3"));
     }
 }

@@ -34,8 +34,8 @@ pub(crate) fn named<T: Tables>(view: &View<T>, name: &str) -> Result<Named, Refu
         (Some(node), true) => Ok(Named::Here(node)),
         (Some(node), false) => {
             let ids: Vec<String> = found.into_iter().chain([node]).map(|node| node.id).collect();
-            let message = format!("several nodes are called {name}: {}", ids.join(", "));
-            Err(Refused::invalid("node", message, "use an id"))
+            let message = format!("several nodes match {name}: {}", ids.join(", "));
+            Err(Refused::invalid("node", message, "use the node ID"))
         }
         (None, _) => {
             let removed = view.removed_nodes().into_iter();
@@ -44,7 +44,7 @@ pub(crate) fn named<T: Tables>(view: &View<T>, name: &str) -> Result<Named, Refu
                 .max_by_key(|node| node.removed_ms)
                 .map(Named::Removed)
                 .ok_or_else(|| {
-                    let message = format!("no node has the id, address or number {name}: see `sluice node list`");
+                    let message = format!("no node has the ID, address or Raft ID {name}; see `sluice node list`");
                     Refused::not_found(message)
                 })
         }
@@ -70,7 +70,7 @@ impl Control {
             }
         };
         if node.role != NodeRole::Control.as_str() {
-            let message = format!("expected a control node, found the data node {}", node.id);
+            let message = format!("expected a control node, but {} is a data node", node.id);
             return Err(Refused::invalid("node", message, "see `sluice cluster status`"));
         }
         let member = standing.members.iter().find(|member| member.raft_id == node.raft_id).cloned();

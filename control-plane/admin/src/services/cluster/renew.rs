@@ -25,17 +25,19 @@ pub(super) async fn renew<R: Replica>(
     call: &Call,
     message: RenewRequest,
 ) -> Result<RenewReply, Refused> {
-    let node_id =
-        call.principal.node_id().ok_or_else(|| Refused::new(Reason::Denied, "expected a node, found another"))?;
+    let node_id = call
+        .principal
+        .node_id()
+        .ok_or_else(|| Refused::new(Reason::Denied, "only a node can renew its certificate"))?;
     barrier(&admin.replica, call.deadline).await?;
     let (cluster, node) = {
         let view = admin.replica.view();
         let node = view.nodes().into_iter().find(|node| node.id == node_id);
         (view.cluster().unwrap_or_default(), node)
     };
-    let node = node.ok_or_else(|| Refused::not_found(format!("node {node_id} is no member of this cluster")))?;
+    let node = node.ok_or_else(|| Refused::not_found(format!("node {node_id} is not a member of this cluster")))?;
     if cluster.plaintext {
-        return Err(Refused::invalid("csrPem", "this cluster has no certificates", ""));
+        return Err(Refused::invalid("csrPem", "this cluster does not use certificates", ""));
     }
     let signed = sign(admin, &cluster, &message.csr_pem, &node)?;
     note(admin, call, node_id, &signed).await?;

@@ -86,9 +86,9 @@ fn warnings<R: Replica>(admin: &Admin<R>) -> Vec<Diagnostic> {
             code: "clock".to_owned(),
             at: format!("control node {}", clock.raft_id),
             message: format!(
-                "its clock is {seconds:+.1} s from the median of the voters': a leader hands over for that"
+                "its clock is {seconds:+.1} s from the median of the voters; a leader with this offset transfers its leadership"
             ),
-            hint: "set it right, and keep it so (chrony, systemd-timesyncd)".to_owned(),
+            hint: "synchronize the clock, for example with chrony or systemd-timesyncd".to_owned(),
             severity: "warning".to_owned(),
         }
     });

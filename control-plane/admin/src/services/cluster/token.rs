@@ -47,8 +47,9 @@ pub(crate) async fn create<R: Replica>(
         |key: &ClusterKey, id: &[u8]| JoinToken::of_request(key, (&call.actor, id), &cluster.cluster_id, role, ca_pem);
     let keys = admin.tools.secrets.keys();
     let key = keys.get(&admin.replica.view().sealing_key());
-    let key =
-        key.ok_or_else(|| Refused::new(Reason::Unavailable, "this node has yet to get the cluster key; ask again"))?;
+    let key = key.ok_or_else(|| {
+        Refused::new(Reason::Unavailable, "this node has not received the cluster key yet; try again")
+    })?;
     let (made, request_id) = (of_key(&key, &request.id), request.id.clone());
     let created_ms = now_ms(previous);
     let token = raft::JoinToken {
@@ -69,7 +70,7 @@ pub(crate) async fn create<R: Replica>(
         Some((tokens.iter().find(|kept| kept.id == made.id)?.clone(), made))
     });
     let (kept, made) = kept.ok_or_else(|| {
-        let message = "the token that this request made was used or revoked; make another, with a new request id";
+        let message = "the token that this request created was used or revoked; create another with a new request ID";
         Refused::new(Reason::Expired, message)
     })?;
     Ok(CreateTokenReply { id: kept.id, token: made.to_text().expose().clone(), expires_ms: kept.expires_ms })

@@ -69,10 +69,10 @@ fn one<T: Tables>(view: &View<T>, kind: &str, table: Table, name: &str) -> Resul
     let mut ids = read::named_so(view, table, name);
     match ids.len() {
         1 => Ok(ids.remove(0)),
-        0 => Err(Refused::not_found(format!("there is no {kind} with the id or name `{name}`"))),
+        0 => Err(Refused::not_found(format!("there is no {kind} with the ID or name `{name}`"))),
         many => {
             let message = format!("{many} objects of kind {kind} are named `{name}`: {}", ids.join(", "));
-            Err(Refused::invalid("name", message, "name one of them by its id"))
+            Err(Refused::invalid("name", message, "select one of them by ID"))
         }
     }
 }

@@ -27,7 +27,7 @@ pub(super) async fn get<R: Replica>(
     message: GetRequest,
 ) -> Result<Response<GetReply>, Refused> {
     let name =
-        message.r#ref.ok_or_else(|| Refused::invalid("ref", "expected the name of a document, found none", ""))?;
+        message.r#ref.ok_or_else(|| Refused::invalid("ref", "the kind and IDs of the resource are required", ""))?;
     let (kind, _) = read::named(&name, "ref")?;
     if message.show_value {
         call.require(OperatorRole::Admin, "the value of an API key")?;

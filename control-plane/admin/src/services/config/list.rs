@@ -34,15 +34,15 @@ pub(super) async fn list<R: Replica>(
     message: ListRequest,
 ) -> Result<Response<ListReply>, Refused> {
     let kind = message.kind();
-    let place = Place::of(kind)
-        .ok_or_else(|| Refused::invalid("kind", "expected the kind of the documents to list, found none", ""))?;
+    let place =
+        Place::of(kind).ok_or_else(|| Refused::invalid("kind", "the kind of resource to list is required", ""))?;
     let parent_fits = message.parent.len() == place.parent_len
         && (message.parent.is_empty() || sluice_model::part::key_is_valid(&message.parent));
     if !parent_fits {
         let expected = match (place.parent_len, place.table) {
             (0, _) => "nothing",
-            (_, Table::PlanKey) => "the id of a usage plan",
-            _ => "the id of an api",
+            (_, Table::PlanKey) => "a usage plan ID",
+            _ => "an API ID",
         };
         let message = format!("expected {expected}, found [{}]", message.parent.join(", "));
         return Err(Refused::invalid("parent", message, ""));

@@ -55,7 +55,7 @@ async fn order<R: Replica>(admin: &Admin<R>, call: &Call, node: Node, wanted: Wa
     if !told {
         return Err(not_connected(&node));
     }
-    info!(node_id = %node.id, actor = %call.actor, ?wanted, "node told");
+    info!(node_id = %node.id, actor = %call.actor, ?wanted, "drain request sent");
     let what = if wanted == Wanted::Serving { "undo the drain of" } else { "drain" };
     record_done(admin, call, format!("{what} {} node {}", node.role, node.id)).await?;
     Ok(DrainReply { node_id: node.id, role: node.role })
@@ -69,7 +69,8 @@ pub(crate) async fn order_to_leave<R: Replica>(admin: &Admin<R>, call: &Call, no
 
 fn not_connected(node: &Node) -> Refused {
     let message = format!(
-        "data node {} follows no control node that the leader hears: is it running? one that is not reached is drained by stopping it",
+        "data node {} is not connected to any control node that the leader can reach; check that it is running, or \
+         stop it instead of draining it",
         node.id
     );
     Refused::new(Reason::Unavailable, message)
@@ -84,7 +85,8 @@ fn check_another_serves<R: Replica>(admin: &Admin<R>, node: &Node) -> Result<(),
     if others.any(|member| !member.down && !is_draining(member.raft_id)) {
         return Ok(());
     }
-    let message = "expected another control node that answers and does not drain, found none: data nodes would have none to follow";
+    let message = "cannot drain this node: no other control node is reachable and not draining, so data nodes would \
+                   have none to connect to";
     Err(Refused::new(Reason::Members, message))
 }
 
@@ -110,7 +112,10 @@ async fn tell<R: Replica>(
         raft::DrainRequest { cluster_id, node_id, undo: wanted == Wanted::Serving, leave: wanted == Wanted::Leaving };
     let reply = admin.replica.drain_at(place, request, leave_by(call.deadline)).await;
     let reply = reply.map_err(|status| {
-        Refused::new(Reason::Unavailable, format!("control node {place} was not told: {}", status.message()))
+        Refused::new(
+            Reason::Unavailable,
+            format!("could not send the drain request to control node {place}: {}", status.message()),
+        )
     })?;
     Ok(reply.told)
 }

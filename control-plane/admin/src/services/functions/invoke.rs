@@ -42,7 +42,7 @@ pub(super) async fn invoke<R: Replica>(
     drop(view);
     let payload = if payload.is_empty() { b"{}".to_vec() } else { payload };
     if let Err(problem) = serde_json::from_slice::<serde_json::Value>(&payload) {
-        let message = format!("expected an event in JSON, found a text that is not: {problem}");
+        let message = format!("the event is not valid JSON: {problem}");
         return Err(Refused::invalid("payload", message, ""));
     }
     record_done(admin, call, format!("invoke function {function_name}")).await?;

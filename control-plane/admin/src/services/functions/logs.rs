@@ -30,8 +30,8 @@ pub(super) async fn log_events<R: Replica>(
     })?;
     drop(view);
     if function.document.code.is_none() {
-        let message = format!("function {function_name} runs elsewhere, and so does its log");
-        return Err(Refused::invalid("functionName", message, "see who serves its endpoint"));
+        let message = format!("function {function_name} runs at an external endpoint, so Sluice has no logs for it");
+        return Err(Refused::invalid("functionName", message, "check the logs of the server behind its endpoint"));
     }
     let answers = ask_everywhere(admin, call, &Test { logs_of: function_name, ..Test::default() }).await;
     let mut events: Vec<LogEvent> = Vec::new();

@@ -73,7 +73,7 @@ pub(super) async fn seal_stored<R: Replica>(admin: &Admin<R>) -> Result<(), Refu
         let mut request = Request::new(());
         request.extensions_mut().insert(Peer::node(&cluster_id, NodeRole::Control, &admin.about.node_id));
         change(admin, &Call::from_request(&request), ChangeRequest { operations, ..ChangeRequest::default() }).await?;
-        info!(function = name, "function variables sealed");
+        info!(function = name, "function variables encrypted");
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ async fn a_function_is_invoked_through_a_method_of_its_own_with_an_event_in_json
     };
     let reply = invoke("hello", "").await.unwrap();
     assert_eq!((reply.failed, &*reply.payload), (false, b"/".as_slice()));
-    assert!(invoke("hello", "{").await.unwrap_err().message().contains("in JSON"));
+    assert!(invoke("hello", "{").await.unwrap_err().message().contains("not valid JSON"));
     assert_eq!(invoke("other", "{}").await.unwrap_err().code(), Code::NotFound);
 }
 
@@ -43,6 +43,6 @@ async fn the_log_of_a_function_elsewhere_is_elsewhere() {
         admin.get_log_events(as_admin(request)).await.map(Response::into_inner)
     };
     assert!(ask("hello").await.unwrap().events.is_empty());
-    assert!(ask("far").await.unwrap_err().message().contains("elsewhere"));
+    assert!(ask("far").await.unwrap_err().message().contains("external endpoint"));
     assert_eq!(ask("other").await.unwrap_err().code(), Code::NotFound);
 }

@@ -64,7 +64,7 @@ pub(super) async fn follow<R: Replica>(admin: &Admin<R>, now: Instant) -> Result
     if !retired.is_empty() {
         let going = retired.clone();
         forget(keys, move |keys| keys.remove(&going)).await?;
-        info!(key_ids = ?retired, "old cluster keys forgotten");
+        info!(key_ids = ?retired, "deleted old cluster keys");
     }
     forget_left_behind(admin, now).await
 }
@@ -88,7 +88,7 @@ async fn forget_left_behind<R: Replica>(admin: &Admin<R>, now: Instant) -> Resul
     let left_behind = unnamed();
     let going = left_behind.clone();
     if !left_behind.is_empty() && forget(keys, move |keys| keys.remove_unwanted(&going, since)).await? {
-        info!(key_ids = ?left_behind, "cluster keys forgotten with which no rotation has begun");
+        info!(key_ids = ?left_behind, "deleted cluster keys of rotations that never started");
     }
     Ok(())
 }
@@ -134,6 +134,6 @@ async fn fetch<R: Replica>(admin: &Admin<R>, cluster: &ClusterRow, lacking: &[St
             return Ok(());
         }
     }
-    let message = format!("no control node that answers holds the cluster key {}", lacking.join(", "));
+    let message = format!("no reachable control node has the cluster key {}", lacking.join(", "));
     Err(Refused::new(Reason::Unavailable, message))
 }

@@ -115,7 +115,7 @@ pub(crate) async fn begin<R: Replica>(
     };
     let stamp = call.stamp(now_ms(admin.replica.view().stamp()), Some(request));
     match propose(admin, stamp, Step::Begin, key.id(), deadline).await {
-        Ok(()) => info!(key_id = key.id(), "cluster key is rotated"),
+        Ok(()) => info!(key_id = key.id(), "cluster key rotation started"),
         Err(refused) => {
             // Of what may have been proposed the outcome may still come.
             if is_new && !matches!(refused.reason, Reason::OutcomeUnknown | Reason::Unavailable) {
@@ -186,7 +186,7 @@ async fn spread<R: Replica>(admin: &Admin<R>, key: &ClusterKey, deadline: Instan
             warn!(
                 raft_id,
                 reason = sluice_identity::status_text(status),
-                "control node did not keep the new cluster key"
+                "control node did not store the new cluster key"
             );
             Some(*raft_id)
         })
@@ -197,7 +197,7 @@ async fn spread<R: Replica>(admin: &Admin<R>, key: &ClusterKey, deadline: Instan
         return Err(Refused::new(
             Reason::Unavailable,
             format!(
-                "expected a majority of {} control nodes to keep the new key, found {holding}; nothing was changed",
+                "only {holding} of {} control nodes stored the new key, which is not a majority; nothing was changed",
                 voters.len()
             ),
         ));

@@ -121,7 +121,7 @@ impl Rotating {
             info!(
                 key_id = sealing,
                 old_key_id = cluster.old_key_id,
-                "cluster key rotated: nothing is sealed with the old one"
+                "cluster key rotation finished; no secret is encrypted with the old key"
             );
         }
         Ok(())

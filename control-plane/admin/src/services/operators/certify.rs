@@ -28,8 +28,8 @@ pub(super) async fn certify<R: Replica>(
 ) -> Result<CertifyOperatorReply, Refused> {
     let ttl_ms = ttl_ms(message.ttl_seconds.unwrap_or(TTL_DEFAULT.as_secs()), TTL_MAX)?;
     if message.name == BOOTSTRAP {
-        let text = "expected the name of an operator, found the token that was made with the cluster";
-        return Err(Refused::invalid("name", text, "make an operator with `sluice operator create`"));
+        let text = "`bootstrap` is the cluster's initial token, not an operator, and cannot have a certificate";
+        return Err(Refused::invalid("name", text, "create an operator with `sluice operator create`"));
     }
     let (cluster, expires_ms) = {
         let view = admin.replica.view();
@@ -41,7 +41,7 @@ pub(super) async fn certify<R: Replica>(
         (view.cluster().unwrap_or_default(), until_ms)
     };
     if cluster.plaintext {
-        let text = "a cluster without certificates signs none; it needs no proof of its operators either";
+        let text = "this cluster does not use TLS, so it neither issues certificates nor authenticates operators";
         return Err(Refused::new(Reason::Invalid, text));
     }
     let signed = {

@@ -74,8 +74,9 @@ pub(super) async fn rotate<R: Replica>(
 /// The token that a request makes now.
 fn token<R: Replica>(admin: &Admin<R>, call: &Call, request: &RequestId) -> Result<Secret<String>, Refused> {
     let key = admin.tools.secrets.keys().get(&admin.replica.view().sealing_key());
-    let key =
-        key.ok_or_else(|| Refused::new(Reason::Unavailable, "this node has yet to get the cluster key; ask again"))?;
+    let key = key.ok_or_else(|| {
+        Refused::new(Reason::Unavailable, "this node has not received the cluster key yet; try again")
+    })?;
     Ok(operator_token(&key, &call.actor, &request.id))
 }
 
@@ -101,8 +102,8 @@ fn kept<R: Replica>(
         Some((line, token))
     });
     shown.ok_or_else(|| {
-        let message = "the token that this request made is worthless by now, or was made of a cluster key that is \
-                       retired; make another, with a new request id";
+        let message = "the token that this request created is no longer valid, or was derived from a retired cluster \
+                       key; create another with a new request ID";
         Refused::new(Reason::Expired, message)
     })
 }
@@ -116,9 +117,5 @@ pub(super) fn ttl_ms(seconds: u64, most: Duration) -> Result<u64, Refused> {
         return Ok(seconds * 1_000);
     }
     let text = format!("expected 1 minute to {} days, found {seconds} s", most.as_secs() / 86_400);
-    Err(Refused::invalid(
-        "ttlSeconds",
-        text,
-        "say how long it is to be of use, such as 90d; an operator that should be none is deleted",
-    ))
+    Err(Refused::invalid("ttlSeconds", text, "specify a lifetime such as 90d; to revoke access, delete the operator"))
 }

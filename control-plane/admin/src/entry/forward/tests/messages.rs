@@ -81,7 +81,7 @@ async fn what_is_too_large_is_refused_by_its_head_also_where_the_call_stays() {
         }
         let refused = answer(&node, request).await;
         assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
-        assert!(refused.message().contains("at most 67174400 bytes, found 68157440"), "{refused}");
+        assert!(refused.message().contains("68157440 bytes, but the limit is 67174400"), "{refused}");
         assert_eq!(ErrorDetails::decode(refused.details()).unwrap().code, "capacity");
     }
 }
@@ -114,7 +114,7 @@ async fn many_large_messages_at_once_wait_for_room_and_small_ones_do_not_wait_fo
     let large = || frame::body_of(&vec![0; MIB]);
     let refused = answer(&node, call(CHANGE, local(), "200m", large())).await;
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
-    assert!(refused.message().contains("ask again later, or another control node"), "{refused}");
+    assert!(refused.message().contains("retry later, or use another control node"), "{refused}");
     let small = new_api().encode_to_vec();
     assert_eq!(answer(&node, call(CHANGE, local(), "5S", frame::body_of(&small))).await.code(), Code::Ok);
     // One that waits is served when another goes.

@@ -87,7 +87,7 @@ async fn a_long_apply_holds_up_others_until_their_deadline_and_no_other_change()
     request.set_timeout(std::time::Duration::from_millis(50));
     let status = Admin::apply(&admin, request).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
-    assert!(status.message().contains("others were applying files"), "{status:?}");
+    assert!(status.message().contains("waiting for other `apply` requests"), "{status:?}");
     admin.done(new_api("pets")).await;
     let alice = || vec![everything().remove(2)];
     assert_eq!(effects(&apply(&admin, alice(), true).await.unwrap()), [("alice", "created")]);
