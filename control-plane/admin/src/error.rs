@@ -11,10 +11,10 @@ use sluice_proto::{
 };
 use tonic::{Code, Status};
 
-/// Metadata that marks an answer of a node which is not the leader: the call may be tried elsewhere.
+/// Metadata that marks the response of a node that is not the leader. The call can be retried on another node.
 pub(crate) const NOT_LEADER: &str = "sluice-not-leader";
 
-/// The kinds of refusal; each is one stable code and one gRPC status.
+/// The cause of an error. Each has one stable code and one gRPC status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
     /// Something that was named does not exist.
@@ -29,9 +29,9 @@ pub enum Reason {
     Referenced,
     /// The request id was used for another request.
     RequestReused,
-    /// The request id is older than what is remembered.
+    /// The request ID is too old for its outcome to be known.
     RequestTooOld,
-    /// A bound of the product is reached.
+    /// A resource limit is reached.
     Capacity,
     /// There is too little free disk on control nodes.
     DiskFull,
@@ -41,13 +41,13 @@ pub enum Reason {
     Expired,
     /// The caller may not do this.
     Denied,
-    /// The cluster, as its members stand, cannot do without what would go.
+    /// The cluster cannot lose this member in its current state.
     Members,
     /// This node is not the leader.
     NotLeader,
     /// The caller stopped sending a request that has several messages; nothing was changed.
     Silent,
-    /// There was no answer in time; the change may or may not have been made.
+    /// The request timed out; the change may or may not have been made.
     OutcomeUnknown,
     /// The node cannot serve the call now.
     Unavailable,
@@ -124,7 +124,7 @@ pub(crate) struct Attempted {
     pub(crate) more_rows: u32,
 }
 
-/// A refusal: what kind, in words, and where.
+/// An error of an admin call.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Refused {
     /// The kind.
@@ -135,7 +135,7 @@ pub struct Refused {
     pub diagnostics: Vec<Diagnostic>,
     /// The kind and IDs of the resource that the error concerns, if it concerns one.
     pub resource: Option<Ref>,
-    /// What the call was to do, for the audit trail.
+    /// What the call attempted, for the audit trail.
     pub(crate) attempted: Attempted,
 }
 
@@ -226,7 +226,7 @@ fn in_words(diagnostic: &Diagnostic) -> String {
     }
 }
 
-/// Whether another node refused for this reason.
+/// Returns whether the status from another node has this reason.
 pub(crate) fn is_of(status: &Status, reason: Reason) -> bool {
     ErrorDetails::decode(status.details()).is_ok_and(|details| details.code == reason.code())
 }
@@ -249,7 +249,7 @@ impl From<Refused> for Status {
     }
 }
 
-/// That something is there already which is to be made, and what to do about it.
+/// Returns the message for a resource that already exists.
 pub(crate) fn exists(what: &str) -> String {
     format!("{what} already exists; use another name, or change that one with `set` or `apply`")
 }

@@ -1,7 +1,6 @@
-//! Ids that the leader makes, and those of the requests that one request becomes.
+//! Generates resource IDs and derived request IDs.
 //!
-//! Promise: the ids of one request are a function of its request id, so that a replay finds the rows that the first
-//! execution made, and goes the way that it went. Absent: secrets, which are random (`secrets`).
+//! The IDs are a function of the request ID, so a replay finds the rows that the first execution created.
 
 use sluice_model::ids::{API_ID_CHARS, KEY_ID_CHARS, SHORT_ID_CHARS, id_from_random};
 

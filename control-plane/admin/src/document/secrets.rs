@@ -1,7 +1,6 @@
-//! Values of API keys: made, sealed and hashed here, on the leader, and nowhere shown. And the key of backends' credentials.
+//! Generates, seals and hashes API key values, and opens the key that seals backend credentials.
 //!
-//! Promise: a value leaves this module sealed, hashed, or in the answer to the caller who may see it. Absent: other
-//! secrets of the cluster (`sluice-identity`); which constants are credentials, and sealing them (`sluice_model::credential`).
+//! A value leaves this module only sealed, hashed, or in the response to a caller that may see it.
 
 use std::sync::{Arc, OnceLock};
 

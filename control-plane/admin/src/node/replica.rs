@@ -1,6 +1,4 @@
-//! What the services need of the replicated log: a trait, so that tests run on tables in memory.
-//!
-//! Absent: rules. A replica proposes what it is given and says what apply answered.
+//! The interface to the replicated log. It is a trait so that tests can run on in-memory tables.
 
 use std::{future::Future, time::Instant};
 

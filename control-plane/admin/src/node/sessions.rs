@@ -9,18 +9,18 @@ use sluice_proto::{
     sync::{Test, Tested},
 };
 
-/// What an operator wants of a node.
+/// The state that an operator requests for a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// That it serves.
+    /// Serve traffic.
     Serving,
-    /// That its clients go elsewhere.
+    /// Move clients to other nodes.
     Draining,
-    /// That it drains and stops, because it is about to be removed. For data nodes only.
+    /// Drain and stop before removal. For data nodes only.
     Leaving,
 }
 
-/// What a data node holds of a limit; the leader where it has no id.
+/// The share of a rate limit that a data node holds, or the leader if there is no node ID.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeldTokens {
     /// Id of the data node.
@@ -29,14 +29,14 @@ pub struct HeldTokens {
     pub rate: f64,
     /// Tokens that it has.
     pub tokens: f64,
-    /// For how many seconds both are still kept back for a data node that is not heard.
+    /// The remaining seconds for which the share is reserved for an unreachable data node.
     pub kept_back_for: Option<f64>,
 }
 
 /// The sessions of data nodes, as this node and, on the leader, all nodes know them.
 #[tonic::async_trait]
 pub trait Sessions: Send + Sync + 'static {
-    /// Takes what another control node knows.
+    /// Merges the session report of another control node.
     fn take_report(&self, report: SessionReport) -> SessionReportReply;
 
     /// Waits until every session that is live now serves `revision`, has ended, or the timeout is over. Of broken APIs only
@@ -46,22 +46,22 @@ pub trait Sessions: Send + Sync + 'static {
     /// A line for every data node that is or was lately connected.
     fn nodes(&self) -> Vec<NodeLine>;
 
-    /// The data nodes that are connected, or about to be again; `None` where that cannot be said, as on a node that does not lead.
+    /// Returns the data nodes that are connected or reconnecting, or `None` if unknown, as on a follower.
     fn here(&self) -> Option<BTreeSet<String>>;
 
-    /// Tells a data node that streams from this node what is wanted of it; false when it does not.
+    /// Sends the requested state to a data node. Returns false if it is not connected to this node.
     fn order(&self, node_id: &str, wanted: Wanted) -> bool;
 
-    /// The same for this node.
+    /// Sets the requested state of this node.
     fn order_this(&self, wanted: Wanted);
 
     /// Raft's number of the control node from which a data node streams, as the leader knows it.
     fn place_of(&self, node_id: &str) -> Option<u64>;
 
-    /// Who holds what of these limits, as the leader knows it; nothing of those that are not in use.
+    /// Returns the shares of these limits that the leader knows. Unused limits have none.
     async fn tokens_held(&self, limits: Vec<u128>) -> Vec<Vec<HeldTokens>>;
 
-    /// What data nodes have found of the targets of a VPC link, as the leader knows it; a line for each address.
+    /// Returns the health of each target address of a VPC link, as reported to the leader.
     fn target_health(&self, vpc_link_id: &str) -> Vec<TargetHealthLine>;
 
     /// Control nodes that drain, by Raft's number, with how many data nodes they still have; as the leader knows it.

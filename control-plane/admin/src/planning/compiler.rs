@@ -1,7 +1,6 @@
-//! The dry compile: what every data node would make of a deployment, made before it is proposed.
+//! Compiles a deployment before it is proposed, with the same code as data nodes.
 //!
-//! Promise: the same `compile` as on data nodes; what did not change since the last dry compile of the API is taken over
-//! from it, entries by part and methods by digest. Absent: state; what is kept here only saves work.
+//! Parts and methods that are unchanged since the API's last compilation are cached. The cache only saves work.
 
 use std::{
     collections::HashMap,

@@ -19,14 +19,14 @@ use crate::{
     error::{Reason, Refused},
 };
 
-/// The key of the row that passes from one apply to the next. No object is of this kind.
+/// The key of the lock row. No object has this kind.
 const KEY: [&str; 2] = ["Apply", "turn"];
 
-/// The applies of this node. Clones are the same.
+/// The queue of this node's applies. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Turns(Arc<Mutex<()>>);
 
-/// Lets the next one in when it is dropped.
+/// Releases the lock when dropped.
 #[derive(Debug)]
 pub(crate) struct Turn {
     _held: OwnedMutexGuard<()>,
@@ -44,7 +44,7 @@ impl Turns {
     }
 }
 
-/// The row by which an apply that was planned on `view` takes its turn.
+/// Returns the write of the lock row for an apply that was planned on `view`.
 pub(crate) fn taken<T: Tables>(view: &View<T>) -> RowChange {
     let version = view.get(Table::Owned, &KEY).map_or(0, |row| row.version);
     let row = row(Table::Owned, KEY.map(str::to_owned).to_vec());
@@ -52,7 +52,7 @@ pub(crate) fn taken<T: Tables>(view: &View<T>) -> RowChange {
     RowChange { kind: Some(row_change::Kind::Put(put)) }
 }
 
-/// Whether a change of a row only takes the turn.
+/// Returns whether `change` writes the lock row.
 pub(crate) fn is_turn(change: &RowChange) -> bool {
     let Some(row_change::Kind::Put(PutRow { row: Some(row), .. })) = &change.kind else { return false };
     row.table() == Table::Owned && row.key == KEY

@@ -22,28 +22,27 @@ use crate::{
     },
 };
 
-/// Times that one request is planned and proposed. Of the writers that meet on one API one wins each time: as many as
-/// there may be at once.
+/// The maximum attempts of one request. One of the concurrent writers of an API wins each round, so this also limits them.
 const ATTEMPTS_MAX: u32 = 128;
 /// Uploads under way at once.
 const UPLOADS_MAX: usize = 4;
 
-/// What a plan wants done.
+/// The result of planning: the uploads and rows to propose.
 #[derive(Debug)]
 pub(crate) struct Intent<P> {
     pub(crate) uploads: Uploads,
     /// One change; nothing is proposed when there are none.
     pub(crate) rows: Vec<RowChange>,
-    /// What the caller is told when it is done.
+    /// The data for the response.
     pub(crate) told: P,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 #[derive(Debug)]
 pub(crate) enum Done<P> {
-    /// The plan is in force.
+    /// The plan was committed.
     Committed(P, Committed),
-    /// An earlier execution of the same request is.
+    /// An earlier execution of the same request was committed.
     Replayed(Committed),
     /// There was nothing to do.
     Nothing(P),
@@ -60,9 +59,9 @@ pub(crate) struct How {
 /// Where it is proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// At this node, which leads.
+    /// On this node, which is the leader.
     Here,
-    /// At whichever node leads.
+    /// On the leader, which may be another node.
     Anywhere,
 }
 
@@ -84,11 +83,10 @@ pub(crate) enum OnRace {
     Refuse,
 }
 
-/// Carries out the request `request` by `plan`, which is given a view, the stamp and the number of the attempt.
-/// `uploaded` hears how many of the uploads are done.
+/// Commits `request`. `plan` receives a view, the stamp and the attempt number. `uploaded` receives the upload progress.
 ///
 /// # Errors
-/// What the plan or apply refuses, or that no outcome came before the deadline.
+/// The plan or the state machine rejected the change, or the deadline passed.
 pub(crate) async fn commit<R, P, F>(
     replica: &R,
     call: &Call,

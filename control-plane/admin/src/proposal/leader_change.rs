@@ -9,12 +9,12 @@ use tonic::Status;
 
 use crate::node::replica::{Leader, Replica};
 
-/// How often a call under way looks who leads: often beside an election, seldom beside what a look costs.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The interval between checks for a new leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the answer of `leader`, or `Unavailable` as soon as this node knows of another leader.
+/// Returns the response of `leader`, or `Unavailable` as soon as this node knows of another leader.
 ///
-/// A node that knows of none waits on: the answer may still come.
+/// Keeps waiting while there is no known leader, because the response may still arrive.
 pub(crate) async fn unless_replaced<R: Replica, T>(
     replica: &R,
     leader: u64,
@@ -31,7 +31,7 @@ pub(crate) async fn unless_replaced<R: Replica, T>(
 
 async fn replaced<R: Replica>(replica: &R, leader: u64) {
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         match replica.leader() {
             Leader::Other(now) if now == leader => {}
             Leader::Unknown => {}

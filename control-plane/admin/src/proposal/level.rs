@@ -4,10 +4,10 @@ use sluice_state::{Tables, View};
 
 use crate::error::{Reason, Refused};
 
-/// Nodes that a refusal names.
+/// The maximum number of nodes that the error lists.
 const NODES_NAMED_MAX: usize = 10;
 
-/// A refusal of what needs a level that the cluster does not have, which names the nodes that do not know it.
+/// Returns the error for a missing feature level. It lists the nodes that do not support the level.
 pub(crate) fn above<T: Tables>(what: &str, needed: u32, supported: u32, view: &View<T>) -> Refused {
     let behind = view.nodes().into_iter().filter(|node| node.level < needed);
     let mut names: Vec<String> = behind.map(|node| format!("{} node {}", node.role, node.id)).collect();

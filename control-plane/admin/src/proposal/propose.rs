@@ -23,13 +23,13 @@ use crate::{
         leader_change::unless_replaced,
         level::above,
         summary::summarized,
-        timeout::{LEADER_WITHIN, nothing_happens},
+        timeout::{LEADER_TIMEOUT, log_stalled},
         view::fresh_view,
     },
 };
 
-const PAUSE_FIRST: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+const BACKOFF_FIRST: Duration = Duration::from_millis(5);
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
 
 /// A command that was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub(crate) struct Committed {
 /// Proposes at this node.
 ///
 /// # Errors
-/// What apply refused; `NotLeader` when another node leads; `OutcomeUnknown` at the deadline.
+/// The state machine's rejection; `NotLeader` on a follower; `OutcomeUnknown` at the deadline.
 pub(crate) async fn here<R: Replica>(replica: &R, command: Command, deadline: Instant) -> Result<Committed, Refused> {
     let command = summarized(command);
     match replica.propose(command, leave_by(deadline)).await {
@@ -54,8 +54,8 @@ pub(crate) async fn here<R: Replica>(replica: &R, command: Command, deadline: In
     }
 }
 
-/// Proposes at this node or, if another leads, there; until a leader has answered, none was heard of for
-/// [`LEADER_WITHIN`], or the deadline is over.
+/// Proposes through the leader. Retries until one responds, the deadline passes or [`LEADER_TIMEOUT`] passes without
+/// progress.
 ///
 /// # Errors
 /// As [`here`], but never `NotLeader`.
@@ -67,7 +67,7 @@ pub(crate) async fn anywhere<R: Replica>(
     anywhere_while(replica, command, deadline, None).await
 }
 
-/// As [`anywhere`], as long as the caller is known: looked up again before each try but the first.
+/// Like [`anywhere`], but authorizes the caller again before each retry.
 ///
 /// # Errors
 /// As [`anywhere`]; `Denied` when the caller was deleted before any leader was asked.
@@ -87,20 +87,20 @@ async fn anywhere_while<R: Replica>(
         biased;
         outcome = until_answered(replica, &command, deadline, known, &asked) => outcome,
         // Dropping the proposal is right: asking again with its request id tells what became of it.
-        () = nothing_happens(replica) => Err(unanswered(replica, asked.load(Ordering::Relaxed))),
+        () = log_stalled(replica) => Err(unanswered(replica, asked.load(Ordering::Relaxed))),
     }
 }
 
-/// Why a proposal is waited for no more, of which a leader was `asked` or not.
+/// Returns the error for a stalled log. `asked` is whether a leader may have received the proposal.
 fn unanswered<R: Replica>(replica: &R, asked: bool) -> Refused {
     if !asked {
         let leader = replica.standing().leader;
         return Refused::new(Reason::Unavailable, ReadFailure::Timeout { leader }.to_string());
     }
-    outcome_unknown(&format!("no leader has reached a quorum for {} s", LEADER_WITHIN.as_secs()))
+    outcome_unknown(&format!("no leader has reached a quorum for {} s", LEADER_TIMEOUT.as_secs()))
 }
 
-/// For who has waited for a leader until the deadline, of which one was `asked` or not.
+/// Returns the error for a passed deadline. `asked` is whether a leader may have received the request.
 pub(crate) fn no_answer(asked: bool) -> Refused {
     let why = "no leader responded before the deadline";
     match asked {
@@ -109,7 +109,7 @@ pub(crate) fn no_answer(asked: bool) -> Refused {
     }
 }
 
-/// For who waits no more, because of `why`, for the outcome of what a leader was asked for.
+/// Returns the error for a change that may or may not have been committed.
 pub(crate) fn outcome_unknown(why: &str) -> Refused {
     let hint = "the change may have been made: retry with the same request ID";
     Refused::new(Reason::OutcomeUnknown, format!("{why}; {hint}"))
@@ -123,7 +123,7 @@ async fn until_answered<R: Replica>(
     asked: &AtomicBool,
 ) -> Result<Committed, Refused> {
     let leave = leave_by(deadline);
-    let mut pause = PAUSE_FIRST;
+    let mut pause = BACKOFF_FIRST;
     loop {
         let (leader, asked_before) = (replica.leader(), asked.load(Ordering::Relaxed));
         // Until there is an answer, as who waits no more has to know.
@@ -147,7 +147,7 @@ async fn until_answered<R: Replica>(
             return Err(no_answer(asked.load(Ordering::Relaxed)));
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        pause = (pause * 2).min(BACKOFF_MAX);
         if let Some(call) = known {
             let view = fresh_view(replica, call, false).await;
             view.map_err(|refused| without_outcome(refused, asked.load(Ordering::Relaxed)))?;
@@ -155,19 +155,18 @@ async fn until_answered<R: Replica>(
     }
 }
 
-/// What became of one try.
+/// The result of one attempt.
 enum Tried {
     Applied(Applied),
     /// It is not to be tried again.
     Refused(Refused),
     /// Nothing was proposed: another leads, or none.
     Elsewhere,
-    /// The answer was lost, of what may have been proposed.
+    /// The response was lost, and the command may have been proposed.
     Lost,
 }
 
-/// What the caller is told when a proposal ends as `refused`, of which a leader was `asked` before or not: what may have been
-/// done is not said to have failed.
+/// Turns `refused` into `OutcomeUnknown` if a leader may have received an earlier attempt.
 fn without_outcome(refused: Refused, asked: bool) -> Refused {
     if asked && refused.reason != Reason::OutcomeUnknown { outcome_unknown(&refused.message) } else { refused }
 }

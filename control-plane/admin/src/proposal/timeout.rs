@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use crate::node::replica::{Replica, Standing};
 
-/// How long a leader is waited for: far beyond an election.
-pub(crate) const LEADER_WITHIN: Duration = Duration::from_secs(30);
-/// How often a wait looks whether the log does something.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The timeout for a leader to make progress. An election takes much less.
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval between checks for progress.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns when for [`LEADER_WITHIN`] nothing was committed, and nothing that was is still being applied.
-pub(crate) async fn nothing_happens<R: Replica>(replica: &R) {
+/// Returns when for [`LEADER_TIMEOUT`] nothing was committed, and nothing that was is still being applied.
+pub(crate) async fn log_stalled<R: Replica>(replica: &R) {
     let mut last = 0;
     let mut quiet = Duration::ZERO;
-    while quiet < LEADER_WITHIN {
+    while quiet < LEADER_TIMEOUT {
         let Standing { commit_index, applied_index, .. } = replica.standing();
         // A restore may take long to apply.
         if commit_index > last || commit_index > applied_index {
             quiet = Duration::ZERO;
         }
         last = last.max(commit_index);
-        tokio::time::sleep(LOOK_EVERY).await;
-        quiet += LOOK_EVERY;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        quiet += POLL_INTERVAL;
     }
 }

@@ -7,7 +7,7 @@ use sluice_proto::raft::{Command, Stamp, UploadContent, command};
 /// Bytes of an upload's envelope: stamp and field heads.
 const UPLOAD_ROOM_BYTES: usize = 4 * 1024;
 
-/// What goes ahead of a change.
+/// The contents and parts to upload before a change.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Uploads {
     pub(crate) contents: Vec<Bytes>,

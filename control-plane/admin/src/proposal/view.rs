@@ -8,10 +8,10 @@ use crate::{
     access::call::{Call, leave_by},
     error::{Reason, Refused},
     node::replica::Replica,
-    proposal::timeout::LEADER_WITHIN,
+    proposal::timeout::LEADER_TIMEOUT,
 };
 
-/// The state to read: everything committed before the call, or what this node has where the caller takes it stale.
+/// Returns a view that includes everything committed before the call or, if `stale`, this node's current state.
 ///
 /// # Errors
 /// `Unavailable` when no leader confirms itself before the deadline; `Denied` when the caller was deleted meanwhile.
@@ -25,10 +25,10 @@ pub(crate) async fn fresh_view<R: Replica>(replica: &R, call: &Call, stale: bool
     Ok(view)
 }
 
-/// Waits until this node's view holds everything that was committed before: long enough for an election, not for as long as
-/// a call that streams may take.
+/// Waits until this node has applied everything that was committed before. The wait outlasts an election, but not the long
+/// deadline of a stream.
 pub(crate) async fn barrier<R: Replica>(replica: &R, deadline: Instant) -> Result<(), Refused> {
-    let until = deadline.min(Instant::now() + LEADER_WITHIN);
+    let until = deadline.min(Instant::now() + LEADER_TIMEOUT);
     let waited = replica.read_barrier(leave_by(until)).await;
     waited.map_err(|failure| Refused::new(Reason::Unavailable, failure.to_string()))
 }

@@ -17,7 +17,7 @@ use crate::{
     services::{alarms::AlarmProgress, cluster::Strangers, import_limit::Imports, key_rotation::Progress},
 };
 
-/// The services of one node: one value implements them all, so that each noun's file holds only its own.
+/// The shared state of one node's services. It implements every service trait.
 #[derive(Clone)]
 pub(crate) struct Admin<R> {
     pub(crate) replica: R,
@@ -25,7 +25,7 @@ pub(crate) struct Admin<R> {
     pub(crate) sessions: Arc<dyn Sessions>,
     pub(crate) alarm_progress: Arc<dyn AlarmProgress>,
     pub(crate) imports: Imports,
-    /// What goes on when its caller has hung up: a node that stops waits for it.
+    /// Tasks that outlive their caller. Shutdown waits for them.
     pub(crate) tasks: TaskTracker,
     pub(crate) about: Arc<About>,
     pub(crate) rotation: Arc<Progress>,
@@ -33,11 +33,11 @@ pub(crate) struct Admin<R> {
     pub(crate) turns: Turns,
 }
 
-/// What a node says of itself.
+/// The settings of this node.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct About {
     pub(crate) node_id: String,
-    /// How long a certificate is good that this node signs.
+    /// The lifetime of the certificates that this node signs.
     pub(crate) certificate_lifetime: Duration,
 }
 
@@ -47,7 +47,7 @@ impl<R: Replica> Admin<R> {
         Revision { generation: self.replica.view().revision().generation.to_string(), number }
     }
 
-    /// What the log and the state know the request `message` of `call` by; `id` is the caller's.
+    /// Returns the idempotency key of `message`. `id` is the caller's request ID.
     ///
     /// # Errors
     /// As of `Call::request_id` and `Secrets::request_hash`.
@@ -61,7 +61,7 @@ impl<R: Replica> Admin<R> {
         Ok(RequestId { id: call.request_id(id)?.into(), hash: hash.to_vec().into() })
     }
 
-    /// The answer to a read at revision `number`; one that was asked for `stale` says whose knowledge it is.
+    /// Returns the response to a read at revision `number`. A `stale` read names this node and the revision in its metadata.
     pub(crate) fn answer<T>(&self, stale: bool, number: u64, reply: T) -> Response<T> {
         let mut response = Response::new(reply);
         let mark = format!("{} {number}", self.about.node_id).parse();

@@ -1,6 +1,4 @@
-//! The service `Alarms`: what alarms are, and were.
-//!
-//! Absent: judging them, and telling others (`sluice-alarm`).
+//! The `Alarms` service: the state and history of alarms. `sluice-alarm` evaluates them.
 
 use sluice_proto::{
     admin::{

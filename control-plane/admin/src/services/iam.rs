@@ -1,7 +1,8 @@
-//! The service `Iam`: temporary access keys of roles.
+//! The `Iam` service: temporary access keys for roles.
 //!
-//! Promise: a key is made of nothing but the cluster's secrets, and kept nowhere: its session token holds it, sealed, and data nodes
-//! open it. It ends with its time, or with its role. Who had it made is on record before it is given out. Absent: STS, and trust policies: operators say who acts as a role.
+//! A temporary key is not stored: its sealed session token contains it. It is valid until it expires or its role is
+//! deleted. The audit entry is committed before the key is returned. There is no STS endpoint and there are no trust
+//! policies.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,6 +1,4 @@
-//! The service `VpcLinks`: what is known of VPC links beside their documents.
-//!
-//! Absent: probing, which data nodes do, and who does which (`sluice-sync`).
+//! The `VpcLinks` service: the health of targets, which data nodes probe.
 
 use sluice_proto::{
     admin::{DescribeTargetHealthReply, DescribeTargetHealthRequest},

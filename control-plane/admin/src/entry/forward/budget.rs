@@ -1,9 +1,7 @@
-//! Room for the messages that a node has in memory before a service sees them.
+//! The memory budget for request messages that are buffered before a service sees them.
 //!
-//! Promise: all such messages of a node have together at most so many bytes as there is room, from when they are read until
-//! their call is answered, whoever sends them, however slowly, and on however many connections. Small messages do not wait
-//! for room that large ones have, those of known callers not for what strangers have, and none for what calls have that wait
-//! for the fleet. Absent: what a service makes of a message.
+//! A message counts against the budget from when it is read until its call ends. Small messages, large messages,
+//! anonymous callers and long-polling calls have separate budgets, so that none can starve the others.
 
 use std::{
     sync::Arc,
@@ -24,27 +22,27 @@ use crate::{
     node::replica::PEER_MESSAGE_BYTES_MAX,
 };
 
-/// Bytes of a small message, most: all methods but those with documents have no other.
+/// The size limit of a small message. Only methods with documents have larger ones.
 const SMALL_BYTES_MAX: usize = 64 * 1024;
-/// Bytes that a message counts for, least: it is not alone in memory.
+/// The minimum charge for a message, which covers its overhead.
 const COUNTED_BYTES_MIN: usize = 1024;
-/// Bytes of all messages of strangers.
-const STRANGERS_BYTES: usize = 16 * 1024 * 1024;
+/// The budget of anonymous callers.
+const ANONYMOUS_BYTES: usize = 16 * 1024 * 1024;
 /// Bytes of all small messages of known callers.
 const SMALL_BYTES: usize = 48 * 1024 * 1024;
 /// Bytes of all large messages: three of the largest.
 const LARGE_BYTES: usize = 3 * PEER_MESSAGE_BYTES_MAX;
-/// Bytes of all messages that stay for as long as their callers like, who may be viewers: 32 of the largest.
+/// The budget of long-polling calls, which viewers can make: 32 of the largest messages.
 const STAYING_BYTES: usize = 32 * 1024 * 1024;
 /// How long a small message may take to arrive, and a large one to say how large it is.
-const SMALL_WITHIN: Duration = Duration::from_secs(10);
+const SMALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a large message may take to arrive: the largest at 9 Mbit/s.
-const LARGE_WITHIN: Duration = Duration::from_secs(60);
+const LARGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Room on one node. Clones share it.
+/// The budgets of one node. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct MessageBudget {
-    strangers: Arc<Semaphore>,
+    anonymous: Arc<Semaphore>,
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
     staying: Arc<Semaphore>,
@@ -54,7 +52,7 @@ impl Default for MessageBudget {
     fn default() -> Self {
         let of = |bytes| Arc::new(Semaphore::new(bytes));
         Self {
-            strangers: of(STRANGERS_BYTES),
+            anonymous: of(ANONYMOUS_BYTES),
             small: of(SMALL_BYTES),
             large: of(LARGE_BYTES),
             staying: of(STAYING_BYTES),
@@ -62,16 +60,15 @@ impl Default for MessageBudget {
     }
 }
 
-/// A whole message in its frame, and the room that it has until this is dropped.
+/// A whole framed message. It counts against the budget until dropped.
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) framed: Bytes,
-    _room: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl MessageBudget {
-    /// Reads the message of a caller who is `role`, of at most `bytes_max` and with that `stay`, by `deadline`. Dropping this
-    /// future leaves the room to others.
+    /// Reads a message of at most `bytes_max` by `deadline`. Dropping the future releases its share of the budget.
     ///
     /// # Errors
     /// `resource_exhausted` for a message that is too large, or when there was no room by `deadline`;
@@ -84,7 +81,7 @@ impl MessageBudget {
         stay: Stay,
         deadline: Instant,
     ) -> Result<Received, Status> {
-        let begun = by(deadline, SMALL_WITHIN, Arriving::begin(body)).await?;
+        let begun = by(deadline, SMALL_TIMEOUT, Arriving::begin(body)).await?;
         let bytes = begun.bytes();
         if bytes > bytes_max {
             let message = format!(
@@ -93,9 +90,9 @@ impl MessageBudget {
             return Err(Refused::new(Reason::Capacity, message).into());
         }
         let room = self.take(bytes, role, stay, deadline).await?;
-        let within = if bytes > SMALL_BYTES_MAX { LARGE_WITHIN } else { SMALL_WITHIN };
+        let within = if bytes > SMALL_BYTES_MAX { LARGE_TIMEOUT } else { SMALL_TIMEOUT };
         let framed = by(deadline, within, begun.rest()).await?;
-        Ok(Received { framed, _room: room })
+        Ok(Received { framed, _permit: room })
     }
 
     async fn take(
@@ -106,7 +103,7 @@ impl MessageBudget {
         deadline: Instant,
     ) -> Result<OwnedSemaphorePermit, Status> {
         let place = match role {
-            Role::Anonymous => &self.strangers,
+            Role::Anonymous => &self.anonymous,
             _ if stay == Stay::AtWill => &self.staying,
             Role::Operator(_) | Role::Control | Role::Data if bytes > SMALL_BYTES_MAX => &self.large,
             Role::Operator(_) | Role::Control | Role::Data => &self.small,
@@ -122,7 +119,7 @@ impl MessageBudget {
     }
 }
 
-/// What arrives by `deadline`, and within `most` from now.
+/// Awaits `arriving` until `deadline`, for at most `most`.
 async fn by<T>(
     deadline: Instant,
     most: Duration,

@@ -1,7 +1,7 @@
-//! What a refused call was to do, in words: kinds, ids and names, never what is in a document.
+//! Describes what a rejected call attempted by kinds, IDs and names, never by document contents.
 //!
-//! The leader says it with its refusal, and the node that took the call records it. Absent: calls that are refused at the door,
-//! whose messages nobody reads, and those whose method says it all.
+//! The leader returns the description with its error, and the receiving node records it. A call that is denied before its
+//! message is read has none.
 
 use sluice_proto::{
     admin::{Deploy, DeployCanary, FlushStageCache, Object, Operation, operation},

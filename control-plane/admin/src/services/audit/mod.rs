@@ -1,10 +1,9 @@
-//! The audit trail: what of a call goes into it, and the service `Audit` that lists it.
+//! The audit trail and the `Audit` service that lists it.
 //!
-//! Promise: a call that changes something leaves its entry in the command that it causes, or one of its own where it has
-//! none; the value of a key is shown only after the entry that says so is committed, and a backup is sent only then, unless
-//! it is for when there is no leader; a call that was refused leaves one as long as there are not too many of them, and is
-//! counted when there are. No entry holds a value, a token or a document. Absent: reads, but of secrets and backups, and
-//! calls that changed nothing; what nodes do unasked.
+//! A write carries its entry in its command, or commits a separate entry if it has no command. An API key value is
+//! returned only after its entry is committed. So is a backup, unless it is requested for a cluster without a leader.
+//! Rejected calls are recorded up to a limit and counted beyond it. No entry contains a value, token or document. Other
+//! reads, no-ops and background work are not recorded.
 
 mod attempted;
 mod list;

@@ -1,4 +1,4 @@
-//! `Backups.Create`: the rows of one view, as a file that is written as it is sent.
+//! `Backups.Create`: streams the rows of one view as a backup file.
 
 use std::io::{self, Write};
 

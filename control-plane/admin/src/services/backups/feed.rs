@@ -1,4 +1,4 @@
-//! The pieces of a file that arrive, as what a reader on a blocking thread reads.
+//! Adapts the uploaded chunks of a file to a blocking reader.
 
 use std::io::{self, Read};
 

@@ -1,4 +1,4 @@
-//! The service `Backups`: the state as one file, and the way back.
+//! The `Backups` service: backup, restore and point-in-time restore.
 
 mod create;
 mod feed;

@@ -1,8 +1,7 @@
-//! The secrets of restored rows: opened with the key that sealed them, sealed with this cluster's.
+//! Re-encrypts the secrets of restored rows with this cluster's key.
 //!
-//! Promise: every value is opened before anything changes, so that a restored key can be read and used; a row whose value
-//! is sealed under this cluster's present key and found by its lookup key stays byte for byte as it was. Credentials of
-//! backends stay as they are in any case: a configuration of another cluster brings their key along.
+//! Every value is decrypted before anything changes. A row that already matches the current cluster key and lookup key is
+//! left byte for byte. Backend credentials are never re-encrypted, because a backup includes their key.
 
 use prost::Message as _;
 use sluice_identity::{Keyring, sealing_key};

@@ -1,7 +1,7 @@
-//! `Backups.Restore`: a file in, a new generation out.
+//! `Backups.Restore`: restores a backup file as a new generation.
 //!
-//! Promise: nothing changes until all of the file has come, was found whole, fits this cluster and its secrets were opened;
-//! then all changes at once. Absent: what is replaced and what stays (`sluice_state::on_restore`).
+//! Nothing changes until the whole file is received, verified and decrypted. The restore is then atomic.
+//! `sluice_state::on_restore` defines which tables it replaces.
 
 use std::io;
 

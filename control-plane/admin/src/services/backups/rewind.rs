@@ -1,7 +1,6 @@
-//! `Backups.Rewind` and `Backups.History`: an earlier revision in, a new generation out.
+//! `Backups.Rewind` and `Backups.History`: restore an earlier revision as a new generation.
 //!
-//! Promise: as of a restore from a file: nothing changes until the earlier state was made whole and its secrets were opened.
-//! Absent: how it is made (`sluice-raft`).
+//! Nothing changes until `sluice-raft` has rebuilt the earlier state and its secrets are decrypted.
 
 use prost_types::Timestamp;
 use sluice_proto::{

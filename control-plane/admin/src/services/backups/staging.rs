@@ -1,7 +1,6 @@
-//! Rows on their way into the log: staged piece by piece, then taken by one command.
+//! Stages the rows of a restore in batches, then commits them with one command.
 //!
-//! Promise: a restore whose file was not whole, or whose caller went, is dropped; what cannot be dropped now is trimmed
-//! ten minutes later.
+//! The staged rows of a failed or abandoned restore are dropped at once, or else trimmed ten minutes later.
 
 use std::time::{Duration, Instant};
 

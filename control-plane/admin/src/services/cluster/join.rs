@@ -1,8 +1,7 @@
-//! `Cluster.Join`: a join token's secret for a place in the cluster.
+//! `Cluster.Join`: exchanges a join token for membership.
 //!
-//! Promise: a token admits one node; asking again with the same request id, token and key gives the same node its answer
-//! again, at any later time, with a new certificate for the same key; nothing is signed for a token that is not good.
-//! Absent: promotion of a control node, which Raft does when it has caught up.
+//! A token admits one node. A retry with the same request ID, token and key returns the same node with a new certificate,
+//! at any later time. Nothing is signed for an invalid token. Raft promotes a control node when it has caught up.
 
 #[cfg(test)]
 mod tests;

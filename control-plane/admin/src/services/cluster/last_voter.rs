@@ -1,6 +1,4 @@
-//! What the last voter's operator is told: who could vote in its place.
-//!
-//! Absent: the refusal itself, which is Raft's.
+//! Adds the learners that could be promoted to the error for demoting or removing the last voter.
 
 use sluice_proto::raft::Node;
 

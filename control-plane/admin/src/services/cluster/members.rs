@@ -1,8 +1,7 @@
-//! `Cluster.Promote`, `Demote`, `RemoveNode`, `TransferLeader`: who is in the cluster, who votes, who leads.
+//! `Cluster.Promote`, `Demote`, `RemoveNode` and `TransferLeader`.
 //!
-//! Promise: each may be asked again, and by whichever node leads then, until it is done; nothing is begun that would leave too
-//! few voters that answer; the leader hands over before it loses its vote. Absent: promotion of a node that has joined, which
-//! the leader does unasked; how a removed node learns of it (`sluice-control`).
+//! Each can be retried under any leader until it completes. None starts if it would leave too few reachable voters. The
+//! leader transfers its leadership before it loses its vote.
 
 use std::time::{Duration, Instant};
 

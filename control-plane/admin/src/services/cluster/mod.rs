@@ -1,4 +1,4 @@
-//! The service `Cluster`: its members, join tokens, nodes that join and go, their certificates, and the cluster key.
+//! The `Cluster` service: membership, join tokens, node certificates and the cluster key.
 
 mod advertised;
 mod decommission;

@@ -1,8 +1,7 @@
-//! `Cluster.Renew`: a new certificate for a node that shows its present one.
+//! `Cluster.Renew`: issues a new certificate to a node that presents its current one.
 //!
-//! Promise: only a member gets one, for itself and nothing else; the row of a node says when the last certificate that it
-//! was given expires, before the node has it, so that all of them can be revoked. Absent: when to renew
-//! (`sluice-identity`), revocation itself (the gates').
+//! A member can renew only its own certificate. The node's row records the expiry before the node receives the
+//! certificate, so that every certificate can be revoked.
 
 use sluice_identity::{NodeNames, NodeRole, SignedCertificate};
 use sluice_proto::{

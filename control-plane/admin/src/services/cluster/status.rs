@@ -1,4 +1,4 @@
-//! `Cluster.Status`: who is there and how far they are.
+//! `Cluster.Status`: the members and their replication progress.
 
 use sluice_proto::{
     admin::{StateDigest, StatusReply, StatusRequest},

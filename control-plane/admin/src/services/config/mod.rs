@@ -1,4 +1,4 @@
-//! The service `Config`: every document of the model, by one set of calls.
+//! The `Config` service: one set of methods for every resource kind.
 
 mod apply;
 mod change;

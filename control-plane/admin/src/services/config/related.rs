@@ -1,4 +1,4 @@
-//! What belongs to a document and is not in it: the keys of a usage plan, the usage plans of an API key.
+//! Related resources: the API keys of a usage plan, and the usage plans of an API key.
 
 use sluice_proto::{
     admin::Related,

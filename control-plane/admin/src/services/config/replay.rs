@@ -1,4 +1,4 @@
-//! The answer to a request that was carried out before: from the rows as they are now.
+//! Builds the response to a retried request that was already applied, from the current rows.
 
 use sluice_model::{ids::ACCOUNT_ID, kind::IdSource, match_document};
 use sluice_proto::{

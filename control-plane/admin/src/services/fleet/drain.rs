@@ -1,7 +1,7 @@
-//! `Fleet.Drain`: a node's clients go elsewhere before it is stopped.
+//! `Fleet.Drain`: moves clients off a node before it is stopped.
 //!
-//! Promise: the order reaches the node through the control node that it follows, or is refused; the last control node that
-//! data nodes can follow is not drained. Absent: waiting until they have gone, which the caller does by listing nodes.
+//! A data node receives the request through the control node that it follows. The last available control node cannot be
+//! drained. The caller polls the node list to wait for completion.
 
 use sluice_identity::NodeRole;
 use sluice_proto::{

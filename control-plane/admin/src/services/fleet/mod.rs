@@ -1,4 +1,4 @@
-//! The service `Fleet`: which node serves which revision.
+//! The `Fleet` service: the nodes and the revisions that they serve.
 
 mod drain;
 

@@ -1,6 +1,6 @@
-//! `Functions.Invoke`: an event for a function, through the test of a method that calls it and has no API.
+//! `Functions.Invoke`: invokes a function at most once, through a test method with an integration that calls it.
 //!
-//! AWS: Lambda's Invoke. Promise: the function is called as an integration would call it, wherever it runs, and once at most.
+//! AWS: Lambda's Invoke.
 
 use prost::Message;
 use sluice_model::{credential, level, limits, part::join_key};

@@ -1,7 +1,6 @@
-//! `Functions.GetLogEvents`: what a function has written lately, gathered from the data nodes.
+//! `Functions.GetLogEvents`: collects a function's recent log lines from the data nodes, which hold them in memory.
 //!
-//! Promise: a data node that does not answer is named, and keeps nobody from the lines of the others. Absent: keeping lines: each
-//! data node has its own, for as long as it runs.
+//! The response names the nodes that did not respond and includes the lines of the others.
 
 use sluice_proto::{
     admin::{GetLogEventsReply, GetLogEventsRequest, LogEvent},

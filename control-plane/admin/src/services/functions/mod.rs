@@ -1,6 +1,4 @@
-//! The service `Functions`: functions at work.
-//!
-//! Absent: running them, which data nodes do, and their documents, which are those of any noun.
+//! The `Functions` service: invokes functions and reads their logs. Data nodes run them, and `Config` manages them.
 
 mod invoke;
 mod logs;

@@ -1,9 +1,7 @@
-//! The keys that a node holds: fetched when the state names one that it lacks, forgotten when the state has retired them,
-//! or when a rotation that never began has left them behind.
+//! Maintains this node's cluster keys: fetches missing keys and deletes retired or unused ones.
 //!
-//! Promise: a key is kept on disk before anything relies on it; one that no state ever named is forgotten by itself, on each
-//! node that has kept it, and no sooner than a rotation can still begin with it. Absent: whether a key may be retired
-//! (`steps`).
+//! A key is written to disk before anything relies on it. A key that the state never referred to is deleted once no
+//! rotation can start with it.
 
 use std::time::{Duration, Instant};
 

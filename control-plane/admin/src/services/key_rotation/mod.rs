@@ -1,13 +1,11 @@
-//! The rotation of the cluster key.
+//! Rotates the cluster key.
 //!
-//! A leader makes the key and has a majority of the voters keep it in their files, over connections between control nodes
-//! only; then the log says that it seals. From then on each control node that lacks it fetches it, and whoever leads seals
-//! anew what the key before has sealed, some rows at a time (`steps`), until nothing refers to that and all forget it
-//! (`held`).
+//! The leader generates a key and has a majority of the voters store it, over the peer port. A command then makes it the
+//! sealing key. Other control nodes fetch it (`keyring`), and the leader re-encrypts the secrets in batches (`steps`).
+//! When nothing refers to the old key, every node deletes it.
 //!
-//! Promise: at every moment each secret opens with a key that a majority holds, whoever is killed; a rotation that was begun
-//! is brought to its end by whoever leads; one that was not begun leaves no key for ever, and goes on with its key when it is
-//! asked again. Absent: the CA's key and the lookup key stay what they are, sealed anew.
+//! A majority can decrypt every secret at all times. Any leader completes a rotation that has started. A retry of one
+//! that has not started uses the same key. The CA's key and the lookup key are re-encrypted, not replaced.
 
 mod keyring;
 mod steps;

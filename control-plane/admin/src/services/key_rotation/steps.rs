@@ -1,8 +1,7 @@
-//! A rotation on the leader, turn by turn: counts what is sealed with the old key, seals it anew, closes the old key,
-//! looks again, and ends.
+//! The leader's steps of a rotation: count and re-encrypt the old key's secrets, close the key, check again and finish.
 //!
-//! Promise: a turn reads and writes a bounded number of rows; it holds nothing that the next leader would lack. A row that
-//! someone changes meanwhile is met again in the next pass. Absent: who holds which key (`held`).
+//! Each step handles a limited number of rows and keeps no state that the next leader would need. A row that changes
+//! concurrently is handled in the next pass.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Operators that are made, and their tokens.
+//! Creates operators and rotates their tokens.
 
 use std::time::Duration;
 

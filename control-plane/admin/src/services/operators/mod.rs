@@ -1,8 +1,8 @@
-//! The service `Operators`: who drives the cluster, and by which tokens and certificates.
+//! The `Operators` service: operators and their tokens and certificates.
 //!
-//! Promise: a token is shown once and kept as its hash; asking again with the same request id shows the same one, while the
-//! cluster key is held that it was made of. Each operator has one token and at most one certificate that are good: a new one
-//! makes the one before worthless. Absent: what a role may call (`sluice_identity::roles`).
+//! A token is returned once and stored as a hash. A retry with the same request ID returns the same token while the
+//! cluster key that it was derived from exists. An operator has one valid token and at most one valid certificate: a new
+//! one revokes the previous one.
 
 mod certify;
 mod create;
