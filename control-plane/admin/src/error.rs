@@ -7,7 +7,7 @@ use prost::Message as _;
 use sluice_proto::{
     admin::ErrorDetails,
     model::{Diagnostic, Kind, Ref},
-    raft::{RowRef, Table},
+    raft::RowRef,
 };
 use tonic::{Code, Status};
 

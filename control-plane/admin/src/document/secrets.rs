@@ -142,7 +142,6 @@ mod tests {
     use sluice_state::MemoryTables;
 
     use super::*;
-    use crate::planning::plan::hex;
 
     #[test]
     fn a_value_has_forty_letters_and_digits_and_opens_only_in_its_own_row() {
@@ -163,6 +162,6 @@ mod tests {
         assert_eq!(secrets.request_hash(&view, b"a request").unwrap_err().reason, Reason::Unavailable);
         secrets.lookup_key.set(LookupKey([7; 32])).unwrap();
         let hash = secrets.request_hash(&view, b"a request").unwrap();
-        assert_eq!(hex(&hash), "5b6f83a4c0b92324ea63125e222ca99581b2c9cd5b2ee4b944a2892fa1a84e2a");
+        assert_eq!(hex::encode(hash), "5b6f83a4c0b92324ea63125e222ca99581b2c9cd5b2ee4b944a2892fa1a84e2a");
     }
 }

@@ -66,7 +66,7 @@ impl<T: Tables> Planner<'_, T> {
         let hash = self.tools.secrets.hash(&cluster.sealed_lookup_key, value)?;
         let sealing = sluice_state::sealing_key(&cluster);
         key.sealed_value = Some(self.tools.secrets.seal(sealing, &key.id, value)?);
-        key.value_hash = Some(hex(&hash.0));
+        key.value_hash = Some(hex::encode(hash.0));
         Ok(())
     }
 }
@@ -82,7 +82,7 @@ pub(crate) fn key_row<T: Tables>(
     key: &ApiKey,
     expected_version: Option<u64>,
 ) -> Result<PutRow, Refused> {
-    let hash = key.value_hash.as_deref().and_then(unhex).ok_or_else(|| {
+    let hash = key.value_hash.as_deref().and_then(|digits| hex::decode(digits).ok()).ok_or_else(|| {
         Refused::new(
             Reason::Unavailable,
             format!("stored API key {} has no value hash; restore it from a backup", key.id),
@@ -100,13 +100,4 @@ pub(crate) fn key_row<T: Tables>(
 /// The key as callers see it.
 pub(crate) fn without_secrets(key: ApiKey) -> ApiKey {
     ApiKey { value: None, sealed_value: None, value_hash: None, ..key }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.as_bytes().chunks(2);
-    digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()).collect()
 }

@@ -52,7 +52,7 @@ use crate::{
     planning::{compiler::Compiler, function_hosts::FunctionHosts},
 };
 
-pub(crate) use api_key::{hex, key_row, without_secrets};
+pub(crate) use api_key::{key_row, without_secrets};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub(crate) use dry_run::Rehearsal;

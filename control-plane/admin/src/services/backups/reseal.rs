@@ -14,7 +14,6 @@ use sluice_proto::{
 use crate::{
     document::secrets::Secrets,
     error::{Reason, Refused},
-    planning::plan::hex,
 };
 
 /// What to do about a key that is lacking.
@@ -121,7 +120,7 @@ impl Resealer {
         })?;
         let hash = self.ours.hash(&self.lookup_key, &value)?.0.to_vec();
         key.sealed_value = Some(self.ours.seal(&self.sealing, &id, &value)?);
-        key.value_hash = Some(hex(&hash));
+        key.value_hash = Some(hex::encode(&hash));
         stored.document = key.encode_to_vec().into();
         stored.unique = hash.clone().into();
         stored.key_fields = Some(KeyFields {
