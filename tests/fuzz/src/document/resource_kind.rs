@@ -1,20 +1,27 @@
-//! Nouns as patches need them: that of `sluice-admin` knows tables and keys too.
+//! The part of `sluice-admin`'s resource kind trait that patches use.
 
 use serde::{Serialize, de::DeserializeOwned};
-use sluice_proto::model::{Authorizer, Method, RestApi, Stage, UsagePlan};
+use sluice_proto::model;
 
 /// A document of the model.
 pub(crate) trait Noun: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug {
     /// Name of the message in the schema.
     const MESSAGE: &'static str;
+    /// Fields that a patch cannot change.
+    const READ_ONLY: &'static [&'static str];
 }
 
-macro_rules! nouns {
-    ($($noun:ident),+) => {
-        $(impl Noun for $noun {
-            const MESSAGE: &'static str = stringify!($noun);
+macro_rules! impl_kinds {
+    ($($kind:ident {
+        table: $table:ident, check: $check:path, put: $put:ident, needs_level_2: $needs_level_2:expr,
+        key: [$($key:ident),+], id: $id:ident, name: $name:ident, indexed: $indexed:literal,
+        read_only: [$($read_only:literal),*],
+    })+) => {
+        $(impl Noun for model::$kind {
+            const MESSAGE: &'static str = stringify!($kind);
+            const READ_ONLY: &'static [&'static str] = &[$($read_only),*];
         })+
     };
 }
 
-nouns!(Authorizer, Method, RestApi, Stage, UsagePlan);
+sluice_model::with_kinds!(impl_kinds);
