@@ -5,23 +5,16 @@
 
 mod account;
 mod alarm;
+mod api;
 mod api_key;
-mod authorizer;
 mod callees;
 mod closed;
 mod credential;
 mod deploy;
 mod deployment;
 mod dry_run;
-mod entry;
 mod function;
-mod gateway_response;
 mod iam;
-mod method;
-mod model;
-mod request_validator;
-mod resource;
-mod rest_api;
 mod row;
 mod served;
 mod stage;

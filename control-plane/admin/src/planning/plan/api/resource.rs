@@ -8,18 +8,18 @@ use sluice_proto::{
 };
 use sluice_state::Tables;
 
-use super::{Planned, Planner, check_id, checked, missing, planned, removal};
 use crate::{
     document::{
         read::Found,
         resource_kind::{Noun, row_of},
     },
     error::Refused,
+    planning::plan::{Planned, Planner, check_id, checked, missing, planned, removal},
 };
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates a resource, or moves one: then the paths of all below it follow.
-    pub(super) fn put_resource(&mut self, mut resource: Resource, expected: Option<u64>) -> Result<Planned, Refused> {
+    pub(crate) fn put_resource(&mut self, mut resource: Resource, expected: Option<u64>) -> Result<Planned, Refused> {
         self.api_of(&resource.api_id)?;
         let all = self.all::<Resource>(&resource.api_id);
         if resource.id.is_empty() {
@@ -114,7 +114,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Everything that goes with a resource: its methods, and the resources below it with theirs, deepest first.
-    pub(super) fn below_resource(&self, key: &[String]) -> Result<Vec<RowChange>, Refused> {
+    pub(crate) fn below_resource(&self, key: &[String]) -> Result<Vec<RowChange>, Refused> {
         let (api_id, id) = (&key[0], &key[1]);
         let resources = self.all::<Resource>(api_id);
         let methods = self.all::<Method>(api_id);

@@ -6,15 +6,17 @@ use sluice_proto::{
 };
 use sluice_state::Tables;
 
-use super::{Planned, Planner, checked, planned};
-use crate::error::Refused;
+use crate::{
+    error::Refused,
+    planning::plan::{Planned, Planner, checked, planned},
+};
 
 /// Models that every AWS API has without having made them.
 const BUILT_IN_MODELS: [&str; 2] = ["Empty", "Error"];
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a method; the answer shows credentials of its backend as they are stored.
-    pub(super) fn put_method(&mut self, mut method: Method, expected: Option<u64>) -> Result<Planned, Refused> {
+    pub(crate) fn put_method(&mut self, mut method: Method, expected: Option<u64>) -> Result<Planned, Refused> {
         self.api_of(&method.api_id)?;
         self.leveled(&mut method)?;
         let warnings = checked(&method)?;

@@ -3,12 +3,14 @@
 use sluice_proto::model::GatewayResponse;
 use sluice_state::Tables;
 
-use super::{Planned, Planner, checked, planned};
-use crate::error::Refused;
+use crate::{
+    error::Refused,
+    planning::plan::{Planned, Planner, checked, planned},
+};
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a gateway response; its type is its identity.
-    pub(super) fn put_gateway_response(
+    pub(crate) fn put_gateway_response(
         &mut self,
         mut response: GatewayResponse,
         expected: Option<u64>,

@@ -6,18 +6,18 @@ use sluice_proto::{
 };
 use sluice_state::Tables;
 
-use super::{PENDING, Planner};
 use crate::{
     document::{
         read::{self, Found},
         resource_kind::{Noun, row},
     },
     error::Refused,
+    planning::plan::{PENDING, Planner},
 };
 
 impl<T: Tables> Planner<'_, T> {
     /// Refuses an API that does not exist.
-    pub(super) fn api_of(&self, api_id: &str) -> Result<(), Refused> {
+    pub(crate) fn api_of(&self, api_id: &str) -> Result<(), Refused> {
         if api_id.is_empty() {
             return Err(Refused::invalid("apiId", "the API ID is required", ""));
         }
@@ -29,7 +29,7 @@ impl<T: Tables> Planner<'_, T> {
 
     /// A row that changes nothing, but makes apply refuse when anything of the API was changed since it was read. For
     /// rules between entries: apply knows only what the entries themselves expect.
-    pub(super) fn api_unchanged(&self, api_id: &str) -> Result<Option<RowChange>, Refused> {
+    pub(crate) fn api_unchanged(&self, api_id: &str) -> Result<Option<RowChange>, Refused> {
         match read::find::<RestApi, _>(&self.view, &[api_id.to_owned()]) {
             Some(api) if api.version != PENDING => Ok(Some(self.row(&api.document, Vec::new(), Some(api.version))?)),
             _ => Ok(None),
@@ -37,7 +37,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// A row of this API that must exist; a missing one is a fault at `at`.
-    pub(super) fn referred<N: Noun>(&self, key: &[&str], at: &str, what: &str) -> Result<RowRef, Refused> {
+    pub(crate) fn referred<N: Noun>(&self, key: &[&str], at: &str, what: &str) -> Result<RowRef, Refused> {
         let key: Vec<String> = key.iter().map(|part| (*part).to_owned()).collect();
         match read::find::<N, _>(&self.view, &key) {
             Some(_) => Ok(row(N::TABLE, key)),
@@ -49,12 +49,12 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// All documents of one noun that an API holds.
-    pub(super) fn all<N: Noun>(&self, api_id: &str) -> Vec<Found<N>> {
+    pub(crate) fn all<N: Noun>(&self, api_id: &str) -> Vec<Found<N>> {
         read::all_of_api::<N, _>(&self.view, api_id)
     }
 
     /// Refuses a name that another document of this noun has; files and imports know these by name.
-    pub(super) fn name_is_free<N: Noun>(&self, api_id: &str, document: &N) -> Result<(), Refused> {
+    pub(crate) fn name_is_free<N: Noun>(&self, api_id: &str, document: &N) -> Result<(), Refused> {
         let key = document.key();
         let taken = self
             .all::<N>(api_id)

@@ -3,12 +3,15 @@
 use sluice_proto::model::{Authorizer, Method};
 use sluice_state::Tables;
 
-use super::{Planned, Planner, check_id, checked, model::in_use, planned};
-use crate::error::Refused;
+use super::model::in_use;
+use crate::{
+    error::Refused,
+    planning::plan::{Planned, Planner, check_id, checked, planned},
+};
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces an authorizer.
-    pub(super) fn put_authorizer(
+    pub(crate) fn put_authorizer(
         &mut self,
         mut authorizer: Authorizer,
         expected: Option<u64>,
@@ -29,7 +32,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Refuses to delete an authorizer that a method names.
-    pub(super) fn authorizer_is_free(&self, key: &[String]) -> Result<(), Refused> {
+    pub(crate) fn authorizer_is_free(&self, key: &[String]) -> Result<(), Refused> {
         let methods = self.all::<Method>(&key[0]);
         let names = |method: &Method| method.authorizer_id.as_deref() == Some(key[1].as_str());
         let user = methods.iter().find(|method| names(&method.document));

@@ -3,12 +3,15 @@
 use sluice_proto::model::{Method, RequestValidator};
 use sluice_state::Tables;
 
-use super::{Planned, Planner, check_id, checked, model::in_use, planned};
-use crate::error::Refused;
+use super::model::in_use;
+use crate::{
+    error::Refused,
+    planning::plan::{Planned, Planner, check_id, checked, planned},
+};
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a request validator.
-    pub(super) fn put_request_validator(
+    pub(crate) fn put_request_validator(
         &mut self,
         mut validator: RequestValidator,
         expected: Option<u64>,
@@ -29,7 +32,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Refuses to delete a validator that a method names.
-    pub(super) fn request_validator_is_free(&self, key: &[String]) -> Result<(), Refused> {
+    pub(crate) fn request_validator_is_free(&self, key: &[String]) -> Result<(), Refused> {
         let methods = self.all::<Method>(&key[0]);
         let names = |method: &Method| method.request_validator_id.as_deref() == Some(key[1].as_str());
         let user = methods.iter().find(|method| names(&method.document));

@@ -4,12 +4,15 @@ use sluice_model::level::leveled;
 use sluice_proto::model::{Resource, RestApi};
 use sluice_state::Tables;
 
-use super::{Planned, Planner, check_id, checked, planned, seconds};
-use crate::{document::read, error::Refused};
+use crate::{
+    document::read,
+    error::Refused,
+    planning::plan::{Planned, Planner, check_id, checked, planned, seconds},
+};
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates an API with its root resource, or replaces the document of one.
-    pub(super) fn put_rest_api(&mut self, mut api: RestApi, expected: Option<u64>) -> Result<Planned, Refused> {
+    pub(crate) fn put_rest_api(&mut self, mut api: RestApi, expected: Option<u64>) -> Result<Planned, Refused> {
         if api.id.is_empty() {
             let view = &self.view;
             api.id = self.ids.api(|id| read::api_exists(view, id));
