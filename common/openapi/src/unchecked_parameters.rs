@@ -26,8 +26,10 @@ const CONSTRAINTS: [&str; 13] = [
 
 /// Adds one warning to an operation whose validator checks parameters, if the file asks for more than their presence.
 pub(crate) fn warn<'d>(item: &Node<'d>, operation: &Node<'d>) {
-    let parameters = [item, operation].into_iter().flat_map(|owner| owner.items_of("parameters"));
-    let unchecked: Vec<String> = parameters.filter_map(|parameter| unchecked(&parameter.resolved()?)).collect();
+    // The values are read directly: `Parameters::read` has reported what is malformed.
+    let root = operation.document.root().value;
+    let lists = [item.value, operation.value].into_iter().filter_map(|owner| owner.get("parameters")?.as_array());
+    let unchecked: Vec<String> = lists.flatten().filter_map(|one| describe(root, resolve(root, one))).collect();
     if !unchecked.is_empty() {
         let message = format!("the validator does not enforce {}", unchecked.join("; "));
         let hint = "only the presence of path, query and header parameters is validated; check the rest in the backend";
@@ -36,16 +38,13 @@ pub(crate) fn warn<'d>(item: &Node<'d>, operation: &Node<'d>) {
 }
 
 /// Describes the constraints of one parameter that are not checked.
-fn unchecked(parameter: &Node<'_>) -> Option<String> {
-    let fields = parameter.value;
+fn describe(root: &Value, fields: &Value) -> Option<String> {
     let (name, location) = (fields.get("name")?.as_str()?, fields.get("in")?.as_str()?);
     if location == "body" {
         return None;
     }
     // Swagger 2.0 has the keywords in the parameter itself.
-    let schema = fields.get("schema").unwrap_or(fields);
-    let target = schema.get("$ref").and_then(Value::as_str).and_then(|target| target.strip_prefix('#'));
-    let schema = target.and_then(|pointer| parameter.document.root().value.pointer(pointer)).unwrap_or(schema);
+    let schema = resolve(root, fields.get("schema").unwrap_or(fields));
     // FastAPI wraps an optional parameter in `anyOf`.
     let alternatives = ["allOf", "anyOf", "oneOf"].into_iter().filter_map(|keyword| schema.get(keyword)?.as_array());
     let schemas: Vec<&Value> = alternatives.flatten().chain([schema]).chain(schema.get("items")).collect();
@@ -55,4 +54,10 @@ fn unchecked(parameter: &Node<'_>) -> Option<String> {
         keywords.push("required");
     }
     (!keywords.is_empty()).then(|| format!("{} of the {location} parameter `{name}`", keywords.join(", ")))
+}
+
+/// The target of a reference within the file, or the value itself.
+fn resolve<'v>(root: &'v Value, value: &'v Value) -> &'v Value {
+    let pointer = value.get("$ref").and_then(Value::as_str).and_then(|target| target.strip_prefix('#'));
+    pointer.and_then(|pointer| root.pointer(pointer)).unwrap_or(value)
 }
