@@ -84,9 +84,7 @@ impl Set {
         let mut operations = limits.operations("throttleSettings");
         for (path, value) in [("accountId", &account_id), ("region", &region)] {
             let Some(value) = value else { continue };
-            // A patch cannot remove an absent field, so `none` sets it first.
-            operations.push(patch::replace(path, value));
-            operations.extend((value == NONE).then(|| patch::remove(path)));
+            operations.push(if value == NONE { patch::remove(path) } else { patch::replace(path, value) });
         }
         operations.extend(user_pool.iter().map(|(pool, issuer)| {
             let path = format!("userPools/{pool}");
