@@ -132,7 +132,8 @@ impl Services {
     /// Keeps the cluster keys of this node those that the cluster has and, while this node leads, brings a rotation of them
     /// to its end and seals function variables that are stored in plain text. Runs for as long as it is polled; may be dropped at any time.
     pub async fn keep_keys(self) {
-        tokio::join!(key_rotation::run(self.admin.clone()), sealing::run(self.admin));
+        // Boxed, because an unoptimized build copies these large futures several times on the caller's stack.
+        tokio::join!(Box::pin(key_rotation::run(self.admin.clone())), Box::pin(sealing::run(self.admin)));
     }
 
     /// Waits until imports, backups and whatever else outlives its caller have ended; new ones are still taken. Call it when the
