@@ -30,7 +30,7 @@ fn authorization_that_cannot_be_enforced_in_full_is_reported() {
         (&none, security(json!([{"one": [], "two": []}])), None, Some("security-conflict")),
         (&none, security(json!([{"one": []}, {"iam": []}])), Some("AWS_IAM"), Some("security-alternatives")),
         (&none, security(json!([{"one": ["read"]}])), Some("CUSTOM"), Some("scopes-not-enforced")),
-        (&iam, security(json!([{"one": []}])), Some("AWS_IAM"), Some("auth-conflict")),
+        (&iam, security(json!([{"one": []}])), None, Some("security-conflict")),
     ] {
         let (api, codes) = import(file.clone(), &operation);
         let kind = api.and_then(|api| api.methods[0].authorization_type.clone());

@@ -65,7 +65,8 @@ async fn paths_and_queries_reach_the_backend_as_they_were_sent() {
         let mut client = Client::connect(address);
         for (sent, seen) in [
             ("/a//b", "/base/a//b"),
-            ("//a", "/base//a"),
+            // As on AWS, extra slashes directly after the stage are skipped.
+            ("//a", "/base/a"),
             ("/a/b/", "/base/a/b"),
             ("/a//", "/base/a/"),
             ("/a%2Fb%20c", "/base/a%2Fb%20c"),

@@ -30,7 +30,8 @@ fn files(secret: &str, description: &str) -> Vec<Object> {
         object(
             "Function",
             "orders",
-            &json!({"endpoint": "http://b", "environment": {"variables": {"PASSWORD": secret}}}),
+            &json!({"code": {"directory": "/srv/orders"}, "runtime": "nodejs20.x", "handler": "index.handler",
+                "environment": {"variables": {"PASSWORD": secret}}}),
         ),
         object("IamUser", "ann", &json!({})),
         object("IamAccessKey", "AKIAIOSFODNN7EXAMPLE", &json!({"userName": "ann", "secretAccessKey": secret})),
