@@ -8,12 +8,12 @@ use metrics::Unit;
 
 pub use data_plane::*;
 
-/// A metric: what `Metrics` registers and `/metrics` explains.
+/// A metric: registered by `Metrics` and described at `/metrics`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metric {
-    /// As scraped.
+    /// The name as scraped.
     pub name: &'static str,
-    /// What one is.
+    /// The unit of its values.
     pub unit: Unit,
     /// One sentence for operators.
     pub help: &'static str,
@@ -25,19 +25,19 @@ const fn metric(name: &'static str, unit: Unit, help: &'static str, labels: &'st
     Metric { name, unit, help, labels }
 }
 
-/// The cluster's API of a request.
+/// The ID of a request's API.
 pub const API_ID: &str = "api_id";
 /// The stage of a request.
 pub const STAGE: &str = "stage";
-/// The class of an answer's status: 2xx, 3xx, 4xx, 5xx.
+/// The response's status class: 2xx, 3xx, 4xx, 5xx.
 pub const STATUS: &str = "status";
 /// A gRPC method.
 pub const METHOD: &str = "method";
 /// A gRPC status code.
 pub const CODE: &str = "code";
-/// Which bound, throttle or reason.
+/// The resource limit, throttle or reason.
 pub const KIND: &str = "kind";
-/// What OpenTelemetry calls a signal: traces, metrics, logs.
+/// An OpenTelemetry signal: traces, metrics, logs.
 pub const SIGNAL: &str = "signal";
 /// A traffic core, from 0.
 pub const CORE: &str = "core";
@@ -45,138 +45,153 @@ pub const CORE: &str = "core";
 pub const FILE: &str = "file";
 /// The id of a VPC link.
 pub const VPC_LINK: &str = "vpc_link";
-/// Where a target of a VPC link is.
+/// The address of a VPC link target.
 pub const TARGET: &str = "target";
 
 // ---- both planes ----
 
-/// Constant 1, with the release as its label.
-pub const BUILD: Metric = metric("sluice_build", Unit::Count, "constant 1 labelled with the release", &["version"]);
-/// The number of the configuration: held by a control node, served by a data node.
+/// Always 1, labelled with the release.
+pub const BUILD: Metric =
+    metric("sluice_build", Unit::Count, "always 1; the version label is the release", &["version"]);
+/// Revision of the configuration on this node.
 pub const REVISION_NUMBER: Metric =
-    metric("sluice_revision_number", Unit::Count, "number of the configuration this node holds", &[]);
-/// Bounds of the node that were hit.
-pub const BOUNDS_HIT: Metric =
-    metric("sluice_bounds_hit_total", Unit::Count, "times that something met a bound of this node", &[KIND]);
-/// When the node's certificate expires.
+    metric("sluice_revision_number", Unit::Count, "revision of the configuration on this node", &[]);
+/// Times that a resource limit or timeout of this node was reached.
+pub const BOUNDS_HIT: Metric = metric(
+    "sluice_bounds_hit_total",
+    Unit::Count,
+    "times that a resource limit or timeout of this node was reached",
+    &[KIND],
+);
+/// Expiry of this node's certificate as Unix time.
 pub const CERTIFICATE_EXPIRES_SECONDS: Metric = metric(
     "sluice_certificate_expires_seconds",
     Unit::Seconds,
-    "when the certificate of this node expires, in seconds since the epoch; absent without certificates",
+    "expiry of this node's certificate as Unix time; absent if the cluster uses no certificates",
     &[],
 );
-/// Tries to renew the node's certificate.
+/// Attempts to renew this node's certificate.
 pub const CERTIFICATE_RENEWALS: Metric = metric(
     "sluice_certificate_renewals_total",
     Unit::Count,
-    "tries to renew the certificate of this node, by what became of them: renewed, failed",
+    "attempts to renew this node's certificate, by result: renewed, failed",
     &[KIND],
 );
 
 // ---- control plane ----
 
-/// Raft's term.
-pub const RAFT_TERM: Metric = metric("sluice_raft_term", Unit::Count, "term this node is in", &[]);
-/// 1 on a leader that a majority has confirmed lately.
+/// Current Raft term of this node.
+pub const RAFT_TERM: Metric = metric("sluice_raft_term", Unit::Count, "current Raft term of this node", &[]);
+/// 1 on a leader that a quorum has recently confirmed, otherwise 0.
 pub const RAFT_LEADER: Metric =
-    metric("sluice_raft_leader", Unit::Count, "1 on a leader that a majority has confirmed lately, else 0", &[]);
-/// Last applied log index.
+    metric("sluice_raft_leader", Unit::Count, "1 on a leader that a quorum has recently confirmed, otherwise 0", &[]);
+/// Last log index that this node has applied.
 pub const RAFT_APPLIED_INDEX: Metric =
-    metric("sluice_raft_applied_index", Unit::Count, "last log index this node has applied", &[]);
-/// Last log index.
-pub const RAFT_LAST_INDEX: Metric = metric("sluice_raft_last_index", Unit::Count, "last index of this node's log", &[]);
-/// Last committed log index.
+    metric("sluice_raft_applied_index", Unit::Count, "last log index that this node has applied", &[]);
+/// Index of the last entry in this node's Raft log.
+pub const RAFT_LAST_INDEX: Metric =
+    metric("sluice_raft_last_index", Unit::Count, "index of the last entry in this node's Raft log", &[]);
+/// Last log index that this node knows to be committed.
 pub const RAFT_COMMITTED_INDEX: Metric =
-    metric("sluice_raft_committed_index", Unit::Count, "last log index this node knows to be committed", &[]);
-/// Last log index in the newest snapshot.
+    metric("sluice_raft_committed_index", Unit::Count, "last log index that this node knows to be committed", &[]);
+/// Last log index in this node's newest snapshot.
 pub const RAFT_SNAPSHOT_INDEX: Metric =
     metric("sluice_raft_snapshot_index", Unit::Count, "last log index in this node's newest snapshot", &[]);
-/// Last log index that was purged.
+/// Last index that was purged from this node's Raft log.
 pub const RAFT_PURGED_INDEX: Metric =
-    metric("sluice_raft_purged_index", Unit::Count, "last index that is no longer in this node's log", &[]);
-/// Terms that began.
+    metric("sluice_raft_purged_index", Unit::Count, "last index that was purged from this node's Raft log", &[]);
+/// Raft terms that began since this node started.
 pub const RAFT_ELECTIONS: Metric =
-    metric("sluice_raft_elections_total", Unit::Count, "terms that began while this node ran", &[]);
+    metric("sluice_raft_elections_total", Unit::Count, "Raft terms that began since this node started", &[]);
 /// Commands proposed on this node.
 pub const RAFT_PROPOSALS: Metric = metric(
     "sluice_raft_proposals_total",
     Unit::Count,
-    "commands proposed on this node, by what became of them: applied, not_leader, timeout, too_large, disk_full, level, stopped",
+    "commands proposed on this node, by result: applied, not_leader, timeout, too_large, disk_full, level, stopped",
     &[KIND],
 );
-/// Commands under way.
-pub const RAFT_PROPOSALS_IN_FLIGHT: Metric =
-    metric("sluice_raft_proposals_in_flight", Unit::Count, "commands proposed on this node that are under way", &[]);
-/// Time of a sync of the log.
+/// Commands proposed on this node that have not completed.
+pub const RAFT_PROPOSALS_IN_FLIGHT: Metric = metric(
+    "sluice_raft_proposals_in_flight",
+    Unit::Count,
+    "commands proposed on this node that have not completed",
+    &[],
+);
+/// Time to write and fsync one batch of the Raft log.
 pub const RAFT_SYNC_SECONDS: Metric =
-    metric("sluice_raft_sync_seconds", Unit::Seconds, "time to write a group of the log's writes and sync it", &[]);
-/// Writes of the log.
-pub const RAFT_SYNCED_WRITES: Metric =
-    metric("sluice_raft_synced_writes_total", Unit::Count, "writes of the log; a sync takes all that wait", &[]);
-/// Bytes of the log.
+    metric("sluice_raft_sync_seconds", Unit::Seconds, "time to write and fsync one batch of the Raft log", &[]);
+/// Writes to the Raft log.
+pub const RAFT_SYNCED_WRITES: Metric = metric(
+    "sluice_raft_synced_writes_total",
+    Unit::Count,
+    "writes to the Raft log; one fsync covers all pending writes",
+    &[],
+);
+/// Bytes written to the Raft log.
 pub const RAFT_SYNCED_BYTES: Metric =
-    metric("sluice_raft_synced_bytes_total", Unit::Bytes, "bytes written to the log", &[]);
-/// Free space where the data lies.
+    metric("sluice_raft_synced_bytes_total", Unit::Bytes, "bytes written to the Raft log", &[]);
+/// Free disk space in the data directory.
 pub const DISK_FREE_BYTES: Metric =
-    metric("sluice_disk_free_bytes", Unit::Bytes, "free space of the data directory", &[]);
-/// What is kept of metrics and logs.
+    metric("sluice_disk_free_bytes", Unit::Bytes, "free disk space in the data directory", &[]);
+/// Disk space used by request metrics and logs.
 pub const TELEMETRY_BYTES: Metric = metric(
     "sluice_telemetry_bytes",
     Unit::Bytes,
-    "disk that metrics and logs of data nodes have here, by what it is",
+    "disk space used by request metrics and logs, by kind of data",
     &[KIND],
 );
-/// Records of data nodes that were kept.
+/// Metric and log records that data nodes have reported to this node.
 pub const TELEMETRY_RECORDS: Metric = metric(
     "sluice_telemetry_records_total",
     Unit::Count,
-    "records of metrics and logs that data nodes have reported to this node",
+    "metric and log records that data nodes have reported to this node",
     &[],
 );
-/// What was kept of data nodes' reports, and went for want of room.
+/// Bytes of metrics and logs deleted early because the store was full.
 pub const TELEMETRY_DROPPED_BYTES: Metric = metric(
     "sluice_telemetry_dropped_bytes_total",
     Unit::Bytes,
-    "metrics and logs of data nodes that this node dropped before their time, since it had no room, by what they were",
+    "bytes of metrics and logs deleted early because the store was full, by kind of data",
     &[KIND],
 );
-/// What data nodes reported, and was not kept.
+/// Metrics and logs that were not stored.
 pub const TELEMETRY_REFUSED: Metric = metric(
     "sluice_telemetry_refused_total",
     Unit::Count,
-    "what was not kept of metrics and logs, by why: disk (reports), store (calls), time (records of a wrong clock)",
+    "metrics and logs that were not stored, by reason: disk (nearly full), store (unavailable), time (wrong clock)",
     &[KIND],
 );
-/// Data nodes that stream from this node.
-pub const SYNC_SESSIONS: Metric = metric("sluice_sync_sessions", Unit::Count, "data nodes that follow this node", &[]);
-/// Bytes of configuration sent.
+/// Data nodes connected to this control node.
+pub const SYNC_SESSIONS: Metric =
+    metric("sluice_sync_sessions", Unit::Count, "data nodes connected to this control node", &[]);
+/// Bytes of configuration deltas and snapshots sent to data nodes.
 pub const SYNC_SENT_BYTES: Metric = metric(
     "sluice_sync_sent_bytes_total",
     Unit::Bytes,
-    "configuration sent to data nodes, as delta or snapshot",
+    "bytes of configuration deltas and snapshots sent to data nodes",
     &[KIND],
 );
-/// Configuration sent whole or in part.
+/// Configuration deltas and snapshots sent to data nodes.
 pub const SYNC_SENT: Metric =
-    metric("sluice_sync_sent_total", Unit::Count, "deltas and snapshots sent to data nodes", &[KIND]);
-/// Calls of the admin API.
+    metric("sluice_sync_sent_total", Unit::Count, "configuration deltas and snapshots sent to data nodes", &[KIND]);
+/// Admin API calls.
 pub const ADMIN_CALLS: Metric =
-    metric("sluice_admin_calls_total", Unit::Count, "calls of the admin API, by method and code", &[METHOD, CODE]);
-/// Time of calls of the admin API.
+    metric("sluice_admin_calls_total", Unit::Count, "admin API calls, by method and gRPC status code", &[METHOD, CODE]);
+/// Duration of unary admin API calls.
 pub const ADMIN_CALL_SECONDS: Metric =
-    metric("sluice_admin_call_seconds", Unit::Seconds, "time of unary calls of the admin API", &[METHOD]);
-/// Up to when alarms are judged.
+    metric("sluice_admin_call_seconds", Unit::Seconds, "duration of unary admin API calls", &[METHOD]);
+/// Unix time up to which this node has evaluated all alarms.
 pub const ALARMS_JUDGED_SECONDS: Metric = metric(
     "sluice_alarms_judged_seconds",
     Unit::Seconds,
-    "up to when this node has judged all alarms, in seconds since the epoch; 0 on one that has not led yet",
+    "Unix time up to which this node has evaluated all alarms; 0 if it has not been the leader",
     &[],
 );
-/// Webhooks of alarms.
+/// Alarm webhooks.
 pub const ALARM_WEBHOOKS: Metric = metric(
     "sluice_alarm_webhooks_total",
     Unit::Count,
-    "webhooks of alarms, by what became of them: delivered, failed (and sent again), given_up, dropped for want of room",
+    "alarm webhooks, by result: delivered, failed (will be retried), given_up, dropped (queue full)",
     &[KIND],
 );
 
