@@ -1,45 +1,45 @@
-//! The bounds whose hits are counted: values of the label `kind` of `sluice_bounds_hit_total`.
+//! The resource limits and timeouts whose hits are counted: values of the label `kind` of `sluice_bounds_hit_total`.
 //!
-//! A bound that ends in an error of its own kind is counted there too: `sluice_throttled_total`,
+//! A limit that causes a specific error is also counted with that error: `sluice_throttled_total`,
 //! `sluice_integration_faults_total`, `sluice_raft_proposals_total`, the codes of `sluice_admin_calls_total`.
 
-/// Data nodes that stream from one control node: one more was refused.
+/// Data nodes connected to one control node; a further one is rejected.
 pub const SESSIONS: &str = "sessions";
-/// Whole snapshots that are read at once: a data node waited for its turn.
+/// Full snapshots read concurrently; a further data node waits.
 pub const SNAPSHOTS: &str = "snapshots";
-/// Bytes of deltas, of one or of all that a control node holds: a snapshot was due instead.
+/// Size of one delta, or of all deltas in memory; a snapshot is sent instead.
 pub const DELTA_BYTES: &str = "delta_bytes";
-/// The time for a data node to read a message: its stream was ended.
+/// Time for a data node to read a message; its stream is closed.
 pub const SESSION_SEND_TIME: &str = "session_send_time";
-/// Writes of the log that wait for the disk: one more had to wait before it was taken.
+/// Raft log writes waiting for the disk; a further write waits.
 pub const LOG_QUEUE: &str = "log_queue";
-/// Refused calls that wait for their place in the audit trail: one more was not recorded.
+/// Rejected calls queued for the audit trail; a further one is only counted.
 pub const REFUSED_CALLS: &str = "refused_calls";
-/// Connections to the port of health and metrics: one more waited.
+/// Connections to the health and metrics port; a further one waits.
 pub const OPERATIONS_CONNECTIONS: &str = "operations_connections";
-/// Buckets of rate limits: a request that needed one more was refused.
+/// Rate limit buckets; a request that needs a further one is throttled.
 pub const BUCKETS: &str = "buckets";
-/// Addresses whose connections are counted: one of another was let in uncounted.
+/// Client addresses with tracked connections; a further address is accepted but not tracked.
 pub const ADDRESSES: &str = "addresses";
-/// Events that wait for a function: one more was throttled.
+/// Events queued for a function; a further one is throttled.
 pub const FUNCTION_EVENTS: &str = "function_events";
-/// Processes of functions: one more was needed, and had to wait for the end of another.
+/// Function processes; a further one waits until another exits.
 pub const FUNCTIONS: &str = "functions";
-/// Series of counts within a second: one more was added to all others of its stage.
+/// Metric series per second; a further one is counted under its stage.
 pub const SERIES: &str = "series";
-/// Answers on their way to the data nodes that keep them: one more was not kept.
+/// Responses in transit to the data nodes that cache them; a further one is not cached.
 pub const CACHED_ANSWERS: &str = "cached_answers";
-/// Changes that wait for the disk of a data node: one was left out, and the copy is written anew.
+/// Changes waiting for a data node's disk; the last-good copy is rewritten later.
 pub const DISK_QUEUE: &str = "disk_queue";
-/// Work of the compiling thread of a data node: its control node was held up.
+/// Messages waiting for a data node's compiler thread; the control node waits.
 pub const FOLLOW_QUEUE: &str = "follow_queue";
-/// Messages to a control node: it did not read, and was left.
+/// Messages that a control node has not read; the data node disconnects.
 pub const FOLLOW_OUTGOING: &str = "follow_outgoing";
 
-/// Those of control nodes.
+/// The limits of control nodes.
 pub const CONTROL: &[&str] =
     &[SESSIONS, SNAPSHOTS, DELTA_BYTES, SESSION_SEND_TIME, LOG_QUEUE, REFUSED_CALLS, OPERATIONS_CONNECTIONS];
-/// Those of data nodes that are not counted on traffic cores.
+/// The limits of data nodes that are not counted on traffic cores.
 pub const DATA: &[&str] = &[
     BUCKETS,
     ADDRESSES,
@@ -52,7 +52,7 @@ pub const DATA: &[&str] = &[
     SERIES,
     CACHED_ANSWERS,
 ];
-/// Those of traffic cores, in the order in which they are counted there (`sluice_pipeline::Bound` says what each is).
+/// The limits of traffic cores, in the order of `sluice_pipeline::Bound`, which describes each.
 pub const CORES: [&str; 21] = [
     "connections",
     "connection_rate",
