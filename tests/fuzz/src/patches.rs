@@ -12,7 +12,7 @@ use sluice_proto::{
 
 use crate::{
     Target,
-    document::{patch::patched, resource_kind::Noun, schema::Schema},
+    document::{patch::patched, resource_kind::ResourceKind, schema::Schema},
     script::{lines, word},
 };
 
@@ -79,7 +79,7 @@ fn operation((op, rest): (String, String)) -> PatchOperation {
 }
 
 /// Carries them out one after the other, and all at once.
-fn check<N: Noun>(document: Value, operations: &[PatchOperation]) {
+fn check<N: ResourceKind>(document: Value, operations: &[PatchOperation]) {
     let document: N = serde_json::from_value(document).expect("the documents above are of the model");
     let mut stepwise = patched(&SCHEMA, &document, &[]);
     for operation in operations {

@@ -20,7 +20,7 @@ use sluice_state::{Tables, View};
 use tonic::{Code, Status};
 
 use crate::{
-    document::{read, resource_kind::Noun},
+    document::{read, resource_kind::ResourceKind},
     error::{Reason, Refused},
     node::clock::now_ms,
 };
@@ -216,7 +216,7 @@ impl Facts for ConditionKeys<'_> {
     }
 }
 
-fn find<N: Noun, T: Tables>(view: &View<T>, id: &str) -> Option<N> {
+fn find<N: ResourceKind, T: Tables>(view: &View<T>, id: &str) -> Option<N> {
     let key = [id.to_owned()];
     // An access key ID is client input, and not every text is a valid row key.
     sluice_model::part::key_is_valid(&key).then(|| read::find(view, &key))?.map(|found| found.document)

@@ -18,11 +18,11 @@ use sluice_state::{Stored, Tables, View};
 use tracing::error;
 
 use crate::{
-    document::resource_kind::{Noun, Place},
+    document::resource_kind::{KindLayout, ResourceKind},
     error::Refused,
 };
 
-/// Documents of one noun that one API may hold; far above what its 64 parts can.
+/// Documents of one kind that one API may hold; far above what its 64 parts can.
 const ENTRIES_MAX: usize = 1_000_000;
 /// Rows read of an index at a time.
 const INDEX_PAGE: usize = 1_000;
@@ -40,21 +40,21 @@ pub(crate) struct Found<N> {
 }
 
 /// The document under `key`.
-pub(crate) fn find<N: Noun, T: Tables>(view: &View<T>, key: &[String]) -> Option<Found<N>> {
+pub(crate) fn find<N: ResourceKind, T: Tables>(view: &View<T>, key: &[String]) -> Option<Found<N>> {
     let stored = view.get(N::TABLE, key)?;
     Some(Found { document: decode_row(N::TABLE, &stored.bytes)?, version: stored.version })
 }
 
 /// The document of any kind under `key`, with its version.
 pub(crate) fn document<T: Tables>(view: &View<T>, kind: Kind, key: &[String]) -> Option<(Document, u64)> {
-    let place = Place::of(kind)?;
-    let stored = view.get(place.table, key)?;
+    let layout = KindLayout::from_kind(kind)?;
+    let stored = view.get(layout.table, key)?;
     Some((enveloped(kind, &stored)?, stored.version))
 }
 
 /// The version of the row under `key`.
 pub(crate) fn version<T: Tables>(view: &View<T>, kind: Kind, key: &[String]) -> Option<u64> {
-    view.get(Place::of(kind)?.table, key).map(|stored| stored.version)
+    view.get(KindLayout::from_kind(kind)?.table, key).map(|stored| stored.version)
 }
 
 /// Whether there is a row.
@@ -77,8 +77,8 @@ pub(crate) fn deployment_exists<T: Tables>(view: &View<T>, api_id: &str, id: &st
     view.deployment(api_id, id).is_some()
 }
 
-/// All documents of one noun that an API holds, in the order of keys.
-pub(crate) fn all_of_api<N: Noun, T: Tables>(view: &View<T>, api_id: &str) -> Vec<Found<N>> {
+/// All documents of one kind that an API holds, in the order of keys.
+pub(crate) fn all_of_api<N: ResourceKind, T: Tables>(view: &View<T>, api_id: &str) -> Vec<Found<N>> {
     let page = view.list(N::TABLE, &[api_id], None, ENTRIES_MAX);
     let found = page
         .items
@@ -138,23 +138,23 @@ pub(crate) fn plan<T: Tables>(view: &View<T>, id: &str) -> Option<Found<UsagePla
     if id.contains('/') { None } else { find(view, &[id.to_owned()]) }
 }
 
-/// The kind and place of a document that a caller names, its key's length checked.
+/// The kind and layout of a document that a caller names, its key's length checked.
 ///
 /// # Errors
 /// `Invalid` at `at`.
-pub(crate) fn named(name: &Ref, at: &str) -> Result<(Kind, Place), Refused> {
+pub(crate) fn named(name: &Ref, at: &str) -> Result<(Kind, KindLayout), Refused> {
     let kind = name.kind();
-    let Some(place) = Place::of(kind) else {
+    let Some(layout) = KindLayout::from_kind(kind) else {
         return Err(Refused::invalid(format!("{at}.kind"), "expected the kind of a document, found none", ""));
     };
-    let is_key = name.ids.len() == place.key_len && sluice_model::part::key_is_valid(&name.ids);
+    let is_key = name.ids.len() == layout.key_len && sluice_model::part::key_is_valid(&name.ids);
     if !is_key {
-        let ids = if place.key_len == 1 { "1 id".to_owned() } else { format!("{} ids", place.key_len) };
-        let display_name = describe(place.table).display_name;
+        let ids = if layout.key_len == 1 { "1 id".to_owned() } else { format!("{} ids", layout.key_len) };
+        let display_name = describe(layout.table).display_name;
         let message = format!("expected {ids} to identify the {display_name}, found [{}]", name.ids.join(", "));
         return Err(Refused::invalid(format!("{at}.ids"), message, ""));
     }
-    Ok((kind, place))
+    Ok((kind, layout))
 }
 
 /// How many items a page has.

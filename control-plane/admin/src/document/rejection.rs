@@ -5,7 +5,7 @@ use sluice_proto::{
     raft::{Rejected, RowRef, Table, rejected},
 };
 
-use super::resource_kind::Place;
+use super::resource_kind::KindLayout;
 use crate::error::{Reason, Refused, exists, fault, row_in_words};
 
 impl From<Rejected> for Refused {
@@ -39,7 +39,7 @@ impl From<Rejected> for Refused {
 /// Returns the document that `row` stores, if it stores one.
 fn resource_of(row: RowRef) -> Option<Ref> {
     let mut kinds = (1..).map_while(|number: i32| Kind::try_from(number).ok());
-    let kind = kinds.find(|kind| Place::of(*kind).is_some_and(|place| place.table == row.table()))?;
+    let kind = kinds.find(|kind| KindLayout::from_kind(*kind).is_some_and(|layout| layout.table == row.table()))?;
     Some(Ref { kind: kind.into(), ids: row.key })
 }
 

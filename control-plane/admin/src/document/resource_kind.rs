@@ -11,7 +11,7 @@ use sluice_proto::{
 };
 
 /// The document type of a resource kind.
-pub(crate) trait Noun:
+pub(crate) trait ResourceKind:
     Leveled + Message + std::fmt::Debug + Default + Clone + PartialEq + Serialize + DeserializeOwned + 'static
 {
     const KIND: Kind;
@@ -46,7 +46,7 @@ macro_rules! impl_kinds {
                 concat!("the key of ", stringify!($kind), " does not match the key length of its table"),
             );
 
-            impl Noun for model::$kind {
+            impl ResourceKind for model::$kind {
                 const KIND: Kind = Kind::$kind;
                 const TABLE: Table = Table::$table;
                 const MESSAGE: &'static str = stringify!($kind);
@@ -97,7 +97,7 @@ sluice_model::with_kinds!(impl_kinds);
 
 /// How the documents of a kind are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct KindLayout {
     pub(crate) table: Table,
     /// The number of parts in a key.
     pub(crate) key_len: usize,
@@ -105,9 +105,9 @@ pub(crate) struct Place {
     pub(crate) parent_len: usize,
 }
 
-impl Place {
+impl KindLayout {
     /// Returns `None` for an unknown kind.
-    pub(crate) fn of(kind: Kind) -> Option<Self> {
+    pub(crate) fn from_kind(kind: Kind) -> Option<Self> {
         let table = table_of(kind)?;
         let key_len = describe(table).key_len?;
         Some(Self { table, key_len, parent_len: usize::from(key_len > 1) })
@@ -127,7 +127,7 @@ pub(crate) fn level_of(document: &document::Kind) -> u32 {
 /// Encodes a document for its row. Only key rotation and restore, which reseal API keys, write documents without this function.
 ///
 /// INVARIANT: no row holds a readable credential. The planner seals the secrets of methods, credentials, access keys and alarms.
-pub(crate) fn bytes_of<N: Noun>(document: &N) -> Vec<u8> {
+pub(crate) fn bytes_of<N: ResourceKind>(document: &N) -> Vec<u8> {
     let document_as_any = document as &dyn Any;
     let method = document_as_any.downcast_ref::<Method>();
     assert!(!method.is_some_and(credential::is_readable), "the credentials of a method are sealed when it is planned");
@@ -141,7 +141,7 @@ pub(crate) fn bytes_of<N: Noun>(document: &N) -> Vec<u8> {
 }
 
 /// The row of a document.
-pub(crate) fn row_of<N: Noun>(document: &N) -> RowRef {
+pub(crate) fn row_of<N: ResourceKind>(document: &N) -> RowRef {
     row(N::TABLE, document.key())
 }
 
@@ -151,6 +151,6 @@ pub(crate) fn row(table: Table, key: Vec<String>) -> RowRef {
 }
 
 /// The reference that identifies a document to clients.
-pub(crate) fn ref_of<N: Noun>(document: &N) -> Ref {
+pub(crate) fn ref_of<N: ResourceKind>(document: &N) -> Ref {
     Ref { kind: N::KIND.into(), ids: document.key() }
 }

@@ -6,9 +6,9 @@ use sluice_proto::{
 };
 
 use super::MemoryReplica;
-use crate::{document::resource_kind::Noun, node::replica::Replica as _, services::admin::Admin};
+use crate::{document::resource_kind::ResourceKind, node::replica::Replica as _, services::admin::Admin};
 
-pub(crate) fn put<N: Noun>(document: N) -> Operation {
+pub(crate) fn put<N: ResourceKind>(document: N) -> Operation {
     let put = Put { document: Some(document.into_document()), expected_version: None };
     Operation { kind: Some(operation::Kind::Put(put)) }
 }

@@ -4,7 +4,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use sluice_proto::model;
 
 /// A document of the model.
-pub(crate) trait Noun: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug {
+pub(crate) trait ResourceKind: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug {
     /// Name of the message in the schema.
     const MESSAGE: &'static str;
     /// Fields that a patch cannot change.
@@ -17,7 +17,7 @@ macro_rules! impl_kinds {
         key: [$($key:ident),+], id: $id:ident, name: $name:ident, indexed: $indexed:literal,
         read_only: [$($read_only:literal),*],
     })+) => {
-        $(impl Noun for model::$kind {
+        $(impl ResourceKind for model::$kind {
             const MESSAGE: &'static str = stringify!($kind);
             const READ_ONLY: &'static [&'static str] = &[$($read_only),*];
         })+

@@ -12,7 +12,7 @@ use serde_json::Value;
 use sluice_proto::{admin::PatchOperation, model::Diagnostic};
 
 use crate::{
-    document::{patch::edit::Edit, resource_kind::Noun, schema::Schema},
+    document::{patch::edit::Edit, resource_kind::ResourceKind, schema::Schema},
     error::{Refused, fault},
 };
 
@@ -25,7 +25,11 @@ const OPERATIONS_MAX: usize = 1_000;
 ///
 /// # Errors
 /// `Invalid` with one diagnostic per operation that cannot be carried out.
-pub(crate) fn patched<N: Noun>(schema: &Schema, document: &N, operations: &[PatchOperation]) -> Result<N, Refused> {
+pub(crate) fn patched<N: ResourceKind>(
+    schema: &Schema,
+    document: &N,
+    operations: &[PatchOperation],
+) -> Result<N, Refused> {
     if operations.len() > OPERATIONS_MAX {
         let message = format!("expected at most {OPERATIONS_MAX} operations, found {}", operations.len());
         return Err(Refused::invalid("operations", message, "send several patches"));
@@ -44,7 +48,7 @@ pub(crate) fn patched<N: Noun>(schema: &Schema, document: &N, operations: &[Patc
     serde_json::from_value(value).map_err(|error| Refused::invalid("", error.to_string(), ""))
 }
 
-fn apply_operation<N: Noun>(
+fn apply_operation<N: ResourceKind>(
     schema: &Schema,
     document: &mut Value,
     operation: &PatchOperation,

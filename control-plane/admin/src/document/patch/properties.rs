@@ -77,7 +77,7 @@ fn operation() -> impl Strategy<Value = PatchOperation> {
 }
 
 /// Carries it out on a document, one operation after the other and all at once.
-fn check<N: Noun + PartialEq + std::fmt::Debug>(document: Value, operations: &[PatchOperation]) {
+fn check<N: ResourceKind + PartialEq + std::fmt::Debug>(document: Value, operations: &[PatchOperation]) {
     let document: N = serde_json::from_value(document).unwrap();
     let mut stepwise = Ok(serde_json::from_value::<N>(serde_json::to_value(&document).unwrap()).unwrap());
     for operation in operations {

@@ -15,14 +15,14 @@ fn operation(text: &str) -> PatchOperation {
     PatchOperation { op: op.into(), path: path.into(), value: value.into(), from: String::new() }
 }
 
-fn check<N: Noun>(document: Value, operations: &[&str], expect: &Value) {
+fn check<N: ResourceKind>(document: Value, operations: &[&str], expect: &Value) {
     let noun: N = serde_json::from_value(document).unwrap();
     let operations: Vec<_> = operations.iter().map(|text| operation(text)).collect();
     let patched = patched(&Schema::new(), &noun, &operations).unwrap_or_else(|refused| panic!("{refused:?}"));
     assert_eq!(&serde_json::to_value(patched).unwrap(), expect, "{operations:?}");
 }
 
-fn refuse<N: Noun>(document: Value, text: &str) -> Diagnostic {
+fn refuse<N: ResourceKind>(document: Value, text: &str) -> Diagnostic {
     let noun: N = serde_json::from_value(document).unwrap();
     patched(&Schema::new(), &noun, &[operation(text)]).unwrap_err().diagnostics.remove(0)
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use sluice_proto::model::{EndpointConfiguration, RestApi};
 
-use crate::{document::resource_kind::Noun, planning::contents::Contents};
+use crate::{document::resource_kind::ResourceKind, planning::contents::Contents};
 
 /// `present` with everything of `wanted` added, or in the place of what has the same key. Both have their ids.
 pub(crate) fn merged(present: Contents, wanted: Contents) -> Contents {
@@ -46,7 +46,7 @@ fn endpoint(
     })
 }
 
-fn over<N: Noun>(present: Vec<N>, wanted: Vec<N>) -> Vec<N> {
+fn over<N: ResourceKind>(present: Vec<N>, wanted: Vec<N>) -> Vec<N> {
     let by_key: BTreeMap<Vec<String>, N> = present.into_iter().chain(wanted).map(|one| (one.key(), one)).collect();
     by_key.into_values().collect()
 }

@@ -26,7 +26,7 @@ pub(crate) use crate::proposal::uploads::{Uploads, upload_commands};
 use crate::{
     document::{
         read,
-        resource_kind::{Noun, bytes_of},
+        resource_kind::{ResourceKind, bytes_of},
         secrets::Secrets,
     },
     error::{Refused, join},
@@ -95,7 +95,7 @@ impl Contents {
 
     /// The feature level that the documents need together.
     fn level_needed(&self) -> u32 {
-        fn most<N: Noun>(documents: &[N]) -> u32 {
+        fn most<N: ResourceKind>(documents: &[N]) -> u32 {
             documents.iter().map(Leveled::level_needed).max().unwrap_or_default()
         }
         let of_nouns = [
@@ -173,20 +173,20 @@ impl From<Contents> for ImportedApi {
     }
 }
 
-fn documents<N: Noun, T: Tables>(view: &View<T>, api_id: &str) -> Vec<N> {
+fn documents<N: ResourceKind, T: Tables>(view: &View<T>, api_id: &str) -> Vec<N> {
     read::all_of_api::<N, _>(view, api_id).into_iter().map(|found| found.document).collect()
 }
 
-fn documents_among<N: Noun>(entries: &[Entry]) -> Vec<N> {
+fn documents_among<N: ResourceKind>(entries: &[Entry]) -> Vec<N> {
     let of_noun = entries.iter().filter(|entry| entry.table == N::TABLE);
     of_noun.filter_map(|entry| read::decode(entry.table, &entry.bytes)).collect()
 }
 
-fn entry<N: Noun>(document: &N) -> ContentEntry {
+fn entry<N: ResourceKind>(document: &N) -> ContentEntry {
     ContentEntry { table: N::TABLE, key: document.key(), bytes: bytes_of(document) }
 }
 
-fn check<N: Noun>(document: &N, at: &str, found: &mut Vec<Diagnostic>) {
+fn check<N: ResourceKind>(document: &N, at: &str, found: &mut Vec<Diagnostic>) {
     put_under(at, sluice_model::check::document(&document.clone().into_document()), found);
 }
 

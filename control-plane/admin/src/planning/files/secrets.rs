@@ -15,7 +15,7 @@ use sluice_proto::{
 use sluice_state::Tables;
 
 use crate::{
-    document::{read, resource_kind::Noun},
+    document::{read, resource_kind::ResourceKind},
     error::fault,
     planning::{contents::Contents, plan::Planner},
 };
@@ -105,7 +105,7 @@ fn is_secret(parameter: &str, value: &str) -> bool {
     }
 }
 
-fn stored<N: Noun + Default, T: Tables>(planner: &Planner<'_, T>, object: &Object) -> N {
+fn stored<N: ResourceKind + Default, T: Tables>(planner: &Planner<'_, T>, object: &Object) -> N {
     let found = read::find::<N, _>(&planner.view, std::slice::from_ref(&object.name));
     found.map(|found| found.document).unwrap_or_default()
 }

@@ -7,7 +7,7 @@ use sluice_proto::model::Diagnostic;
 
 use crate::{
     document::{
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
         schema::{Schema, Shape},
     },
     error::{Refused, fault, join},
@@ -135,7 +135,7 @@ impl<'a> Spec<'a> {
     }
 
     /// What is left as a document. `not_here` are fields of the document that files do not hold, each with the reason.
-    pub(super) fn document<N: Noun>(&mut self, not_here: &[(&str, &str)]) -> Option<N> {
+    pub(super) fn document<N: ResourceKind>(&mut self, not_here: &[(&str, &str)]) -> Option<N> {
         let before = self.faults.len();
         for (field, reason) in not_here {
             if self.fields.shift_remove(*field).is_some() {
@@ -170,7 +170,7 @@ impl<'a> Spec<'a> {
 
     /// Reports the values that the model refuses, beside what else is wrong with the file. Fields that stand elsewhere
     /// are checked where the document is whole.
-    fn check<N: Noun>(&mut self, document: &N, not_here: &[(&str, &str)]) {
+    fn check<N: ResourceKind>(&mut self, document: &N, not_here: &[(&str, &str)]) {
         let Err(refused) = checked(document) else { return };
         for one in refused.diagnostics.into_iter().filter(|one| one.severity != "warning") {
             let field = one.at.split(['.', '[']).next().unwrap_or_default();

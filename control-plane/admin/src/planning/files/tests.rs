@@ -9,7 +9,7 @@ use sluice_rpc::admin::config_server::Config as _;
 use tonic::Request;
 
 use crate::{
-    document::{read, resource_kind::Noun as _},
+    document::{read, resource_kind::ResourceKind as _},
     testing::{MemoryReplica, deploy, founded, id_of, is_stored, patch, put},
 };
 

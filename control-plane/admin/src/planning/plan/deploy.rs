@@ -18,7 +18,7 @@ use super::{
 use crate::{
     document::{
         read::{self, Found},
-        resource_kind::{Noun, ref_of},
+        resource_kind::{ResourceKind, ref_of},
     },
     error::{Reason, Refused},
 };

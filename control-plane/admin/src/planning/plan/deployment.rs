@@ -4,7 +4,7 @@ use sluice_proto::model::Deployment;
 use sluice_state::Tables;
 
 use super::{Planned, Planner, checked, missing, planned};
-use crate::{document::resource_kind::Noun, error::Refused};
+use crate::{document::resource_kind::ResourceKind, error::Refused};
 
 impl<T: Tables> Planner<'_, T> {
     /// Replaces the description of a deployment.

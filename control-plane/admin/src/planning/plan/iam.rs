@@ -11,7 +11,7 @@ use super::{Planned, Planner, checked, planned, seconds};
 use crate::{
     document::{
         read,
-        resource_kind::{Noun, row},
+        resource_kind::{ResourceKind, row},
     },
     error::Refused,
 };
@@ -110,7 +110,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Refuses a name that is none before it is looked for: not every text can be a key.
-    fn known_by_name<N: Noun>(&self, document: &mut N) -> Result<(), Refused> {
+    fn known_by_name<N: ResourceKind>(&self, document: &mut N) -> Result<(), Refused> {
         self.leveled(document)?;
         if iam::is_name(document.name()) { Ok(()) } else { checked(document).map(drop) }
     }

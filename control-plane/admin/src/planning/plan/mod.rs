@@ -37,7 +37,7 @@ use crate::{
         ids::Ids,
         patch,
         read::{self, Found},
-        resource_kind::{Noun, Place, kind_of, level_of, ref_of},
+        resource_kind::{KindLayout, ResourceKind, kind_of, level_of, ref_of},
         schema::Schema,
         secrets::Secrets,
     },
@@ -197,7 +197,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Gives a document the level it needs, not this release's: all nodes of the cluster have to understand it.
-    fn leveled<N: Noun>(&self, document: &mut N) -> Result<(), Refused> {
+    fn leveled<N: ResourceKind>(&self, document: &mut N) -> Result<(), Refused> {
         let needed = document.level_needed();
         *document.level_mut() = needed;
         level_fits(needed, &self.view)
@@ -238,8 +238,8 @@ impl<T: Tables> Planner<'_, T> {
             // rejects the deletion of a row that another refers to.
             _ => Vec::new(),
         };
-        let place = Place::of(kind).ok_or_else(|| missing(kind, &key))?;
-        rows.push(removal(crate::document::resource_kind::row(place.table, key.clone()), expected));
+        let layout = KindLayout::from_kind(kind).ok_or_else(|| missing(kind, &key))?;
+        rows.push(removal(crate::document::resource_kind::row(layout.table, key.clone()), expected));
         let name = Ref { kind: kind.into(), ids: key };
         Ok(Planned { rows, answer: Answer { name, document: None }, warnings: Vec::new() })
     }
@@ -248,7 +248,7 @@ impl<T: Tables> Planner<'_, T> {
     ///
     /// # Errors
     /// `Level`.
-    fn row<N: Noun>(
+    fn row<N: ResourceKind>(
         &self,
         document: &N,
         refs: Vec<RowRef>,
@@ -258,7 +258,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// What is there under the document's key, after comparing the caller's expectation with it.
-    fn present<N: Noun>(
+    fn present<N: ResourceKind>(
         &self,
         document: &N,
         expected: Option<u64>,
@@ -272,13 +272,13 @@ impl<T: Tables> Planner<'_, T> {
 }
 
 /// The planned result of putting `document`.
-fn planned<N: Noun>(document: N, rows: Vec<RowChange>) -> Planned {
+fn planned<N: ResourceKind>(document: N, rows: Vec<RowChange>) -> Planned {
     let answer = Answer { name: ref_of(&document), document: Some(document.into_document()) };
     Planned { rows, answer, warnings: Vec::new() }
 }
 
 /// Checks a document's fields; returns the warnings.
-pub(crate) fn checked<N: Noun>(document: &N) -> Result<Vec<Diagnostic>, Refused> {
+pub(crate) fn checked<N: ResourceKind>(document: &N) -> Result<Vec<Diagnostic>, Refused> {
     let found = sluice_model::check::document(&document.clone().into_document());
     let has_errors = found.has_errors();
     let messages = found.into_messages();
@@ -297,8 +297,8 @@ fn missing(kind: Kind, key: &[String]) -> Refused {
 
 /// A document as people name it.
 pub(crate) fn described(kind: Kind, key: &[String]) -> String {
-    match Place::of(kind) {
-        Some(place) => crate::error::row_in_words(&crate::document::resource_kind::row(place.table, key.to_vec())),
+    match KindLayout::from_kind(kind) {
+        Some(layout) => crate::error::row_in_words(&crate::document::resource_kind::row(layout.table, key.to_vec())),
         None => "this".to_owned(),
     }
 }

@@ -1,7 +1,7 @@
 //! Rows to put and to delete.
 //!
 //! Promise: a document becomes the bytes of a row here and nowhere else, and none that the cluster does not understand does:
-//! a noun cannot forget to ask. What an API holds becomes rows in `contents`, which asks for all of it at once.
+//! a kind cannot forget to ask. What an API holds becomes rows in `contents`, which asks for all of it at once.
 
 use bytes::Bytes;
 use sluice_model::{LEVEL, level};
@@ -10,16 +10,16 @@ use sluice_state::{Tables, View};
 
 use super::PENDING;
 use crate::{
-    document::resource_kind::{Noun, bytes_of, row_of},
+    document::resource_kind::{ResourceKind, bytes_of, row_of},
     error::{Reason, Refused, exists},
     proposal::level::above,
 };
 
-/// The row that puts `document`, without what only some nouns have.
+/// The row that puts `document`, without what only some kinds have.
 ///
 /// # Errors
 /// `Level`.
-pub(super) fn row_of_document<N: Noun, T: Tables>(view: &View<T>, document: &N) -> Result<PutRow, Refused> {
+pub(super) fn row_of_document<N: ResourceKind, T: Tables>(view: &View<T>, document: &N) -> Result<PutRow, Refused> {
     let encoded = encoded(view, document)?;
     Ok(PutRow { row: Some(row_of(document)), document: encoded, name: document.name().to_owned(), ..PutRow::default() })
 }
@@ -28,7 +28,7 @@ pub(super) fn row_of_document<N: Noun, T: Tables>(view: &View<T>, document: &N) 
 ///
 /// # Errors
 /// `Level`.
-pub(super) fn encoded<N: Noun, T: Tables>(view: &View<T>, document: &N) -> Result<Bytes, Refused> {
+pub(super) fn encoded<N: ResourceKind, T: Tables>(view: &View<T>, document: &N) -> Result<Bytes, Refused> {
     level_fits(document.level_needed().max(document.level()), view)?;
     Ok(bytes_of(document).into())
 }

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     document::{
         read,
-        resource_kind::{Noun as _, row},
+        resource_kind::{ResourceKind as _, row},
     },
     error::{Refused, fault},
 };

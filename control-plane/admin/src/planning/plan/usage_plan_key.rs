@@ -21,7 +21,7 @@ use super::{
 use crate::{
     document::{
         read::{self, Found},
-        resource_kind::Noun,
+        resource_kind::ResourceKind,
     },
     error::Refused,
 };

@@ -21,7 +21,7 @@ use tonic::Response;
 use super::routes;
 use crate::{
     access::call::Call,
-    document::{read, resource_kind::Noun},
+    document::{read, resource_kind::ResourceKind},
     error::Refused,
     node::{blocking::run_blocking, replica::Replica},
     planning::plan::{Tools, canary_as_stage},
@@ -160,7 +160,7 @@ fn described<T: Tables>(
 }
 
 /// The document that has this key below the API.
-fn document<N: Noun>(entries: &[Entry], key: &[&str]) -> Option<N> {
+fn document<N: ResourceKind>(entries: &[Entry], key: &[&str]) -> Option<N> {
     let found = entries.iter().find(|entry| entry.table == N::TABLE && entry.key[1..].iter().eq(key))?;
     read::decode(N::TABLE, &found.bytes)
 }

@@ -10,7 +10,7 @@ use sluice_proto::{
 };
 
 use crate::{
-    document::resource_kind::{Place, named_row},
+    document::resource_kind::{KindLayout, named_row},
     error::{Attempted, row_in_words},
     proposal::summary::{ROW_CHARS_MAX, ROWS_SHOWN},
 };
@@ -62,7 +62,7 @@ fn operation_in_words(operation: &operation::Kind) -> String {
 
 fn target_in_words(target: Option<&Ref>) -> String {
     let row = target.and_then(|target| {
-        let table = Place::of(target.kind())?.table;
+        let table = KindLayout::from_kind(target.kind())?.table;
         Some(RowRef { table: table.into(), key: target.ids.clone() })
     });
     row.map_or_else(|| "nothing".to_owned(), said)

@@ -9,7 +9,7 @@ use tonic::Response;
 
 use crate::{
     access::call::Call,
-    document::{read, resource_kind::Noun as _},
+    document::{read, resource_kind::ResourceKind as _},
     error::Refused,
     node::replica::Replica,
     planning::{

@@ -12,7 +12,7 @@ use crate::{
     access::call::Call,
     document::{
         read,
-        resource_kind::{Noun as _, Place},
+        resource_kind::{KindLayout, ResourceKind as _},
     },
     error::Refused,
     node::{
@@ -34,12 +34,12 @@ pub(super) async fn list<R: Replica>(
     message: ListRequest,
 ) -> Result<Response<ListReply>, Refused> {
     let kind = message.kind();
-    let place =
-        Place::of(kind).ok_or_else(|| Refused::invalid("kind", "the kind of resource to list is required", ""))?;
-    let parent_fits = message.parent.len() == place.parent_len
+    let layout = KindLayout::from_kind(kind)
+        .ok_or_else(|| Refused::invalid("kind", "the kind of resource to list is required", ""))?;
+    let parent_fits = message.parent.len() == layout.parent_len
         && (message.parent.is_empty() || sluice_model::part::key_is_valid(&message.parent));
     if !parent_fits {
-        let expected = match (place.parent_len, place.table) {
+        let expected = match (layout.parent_len, layout.table) {
             (0, _) => "nothing",
             (_, Table::PlanKey) => "a usage plan ID",
             _ => "an API ID",
@@ -50,15 +50,15 @@ pub(super) async fn list<R: Replica>(
     let size = read::page_size(message.page_size)?;
     let after = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0);
     let view = fresh_view(&admin.replica, call, message.stale).await?;
-    parent_exists(&view, &message.parent, place)?;
+    parent_exists(&view, &message.parent, layout)?;
     let (revision, number) = (view.revision(), view.number());
     let (parent, name) = (message.parent, message.name);
     let variables = VariableReader::for_caller(call, &admin.tools.secrets, &view);
     // Some pages are found only by reading all that an API holds.
     let read = run_blocking(move || match &name {
-        Some(name) => named(&view, kind, place, &parent, name, after.as_deref(), size),
+        Some(name) => named(&view, kind, layout, &parent, name, after.as_deref(), size),
         None if kind == Kind::Deployment => newest_first(&view, &parent, after.as_deref(), size),
-        None => all(&view, kind, place, &parent, after.as_deref(), size),
+        None => all(&view, kind, layout, &parent, after.as_deref(), size),
     });
     let (mut items, next) = read.await?;
     items.iter_mut().filter_map(|item| item.document.as_mut()).for_each(|stored| variables.document(stored));
@@ -67,9 +67,9 @@ pub(super) async fn list<R: Replica>(
     Ok(admin.answer(message.stale, number, reply))
 }
 
-fn parent_exists<T: Tables>(view: &View<T>, parent: &[String], place: Place) -> Result<(), Refused> {
+fn parent_exists<T: Tables>(view: &View<T>, parent: &[String], layout: KindLayout) -> Result<(), Refused> {
     let Some(id) = parent.first() else { return Ok(()) };
-    let (there, kind, noun) = match place.table {
+    let (there, kind, noun) = match layout.table {
         Table::PlanKey => (read::plan(view, id).is_some(), Kind::UsagePlan, "usage plan"),
         _ => (read::api_exists(view, id), Kind::RestApi, "api"),
     };
@@ -81,12 +81,12 @@ type Paged = (Vec<Stored>, Option<Vec<String>>);
 fn all<T: Tables>(
     view: &View<T>,
     kind: Kind,
-    place: Place,
+    layout: KindLayout,
     parent: &[String],
     after: Option<&[String]>,
     size: usize,
 ) -> Paged {
-    let mut page = view.list(place.table, parent, after, size);
+    let mut page = view.list(layout.table, parent, after, size);
     let fitting = fitting(page.items.iter().map(|(_, stored)| stored.bytes.len()), PAGE_BYTES_MAX);
     page.more |= fitting < page.items.len();
     page.items.truncate(fitting);
@@ -130,18 +130,18 @@ fn newest_first<T: Tables>(view: &View<T>, parent: &[String], after: Option<&[St
 fn named<T: Tables>(
     view: &View<T>,
     kind: Kind,
-    place: Place,
+    layout: KindLayout,
     parent: &[String],
     name: &str,
     after: Option<&[String]>,
     size: usize,
 ) -> Paged {
     // What stands by itself has an index, but for the account, of which there is one.
-    let indexed = place.parent_len == 0 && place.table != Table::Account;
+    let indexed = layout.parent_len == 0 && layout.table != Table::Account;
     let mut keys: Vec<Vec<String>> = if indexed {
-        view.by_name(place.table, name)
+        view.by_name(layout.table, name)
     } else {
-        let page = view.list(place.table, parent, None, usize::MAX - 1);
+        let page = view.list(layout.table, parent, None, usize::MAX - 1);
         let is_named = |stored: &sluice_state::Stored| {
             read::enveloped(kind, stored).is_some_and(|document| name_of(&document) == Some(name))
         };

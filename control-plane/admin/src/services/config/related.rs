@@ -7,7 +7,7 @@ use sluice_proto::{
 use sluice_state::{Tables, View};
 
 use crate::{
-    document::{read, resource_kind::Noun},
+    document::{read, resource_kind::ResourceKind},
     error::Refused,
     node::blocking::run_blocking,
 };
@@ -36,7 +36,7 @@ pub(super) async fn relations<T: Tables + Send + 'static>(
     .await
 }
 
-fn named<N: Noun, T: Tables>(view: &View<T>, mut ids: impl Iterator<Item = String>) -> Relations {
+fn named<N: ResourceKind, T: Tables>(view: &View<T>, mut ids: impl Iterator<Item = String>) -> Relations {
     let name = |id: &str| read::find::<N, _>(view, &[id.to_owned()]).map(|found| found.document.name().to_owned());
     let first = ids.by_ref().take(RELATED_MAX).map(|id| Related { name: name(&id).unwrap_or_default(), id });
     let first: Vec<_> = first.collect();

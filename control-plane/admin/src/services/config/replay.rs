@@ -11,7 +11,7 @@ use crate::{
     document::{
         ids::Ids,
         read,
-        resource_kind::{Noun, Place, ref_of},
+        resource_kind::{KindLayout, ResourceKind, ref_of},
     },
     planning::{
         function_variables::VariableReader,
@@ -66,7 +66,7 @@ fn created_by(operation: &Operation) -> bool {
 }
 
 fn stored<T: Tables>(view: &View<T>, tools: &Tools, name: Ref, with_value: bool) -> Stored {
-    let is_named = Place::of(name.kind()).is_some_and(|place| place.key_len == name.ids.len());
+    let is_named = KindLayout::from_kind(name.kind()).is_some_and(|layout| layout.key_len == name.ids.len());
     let found = if is_named { read::document(view, name.kind(), &name.ids) } else { None };
     let Some((document, version)) = found else {
         return Stored { r#ref: Some(name), document: None, version: 0 };
@@ -96,7 +96,7 @@ fn put_name<T: Tables>(view: &View<T>, ids: &mut Ids, document: Document) -> Opt
 }
 
 /// The reference of `document`, after generating again the ID that the leader generated for it.
-fn with_generated_id<N: Noun, T: Tables>(view: &View<T>, ids: &mut Ids, mut document: N) -> Ref {
+fn with_generated_id<N: ResourceKind, T: Tables>(view: &View<T>, ids: &mut Ids, mut document: N) -> Ref {
     let generate: GenerateId = match N::ID_SOURCE {
         IdSource::Client => return ref_of(&document),
         IdSource::Account => {

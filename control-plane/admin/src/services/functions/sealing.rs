@@ -18,7 +18,7 @@ use tracing::{info, warn};
 
 use crate::{
     access::call::Call,
-    document::{read, resource_kind::Noun as _},
+    document::{read, resource_kind::ResourceKind as _},
     error::Refused,
     node::{
         blocking::run_blocking,

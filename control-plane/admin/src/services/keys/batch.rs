@@ -13,7 +13,7 @@ use crate::{
     document::{
         ids::Ids,
         read::{self, Found},
-        resource_kind::{self, Noun as _},
+        resource_kind::{self, ResourceKind as _},
     },
     error::{Refused, fault, join},
     planning::{

@@ -11,7 +11,7 @@ use tonic::Request;
 
 use crate::{
     access::call::{Call, new_request_id},
-    document::{read, resource_kind::Noun as _},
+    document::{read, resource_kind::ResourceKind as _},
     error::{Reason, Refused},
     node::replica::Replica as _,
     services::{keys::import::import, operators},

@@ -9,7 +9,7 @@ use sluice_state::Tables;
 use crate::{
     document::{
         read::{self, Found},
-        resource_kind::{Noun, row},
+        resource_kind::{ResourceKind, row},
     },
     error::Refused,
     planning::plan::{PENDING, Planner},
@@ -37,7 +37,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// A row of this API that must exist; a missing one is a fault at `at`.
-    pub(crate) fn referred<N: Noun>(&self, key: &[&str], at: &str, what: &str) -> Result<RowRef, Refused> {
+    pub(crate) fn referred<N: ResourceKind>(&self, key: &[&str], at: &str, what: &str) -> Result<RowRef, Refused> {
         let key: Vec<String> = key.iter().map(|part| (*part).to_owned()).collect();
         match read::find::<N, _>(&self.view, &key) {
             Some(_) => Ok(row(N::TABLE, key)),
@@ -48,13 +48,13 @@ impl<T: Tables> Planner<'_, T> {
         }
     }
 
-    /// All documents of one noun that an API holds.
-    pub(crate) fn all<N: Noun>(&self, api_id: &str) -> Vec<Found<N>> {
+    /// All documents of one kind that an API holds.
+    pub(crate) fn all<N: ResourceKind>(&self, api_id: &str) -> Vec<Found<N>> {
         read::all_of_api::<N, _>(&self.view, api_id)
     }
 
-    /// Refuses a name that another document of this noun has; files and imports know these by name.
-    pub(crate) fn name_is_free<N: Noun>(&self, api_id: &str, document: &N) -> Result<(), Refused> {
+    /// Refuses a name that another document of this kind has; files and imports know these by name.
+    pub(crate) fn name_is_free<N: ResourceKind>(&self, api_id: &str, document: &N) -> Result<(), Refused> {
         let key = document.key();
         let taken = self
             .all::<N>(api_id)

@@ -11,7 +11,7 @@ use sluice_state::Tables;
 use crate::{
     document::{
         read::Found,
-        resource_kind::{Noun, row_of},
+        resource_kind::{ResourceKind, row_of},
     },
     error::Refused,
     planning::plan::{Planned, Planner, check_id, checked, missing, planned, removal},
