@@ -6,11 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use prost::Message as _;
-use prost_types::{
-    DescriptorProto, FieldDescriptorProto, FileDescriptorSet,
-    field_descriptor_proto::{Label, Type},
-};
+use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
 use sluice_proto::model::Diagnostic;
 
@@ -47,13 +43,11 @@ pub(crate) struct Schema {
 impl Schema {
     /// Reads the descriptors that are compiled into `sluice-proto`.
     pub(crate) fn new() -> Self {
-        let files = FileDescriptorSet::decode(sluice_proto::DESCRIPTORS).expect("descriptors are written by our build");
-        let messages = files
-            .file
-            .iter()
-            .filter(|file| file.package() == PACKAGE)
-            .flat_map(|file| &file.message_type)
-            .map(|message| (message.name().to_owned(), fields_of(message)))
+        let pool = DescriptorPool::decode(sluice_proto::DESCRIPTORS).expect("descriptors are written by our build");
+        let messages = pool
+            .all_messages()
+            .filter(|message| message.package_name() == PACKAGE && message.parent_message().is_none())
+            .map(|message| (message.name().to_owned(), fields_of(&message)))
             .collect();
         Self { messages }
     }
@@ -187,36 +181,22 @@ fn value_in_words(value: &Value) -> String {
     }
 }
 
-fn fields_of(message: &DescriptorProto) -> BTreeMap<String, Shape> {
-    let visible = message.field.iter().filter(|field| !HIDDEN.contains(&field.name()));
-    // Filled in by the compiler of the `.proto` files where they say nothing; the build script of `sluice-proto` uses it too.
-    visible.map(|field| (field.json_name().to_owned(), shape_of(message, field))).collect()
+fn fields_of(message: &MessageDescriptor) -> BTreeMap<String, Shape> {
+    let visible = message.fields().filter(|field| !HIDDEN.contains(&field.name()));
+    visible.map(|field| (field.json_name().to_owned(), shape_of(&field))).collect()
 }
 
-fn shape_of(message: &DescriptorProto, field: &FieldDescriptorProto) -> Shape {
-    let type_name = field.type_name().rsplit('.').next().unwrap_or_default();
-    let entry = message.nested_type.iter().find(|nested| {
-        nested.name() == type_name && nested.options.as_ref().is_some_and(|options| options.map_entry())
-    });
-    if let Some(entry) = entry {
-        let value = entry.field.iter().find(|field| field.name() == "value").expect("a map entry has a value");
-        return Shape::Map(Box::new(plain_shape(value)));
-    }
-    match field.label() {
-        Label::Repeated => Shape::List(Box::new(plain_shape(field))),
-        Label::Optional | Label::Required => plain_shape(field),
-    }
-}
-
-fn plain_shape(field: &FieldDescriptorProto) -> Shape {
-    match field.r#type() {
-        Type::Bool => Shape::Flag,
-        Type::Int32 | Type::Uint32 | Type::Sint32 => Shape::Whole { narrow: true },
-        Type::Int64 | Type::Uint64 | Type::Sint64 => Shape::Whole { narrow: false },
-        Type::Double | Type::Float => Shape::Real,
-        Type::Message => Shape::Message(field.type_name().rsplit('.').next().unwrap_or_default().to_owned()),
+fn shape_of(field: &FieldDescriptor) -> Shape {
+    let shape = match field.kind() {
+        Kind::Message(entry) if field.is_map() => Shape::Map(Box::new(shape_of(&entry.map_entry_value_field()))),
+        Kind::Message(message) => Shape::Message(message.name().to_owned()),
+        Kind::Bool => Shape::Flag,
+        Kind::Int32 | Kind::Uint32 | Kind::Sint32 => Shape::Whole { narrow: true },
+        Kind::Int64 | Kind::Uint64 | Kind::Sint64 => Shape::Whole { narrow: false },
+        Kind::Double | Kind::Float => Shape::Real,
         _ => Shape::Text,
-    }
+    };
+    if field.is_list() { Shape::List(Box::new(shape)) } else { shape }
 }
 
 #[cfg(test)]
