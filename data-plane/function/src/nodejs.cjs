@@ -183,8 +183,13 @@ function contextOf(headers, done) {
 /** What to do when nothing is left to wait for: a callback may want that, or there is no answer. */
 let whenEmpty = () => {};
 
+/** Serializes a result immediately, so that the handler cannot change it afterwards. JSON has no `undefined`, so that becomes `null`. */
+function serialize(result) {
+  return typeof result?.then === 'function' ? Promise.resolve(result).then(serialize) : JSON.stringify(result ?? null);
+}
+
 /**
- * Calls the handler; resolves to its result, or rejects with its error. The first outcome wins, whether it comes from the callback, a
+ * Calls the handler; resolves to its result as JSON, or rejects with its error. The first outcome wins, whether it comes from the callback, a
  * method of the context, the returned promise or a throw. Later ones are ignored, also during later invocations.
  */
 function called(handler, event, headers) {
@@ -193,8 +198,12 @@ function called(handler, event, headers) {
     const once = (decide) => (error, result) => {
       if (isDecided) return;
       isDecided = true;
-      if (error !== null && error !== undefined) reject(error);
-      else decide(result);
+      try {
+        if (error !== null && error !== undefined) reject(error);
+        else decide(serialize(result));
+      } catch (unserializable) {
+        reject(unserializable);
+      }
     };
     const done = once(resolve);
     const context = contextOf(headers, done);
@@ -228,8 +237,7 @@ async function serve(handler) {
     socket.unref();
     let tell;
     try {
-      // Nothing is `null`, as no text can be sent for `undefined`.
-      const result = JSON.stringify((await called(handler, JSON.parse(text), headers)) ?? null);
+      const result = await called(handler, JSON.parse(text), headers);
       tell = () => exchange('POST', `${event}/response`, result);
     } catch (error) {
       tell = () => fail(error);

@@ -20,6 +20,7 @@ const cases = {
     promise: async (context, callback) => { late = callback; return 'promise'; },
     error: (context, callback) => { late = callback; callback('first'); callback(null, 'second'); },
     after_late: (context, callback) => { callback(null, 'own'); late(null, 'stale'); },
+    mutated: (context, callback) => { const result = { toJSON: () => result.text, text: 'first' }; callback(null, result); result.text = 'late'; },
     empty_error: () => { throw new Error(); },
 };
 exports.handler = (event, context, callback) => cases[event](context, callback);";
@@ -41,6 +42,7 @@ fn the_first_outcome_of_an_invocation_wins() {
         ("then_error", Ok("first")),
         ("then_succeed", Ok("first")),
         ("then_throw", Ok("first")),
+        ("mutated", Ok("first")),
         ("succeed", Ok("first")),
         ("promise", Ok("promise")),
         ("after_late", Ok("own")),
