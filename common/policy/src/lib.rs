@@ -6,6 +6,7 @@
 mod condition;
 mod key;
 mod lint;
+mod path;
 mod pattern;
 mod policy;
 mod principal;
@@ -13,5 +14,6 @@ mod read;
 mod resource;
 
 pub use lint::lint;
+pub use path::is_path_char;
 pub use policy::{Asked, Facts, Policy, Ruling, Verdict};
 pub use read::Attached;

@@ -11,8 +11,9 @@ use sluice_model::{Diagnostic, Diagnostics, iam::ACCOUNT};
 
 use crate::{
     key::{KeyKind, selects_by_path},
+    path::{METHODS, normalize},
     pattern::Pattern,
-    read::{Attached, texts, values_of},
+    read::{Attached, reject_empty_operators, texts, values_of},
     resource::{ApiId, SHORT_FORM, Shape},
 };
 
@@ -37,6 +38,7 @@ pub fn lint(text: &str, attached: Attached, account_id: Option<&str>) -> Diagnos
     for (index, statement) in statements.iter().enumerate() {
         let mut linter = Linter { statement, accounts: &mut accounts, problems: Diagnostics::new() };
         linter.conditions();
+        linter.methods_and_paths();
         // An identity policy may also be about other services.
         if attached == Attached::ToResource {
             linter.principals();
@@ -123,8 +125,38 @@ impl Linter<'_> {
         }
     }
 
+    /// Checks what follows the API ID in `execute-api` resources.
+    fn methods_and_paths(&mut self) {
+        let statement = self.statement;
+        for (element, granting_effect) in [("Resource", "Allow"), ("NotResource", "Deny")] {
+            for pattern in texts(&statement[element]).unwrap_or_default() {
+                let rest = match (pattern.strip_prefix(SHORT_FORM), Shape::new(pattern)) {
+                    (Some(rest), _) => rest,
+                    (None, Shape::Complete(resource)) if pattern.contains(SHORT_FORM) => ApiId::split(resource).2,
+                    _ => continue,
+                };
+                if !rest.starts_with(['/', '*']) {
+                    continue;
+                }
+                let normalized = normalize(rest);
+                let (cause, hint) = if has_unknown_method(rest) {
+                    ("its HTTP method matches no request", format!("use * or one of {}", METHODS.join(", ")))
+                } else if rest.contains('{') && rest.contains('}') {
+                    ("policies do not expand path parameters", "replace the parameter with *".to_owned())
+                } else if statement["Effect"] == granting_effect && normalized != rest {
+                    ("request paths are normalized", format!("replace {rest:?} with {normalized:?}"))
+                } else {
+                    continue;
+                };
+                let message = format!("the resource {pattern:?} does not match as intended: {cause}");
+                self.problems.push(Diagnostic::warning("policy-never-matches", element, message).hint(hint));
+            }
+        }
+    }
+
     fn conditions(&mut self) {
         let statement = self.statement;
+        reject_empty_operators(statement.get("Condition"), &mut self.problems);
         for (operator, keys) in statement["Condition"].as_object().into_iter().flatten() {
             for (key, values) in keys.as_object().map(Map::iter).into_iter().flatten() {
                 let at = format!("Condition.{operator}[{key:?}]");
@@ -166,5 +198,18 @@ impl Linter<'_> {
         if account.len() == ACCOUNT.len() && account != ACCOUNT && account.bytes().all(|byte| byte.is_ascii_digit()) {
             self.accounts.insert(account.to_owned());
         }
+    }
+}
+
+/// Whether `/STAGE/METHOD/PATH` names an HTTP method that no request has.
+fn has_unknown_method(rest: &str) -> bool {
+    match rest.splitn(4, '/').collect::<Vec<_>>()[..] {
+        ["", stage, method, ..] if !stage.contains('*') => {
+            let prefix = method.find('*').map_or(method, |star| &method[..=star]);
+            let pattern = Pattern::new(prefix);
+            !METHODS.iter().any(|known| pattern.matches(known))
+        }
+        // A `*` can cover the method too, so a later segment may belong to the path.
+        _ => rest.contains("/ANY/"),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, fmt};
 
-use crate::{condition::Condition, pattern::Pattern, principal::Callers, resource};
+use crate::{condition::Condition, path, pattern::Pattern, principal::Callers, resource};
 
 /// A policy document.
 #[derive(Debug, Clone, PartialEq)]
@@ -44,6 +44,11 @@ pub struct Asked<'a> {
 pub trait Facts {
     /// The value of a condition key, which is named in lower case (`aws:sourceip`); `None`: the request has none.
     fn fact(&self, key: &str) -> Option<Cow<'_, str>>;
+
+    /// Other ARNs that a backend may take the resource for. A match with one of them can restrict access, but never grants it.
+    fn resource_aliases(&self) -> &[String] {
+        &[]
+    }
 }
 
 /// Nothing is known.
@@ -64,6 +69,8 @@ pub(crate) struct Statement {
     pub(crate) callers: Callers,
     pub(crate) actions: Scope,
     pub(crate) resources: Scope,
+    /// See [`Scope::normalized`].
+    pub(crate) normalized_resources: Box<[Pattern]>,
     pub(crate) conditions: Box<[Condition]>,
 }
 
@@ -156,13 +163,12 @@ impl Policy {
 
     fn map_resources(mut self, renamed: impl Fn(&str, Polarity) -> String) -> Self {
         for statement in &mut self.statements {
-            let (patterns, polarity) = match &mut statement.resources {
-                Scope::In(patterns) => (patterns, Polarity::new(statement.effect)),
-                Scope::NotIn(patterns) => (patterns, Polarity::new(statement.effect).negated()),
-            };
+            let polarity = statement.resources.polarity(statement.effect);
+            let (Scope::In(patterns) | Scope::NotIn(patterns)) = &mut statement.resources;
             for pattern in patterns {
                 *pattern = Pattern::new(&renamed(pattern.as_str(), polarity));
             }
+            statement.normalized_resources = statement.resources.normalized(statement.effect);
         }
         self
     }
@@ -203,13 +209,47 @@ impl fmt::Display for Ruling<'_> {
 impl Statement {
     fn is_about(&self, asked: &Asked<'_>) -> bool {
         self.callers.have(self.effect, asked.facts)
-            && self.resources.has(|pattern| pattern.matches(asked.resource))
+            && self.covers_resource(asked)
             && self.actions.has(|pattern| pattern.matches_any_case(asked.action))
             && self.conditions.iter().all(|condition| condition.holds(asked.facts))
+    }
+
+    /// Patterns that restrict access to a method match every spelling of its path. Those that grant access match only as written.
+    fn covers_resource(&self, request: &Asked<'_>) -> bool {
+        if self.resources.polarity(self.effect) == Polarity::Grants || !request.action.starts_with("execute-api:") {
+            return self.resources.has(|pattern| pattern.matches(request.resource));
+        }
+        let aliases = request.facts.resource_aliases();
+        let (Scope::In(patterns) | Scope::NotIn(patterns)) = &self.resources;
+        let is_match = patterns
+            .iter()
+            .chain(&self.normalized_resources)
+            .any(|pattern| pattern.matches(request.resource) || aliases.iter().any(|alias| pattern.matches(alias)));
+        is_match == matches!(self.resources, Scope::In(_))
     }
 }
 
 impl Scope {
+    fn polarity(&self, effect: Effect) -> Polarity {
+        match self {
+            Self::In(_) => Polarity::new(effect),
+            Self::NotIn(_) => Polarity::new(effect).negated(),
+        }
+    }
+
+    /// Returns the normalized forms of the resource patterns that restrict access, where they differ from the written ones.
+    pub(crate) fn normalized(&self, effect: Effect) -> Box<[Pattern]> {
+        if self.polarity(effect) == Polarity::Grants {
+            return Box::default();
+        }
+        let (Self::In(patterns) | Self::NotIn(patterns)) = self;
+        let normalize = |pattern: &Pattern| {
+            let text = path::normalize(pattern.as_str());
+            (text != pattern.as_str()).then(|| Pattern::new(&text))
+        };
+        patterns.iter().filter_map(normalize).collect()
+    }
+
     fn has(&self, matches: impl Fn(&Pattern) -> bool) -> bool {
         match self {
             Self::In(patterns) => patterns.iter().any(matches),

@@ -7,7 +7,7 @@ mod condition;
 use serde_json::{Map, Value};
 use sluice_model::Diagnostics;
 
-pub(crate) use self::condition::values_of;
+pub(crate) use self::condition::{reject_empty_operators, values_of};
 use crate::{
     pattern::Pattern,
     policy::{Effect, Polarity, Policy, Scope, Statement},
@@ -120,13 +120,19 @@ impl Reader<'_> {
         let actions = self.scope(elements, "Action", "NotAction");
         let resources = self.scope(elements, "Resource", "NotResource");
         let polarity = Polarity::new(effect.unwrap_or(Effect::Deny));
-        let conditions = condition::read(self.author.element(elements, "Condition"), polarity, self.problems);
+        let condition = self.author.element(elements, "Condition");
+        let conditions = condition::read(condition, polarity, self.problems);
+        // Stored policies must compile, so for them this check is part of `lint`.
+        if self.author == Author::Authorizer {
+            reject_empty_operators(condition, self.problems);
+        }
         Some(Statement {
             number,
             sid: elements.get("Sid").and_then(Value::as_str).filter(|sid| !sid.is_empty()).map(Into::into),
             effect: effect?,
             callers: callers?,
             actions: actions?,
+            normalized_resources: resources.as_ref()?.normalized(effect?),
             resources: resources?,
             conditions,
         })

@@ -6,3 +6,4 @@ mod conditions;
 mod documented;
 mod lint;
 mod naive;
+mod paths;

@@ -194,6 +194,16 @@ mod tests {
     }
 
     #[test]
+    fn an_operator_without_keys_is_malformed_but_compiles_in_a_stored_policy() {
+        let mut response = answer();
+        response["policyDocument"]["Statement"][0]["Condition"] = json!({});
+        assert!(read(&response).is_ok());
+        response["policyDocument"]["Statement"][0]["Condition"] = json!({"IpAddress": {}});
+        assert!(read(&response).unwrap_err().to_string().contains("no condition key"));
+        assert!(Policy::read(&response["policyDocument"], sluice_policy::Attached::ToCaller).is_ok());
+    }
+
+    #[test]
     fn what_aws_refuses_is_no_decision() {
         assert!(read(&answer()).is_ok());
         let with = |name: &str, value: Value| {

@@ -87,6 +87,29 @@ fn a_kept_policy_is_looked_at_for_each_method_and_spelling() {
 }
 
 #[test]
+fn a_deny_matches_every_spelling_of_its_path() {
+    on_a_core(async || {
+        // The token is the denied resource.
+        let (address, _) = function(|token| policy("*", token)).await;
+        let pets = Api::new("pets").method("GET", "/{p+}", mock("200", "pets")).judged();
+        let mut rows = Rows::default();
+        rows.deploy(&pets, stage()).function("judge", address);
+        let rig = Rig::new(Board::of(&rows));
+        for (denied, path, expected) in [
+            ("GET/admin/", "/dev/admin/", 403),
+            ("GET/admin/*", "/dev/admin/", 403),
+            ("GET/admin/*", "/dev/admin%2Fx", 403),
+            ("GET/admin/*", "/dev/admin", 200),
+            ("GET/u/a%40b.c", "/dev/u/a%40b.c", 403),
+            ("GET/caf%c3%a9", "/dev/caf%C3%A9", 403),
+            ("GET/a b", "/dev/a%20b", 403),
+        ] {
+            assert_eq!(rig.status_of(get(path, denied)).await, expected, "{denied} for {path}");
+        }
+    });
+}
+
+#[test]
 fn the_access_log_says_what_an_authorizer_has_decided() {
     on_a_core(async || {
         let (address, _) = function(|_| policy("GET/*", "*/admin")).await;

@@ -9,7 +9,7 @@ use ahash::AHashMap;
 use prost::Message;
 use serde_json::Value;
 use sluice_model::{AwsAccount, CredentialKey, Diagnostics, LEVEL, ids::ACCOUNT_ID, level::Leveled};
-use sluice_policy::{Asked, Attached, Policy, Ruling, Verdict};
+use sluice_policy::{Asked, Attached, Facts, Policy, Ruling, Verdict};
 use sluice_proto::{
     model::{IamAccessKey, IamPolicy, IamRole, IamUser},
     raft::Table,
@@ -175,7 +175,9 @@ impl Identity {
     pub fn rule(&self, asked: &Asked<'_>) -> (Verdict, Option<(&str, Ruling<'_>)>) {
         let Some(policies) = &self.policies else { return (Verdict::Denied, None) };
         let resource = of_the_cluster(asked.resource);
-        let asked = Asked { resource: &resource, ..*asked };
+        let aliases = asked.facts.resource_aliases().iter().map(|alias| of_the_cluster(alias).into_owned()).collect();
+        let facts = ClusterFacts { request: asked.facts, aliases };
+        let asked = Asked { resource: &resource, facts: &facts, ..*asked };
         let mut decisive = None;
         for (name, policy) in policies {
             let ruling = policy.rule(&asked);
@@ -186,6 +188,22 @@ impl Identity {
             }
         }
         (decisive.map_or(Verdict::Silent, |_| Verdict::Allowed), decisive)
+    }
+}
+
+/// The facts of a request, with the cluster's region and account in its resource aliases.
+struct ClusterFacts<'a> {
+    request: &'a dyn Facts,
+    aliases: Vec<String>,
+}
+
+impl Facts for ClusterFacts<'_> {
+    fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
+        self.request.fact(key)
+    }
+
+    fn resource_aliases(&self) -> &[String] {
+        &self.aliases
     }
 }
 

@@ -53,6 +53,17 @@ pub(super) fn read(element: Option<&Value>, polarity: Polarity, problems: &mut D
     conditions.into()
 }
 
+/// Reports operators without condition keys, which would be true for every request.
+pub(crate) fn reject_empty_operators(element: Option<&Value>, problems: &mut Diagnostics) {
+    for (operator, keys) in element.and_then(Value::as_object).into_iter().flatten() {
+        if keys.as_object().is_some_and(serde_json::Map::is_empty) {
+            let message =
+                "the operator has no condition key, so it would match every request; add a key or remove the operator";
+            problems.error("invalid-policy", format!("Condition.{operator}"), message);
+        }
+    }
+}
+
 /// Values as texts: AWS takes numbers and truths with quotes and without.
 pub(crate) fn values_of(value: &Value) -> Option<Vec<String>> {
     let text = |value: &Value| match value {

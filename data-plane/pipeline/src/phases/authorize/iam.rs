@@ -122,6 +122,10 @@ pub(super) struct Caller<'a> {
 }
 
 impl Facts for Caller<'_> {
+    fn resource_aliases(&self) -> &[String] {
+        self.invoking.resource_aliases()
+    }
+
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
         let identity = &*self.signatory.identity;
         match key {

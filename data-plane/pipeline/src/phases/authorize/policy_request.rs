@@ -12,7 +12,7 @@ use std::time::SystemTime;
 use http::{HeaderMap, header};
 use percent_encoding::percent_decode_str;
 use sluice_compile::{Captures, Exposure, Verb};
-use sluice_policy::{Asked, Facts};
+use sluice_policy::{Asked, Facts, is_path_char};
 
 use crate::context::exchange::Exchange;
 use crate::fault::{Fault, FaultKind};
@@ -29,6 +29,8 @@ const ACTION: &str = "execute-api:Invoke";
 pub(super) struct PolicyRequest<'a> {
     /// The method ARN.
     pub(super) arn: String,
+    /// The method ARN with each of the [`path_aliases`].
+    aliases: Vec<String>,
     /// Whether the router and a policy would read the path differently.
     is_ambiguous: bool,
     headers: &'a HeaderMap,
@@ -45,11 +47,12 @@ impl<'a> PolicyRequest<'a> {
         let path = canonical(sent);
         let is_ambiguous = matches!(path, Cow::Owned(_)) && is_ambiguous(routed, sent, &path);
         let (api, stage, verb) = (&routed.variant.api.arn, &routed.stage.name, &received.parts.method);
-        let arn = [api, "/", stage, "/", verb.as_str(), &path].concat();
+        let arn_of = |path: &str| [api, "/", stage, "/", verb.as_str(), path].concat();
         let connection = received.connection;
         let is_private = routed.variant.api.exposure == Exposure::Private;
         Self {
-            arn,
+            arn: arn_of(&path),
+            aliases: path_aliases(sent, &path).iter().map(|alias| arn_of(alias)).collect(),
             is_ambiguous,
             headers: &received.parts.headers,
             client: exchange.client(),
@@ -75,6 +78,10 @@ impl<'a> PolicyRequest<'a> {
 }
 
 impl Facts for PolicyRequest<'_> {
+    fn resource_aliases(&self) -> &[String] {
+        &self.aliases
+    }
+
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
         let header = |name| self.headers.get(name).map(|value| lossy(value.as_bytes()));
         match key {
@@ -123,6 +130,29 @@ fn canonical(path: &str) -> Cow<'_, str> {
     format!("/{}", segments.join("/")).into()
 }
 
+/// Returns the other forms of the canonical `path` that a statement which restricts access must match. Usually there are none.
+fn path_aliases(sent: &str, path: &str) -> Vec<String> {
+    let mut aliases = Vec::new();
+    // A backend may decode the slash, and then resolve dot segments.
+    if path.contains("%2F") {
+        let decoded = path.replace("%2F", "/");
+        aliases.extend([canonical(&decoded).into_owned(), decoded]);
+    }
+    let mut add = |respell: fn(&str) -> String| {
+        let respelled: Vec<String> = aliases.iter().map(String::as_str).chain([path]).map(respell).collect();
+        aliases.extend(respelled);
+    };
+    // `/admin/*` covers `/admin/`, but not `/admin`.
+    if sent.ends_with('/') && path != "/" {
+        add(|path| format!("{path}/"));
+    }
+    // A pattern can name a literal asterisk only as `%2A`.
+    if path.contains('*') {
+        add(|path| path.replace('*', "%2A"));
+    }
+    aliases
+}
+
 /// A fast, conservative check, because it runs for every request to a method with a policy.
 fn is_canonical(path: &[u8]) -> bool {
     let mut before = 0;
@@ -152,14 +182,8 @@ const IS_PATH_CHAR: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;
     while byte < 128 {
-        table[byte] = (byte as u8).is_ascii_alphanumeric();
+        table[byte] = is_path_char(byte as u8);
         byte += 1;
-    }
-    let others = b"-._~!$&'()*+,;=:@";
-    let mut place = 0;
-    while place < others.len() {
-        table[others[place] as usize] = true;
-        place += 1;
     }
     table
 };
@@ -174,6 +198,21 @@ const IS_PLAIN: [bool; 256] = {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn aliases_cover_trailing_slashes_encoded_slashes_and_asterisks() {
+        for (sent, expected) in [
+            ("/", &[][..]),
+            ("/admin", &[]),
+            ("/a%252Fb", &[]),
+            ("/admin/", &["/admin/"]),
+            ("/admin%2f", &["/admin", "/admin/"]),
+            ("/pub%2F..%2Fadmin", &["/admin", "/pub/../admin"]),
+            ("/a%2a", &["/a%2A"]),
+        ] {
+            assert_eq!(path_aliases(sent, &canonical(sent)), expected, "{sent}");
+        }
+    }
 
     #[test]
     fn every_spelling_of_a_path_has_one_name() {
