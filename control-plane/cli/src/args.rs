@@ -62,7 +62,7 @@ pub(crate) fn stage_name(text: &str) -> Result<String, NotAStageName> {
 /// Pagination flags.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Page {
-    /// Fetch all pages
+    /// Return all results instead of the first page
     #[arg(long, conflicts_with = "next_token")]
     pub(crate) all: bool,
     /// Number of items per page, 1 to 500

@@ -171,7 +171,7 @@ impl Session<'_> {
             return Err(Ended::Lost(format!("expected cluster {expected}, found {}", welcome.cluster_id)));
         }
         if welcome.level > LEVEL {
-            warn!(level = welcome.level, supported = LEVEL, "cluster uses features that this release does not know");
+            warn!(level = welcome.level, supported = LEVEL, "the cluster is newer than this node; upgrade this node");
         }
         let lookup_key = <[u8; 32]>::try_from(&*welcome.lookup_key);
         let lookup_key = lookup_key.map_err(|_| lost("the lookup key is not 32 bytes long"))?;

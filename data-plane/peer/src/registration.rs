@@ -103,7 +103,7 @@ impl Registration {
             return None;
         }
         let channel = self.dialer.channel(&node.address, NodeRole::Data, Purpose::Cache);
-        let refused = |error: &_| warn!(peer = %node.node_id, address = %node.address, %error, "cannot create a connection to a cache peer");
+        let refused = |error: &_| warn!(peer = %node.node_id, address = %node.address, %error, "cannot connect to another data node for the shared cache");
         channel.inspect_err(refused).ok()
     }
 }

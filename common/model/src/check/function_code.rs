@@ -17,8 +17,9 @@ pub(super) fn check(function: &Function, code: &FunctionCode, checker: &mut Chec
     check_place(code, checker);
     let runtime = &function.runtime;
     if !RUNTIMES.iter().any(|known| runtime.starts_with(known)) {
-        let message =
-            format!("expected nodejs, python or provided, with a version, such as nodejs20.x, found {runtime:?}");
+        let message = format!(
+            "expected `nodejs`, `python` or `provided` followed by a version, such as nodejs20.x, found {runtime:?}"
+        );
         let hint = "for other languages, use provided.al2023, which runs an executable named `bootstrap`";
         checker.error_with_hint("unknown-runtime", "runtime", message, hint);
     }

@@ -21,7 +21,7 @@ pub(super) fn stream(begin: SnapshotBegin, checkpoint: Arc<StateCheckpoint>) -> 
     let (chunks, sent) = mpsc::channel(AHEAD);
     tokio::task::spawn_blocking(move || {
         if let Err(error) = send(begin, &checkpoint, &chunks) {
-            warn!(path = %checkpoint.path().display(), %error, "cannot read the checkpoint to send as a snapshot");
+            warn!(path = %checkpoint.path().display(), %error, "cannot send a Raft snapshot: its files are unreadable");
         }
     });
     ReceiverStream::new(sent)

@@ -165,7 +165,7 @@ impl Files {
         // Once, not for each write.
         match &written {
             Err(error) if !self.fails => {
-                warn!(%error, "cannot write to the telemetry spool; dropping log lines and reporting metrics from memory");
+                warn!(%error, "cannot buffer telemetry on disk; log lines are dropped, but metrics are still sent");
             }
             Ok(()) if self.fails => info!("writing to the telemetry spool recovered"),
             _ => {}

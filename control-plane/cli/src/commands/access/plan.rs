@@ -122,7 +122,7 @@ Examples:
     Detach {
         #[command(flatten)]
         at: PlanStage,
-        /// Remove only the limits of this method; requires no confirmation
+        /// Remove only this method's rate limit and keep the stage attached; requires no confirmation
         #[arg(long, value_parser = parse_method, value_name = "\"GET /pets\"")]
         method: Option<MethodName>,
         #[command(flatten)]

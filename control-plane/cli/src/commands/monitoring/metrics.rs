@@ -83,7 +83,7 @@ pub(crate) struct Metrics {
     /// latencies in milliseconds
     #[arg(long, value_enum, value_delimiter = ',', value_name = "STAT[,STAT...]", default_value = "sum,p50,p99")]
     stat: Vec<Stat>,
-    /// Fetch all pages
+    /// Return all results instead of the first page
     #[arg(long, conflicts_with = "next_token")]
     all: bool,
     /// Number of rows per page, or of time series with --period, 1 to 500

@@ -63,7 +63,8 @@ impl Header {
             }
         }
         let Some((header, fields)) = best else {
-            let message = "the header is missing: no line at the start of the file has the columns `name` and `key`";
+            let message =
+                "the header is missing: the CSV file must start with a row that names the columns `name` and `key`";
             return Err(Refused::faults(vec![fault("required", "header", message, HEADER_HINT)]));
         };
         let diagnostics = header.check(&fields);
