@@ -159,7 +159,15 @@ impl CompiledModel {
             return Tape::from_value(&value).map(|tape| read(&tape));
         }
         let text = text_of(body);
-        Tape::read(&text).map(|tape| read(&tape))
+        let tape = Tape::read(&text)?;
+        // Both readings must be valid. The errors of the JSON reading come first.
+        if let Some(value) = body::with_embedded_fields(&self.schemas.nodes, self.root, format, body)? {
+            let evaluator = Evaluator::new(&self.schemas.nodes, &tape, body.len());
+            if evaluator.holds(self.root, 0, 0) && !evaluator.is_spent() && !evaluator.is_ambiguous() {
+                return Tape::from_value(&value).map(|tape| read(&tape));
+            }
+        }
+        Ok(read(&tape))
     }
 }
 

@@ -63,9 +63,19 @@ impl RequestCheck {
             let matching = self.models.iter().filter_map(|entry| Some((entry.0.specificity(content_type)?, entry)));
             let (_, (range, model)) = matching.min_by_key(|(specificity, _)| Reverse(*specificity))?;
             // `$default` is the way to reject everything but valid JSON.
-            Some((model, if range.is_default() { BodyFormat::Json } else { body_format(content_type, model) }))
+            let format = if range.is_default() { BodyFormat::Json } else { body_format(content_type, model) };
+            Some((
+                model,
+                if format == BodyFormat::Json && names_form(header) { BodyFormat::JsonAsForm } else { format },
+            ))
         })
     }
+}
+
+/// Whether a `Content-Type` value lists a form type. Some backends read a multipart body without a boundary as URL-encoded.
+fn names_form(header: &str) -> bool {
+    let mut essences = header.split(',').map(media_range::essence);
+    essences.any(|essence| essence.eq_ignore_ascii_case(URL_ENCODED) || essence.eq_ignore_ascii_case(MULTIPART))
 }
 
 fn body_format(content_type: &str, model: &CompiledModel) -> BodyFormat {

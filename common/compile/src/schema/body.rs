@@ -26,6 +26,8 @@ const JSON_BYTES_MAX: usize = 1024 * 1024;
 pub enum BodyFormat {
     /// A JSON document.
     Json,
+    /// A JSON document with the content type of a form, so that a backend may read it as either.
+    JsonAsForm,
     /// `application/x-www-form-urlencoded`.
     UrlEncoded,
     /// `multipart/form-data`, with its boundary.
@@ -37,24 +39,58 @@ pub enum BodyFormat {
 /// Returns the value of a body, or `None` if the body is to be parsed as JSON.
 pub(super) fn decode(nodes: &[Node], root: NodeId, format: &BodyFormat, body: &[u8]) -> Result<Option<Value>, Unread> {
     let fields = match format {
-        BodyFormat::Json => return Ok(None),
+        BodyFormat::Json | BodyFormat::JsonAsForm => return Ok(None),
         // `curl -d` sends JSON under this type. A form encoder would have escaped the bracket.
         BodyFormat::UrlEncoded if matches!(body.trim_ascii_start().first(), Some(b'{' | b'[')) => return Ok(None),
         BodyFormat::UrlEncoded => form::url_encoded(body)?,
         BodyFormat::Multipart(boundary) => form::multipart(body, boundary)?,
         BodyFormat::Raw => return Ok(Some(Value::String(form::string_of(body)))),
     };
+    with_fields(nodes, &members_in_place(nodes, root), Map::new(), fields).map(Some)
+}
+
+/// Returns a JSON body together with the fields that a form parser finds in it, or `None` if there are no such fields.
+///
+/// A backend reads `{"x":"&role=admin&"}` as a form with the field `role` if the content type says so.
+pub(super) fn with_embedded_fields(
+    nodes: &[Node],
+    root: NodeId,
+    format: &BodyFormat,
+    body: &[u8],
+) -> Result<Option<Value>, Unread> {
+    if !matches!(format, BodyFormat::UrlEncoded | BodyFormat::JsonAsForm) {
+        return Ok(None);
+    }
+    // The name of the first field is the start of the JSON text.
+    let Some(start) = memchr::memchr(b'&', body) else { return Ok(None) };
+    let members = members_in_place(nodes, root);
+    // A name that runs past the end of a JSON string, as in `"Tom & Jerry"`, is not one that a backend uses.
+    let is_json_text = |name: &str| name.split('[').next().is_some_and(|head| head.contains('"'));
+    let mut fields = form::url_encoded(&body[start..])?;
+    fields.retain(|field| !is_json_text(&field.name) || !field_schemas(&members, &field.name).is_empty());
+    if fields.is_empty() || (members.is_empty() && !body.trim_ascii_start().starts_with(b"{")) {
+        return Ok(None);
+    }
+    let object = if body.len() <= JSON_BYTES_MAX { serde_json::from_slice(body).ok() } else { None };
+    with_fields(nodes, &members, object.unwrap_or_default(), fields).map(Some)
+}
+
+/// Sets one property of `object` for each field name.
+fn with_fields(
+    nodes: &[Node],
+    members: &[&Members],
+    mut object: Map<String, Value>,
+    fields: Vec<Field>,
+) -> Result<Value, Unread> {
     let mut by_name: BTreeMap<String, Vec<Field>> = BTreeMap::new();
     for mut field in fields {
         by_name.entry(std::mem::take(&mut field.name)).or_default().push(field);
     }
-    let members = members_in_place(nodes, root);
-    let mut object = Map::new();
     for (name, fields) in by_name {
-        let value = best_reading(nodes, &field_schemas(&members, &name), &fields)?;
+        let value = best_reading(nodes, &field_schemas(members, &name), &fields)?;
         object.insert(name, value);
     }
-    Ok(Some(Value::Object(object)))
+    Ok(Value::Object(object))
 }
 
 /// The properties of a schema and of all subschemas that apply to the same value.

@@ -164,3 +164,27 @@ fn uploads_and_text_are_validated_as_one_string() {
     assert_eq!(validate(&check, "text/plain", "ab"), Ok(()));
     assert!(validate(&check, "text/plain", "ba").is_err());
 }
+
+#[test]
+fn form_fields_inside_json_are_validated() {
+    let open = json!({"type": "object", "properties": {"r": {"enum": ["user"]}}});
+    for (key, content_type) in [
+        (FORM, FORM),
+        ("$default", FORM),
+        ("multipart/form-data", "multipart/form-data"),
+        ("application/json", "application/json, application/x-www-form-urlencoded"),
+    ] {
+        let (check, _) = compile(&[(key, open.clone())]);
+        for body in [r#"{"x":"&r=admin&"}"#, r#"{"r":"user","x":"&%72=admin"}"#, r#"{"r":"admin","x":"&r=user&"}"#] {
+            assert!(matches!(validate(&check, content_type, body), Err(Unfit::Invalid(_))), "{key}: {body}");
+        }
+        for body in [r#"{"r":"user"}"#, r#"{"r":"user","url":"/a?b=1&c=2"}"#] {
+            assert_eq!(validate(&check, content_type, body), Ok(()), "{key}: {body}");
+        }
+    }
+    let (check, _) = compile(&[(FORM, login()), ("application/json", login()), ("multipart/form-data", login())]);
+    assert_eq!(validate(&check, FORM, r#"{"user":"a & b"}"#), Ok(()));
+    assert!(validate(&check, FORM, r#"{"user":"&b=1&"}"#).is_err(), "the model allows no other field");
+    assert_eq!(validate(&check, "application/json", r#"{"user":"&b=1&"}"#), Ok(()));
+    assert!(validate(&check, MULTIPART, r#"{"user":"a"}"#).is_err(), "a body with a boundary must have parts");
+}
