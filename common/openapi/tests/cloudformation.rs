@@ -174,3 +174,12 @@ fn an_import_resolves_uris_and_policies_or_fails_with_one_error() {
     let uri = format!("arn:aws:apigateway:eu-west-1:lambda:path/2015-03-31/functions/{arn}/invocations");
     assert_eq!(api.methods[0].method_integration.as_ref().unwrap().uri, Some(uri));
 }
+
+#[test]
+fn an_unclosed_variable_in_sub_is_a_warning() {
+    for (yaml, expected) in [("!Sub 'a${X'", vec!["variable-unresolved"]), ("!Sub 'a${!X'", vec![])] {
+        let (value, warnings) = resolve_with(yaml, &parameters(&[]));
+        assert_eq!(value, Some(json!("a${X")));
+        assert_eq!(warnings.iter().map(|warning| &*warning.code).collect::<Vec<_>>(), expected, "{yaml}");
+    }
+}

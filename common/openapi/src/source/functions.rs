@@ -167,6 +167,11 @@ impl Resolver<'_> {
                 None => text.extend(["${", piece.strip_prefix('!').unwrap_or(piece)]),
             }
         }
+        if template.rsplit_once("${").is_some_and(|(_, rest)| !rest.contains('}') && !rest.starts_with('!')) {
+            let message = format!("a `${{` in `{function}` is not closed and is left as written");
+            let hint = "add the closing `}`, or write `${!` for a literal `${`";
+            self.report(Diagnostic::warning("variable-unresolved", "", message).hint(hint));
+        }
         self.warn_of_dynamic_reference(&text);
         Some(text.into())
     }
