@@ -50,5 +50,9 @@ pub fn run(input: &[u8]) {
         assert!(!row.name.contains(&row.value), "{row:?}");
         assert!(values.insert(row.value), "two rows have the same key");
     }
+    for row in file.disabling_rows() {
+        assert_eq!(row.enabled, Some(false));
+        assert!(values.insert(row.value), "two rows have the same key");
+    }
     assert!(report.errors.iter().all(|error| error.at.starts_with("lines[")), "{report:?}");
 }

@@ -70,6 +70,8 @@ pub(super) fn plan<T: Tables>(
         let view = &batch.planner.view;
         let stored = read::key_by_hash(view, &hash.0).and_then(|key| read::find::<ApiKey, _>(view, &[key.id]));
         match (stored, mode) {
+            (None, _) if row.name.is_empty() => {}
+            (Some(stored), _) if row.name.is_empty() => batch.disable_for_failed_row(row, stored)?,
             (None, _) => batch.create(row, &id)?,
             (Some(stored), Mode::DisableOnly) => batch.disable(row, stored)?,
             (Some(stored), Mode::Overwrite) => batch.overwrite(row, stored)?,
@@ -128,17 +130,25 @@ impl<T: Tables> Batch<'_, T> {
         self.update(ApiKey { enabled: Some(false), ..stored.document }, stored.version)
     }
 
+    /// Applies `enabled=false` of a row that is reported as failed, so that a mistake in it leaves no revoked key usable.
+    fn disable_for_failed_row(&mut self, row: &KeyRow, stored: Found<ApiKey>) -> Result<(), Refused> {
+        if row.enabled != Some(false) || stored.document.enabled == Some(false) {
+            return Ok(());
+        }
+        self.update(ApiKey { enabled: Some(false), ..stored.document }, stored.version)
+    }
+
     /// Applies every field that the row has.
     fn overwrite(&mut self, row: &KeyRow, stored: Found<ApiKey>) -> Result<(), Refused> {
         if self.differences(row, &stored.document).is_empty() {
             self.outcome.unchanged += 1;
             return Ok(());
         }
-        let mut key = ApiKey { name: row.name.clone(), ..stored.document };
+        let mut key = ApiKey { name: row.name.clone(), ..stored.document.clone() };
         key.enabled = row.enabled.or(key.enabled);
         key.description = row.description.clone().or(key.description).filter(|text| !text.is_empty());
         if !self.validate(row, &key) {
-            return Ok(());
+            return self.disable_for_failed_row(row, stored);
         }
         if let Some(plan_ids) = &row.plan_ids {
             let current = read::plans_of_key(&self.planner.view, &key.id);

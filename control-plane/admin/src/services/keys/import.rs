@@ -60,7 +60,7 @@ pub(super) async fn import<R: Replica>(
     });
     let (file, report) = read.await??;
     let mut outcome = Outcome { report, ..Outcome::default() };
-    let (mut rows, mut rows_done) = (file.rows(), 0);
+    let (mut rows, mut rows_done) = (file.rows().chain(file.disabling_rows()), 0);
     while let Some(batch) = next_batch(&mut rows) {
         rows_done += batch.len() as u64;
         outcome.merge(commit_batch(admin, call, &request, batch, mode).await?);
@@ -145,7 +145,8 @@ async fn commit_rows<R: Replica>(
         Done::Committed(told, _) | Done::Nothing(told) => Ok(told),
         Done::Replayed(_) => {
             let planned = last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let known = rows.len() as u64 - planned.report.failed;
+            let valid = rows.iter().filter(|row| !row.name.is_empty()).count();
+            let known = (valid as u64).saturating_sub(planned.report.failed);
             // They are there, made by an earlier execution of this import.
             Ok(Outcome { unchanged: known, report: planned.report, ..Outcome::default() })
         }

@@ -182,3 +182,17 @@ async fn overwrite_applies_the_columns_that_the_file_has() {
     assert_eq!(overwrite(&admin, &file("east,,true,nothere")).await.failed, 1);
     assert_eq!(stored(&admin, "south").1.len(), 1, "a failed row changes nothing");
 }
+
+#[tokio::test]
+async fn a_failed_row_still_disables_its_key() {
+    let admin = founded();
+    let [a, b, c, unknown] = [1, 2, 3, 4].map(value);
+    run(&admin, &new_request_id(), &format!("name,key\na,{a}\nb,{b}\n")).await.unwrap();
+    let text = format!("name,key,enabled\n,{a},false\n,{c},false\nc,{c},true\n,{unknown},false\n");
+    let result = run(&admin, &new_request_id(), &text).await.unwrap();
+    assert_eq!((result.created, result.updated, result.unchanged, result.failed), (1, Some(1), 0, 3));
+    assert_eq!(overwrite(&admin, &format!("name,key,enabled,usageplanIds\nb,{b},false,nothere\n")).await.failed, 1);
+    for name in ["a", "b", "c"] {
+        assert_eq!(stored(&admin, name).0.enabled, Some(false), "{name}");
+    }
+}

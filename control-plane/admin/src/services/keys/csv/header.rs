@@ -16,6 +16,24 @@ const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 const HEADER_RECORDS_MAX: usize = 20;
 /// Unknown columns that get a diagnostic of their own.
 const UNKNOWN_LISTED_MAX: usize = 10;
+/// Words that mark a column as the state of a key.
+const STATE_WORDS: [&str; 15] = [
+    "enable",
+    "disable",
+    "active",
+    "activated",
+    "status",
+    "state",
+    "revoked",
+    "blocked",
+    "suspended",
+    "locked",
+    "expired",
+    "deleted",
+    "banned",
+    "cancelled",
+    "canceled",
+];
 const HEADER_HINT: &str = "start the file with the column names: name,key,description,enabled,usageplanIds";
 
 /// The columns of AWS's format.
@@ -106,8 +124,8 @@ impl Header {
         let columns = fields[..self.width].iter().enumerate();
         let unknown: Vec<_> = columns.filter(|(_, field)| !NAMES.iter().any(|name| is_named(field, name))).collect();
         let label = |index: usize, field: &str| printable(field).unwrap_or_else(|| (index + 1).to_string());
-        // Ignoring a misspelled `enabled` column would enable keys that the file disables.
-        let resembles_enabled = |field: &str| nearest(field, ["enabled", "disabled"]).is_some();
+        // Ignoring a column that stands for `enabled` would enable keys that the file disables.
+        let resembles_enabled = |field: &str| nearest(field, ["enabled", "disabled"]).is_some() || names_state(field);
         let misspelled = unknown.iter().find(|(_, field)| resembles_enabled(field));
         if let Some((index, field)) = misspelled.filter(|_| self.index(Column::Enabled).is_none()) {
             let message =
@@ -125,6 +143,13 @@ impl Header {
         }
         diagnostics
     }
+}
+
+/// Whether a column name ends with a word for the state of a key, as `Inactive`, `key_status` and `Revoked at` do.
+fn names_state(field: &str) -> bool {
+    let letters: String = field.chars().filter(char::is_ascii_alphabetic).collect::<String>().to_ascii_lowercase();
+    let name = ["at", "on", "date", "flag"].iter().find_map(|suffix| letters.strip_suffix(suffix)).unwrap_or(&letters);
+    STATE_WORDS.iter().any(|word| name.strip_suffix(word).is_some() || name.ends_with(&format!("{word}d")))
 }
 
 /// Compares a header field with a column name. Ignores case and word separators, as in `Usage Plan IDs`.

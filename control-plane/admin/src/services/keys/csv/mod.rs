@@ -54,13 +54,15 @@ pub(crate) struct KeyFile {
     text: String,
     header: Header,
     entries: Vec<Entry>,
+    /// Failed rows with `enabled=false` whose key no valid row has.
+    disabling: Vec<Position>,
 }
 
 /// A valid row.
 #[derive(Debug, Clone, Copy)]
 struct Entry {
     start: Position,
-    /// A later row has the same key and `enabled=false`.
+    /// A later row, or a failed one, has the same key and `enabled=false`.
     disabled_later: bool,
 }
 
@@ -90,6 +92,14 @@ impl KeyFile {
     /// The valid rows, each with a different key.
     pub(crate) fn rows(&self) -> impl Iterator<Item = KeyRow> {
         self.entries.iter().filter_map(|entry| entry.row(&self.text, &self.header))
+    }
+
+    /// The failed rows that still disable their key if it exists. Their keys differ from each other and from [`Self::rows`].
+    pub(crate) fn disabling_rows(&self) -> impl Iterator<Item = KeyRow> {
+        self.disabling.iter().filter_map(|start| {
+            let (_, fields) = Records { text: &self.text, next: *start, dialect: self.header.dialect }.next()?;
+            KeyRow::disabling(&fields.ok()?, &self.header, start.line)
+        })
     }
 }
 
@@ -121,8 +131,8 @@ pub(crate) fn read(mut bytes: Vec<u8>, mode: Mode) -> Result<(KeyFile, Report), 
     let (header, warnings) = Header::find(&text).map_err(|refused| encoding_error.map_or(refused, not_text))?;
     let mut report = Report { warnings, ..Report::default() };
     check_preamble(&text, &header, &mut report);
-    let entries = scan(&text, &header, mode, &mut report)?;
-    Ok((KeyFile { text, header, entries }, report))
+    let (entries, disabling) = scan(&text, &header, mode, &mut report)?;
+    Ok((KeyFile { text, header, entries, disabling }, report))
 }
 
 fn replace_invalid_bytes(mut bytes: &mut [u8]) {
@@ -147,10 +157,11 @@ fn check_preamble(text: &str, header: &Header, report: &mut Report) {
     }
 }
 
-/// Validates every row and returns the valid ones.
-fn scan(text: &str, header: &Header, mode: Mode, report: &mut Report) -> Result<Vec<Entry>, Refused> {
+/// Validates every row and returns the valid ones, and the failed ones that disable a key.
+fn scan(text: &str, header: &Header, mode: Mode, report: &mut Report) -> Result<(Vec<Entry>, Vec<Position>), Refused> {
     let mut entries: Vec<Entry> = Vec::new();
     let mut by_key: HashMap<Cow<'_, str>, usize> = HashMap::new();
+    let mut disabling: HashMap<String, Position> = HashMap::new();
     let mut syntax_errors = 0;
     for (start, fields) in (Records { text, next: header.body, dialect: header.dialect }) {
         syntax_errors += usize::from(fields.is_err());
@@ -159,7 +170,9 @@ fn scan(text: &str, header: &Header, mode: Mode, report: &mut Report) -> Result<
             return Err(Refused::invalid("file", message, "check that the file is CSV"));
         }
         let parsed = fields.map_err(|error| vec![RowError::Syntax(error)]).and_then(|mut fields| {
-            let row = KeyRow::new(&fields, header, start.line)?;
+            let row = KeyRow::new(&fields, header, start.line).inspect_err(|_| {
+                disabling.extend(KeyRow::disabling(&fields, header, start.line).map(|row| (row.value, start)));
+            })?;
             Ok((row, fields.swap_remove(header.index(Column::Key).unwrap_or_default())))
         });
         let (row, key) = match parsed {
@@ -184,12 +197,23 @@ fn scan(text: &str, header: &Header, mode: Mode, report: &mut Report) -> Result<
             }
         }
     }
+    let mut positions = Vec::new();
+    for (key, start) in disabling {
+        match by_key.get(key.as_str()) {
+            Some(index) => entries[*index].disabled_later = true,
+            None => positions.push(start),
+        }
+    }
     let is_key = |word: &str| word.len() >= KEY_VALUE_CHARS_MIN && by_key.contains_key(word);
     entries.retain(|entry| {
         let error = entry.row(text, header).and_then(|row| row.exposed_key(is_key));
-        error.map(|error| report.reject(entry.start.line, &[error])).is_none()
+        let Some(error) = error else { return true };
+        report.reject(entry.start.line, &[error]);
+        positions.push(entry.start);
+        false
     });
-    Ok(entries)
+    positions.sort_by_key(|start| start.line);
+    Ok((entries, positions))
 }
 
 /// Quotes a field for a message, unless it is empty, has control characters or is long enough to be a key.

@@ -15,6 +15,8 @@ use super::{
 use crate::error::fault;
 
 /// A valid row. An attribute is `None` if the row has no field for it.
+///
+/// The name is empty only in the result of [`KeyRow::disabling`], which disables an existing key and creates none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct KeyRow {
     /// Line in the file, from 1.
@@ -35,6 +37,8 @@ pub(super) enum RowError {
     NoName,
     InvalidKey { chars: usize },
     InvalidEnabled { found: Option<String> },
+    ScientificNotation,
+    MisplacedEnabled,
     InvalidPlanId,
     ExposesKey { column: &'static str },
     Duplicate { first_line: u64 },
@@ -63,6 +67,13 @@ impl KeyRow {
         if !is_key_value(value) {
             errors.push(RowError::InvalidKey { chars: value.chars().count() });
         }
+        if is_scientific_notation(value) {
+            errors.push(RowError::ScientificNotation);
+        }
+        let lacks_enabled = header.index(Column::Enabled).is_some() && field(Column::Enabled).is_none_or(str::is_empty);
+        if lacks_enabled && description.is_some_and(|text| text.eq_ignore_ascii_case("false")) {
+            errors.push(RowError::MisplacedEnabled);
+        }
         let enabled = field(Column::Enabled).map(|text| {
             let is_true = text.is_empty() || text.eq_ignore_ascii_case("true");
             if !is_true && !text.eq_ignore_ascii_case("false") {
@@ -81,6 +92,20 @@ impl KeyRow {
         Ok(Self { line, name: name.to_owned(), value: value.to_owned(), description, enabled, plan_ids })
     }
 
+    /// Returns what still applies of a failed row that has a key and `enabled=false`.
+    pub(super) fn disabling(fields: &Fields<'_>, header: &Header, line: u64) -> Option<Self> {
+        let field = |column: Column| fields.get(header.index(column)?).map(AsRef::<str>::as_ref);
+        let value = field(Column::Key).filter(|value| is_key_value(value))?;
+        field(Column::Enabled)?.eq_ignore_ascii_case("false").then(|| Self {
+            line,
+            name: String::new(),
+            value: value.to_owned(),
+            description: None,
+            enabled: Some(false),
+            plan_ids: None,
+        })
+    }
+
     /// Returns an error if the name or description, which every viewer can read, contains this key or one of `is_key`.
     pub(super) fn exposed_key(&self, is_key: impl Fn(&str) -> bool) -> Option<RowError> {
         let exposes = |text: &str| {
@@ -90,6 +115,11 @@ impl KeyRow {
         let texts = [("name", self.name.as_str()), ("description", self.description.as_deref().unwrap_or_default())];
         texts.into_iter().find(|(_, text)| exposes(text)).map(|(column, _)| RowError::ExposesKey { column })
     }
+}
+
+/// Whether a key looks like `1.23456789012345E+25`, which a spreadsheet makes of a long number.
+fn is_scientific_notation(value: &str) -> bool {
+    value.contains('.') && (value.contains("E+") || value.contains("e+")) && value.parse::<f64>().is_ok()
 }
 
 fn split_plan_ids(field: &str) -> Vec<String> {
@@ -126,6 +156,15 @@ impl RowError {
             Self::InvalidEnabled { found } => {
                 let found = found.as_ref().map(|text| format!(", found {text}")).unwrap_or_default();
                 ("invalid", "enabled", format!("expected TRUE or FALSE{found}"), "")
+            }
+            Self::ScientificNotation => {
+                let message =
+                    "the key is a number in scientific notation, so a spreadsheet has dropped some of its digits";
+                ("invalid-key-value", "key", message.to_owned(), "format the column as text and enter the key again")
+            }
+            Self::MisplacedEnabled => {
+                let message = "the description is FALSE and `enabled` has no value, so the key would be enabled";
+                ("invalid", "enabled", message.to_owned(), "put TRUE or FALSE in the `enabled` column")
             }
             Self::InvalidPlanId => {
                 ("invalid", "usageplanIds", "expected usage plan IDs".to_owned(), "see `sluice plan list`")

@@ -135,6 +135,23 @@ fn an_unusable_header_is_refused_without_quoting_keys() {
 }
 
 #[test]
+fn a_state_column_is_refused_unless_the_file_has_enabled() {
+    for column in ["Active", "Status", "State", "revoked", "is_active", "key status", "Revoked at", "keyDisabled"] {
+        let refused = try_read(&format!("name,key,{column}\n"), Mode::DisableOnly).unwrap_err();
+        assert!(refused.diagnostics[0].message.contains("would enable every key"), "{refused:?}");
+        assert_eq!(rows(&format!("name,key,enabled,{column}\n")).1.warnings.len(), 1, "{column}");
+    }
+}
+
+#[test]
+fn a_misplaced_false_and_a_key_in_scientific_notation_fail_their_rows() {
+    let text = "name,key,description,enabled\na,K1,false\nb,K2,FALSE,\nc,1.23456789012345E+25\nd,K3,false,true\n";
+    let (rows, report) = rows(text);
+    assert_eq!(names(&rows), ["d"]);
+    assert_eq!(places(&report.errors), ["lines[2].enabled", "lines[3].enabled", "lines[4].key"]);
+}
+
+#[test]
 fn diagnostics_are_bounded_whatever_the_file() {
     let json = format!("{{\"rows\":[{}]}}", "{\"id\":1,\"v\":[1,2]},".repeat(20_000));
     assert_eq!(try_read(&json, Mode::DisableOnly).unwrap_err().diagnostics.len(), 1);
