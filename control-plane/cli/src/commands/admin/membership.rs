@@ -129,11 +129,33 @@ fn print(session: &Session, verb: &str, reply: &MembersReply) {
         "voters": reply.voters,
         "warnings": reply.warnings.iter().map(diagnostic_json).collect::<Vec<_>>(),
     });
-    let was = if reply.unchanged { ", unchanged" } else { "" };
+    session.output.changed(Changed { verb, what: summary(verb, reply), document, revision: None });
+}
+
+/// Describes the node after `verb`. A state that only repeats the verb is omitted.
+fn summary(verb: &str, reply: &MembersReply) -> String {
+    let state = match (reply.state == verb, reply.unchanged) {
+        (true, false) => String::new(),
+        (true, true) => " (unchanged)".to_owned(),
+        (false, false) => format!(" ({})", reply.state),
+        (false, true) => format!(" ({}, unchanged)", reply.state),
+    };
     let votes = match reply.role.as_str() {
         "control" => format!("; voting control nodes: {}", reply.voters),
         _ => String::new(),
     };
-    let what = format!("{} node {} ({}{was}){votes}", reply.role, reply.node_id, reply.state);
-    session.output.changed(Changed { verb, what, document, revision: None });
+    format!("{} node {}{state}{votes}", reply.role, reply.node_id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_summary_does_not_repeat_the_verb() {
+        let reply =
+            MembersReply { role: "data".into(), node_id: "d1".into(), state: "removed".into(), ..Default::default() };
+        assert_eq!(summary("removed", &reply), "data node d1");
+        assert_eq!(summary("removed", &MembersReply { unchanged: true, ..reply }), "data node d1 (unchanged)");
+    }
 }
