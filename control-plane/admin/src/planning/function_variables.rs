@@ -49,11 +49,31 @@ impl VariableReader {
 pub(crate) fn mask_differences(call: &Call, results: &mut [ObjectResult]) {
     let functions = results.iter_mut().filter(|result| result.kind == "Function" && !sees_values(call));
     for line in functions.flat_map(|result| &mut result.differences).filter(|line| line.starts_with("environment")) {
-        let path = line.split(": ").next().unwrap_or_default();
-        *line = format!("{path}: {MASK} -> {MASK}");
+        *line = masked(line);
     }
+}
+
+/// Masks both values of a difference, except an absent one.
+fn masked(line: &str) -> String {
+    const NONE: &str = "(none)";
+    let (path, values) = line.split_once(": ").unwrap_or((line, ""));
+    let before = if values.starts_with(NONE) { NONE } else { MASK };
+    let after = if values.ends_with(NONE) { NONE } else { MASK };
+    format!("{path}: {before} -> {after}")
 }
 
 fn sees_values(call: &Call) -> bool {
     call.principal.operator_role() >= Some(OperatorRole::Deployer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn masking_shows_whether_a_variable_is_added_or_removed() {
+        assert_eq!(masked(r#"A: (none) -> "b""#), "A: (none) -> ***");
+        assert_eq!(masked(r#"A: "a" -> (none)"#), "A: *** -> (none)");
+        assert_eq!(masked(r#"A: "(none)" -> "(none) ""#), "A: *** -> ***");
+    }
 }

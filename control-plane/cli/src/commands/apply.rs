@@ -21,7 +21,7 @@ use crate::{
         session::{Session, ShowValue, config},
     },
     error::{CliError, Exit, diagnostic_json},
-    input::manifests::{Configuration, SourceFiles},
+    input::manifests::{Configuration, SecretFields, SourceFiles},
     output::{
         Format, marked, revision_json, table,
         table::{Column, column},
@@ -130,7 +130,7 @@ enum Commit {
 
 impl Apply {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
-        let Configuration { objects, warnings } = self.files.load(session).await?;
+        let Configuration { objects, warnings, secret_fields } = self.files.load(session).await?;
         let commit = if self.dry_run { Commit::No } else { Commit::Yes };
         if self.ownership.prune && commit == Commit::Yes && !self.consent.yes {
             let planned = apply(session, objects.clone(), &self.ownership, Commit::No).await?;
@@ -139,7 +139,7 @@ impl Apply {
             }
         }
         let reply = apply(session, objects, &self.ownership, commit).await?;
-        print(session, reply, warnings);
+        print(session, reply, warnings, &secret_fields);
         Ok(())
     }
 }
@@ -148,15 +148,15 @@ impl Diff {
     /// Exit status 1 means differences, so errors use 2 or more.
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
         let compare = async {
-            let Configuration { objects, warnings } = self.files.load(session).await?;
-            Ok((apply(session, objects, &self.ownership, Commit::No).await?, warnings))
+            let Configuration { objects, warnings, secret_fields } = self.files.load(session).await?;
+            Ok((apply(session, objects, &self.ownership, Commit::No).await?, warnings, secret_fields))
         };
-        let (reply, warnings) = compare.await.map_err(|failure: CliError| match failure.exit {
+        let (reply, warnings, secret_fields) = compare.await.map_err(|failure: CliError| match failure.exit {
             Exit::Failed => CliError { exit: Exit::Usage, ..failure },
             _ => failure,
         })?;
         let is_same = reply.objects.iter().all(|object| object.effect == "unchanged");
-        print(session, reply, warnings);
+        print(session, reply, warnings, &secret_fields);
         Ok(if is_same { Exit::Done } else { Exit::Failed })
     }
 }
@@ -200,7 +200,8 @@ fn deleted(reply: &ApplyReply) -> Option<String> {
     }
 }
 
-fn print(session: &Session, mut reply: ApplyReply, file_warnings: Vec<Diagnostic>) {
+fn print(session: &Session, mut reply: ApplyReply, file_warnings: Vec<Diagnostic>, secret_fields: &SecretFields) {
+    reply.objects.iter_mut().for_each(|object| secret_fields.mask(object));
     reply.diagnostics.splice(..0, file_warnings);
     session.output.warnings(&reply.diagnostics);
     session.output.either(&reply_json(&reply), &reply_text(&reply));

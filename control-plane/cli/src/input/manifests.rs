@@ -4,6 +4,7 @@
 //! `openapi` names. The problems of all files are reported together. The cluster validates the specs.
 
 mod expectation;
+mod masking;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -21,12 +22,23 @@ use sluice_openapi::{
 use sluice_proto::{admin::Object, model};
 
 use self::expectation::{ConfigurationFile, Rejection};
+pub(crate) use self::masking::SecretFields;
 use crate::{error::CliError, input::files, output::plural::counted};
 
 /// Endings of the files of a folder that hold configuration.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 /// The fields of a document.
 const KEYS: [&str; 3] = ["kind", "name", "spec"];
+/// The fields of a spec that hold a secret, with the Protobuf spellings.
+const SECRET_FIELDS: [&str; 7] = [
+    "value",
+    "secretAccessKey",
+    "secret_access_key",
+    "sessionToken",
+    "session_token",
+    "signingSecret",
+    "signing_secret",
+];
 
 /// The text of the files to apply.
 pub(crate) struct SourceFiles {
@@ -40,6 +52,7 @@ pub(crate) struct SourceFiles {
 pub(crate) struct Configuration {
     pub(crate) objects: Vec<Object>,
     pub(crate) warnings: Vec<model::Diagnostic>,
+    pub(crate) secret_fields: SecretFields,
 }
 
 impl SourceFiles {
@@ -77,8 +90,12 @@ impl SourceFiles {
         let trees = parsed.iter().flat_map(|(_, documents)| documents.iter().flatten());
         let declared = declared_account(trees, &Parameters::new(values.clone(), account.clone()));
         let parameters = Parameters::new(values, declared.unwrap_or(account));
-        let mut reader =
-            Reader { resolver: Resolver::new(&parameters), objects: Vec::new(), problems: Diagnostics::new() };
+        let mut reader = Reader {
+            resolver: Resolver::new(&parameters),
+            objects: Vec::new(),
+            secret_fields: SecretFields::default(),
+            problems: Diagnostics::new(),
+        };
         for (path, documents) in parsed {
             reader.file(path, documents);
         }
@@ -93,7 +110,11 @@ impl SourceFiles {
             let expected = "expected documents with kind, name and spec in .yaml, .yml or .json files";
             return Err(CliError::failed(format!("{}: {expected}, found none", self.arguments)));
         }
-        Ok(Configuration { objects: reader.objects, warnings: diagnostics.into_messages() })
+        Ok(Configuration {
+            objects: reader.objects,
+            warnings: diagnostics.into_messages(),
+            secret_fields: reader.secret_fields,
+        })
     }
 }
 
@@ -133,6 +154,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, CliError> {
 struct Reader<'p> {
     resolver: Resolver<'p>,
     objects: Vec<Object>,
+    secret_fields: SecretFields,
     problems: Diagnostics,
 }
 
@@ -177,6 +199,10 @@ impl Reader<'_> {
             let message = format!("unknown field `{key}`");
             self.problem(&format!("{source}.{key}"), message, "a document has kind, name and spec");
         }
+        self.reject_unresolved_secrets(source, &spec);
+        if let (Some(kind), Some(name)) = (&kind, &name) {
+            self.secret_fields.record(kind, name, &spec);
+        }
         self.secrets(folder, &format!("{source}.spec"), &mut spec);
         let openapi = self.openapi(folder, source, &mut spec);
         if let (Some(kind), Some(name)) = (kind, name) {
@@ -218,6 +244,20 @@ impl Reader<'_> {
             spec.insert("parameters".to_owned(), Value::from_iter(values));
         }
         Some(text)
+    }
+
+    /// Rejects placeholders in secret fields. Their text, which anyone with the file can read, would become the secret.
+    fn reject_unresolved_secrets(&mut self, source: &str, spec: &Map<String, Value>) {
+        let is_unresolved =
+            |text: &str| text.contains("{{resolve:") || text.contains("${AWS::") || text.starts_with("${");
+        for field in SECRET_FIELDS {
+            if spec.get(field).and_then(Value::as_str).is_some_and(is_unresolved) {
+                let message = "the secret contains an unresolved `{{resolve:...}}` or `${...}` reference";
+                let error = Diagnostic::error("variable-unresolved", format!("{source}.spec.{field}"), message);
+                self.problems
+                    .push(error.hint("read the secret with valueFrom: {env: NAME} or valueFrom: {file: PATH}"));
+            }
+        }
     }
 
     /// Puts the secret in the place of every `valueFrom`.

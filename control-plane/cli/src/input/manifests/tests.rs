@@ -100,7 +100,7 @@ fn references_are_resolved_in_names_specs_and_file_names() {
         tags: {Ref: main}\n---\nkind: RestApi\nname: shop\nspec: {openapi: !Sub '${Stage}.txt'}\n";
     let folder = folder(&[("a.yaml", file), ("prod.txt", "openapi: 3.0.1\ninfo: {title: !Ref Title}")]);
     let values = [("Stage", "prod"), ("Key", "01234567890123456789"), ("Title", "Shop"), ("Other", "x")];
-    let Configuration { objects, warnings } = read_with(&[folder.path().into()], &values).unwrap();
+    let Configuration { objects, warnings, .. } = read_with(&[folder.path().into()], &values).unwrap();
     assert_eq!(objects[0].name, "prod-partner");
     assert_eq!(
         objects[0].spec_json,
@@ -176,4 +176,46 @@ fn utf16_files_are_read() {
         .unwrap();
     std::fs::write(folder.path().join("b.txt"), utf16("openapi: 3.0.1\r\n")).unwrap();
     assert_eq!(read(&[folder.path().into()]).unwrap()[0].openapi.as_deref(), Some("openapi: 3.0.1\n"));
+}
+
+#[test]
+fn an_unresolved_reference_in_a_secret_is_an_error() {
+    for (kind, field, value) in [
+        ("ApiKey", "value", "'{{resolve:secretsmanager:partner-key}}'"),
+        ("ApiKey", "value", "'key-of-${AWS::StackName}'"),
+        ("IamAccessKey", "secretAccessKey", "!Sub '{{resolve:ssm:key}}'"),
+        ("Credential", "sessionToken", "'${SESSION_TOKEN}'"),
+        ("Alarm", "signingSecret", "!Sub '${Secret'"),
+    ] {
+        let file = format!("kind: {kind}\nname: a\nspec:\n  {field}: {value}\n");
+        let failure = read(&[folder(&[("a.yaml", &file)]).path().into()]).unwrap_err();
+        let error = failure.diagnostics.iter().find(|one| one.severity == "error").unwrap();
+        assert!(error.code == "variable-unresolved" && error.at.ends_with(field), "{error:?}");
+    }
+    let file = "kind: ApiKey\nname: a\nspec: {description: '{{resolve:ssm:text}}'}\n";
+    assert_eq!(read_with(&[folder(&[("a.yaml", file)]).path().into()], &[]).unwrap().warnings.len(), 1);
+}
+
+#[test]
+fn differences_hide_values_from_value_from() {
+    let file = "kind: Function\nname: f\nspec: {environment: {variables: {PW: {valueFrom: {file: pw.txt}}, P: b}}}\n";
+    let folder = folder(&[("a.yaml", file), ("pw.txt", "new")]);
+    let secret_fields = read_with(&[folder.path().into()], &[]).unwrap().secret_fields;
+    for (line, expected) in [
+        (r#"environment.variables.PW: "old" -> "new""#, "environment.variables.PW: *** -> ***"),
+        (r#"environment.variables.PW: (none) -> "new""#, "environment.variables.PW: (none) -> ***"),
+        (r#"environment.variables.OLD: "old" -> (none)"#, "environment.variables.OLD: *** -> (none)"),
+        (r#"environment: (none) -> {"variables":{"PW":"new"}}"#, "environment: (none) -> ***"),
+        (r#"environment.variables.P: "a" -> "b""#, r#"environment.variables.P: "a" -> "b""#),
+        ("timeout: 3 -> (none)", "timeout: 3 -> (none)"),
+    ] {
+        let mut result = sluice_proto::admin::ObjectResult {
+            kind: "Function".into(),
+            name: "f".into(),
+            differences: vec![line.into()],
+            ..Default::default()
+        };
+        secret_fields.mask(&mut result);
+        assert_eq!(result.differences, [expected]);
+    }
 }
