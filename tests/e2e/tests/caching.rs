@@ -77,7 +77,7 @@ async fn what_a_cache_lacks_is_told_with_the_command_that_helps_and_once() {
     drop(warned(&["api", "deploy", &api, "--stage", "prod"]));
     let flush = || cli.text(&["stage", "flush-cache", &api, "prod"]);
     let told = flush();
-    assert!(told.contains("cache is disabled"), "{told}");
+    assert!(told.contains("has no cache"), "{told}");
     let told = warned(&named(&told));
     assert!(flush().starts_with("flushed"));
     assert!(told.contains("cache-key") && told.contains("omits the path parameter {id}"), "{told}");

@@ -57,10 +57,10 @@ async fn upgrading_from_0_1_0_fails_no_request_and_level_2_waits_for_the_last_no
         drop(cluster.cli().json(&["cluster", "transfer-leader", &raft_id]));
         writer.goes_on(writer.acknowledged()).await;
         deploy(&cluster, &format!("after-control-{index}"));
-        assert_eq!(cluster.cli().refused(1, &SET_ACCOUNT_ID)["code"], "level");
+        assert_eq!(cluster.cli().refused(1, &SET_ACCOUNT_ID)["error"]["code"], "level");
     }
     for index in 0..nodes.len() {
-        assert_eq!(cluster.cli().refused(1, &SET_ACCOUNT_ID)["code"], "level");
+        assert_eq!(cluster.cli().refused(1, &SET_ACCOUNT_ID)["error"]["code"], "level");
         drop(cluster.cli().json(&["node", "drain", &nodes[index].address.to_string()]));
         assert_eq!(nodes[index].process.stop(), Some(0));
         nodes[index] = data_node(&cluster, index, Build::This);

@@ -38,7 +38,7 @@ async fn a_stage_is_set_rolled_back_and_deleted_and_the_data_node_follows() {
     }
     let repeated = ["stage", "rollback", &api, "prod", "--from", &second, "--to", &first, "--yes"];
     let changed = cli.refused(4, &repeated);
-    assert!(changed["error"]["message"].as_str().unwrap().contains(&format!("serves {first}")), "{changed}");
+    assert!(changed["error"]["message"].as_str().unwrap().contains(&format!("serves deployment {first}")), "{changed}");
     let oldest = cli.refused(1, &["stage", "rollback", &api, "prod", "--yes"]);
     assert!(oldest["error"]["message"].as_str().unwrap().contains("there is no earlier deployment"), "{oldest}");
     drop(cli.json(&["stage", "rollback", &api, "prod", "--to", &second, "--yes"]));

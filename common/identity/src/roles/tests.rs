@@ -198,7 +198,7 @@ fn a_greater_role_may_do_what_a_lesser_one_may() {
 fn who_lacks_a_role_is_told_which_and_who_gives_it() {
     let viewer = Role::Operator(OperatorRole::Viewer);
     let refused = allow("/sluice.admin.v1.Config/Change", viewer).unwrap_err();
-    for part in ["role deployer", "has viewer", "an admin", "--role deployer"] {
+    for part in ["role deployer", "has the role viewer", "an admin", "--role deployer"] {
         assert!(refused.message().contains(part), "{}", refused.message());
     }
 }

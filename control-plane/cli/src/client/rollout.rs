@@ -185,7 +185,7 @@ mod tests {
         let failure = not_served(&WaitReply { served: false, nodes, controls_uncertain: vec![2] });
         assert_eq!(
             (failure.exit, failure.message.as_str()),
-            (Exit::NotServed, "committed, but served by 1 of 3 data nodes only")
+            (Exit::NotServed, "committed, but served by only 1 of 3 data nodes")
         );
         let found =
             failure.diagnostics.iter().map(|found| (found.code.as_str(), found.at.as_str())).collect::<Vec<_>>();

@@ -44,7 +44,7 @@ impl<T: Tables> Planner<'_, T> {
         if let Some(name) = &function.credential {
             let found = read::find::<Credential, _>(&self.view, std::slice::from_ref(name)).ok_or_else(|| {
                 let hint = format!("create it: `sluice credential create {name}`, see its --help");
-                Refused::invalid("credential", format!("there is no credential {name:?}"), &hint)
+                Refused::invalid("credential", format!("the credential {name:?} does not exist"), &hint)
             })?;
             refs.push(row_of(&found.document));
         }

@@ -232,6 +232,6 @@ mod tests {
         let bare = json!({"id": "d12345"});
         assert_eq!(in_words(&bare), "d12345");
         let told = json!({"id": "d12345", "createdDate": 60, "description": "first release"});
-        assert_eq!(in_words(&told), "d12345 of 1970-01-01 00:01:00Z (first release)");
+        assert_eq!(in_words(&told), "d12345 from 1970-01-01 00:01:00Z (first release)");
     }
 }

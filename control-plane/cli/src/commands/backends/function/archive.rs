@@ -104,7 +104,7 @@ mod tests {
         let mut linked = ZipWriter::new(fs::File::create(&file).unwrap());
         linked.add_symlink("passwords", "/etc/passwd", SimpleFileOptions::default()).unwrap();
         linked.finish().unwrap();
-        assert!(encoded(&file).unwrap_err().message.contains("passwords of"));
+        assert!(encoded(&file).unwrap_err().message.contains("passwords in"));
         let next = |number: &u32| Some(number.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
         let noise = std::iter::successors(Some(1_u32), next).map(|number| number.to_be_bytes()[0]);
         fs::write(folder.path().join("large"), noise.take(FUNCTION_ZIP_BYTES_MAX + 1).collect::<Vec<u8>>()).unwrap();
