@@ -168,10 +168,16 @@ async fn a_data_node_finds_the_access_keys_of_its_machine_and_calls_services_and
         if answer.status() == 403 { Ok(()) } else { Err(answer.into_body()) }
     })
     .await;
+    // tests/run.sh sets this variable, and the node must then not contact a metadata service.
+    let is_metadata_disabled = std::env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value == "true");
     let each_is_itself = async || {
         for (name, _, owner) in SOURCES {
             let answer = ask(node.address, &api, &format!("/{name}")).await;
-            assert!(answer.status() == 200 && answer.body().contains(owner), "{name}: {answer:?}");
+            if name == "instance" && is_metadata_disabled {
+                assert_eq!(answer.status(), 500, "{answer:?}");
+            } else {
+                assert!(answer.status() == 200 && answer.body().contains(owner), "{name}: {answer:?}");
+            }
         }
     };
     // Whoever has a token for a role signs nothing to have it, which moto would refuse from then on.
