@@ -1,0 +1,1 @@
+//! Generates client SDKs and Postman collections from OpenAPI.

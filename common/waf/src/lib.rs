@@ -1,0 +1,1 @@
+//! Web ACLs: compiles and evaluates the rules of AWS WAF.
