@@ -26,6 +26,8 @@ const CHANGE_LEAST: f64 = 0.1;
 struct Sum {
     /// Of the rate, what they have been given or may have taken.
     rate: f64,
+    /// Of that, the part by which silent nodes' leases exceed their equal shares, up to one more share each.
+    stale_rate: f64,
     /// Tokens that they may hold.
     held: f64,
     /// Of those, the ones that their parts of the rate have not made since they said what they hold.
@@ -259,10 +261,16 @@ impl Ledger {
             // The burst may have been made smaller.
             self.level = self.level.min(rule.burst);
             let (free, room) = ((rule.rate - sum.rate) * elapsed, rule.burst - sum.held - self.level);
-            let made = free.min(room.max(0.0));
-            // Under a strict limit, the bucket makes room for the tokens that silent nodes may accumulate.
-            let alone = if self.isolation == Isolation::Closed { sessions.silent() * rule.cap_alone() } else { 0.0 };
-            self.level += made - (made - room).clamp(0.0, alone);
+            self.level += match self.isolation {
+                // The bucket makes room for the tokens that silent nodes may accumulate.
+                Isolation::Closed => {
+                    let made = free.min(room.max(0.0));
+                    made - (made - room).clamp(0.0, sessions.silent() * rule.cap_alone())
+                }
+                // Silent nodes may never use what is reserved for them. The reservation must neither take the other nodes'
+                // equal shares nor leave a debt that throttles clients after the outage.
+                Isolation::Share => (free + sum.stale_rate * elapsed).clamp(-self.level.max(0.0), room.max(0.0)),
+            };
             // What leases have made may come back unused, late: one bucket would have had no room for some of it.
             let pending = sum.pending + sum.pending_rate * elapsed;
             surplus =
@@ -283,6 +291,9 @@ impl Ledger {
         for holder in &self.holders {
             let rate = holder.rate(rule, sessions);
             sum.rate += rate;
+            if sessions.is_silent(holder.node()) {
+                sum.stale_rate += (rate - rule.share()).clamp(0.0, rule.share());
+            }
             sum.held += holder.most_alone(self.at, rule, sessions);
             sum.known += holder.held();
             if let Some(pending) = holder.pending() {

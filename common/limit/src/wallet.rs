@@ -34,8 +34,6 @@ const REPORT_GAP_MAX: f64 = 2.0;
 /// Requests per report that count towards the first lease on a small bucket. Only sustained traffic then earns a lease; a
 /// single burst would strand tokens in it.
 const SMALL_ARRIVALS_MAX: f64 = 2.0;
-/// Seconds after which a lease serves sustained traffic, and not the rest of the burst that earned it.
-const SUSTAINED: f64 = 1.0;
 
 /// A node's connection to the coordinator.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -58,14 +56,14 @@ pub struct Wallet {
     /// The lease from the coordinator, and the number of the newest one.
     lease: Lease,
     lease_seen: u32,
-    /// Since when the node has had a lease.
-    leased_since: f64,
     /// The total of all grants, as the coordinator last stated it.
     granted_seen: f64,
     /// The net tokens that entered the purse other than by refill.
     credited: f64,
     /// Tokens borrowed in the current fallback, spent or not; `None` outside a fallback.
     loan: Option<f64>,
+    /// When the loan was last amortized, and the total refill at that time.
+    amortized: (f64, f64),
     /// The total refill when a fallback without a lease began. Such a fallback is reported through `spent` and the loan; the
     /// coordinator would deduct its refill too late, from a bucket that has been full in the meantime.
     dripped_before: Option<f64>,
@@ -76,7 +74,7 @@ pub struct Wallet {
     rate_since_word: f64,
     /// The timestamp of the coordinator's last message, on the coordinator's clock.
     heard: f64,
-    /// The bucket is nearly empty, so requests beyond the lease are throttled without waiting for the coordinator.
+    /// The coordinator ran out of tokens and still has few, so requests beyond the lease are throttled without waiting.
     is_scarce: bool,
     /// The deadline of the token request in flight.
     deadline: Option<f64>,
@@ -115,9 +113,9 @@ impl Wallet {
             is_small: false,
             lease: Lease::default(),
             lease_seen: 0,
-            leased_since: now,
             granted_seen: 0.0,
             loan: None,
+            amortized: (now, 0.0),
             dripped_before: None,
             owed: 0.0,
             dripped_at_word: 0.0,
@@ -184,8 +182,7 @@ impl Wallet {
     pub fn hear(&mut self, now: f64, word: &Word) -> Option<Report> {
         self.heard = word.sent;
         self.is_unacknowledged = false;
-        let is_sustained = self.lease.rate > 0.0 && now - self.leased_since > SUSTAINED && !self.is_small;
-        self.is_scarce = !word.has_plenty && (self.is_scarce || is_sustained);
+        self.is_scarce &= !word.has_plenty;
         let mut acknowledgement = None;
         match word.saying {
             Saying::Heard => {}
@@ -271,6 +268,7 @@ impl Wallet {
     ///
     /// Returns whether a token request has timed out, in which case the link is down for all keys.
     pub fn watch(&mut self, now: f64, link: Link, rule: &Rule, isolation: Isolation) -> bool {
+        self.amortize(now);
         self.configure(rule, isolation);
         let has_timed_out = self.deadline.is_some_and(|deadline| now > deadline);
         let is_up = link.is_up && !has_timed_out;
@@ -325,8 +323,23 @@ impl Wallet {
         self.apply_refill(now);
     }
 
+    /// Repays the loan with the refill that overflowed the purse.
+    ///
+    /// The coordinator reserves that refill for this node, so its own bucket does not recover during the outage. If the node
+    /// also had to return the whole loan, both would be empty when the outage ends.
+    fn amortize(&mut self, now: f64) {
+        let Some(loan) = self.loan else { return };
+        let (since, before) = self.amortized;
+        let overflow = self.refill().rate * (now - since) - (self.refilled(now) - before);
+        let repaid = overflow.clamp(0.0, loan);
+        self.loan = Some(loan - repaid);
+        self.credited -= repaid;
+        self.amortized = (now, self.refilled(now));
+    }
+
     /// Withdraws the unspent part of the loan. The rest is owed, in whole tokens.
     fn end_fallback(&mut self, now: f64) {
+        self.amortize(now);
         let Some(loan) = self.loan.take() else { return };
         self.apply_refill(now);
         let unspent = loan.min(self.purse.level(nanos(now)).max(0.0));
@@ -346,10 +359,8 @@ impl Wallet {
     }
 
     fn set_lease(&mut self, now: f64, lease: Lease) {
+        self.amortize(now);
         self.has_leftover |= self.lease.rate > 0.0 && lease.rate == 0.0;
-        if self.lease.rate == 0.0 {
-            self.leased_since = now;
-        }
         self.lease = lease;
         self.apply_refill(now);
     }
@@ -368,6 +379,7 @@ impl Wallet {
             self.credited += self.dripped(now) - before;
         }
         self.dripped_before = (self.loan.is_some() && self.lease.rate == 0.0).then(|| self.dripped(now));
+        self.amortized = (now, self.refilled(now));
     }
 
     fn count_spent(&mut self, now: f64, share_rate: f64) {
@@ -395,9 +407,13 @@ impl Wallet {
     }
 
     /// The total of all refills: tokens present or spent, less those that came from grants and loans.
+    fn refilled(&self, now: f64) -> f64 {
+        self.purse.level(nanos(now)) + self.purse.admitted() as f64 - self.credited
+    }
+
+    /// The total refill that is reported to the coordinator.
     fn dripped(&self, now: f64) -> f64 {
-        let total = self.purse.level(nanos(now)) + self.purse.admitted() as f64 - self.credited;
-        self.dripped_before.unwrap_or(total)
+        self.dripped_before.unwrap_or_else(|| self.refilled(now))
     }
 
     fn report(&mut self, now: f64, back: f64) -> Report {

@@ -1,5 +1,9 @@
 //! Quiet and bursty clients that stay within their limit are never throttled.
 
+use std::sync::Arc;
+
+use sluice_limit::{Fate, Isolation, Link, Purse, Rule, Saying, Wallet, Word};
+
 use super::{
     RUNS, hold,
     scenario::{Balance, Scenario, Trouble},
@@ -58,6 +62,28 @@ fn a_bursty_client_within_its_share_is_not_throttled_by_an_outage() {
     assert_none_throttled(OUTAGES.into_iter().flat_map(|trouble| clients.map(|client| client.with(trouble))));
 }
 
+/// Clients that send `load` times the burst at once, at 77 % of the rate on average.
+fn frequent_bursts(load: f64) -> [Scenario; 3] {
+    [(4, 200.0, 100), (2, 100.0, 200), (4, 20.0, 40)].map(|(nodes, rate, burst)| {
+        let every_ms = (1.3e3 * load * f64::from(burst) / rate) as u64;
+        Scenario::of(nodes, rate, burst, load, Balance::Rounds { every_ms, gap_ms: 1 })
+    })
+}
+
+#[test]
+fn frequent_bursts_are_not_throttled_while_the_leader_has_tokens() {
+    assert_none_throttled(frequent_bursts(0.8));
+}
+
+#[test]
+fn frequent_bursts_are_not_throttled_during_or_after_a_partition() {
+    let reconnects = [(2_000, 400), (8_000, 0), (8_000, 400)].map(|(ms, gap_ms)| Trouble::Reconnects { ms, gap_ms });
+    let troubles = reconnects.into_iter().chain([Trouble::Cut { nodes: 1, ms: 8_000 }, Trouble::Partition(8_000)]);
+    let clients = [frequent_bursts(0.4), frequent_bursts(0.6)].concat();
+    let scenarios = troubles.flat_map(|trouble| clients.iter().map(move |client| client.with(trouble)));
+    assert_none_throttled(scenarios.map(|scenario| Scenario { seconds: 24, ..scenario }));
+}
+
 #[test]
 fn a_small_burst_sent_to_the_nodes_in_turn_is_admitted_in_full() {
     let limits = [(1.0, 5), (5.0, 5), (1.0, 10), (10.0, 10), (20.0, 20), (10.0, 100)];
@@ -83,4 +109,18 @@ fn tokens_borrowed_in_an_outage_are_deducted_exactly_once() {
         let outcome = world::run(client.with(trouble));
         assert!(outcome.throttled.abs_diff(5 * 40 - 100) <= 1, "{trouble:?}: {outcome:?}");
     }
+}
+
+#[test]
+fn a_node_retains_its_share_of_the_burst_once_an_outage_has_refilled_it() {
+    let retained_after = |seconds: f64| {
+        let (rule, purse) = (Rule::new(4.0, 20, 4), Arc::new(Purse::new(0)));
+        let mut wallet = Wallet::new(Arc::clone(&purse), 0.0);
+        wallet.watch(0.0, Link { is_up: false, heard: 0.0 }, &rule, Isolation::Share);
+        let saying = Saying::Granted { tokens: 0.0, wait: 0.0, next_in: 0.0, granted: 0.0 };
+        wallet.hear(seconds, &Word { sent: seconds, is_unleased: true, has_plenty: false, saying });
+        (0..20).filter(|_| purse.take(world::nanos(seconds)).fate == Fate::Admitted).count()
+    };
+    // The share is one token per second and a burst of five.
+    assert_eq!([0.5, 3.5, 30.0].map(retained_after), [0, 3, 5]);
 }

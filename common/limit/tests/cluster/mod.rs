@@ -53,9 +53,9 @@ fn busy(load: f64, balance: Balance) -> Scenario {
 fn a_steady_load_is_admitted_as_by_one_bucket() {
     hold(&[
         (busy(0.95, Balance::Random), 0.1, 0.1),
-        // 2.0 % as a mean of many runs.
-        (busy(1.05, Balance::Skewed), 2.2, 3.0),
-        (busy(2.0, Balance::Skewed), 0.5, 0.0),
+        // Just above the rate, requests beyond a lease wait for the leader's last tokens.
+        (busy(1.05, Balance::Skewed), 2.0, 20.0),
+        (busy(2.0, Balance::Skewed), 0.5, 0.02),
         (busy(10.0, Balance::Skewed), 0.5, 0.0),
         (Scenario::of(8, 1_000.0, 500, 0.5, Balance::Random), 0.1, 0.01),
     ]);
@@ -66,7 +66,7 @@ fn a_load_that_moves_or_comes_in_bursts_is_admitted_as_by_one_bucket() {
     hold(&[
         (busy(0.95, Balance::Shifting), 0.1, 1.2),
         (Scenario::of(4, 200.0, 100, 0.95, Balance::Shifting), 0.1, 1.2),
-        (busy(1.0, Balance::OnOff), 4.5, 1.0),
+        (busy(1.0, Balance::OnOff), 4.5, 3.5),
         (busy(2.0, Balance::Spike), 0.5, 5.0),
         (busy(0.7, Balance::Surge), 3.0, 25.0),
     ]);

@@ -66,6 +66,7 @@ impl Scenario {
         let ms = match self.trouble {
             Trouble::None | Trouble::Death(_) | Trouble::Restarts(_) => 0,
             Trouble::Crash(ms) | Trouble::Together(ms) | Trouble::Partition(ms) | Trouble::Cut { ms, .. } => ms,
+            Trouble::Reconnects { ms, gap_ms } => ms + u64::from(self.nodes - 1) * gap_ms,
             Trouble::Twice(ms) => 2 * ms,
             Trouble::CutAndCrash(_) => 20_000,
         };
@@ -94,10 +95,12 @@ impl Scenario {
         /// A new leader recovers within this time if all nodes report.
         const RECOVERY: f64 = 0.6;
         let outage = self.unheard_s();
+        // The leader reserves a silent node's share until the grace period ends, but not all of a larger lease.
+        let unreserved = outage.min(DEPOSED + LEASE) + (outage - LEASE - GRACE).max(0.0);
         let (isolated, overlap) = match self.trouble {
             Trouble::None | Trouble::Death(_) => (0, 0.0),
-            // The leader reserves a silent node's share from `DEPOSED` until the grace period ends.
-            Trouble::Cut { nodes, .. } => (nodes, outage.min(DEPOSED) + (outage - LEASE - GRACE).max(0.0)),
+            Trouble::Cut { nodes, .. } => (nodes, unreserved),
+            Trouble::Reconnects { .. } => (self.nodes, unreserved),
             Trouble::Restarts(_) => (self.nodes, RECOVERY),
             Trouble::Crash(_) => (self.nodes, outage.min(LEASE) + RECOVERY),
             Trouble::Partition(_) => (self.nodes, outage.min(DEPOSED + LEASE) + RECOVERY),
@@ -164,6 +167,11 @@ pub(crate) enum Trouble {
     Cut {
         nodes: u32,
         ms: u64,
+    },
+    /// All nodes are cut off. The first reconnects after `ms`, and the others follow at intervals of `gap_ms`.
+    Reconnects {
+        ms: u64,
+        gap_ms: u64,
     },
     /// A node dies and is back.
     Death(u64),

@@ -337,14 +337,9 @@ impl World {
                     self.elect();
                 }
             }
-            Trouble::Cut { nodes, ms } => {
-                let now = self.now();
-                for gateway in self.gateways.iter_mut().take(nodes as usize) {
-                    gateway.is_cut = since < ms;
-                    if since == ms {
-                        self.sessions.rejoined(now, gateway.number);
-                    }
-                }
+            Trouble::Cut { nodes, ms } => (0..nodes as usize).for_each(|node| self.cut(node, since, ms)),
+            Trouble::Reconnects { ms, gap_ms } => {
+                (0..self.gateways.len()).for_each(|node| self.cut(node, since, ms + node as u64 * gap_ms));
             }
             Trouble::Death(length) => {
                 if since == 0 {
@@ -384,6 +379,14 @@ impl World {
                     self.crash(since, length);
                 }
             }
+        }
+    }
+
+    /// Cuts a node off for `length` milliseconds.
+    fn cut(&mut self, node: usize, since: u64, length: u64) {
+        self.gateways[node].is_cut = since < length;
+        if since == length {
+            self.sessions.rejoined(self.now(), self.gateways[node].number);
         }
     }
 
