@@ -155,6 +155,7 @@ pub const METHODS: &[Method] = &[
     row("/sluice.sync.v1.Sync/Follow", DATA, Runs::Local, AS_IT_COMES),
     row("/sluice.limit.v1.Coordinator/Share", DATA, Runs::Local, AS_IT_COMES),
     row("/sluice.limit.v1.Coordinator/Settle", DATA, Runs::Local, BATCH),
+    row("/sluice.limit.v1.WafRates/Exchange", DATA, Runs::Local, BATCH),
     row("/sluice.health.v1.Health/Report", DATA, Runs::Local, BATCH),
     row("/sluice.peer.v1.Directory/Register", DATA, Runs::Local, SMALL),
     row("/sluice.peer.v1.Cache/Ask", DATA, Runs::Peer, AS_IT_COMES),

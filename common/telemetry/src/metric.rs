@@ -51,6 +51,14 @@ pub const FILE: &str = "file";
 pub const VPC_LINK: &str = "vpc_link";
 /// The address of a VPC link target.
 pub const TARGET: &str = "target";
+/// The metric name of a web ACL.
+pub const WEB_ACL: &str = "web_acl";
+/// The metric name of a web ACL's rule.
+pub const RULE: &str = "rule";
+/// The name of a rule within a rule group.
+pub const GROUP_RULE: &str = "group_rule";
+/// The action of a rule: allow, block, count.
+pub const ACTION: &str = "action";
 
 // ---- both planes ----
 
@@ -268,6 +276,8 @@ pub const COUNTERS: &[Metric] = &[
     CACHE_ASKS,
     TARGET_REQUESTS,
     TARGET_FAILURES,
+    WAF_REQUESTS,
+    WAF_RATE_EXCHANGES,
     ACCESS_LOG_LINES,
     ACCESS_LOG_LOST,
     OTLP_SENT,

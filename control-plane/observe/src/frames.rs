@@ -90,6 +90,11 @@ fn rows_of_apis(series: Vec<Series>) -> impl Iterator<Item = (String, Vec<u8>)> 
             rows.entry(place).or_default().series.push(series);
             continue;
         }
+        if !series.web_acl.is_empty() {
+            let place = Detail::WafRules.place(&std::mem::take(&mut series.web_acl));
+            rows.entry(place).or_default().series.push(series);
+            continue;
+        }
         // It stands in the key of the row.
         let api_id = std::mem::take(&mut series.api_id);
         let detail = if series.key_id.is_empty() { Detail::Methods } else { Detail::Keys };

@@ -105,7 +105,7 @@ impl Asked {
     }
 
     fn metric(&self, node_id: String, whose: Whose, points: Points) -> Metric {
-        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target, variant } = whose;
+        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target, variant, waf } = whose;
         let points = points.into_iter().map(|(second, counted, figures)| Point {
             from_ms: second * 1_000,
             healthy_percent: counted.healthy_percent(),
@@ -119,6 +119,9 @@ impl Asked {
             figures,
             cache_hits: counted.cache_hits,
             cache_misses: counted.cache_misses,
+            waf_allowed: counted.waf_allowed,
+            waf_blocked: counted.waf_blocked,
+            waf_counted: counted.waf_counted,
         });
         let points = points.collect();
         Metric {
@@ -131,6 +134,9 @@ impl Asked {
             vpc_link_id,
             target,
             variant: variant.into(),
+            web_acl: waf.web_acl,
+            waf_rule: waf.rule,
+            waf_group_rule: waf.group_rule,
             points,
         }
     }
@@ -154,6 +160,12 @@ fn check_detail(request: &GetMetricsRequest) -> Result<(), Status> {
     if request.by() == By::Target && (of_method || of_key || !request.api_id.is_empty()) {
         let message = "cannot filter the metrics of VPC link targets by API or API key, because they are counted only \
                        per VPC link";
+        return Err(invalid("by", message, "remove the filter, or filter by data node"));
+    }
+    let is_filtered = of_method || of_key || !request.api_id.is_empty() || request.variant() != Variant::Unspecified;
+    if request.by() == By::WafRule && is_filtered {
+        let message = "cannot filter the metrics of web ACL rules by API, API key or canary, because they are counted \
+                       only per web ACL";
         return Err(invalid("by", message, "remove the filter, or filter by data node"));
     }
     if request.by() == By::Target && request.variant() != Variant::Unspecified {

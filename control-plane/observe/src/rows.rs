@@ -41,6 +41,8 @@ pub(crate) enum Detail {
     Keys,
     /// Of a VPC link in the place of an API.
     Targets,
+    /// A web ACL takes the place of the API.
+    WafRules,
 }
 
 impl Detail {
@@ -51,6 +53,7 @@ impl Detail {
             Self::Methods => format!("{api_id}/methods"),
             Self::Keys => format!("{api_id}/keys"),
             Self::Targets => format!("{api_id}/targets"),
+            Self::WafRules => format!("{api_id}/waf"),
         }
     }
 
@@ -58,6 +61,7 @@ impl Detail {
     pub(crate) fn owner_of(self, place: &str) -> Option<String> {
         match self {
             Self::Targets => place.strip_suffix("/targets").map(str::to_owned),
+            Self::WafRules => place.strip_suffix("/waf").map(str::to_owned),
             Self::Stages | Self::Methods | Self::Keys => (!place.contains('/')).then(|| place.to_owned()),
         }
     }

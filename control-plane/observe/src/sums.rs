@@ -10,7 +10,7 @@ use sluice_proto::telemetry::{By, GetSumsReply, GetSumsRequest, Part, Row, Serie
 use crate::{
     rows::{Detail, HOURS, SPOOLS, family_of, in_ms},
     store::{self, Store, StoreFailure},
-    total::{Total, Whose},
+    total::{Total, WafRule, Whose},
 };
 
 /// Series of an answer, those of each interval counted: some 20 MB.
@@ -61,6 +61,8 @@ pub(crate) fn sums(store: &Store, request: &GetSumsRequest, until: Instant) -> R
 fn detail_of(request: &GetSumsRequest) -> Detail {
     if request.by() == By::Target {
         Detail::Targets
+    } else if request.by() == By::WafRule {
+        Detail::WafRules
     } else if request.by() == By::Key || !request.key_id.is_empty() {
         Detail::Keys
     } else if request.by() == By::Method || !request.resource.is_empty() || !request.method.is_empty() {
@@ -173,6 +175,7 @@ fn told_apart(by: By, api_id: &str, series: &Series) -> Whose {
             Whose { api_id, stage, resource, method, ..Whose::default() }
         }
         By::Key => Whose { key_id: series.key_id.clone(), ..Whose::default() },
+        By::WafRule => Whose { waf: WafRule::new(api_id, series), ..Whose::default() },
         By::Target => Whose { vpc_link_id: api_id, target: series.target.clone(), ..Whose::default() },
     }
 }

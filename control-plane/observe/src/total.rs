@@ -23,6 +23,21 @@ pub(crate) struct Whose {
     pub(crate) vpc_link_id: String,
     pub(crate) target: String,
     pub(crate) variant: Variant,
+    pub(crate) waf: WafRule,
+}
+
+/// The rule of a web ACL that a series counts. Empty in other series.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct WafRule {
+    pub(crate) web_acl: String,
+    pub(crate) rule: String,
+    pub(crate) group_rule: String,
+}
+
+impl WafRule {
+    pub(crate) fn new(web_acl: String, series: &Series) -> Self {
+        Self { web_acl, rule: series.waf_rule.clone(), group_rule: series.waf_group_rule.clone() }
+    }
 }
 
 /// What was counted of them.
@@ -40,6 +55,9 @@ pub(crate) struct Counted {
     /// Of a target: how often it was found to be called, and to fail.
     pub(crate) healthy: u64,
     pub(crate) unhealthy: u64,
+    pub(crate) waf_allowed: u64,
+    pub(crate) waf_blocked: u64,
+    pub(crate) waf_counted: u64,
 }
 
 /// Series of one row. Data nodes have a bound for each second; in an hour there may be many more.
@@ -66,6 +84,9 @@ impl Counted {
         self.cache_misses += series.cache_misses;
         self.healthy += series.healthy;
         self.unhealthy += series.unhealthy;
+        self.waf_allowed += series.waf_allowed;
+        self.waf_blocked += series.waf_blocked;
+        self.waf_counted += series.waf_counted;
         if self.throttled.len() < series.throttled.len() {
             self.throttled.resize(series.throttled.len(), 0);
         }
@@ -81,7 +102,7 @@ impl Counted {
     }
 
     fn into_series(self, whose: Whose) -> Series {
-        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target, variant } = whose;
+        let Whose { api_id, stage, resource, method, key_id, vpc_link_id, target, variant, waf } = whose;
         Series {
             api_id,
             stage,
@@ -102,6 +123,12 @@ impl Counted {
             variant: variant.into(),
             healthy: self.healthy,
             unhealthy: self.unhealthy,
+            web_acl: waf.web_acl,
+            waf_rule: waf.rule,
+            waf_group_rule: waf.group_rule,
+            waf_allowed: self.waf_allowed,
+            waf_blocked: self.waf_blocked,
+            waf_counted: self.waf_counted,
         }
     }
 }
@@ -131,6 +158,7 @@ impl Total {
                 vpc_link_id: std::mem::take(&mut series.vpc_link_id),
                 target: std::mem::take(&mut series.target),
                 variant: series.variant(),
+                waf: WafRule::new(std::mem::take(&mut series.web_acl), &series),
             };
             self.add(whose, &series);
         }

@@ -101,6 +101,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "sync.v1.Sync/Follow",
             "limit.v1.Coordinator/Share",
             "limit.v1.Coordinator/Settle",
+            "limit.v1.WafRates/Exchange",
             "health.v1.Health/Report",
             "peer.v1.Directory/Register",
             "peer.v1.Cache/Ask",
@@ -163,6 +164,7 @@ const LARGE: &[(&str, usize)] = &[
     ("/sluice.admin.v1.Fleet/Wait", 1024 * 1024),
     ("/sluice.admin.v1.Functions/Invoke", 1024 * 1024),
     ("/sluice.limit.v1.Coordinator/Settle", 1024 * 1024),
+    ("/sluice.limit.v1.WafRates/Exchange", 1024 * 1024),
     ("/sluice.health.v1.Health/Report", 1024 * 1024),
     ("/sluice.telemetry.v1.Telemetry/Report", 1024 * 1024),
 ];

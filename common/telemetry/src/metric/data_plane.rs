@@ -316,6 +316,20 @@ pub const FOLLOW_LOST: Metric = metric(
     "times that a connection to a control node was lost or could not be opened",
     &[],
 );
+/// Requests that a rule of a web ACL matched.
+pub const WAF_REQUESTS: Metric = metric(
+    "sluice_waf_requests_total",
+    Unit::Count,
+    "requests that a rule of a web ACL matched, by action: allow, block, count; the rule ALL counts every request",
+    &[super::WEB_ACL, super::RULE, super::GROUP_RULE, super::ACTION],
+);
+/// Exchanges of the counts of rate-based rules with the leader.
+pub const WAF_RATE_EXCHANGES: Metric = metric(
+    "sluice_waf_rate_exchanges_total",
+    Unit::Count,
+    "exchanges of the counts of rate-based rules with the leader, by result: ok, failed",
+    &[KIND],
+);
 /// Open connections to WebSocket APIs.
 pub const WEBSOCKET_CONNECTIONS: Metric =
     metric("sluice_websocket_connections", Unit::Count, "open connections to WebSocket APIs", &[]);

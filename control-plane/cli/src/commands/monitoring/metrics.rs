@@ -52,7 +52,8 @@ Examples:
   sluice metrics pets --route 'GET /pets/{id}' --period 1m --stat rate,p50,p99.9
   sluice metrics pets --stage prod --by canary --since 10m
   sluice metrics --by key --since 15d -o json
-  sluice metrics --by target --since 5m")]
+  sluice metrics --by target --since 5m
+  sluice metrics --by waf-rule")]
 pub(crate) struct Metrics {
     /// ID or name of the API [default: all]
     api: Option<String>,
@@ -107,6 +108,8 @@ enum By {
     Canary,
     /// Group by VPC link target
     Target,
+    /// Group by rule of a web ACL
+    WafRule,
 }
 
 /// A path, and a verb or any.
@@ -123,6 +126,10 @@ impl Metrics {
         let mut reply = get(session, request.clone()).await?;
         if !reply.supports_variants && (self.canary.is_some() || self.by == Some(By::Canary)) {
             return Err(CliError::failed("the control node is too old to report metrics by canary; upgrade it"));
+        }
+        // Release 0.1.0 treats an unknown dimension as a request for the total.
+        if !reply.supports_variants && self.by == Some(By::WafRule) {
+            return Err(CliError::failed("the control node is too old to report metrics of web ACLs; upgrade it"));
         }
         while self.all && !reply.next_page_token.is_empty() {
             let next =
@@ -237,6 +244,7 @@ impl From<By> for telemetry::By {
             By::Node => Self::Node,
             By::Canary => Self::Canary,
             By::Target => Self::Target,
+            By::WafRule => Self::WafRule,
         }
     }
 }

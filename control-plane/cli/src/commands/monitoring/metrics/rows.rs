@@ -53,6 +53,14 @@ const COUNTS: [Column; 5] = [
     column("THROTTLED", "Throttled"),
 ];
 const CACHED: [Column; 2] = [column("CACHE HITS", "CacheHitCount"), column("CACHE MISSES", "CacheMissCount")];
+const WAF_RULES: [Column; 6] = [
+    column("WEB ACL", "webAcl"),
+    column("RULE", "rule"),
+    column("RULE IN GROUP", "groupRule"),
+    column("ALLOWED", "AllowedRequests"),
+    column("BLOCKED", "BlockedRequests"),
+    column("COUNTED", "CountedRequests"),
+];
 const RATE: Column = column("PER SECOND", "Rate");
 /// Statistics of times: of requests, and of their integrations.
 const TIMES: [(Stat, Column, Column); 9] = [
@@ -122,6 +130,9 @@ impl Lines {
                 ("nodeId", Some(&metric.node_id)),
                 ("vpcLinkId", Some(&metric.vpc_link_id)),
                 ("target", Some(&metric.target)),
+                ("webAcl", Some(&metric.web_acl)),
+                ("rule", Some(&metric.waf_rule)),
+                ("groupRule", Some(&metric.waf_group_rule)),
                 ("name", name),
                 ("stage", Some(&metric.stage)),
                 ("method", Some(&metric.method)),
@@ -135,7 +146,10 @@ impl Lines {
             }
             for point in &metric.points {
                 let mut item = whose.clone();
-                item.extend(point_fields(point, seconds_of(request, point), &percentiles));
+                item.extend(match request.by() {
+                    By::WafRule => waf_fields(point),
+                    _ => point_fields(point, seconds_of(request, point), &percentiles),
+                });
                 items.push(Value::Object(item));
             }
         }
@@ -170,6 +184,7 @@ fn columns(request: &GetMetricsRequest, stats: &[Stat]) -> Vec<Column> {
                 healthy,
             ]);
         }
+        By::WafRule => return [&columns[..], &WAF_RULES[..]].concat(),
         By::Nothing | By::Api | By::Stage => {}
     }
     columns.extend(stats.iter().flat_map(|stat| stat.columns()));
@@ -185,6 +200,16 @@ fn seconds_of(request: &GetMetricsRequest, point: &Point) -> f64 {
     let whole_ms = if request.period_s == 0 { request.span_ms } else { u64::from(request.period_s) * 1_000 };
     let passed_ms = to_ms.saturating_sub(point.from_ms).min(whole_ms);
     passed_ms.max(1_000) as f64 / 1e3
+}
+
+fn waf_fields(point: &Point) -> Map<String, Value> {
+    let fields = [
+        ("timestamp", point.from_ms / 1_000),
+        ("AllowedRequests", point.waf_allowed),
+        ("BlockedRequests", point.waf_blocked),
+        ("CountedRequests", point.waf_counted),
+    ];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), json!(value))).collect()
 }
 
 fn point_fields(point: &Point, seconds: f64, percentiles: &[String]) -> Map<String, Value> {
