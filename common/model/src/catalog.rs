@@ -106,6 +106,8 @@ macro_rules! with_kinds {
                         || stage.reverse_proxy.is_some()
                         || stage.allow_missing_backends.is_some()
                         || stage.authorizer_cache_epoch.is_some()
+                        || stage.web_acl_arn.is_some()
+                        || stage.client_certificate_id.is_some()
                         || $crate::check::stage::has_level_2_settings(stage)
                         || $crate::check::stage::has_v2_settings(stage)
                         || stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
@@ -218,6 +220,54 @@ macro_rules! with_kinds {
                 key: [log_group_name], id: Client, name: log_group_name, indexed: false,
                 read_only: ["logGroupName", "creationTime"],
             }
+            DomainName {
+                table: DomainName, check: domain::check, put: put_domain_name,
+                needs_level_2: |_| true,
+                key: [domain_name], id: Client, name: domain_name, indexed: true,
+                read_only: ["domainName", "createdDate"],
+            }
+            Certificate {
+                table: Certificate, check: certificate::check, put: put_certificate,
+                needs_level_2: |_| true,
+                key: [id], id: Short, name: id, indexed: true,
+                read_only: ["id", "domainNames", "notBefore", "notAfter", "createdDate", "updatedDate"],
+            }
+            TrustStore {
+                table: TrustStore, check: certificate::trust_store, put: put_trust_store,
+                needs_level_2: |_| true,
+                key: [name], id: Client, name: name, indexed: true,
+                read_only: ["name"],
+            }
+            ClientCertificate {
+                table: ClientCertificate, check: certificate::client_certificate, put: put_client_certificate,
+                needs_level_2: |_| true,
+                key: [id], id: Short, name: id, indexed: true,
+                read_only: ["id", "createdDate", "expirationDate"],
+            }
+            WebAcl {
+                table: WebAcl, check: waf::web_acl, put: put_web_acl,
+                needs_level_2: |_| true,
+                key: [id], id: Short, name: name, indexed: true,
+                read_only: ["id", "name"],
+            }
+            IpSet {
+                table: IpSet, check: waf::ip_set, put: put_ip_set,
+                needs_level_2: |_| true,
+                key: [id], id: Short, name: name, indexed: true,
+                read_only: ["id", "name"],
+            }
+            RegexPatternSet {
+                table: RegexPatternSet, check: waf::regex_pattern_set, put: put_regex_pattern_set,
+                needs_level_2: |_| true,
+                key: [id], id: Short, name: name, indexed: true,
+                read_only: ["id", "name"],
+            }
+            RuleGroup {
+                table: RuleGroup, check: waf::rule_group, put: put_rule_group,
+                needs_level_2: |_| true,
+                key: [id], id: Short, name: name, indexed: true,
+                read_only: ["id", "name"],
+            }
         }
     };
 }
@@ -259,7 +309,25 @@ tables! {
         .owned_as("IamRole"),
     Function: table("function", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
         .owned_as("Function"),
+    Certificate: table("certificate", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("Certificate"),
+    TrustStore: table("trust store", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("TrustStore"),
+    ClientCertificate:
+        table("client certificate", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("ClientCertificate"),
+    IpSet: table("IP set", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("IpSet"),
+    RegexPatternSet:
+        table("regex pattern set", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("RegexPatternSet"),
+    RuleGroup: table("rule group", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("RuleGroup"),
+    WebAcl: table("web ACL", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("WebAcl"),
     Stage: table("stage", FIRST, Some(2), Visibility::Always, ChangeRule::Stage, OnRestore::Replaced),
+    DomainName: table("domain", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("DomainName"),
     Plan: table("usage plan", FIRST, Some(1), Visibility::Always, ChangeRule::Plan, OnRestore::Replaced)
         .owned_as("UsagePlan"),
     KeyView: table("row", FIRST, Some(1), Visibility::Always, ChangeRule::Rejected, OnRestore::Derived),

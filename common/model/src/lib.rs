@@ -6,12 +6,14 @@
 pub mod alarm;
 pub mod aws_account;
 pub mod catalog;
+pub mod certificate;
 pub mod check;
 pub mod code;
 pub mod credential;
 pub mod day;
 pub mod diagnostic;
 pub mod digest;
+pub mod domain;
 pub mod function;
 pub mod iam;
 pub mod ids;
@@ -27,6 +29,7 @@ pub mod spreadsheet;
 pub mod table;
 pub mod target;
 pub mod text;
+pub mod waf_arn;
 
 pub use aws_account::AwsAccount;
 pub use credential::CredentialKey;

@@ -7,8 +7,10 @@ pub mod account;
 pub mod alarm;
 pub mod api_key;
 pub mod authorizer;
+pub mod certificate;
 pub mod credential;
 pub mod deployment;
+pub mod domain;
 pub mod function;
 mod function_code;
 pub mod gateway_response;
@@ -27,6 +29,7 @@ pub mod stage;
 pub mod usage_plan;
 pub mod usage_plan_key;
 pub mod vpc_link;
+pub mod waf;
 
 mod checker;
 pub mod expression;

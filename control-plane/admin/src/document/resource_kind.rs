@@ -4,9 +4,14 @@ use std::any::Any;
 
 use prost::Message;
 use serde::{Serialize, de::DeserializeOwned};
-use sluice_model::{alarm, catalog::describe, credential, iam, kind::IdSource, level::Leveled, match_document};
+use sluice_model::{
+    alarm, catalog::describe, certificate, credential, iam, kind::IdSource, level::Leveled, match_document,
+};
 use sluice_proto::{
-    model::{self, Alarm, Credential, Document, IamAccessKey, Kind, Method, Ref, RouteIntegration, document},
+    model::{
+        self, Alarm, Certificate, ClientCertificate, Credential, Document, IamAccessKey, Kind, Method, Ref,
+        RouteIntegration, document,
+    },
     raft::{RowRef, Table},
 };
 
@@ -126,7 +131,8 @@ pub(crate) fn level_of(document: &document::Kind) -> u32 {
 
 /// Encodes a document for its row. Only key rotation and restore, which reseal API keys, write documents without this function.
 ///
-/// INVARIANT: no row holds a readable credential. The planner seals the secrets of integrations, credentials, access keys and alarms.
+/// INVARIANT: no row holds a readable credential. The planner seals the secrets of integrations, credentials, access keys, alarms
+/// and certificates.
 pub(crate) fn bytes_of<N: ResourceKind>(document: &N) -> Vec<u8> {
     let document_as_any = document as &dyn Any;
     let method = document_as_any.downcast_ref::<Method>();
@@ -139,6 +145,9 @@ pub(crate) fn bytes_of<N: ResourceKind>(document: &N) -> Vec<u8> {
     assert!(!access_key.is_some_and(iam::has_readable_secret), "an access key is sealed when it is planned");
     let watched = document_as_any.downcast_ref::<Alarm>();
     assert!(!watched.is_some_and(alarm::has_readable_secret), "the secret of an alarm is sealed when it is planned");
+    let server_key = document_as_any.downcast_ref::<Certificate>().and_then(|one| one.private_key.as_deref());
+    let client_key = document_as_any.downcast_ref::<ClientCertificate>().and_then(|one| one.private_key.as_deref());
+    assert!(server_key.or(client_key).is_none_or(certificate::is_sealed), "a private key is sealed when it is planned");
     document.encode_to_vec()
 }
 

@@ -14,6 +14,7 @@ mod credential;
 mod deploy;
 mod deployment;
 mod dry_run;
+mod edge;
 mod function;
 mod iam;
 mod log_group;

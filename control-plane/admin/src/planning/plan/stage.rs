@@ -9,8 +9,8 @@ use sluice_proto::{
 use sluice_state::{Tables, View};
 
 use super::{
-    PENDING, Planned, Planner, Served, checked, level_fits, missing, newly_closed, planned, put_row,
-    row::row_of_document, seconds,
+    PENDING, Planned, Planner, Served, checked, edge::protection_refs, level_fits, missing, newly_closed, planned,
+    put_row, row::row_of_document, seconds,
 };
 use crate::{
     document::{
@@ -28,6 +28,7 @@ impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a stage. Only the stage of a REST API must have a deployment.
     pub(super) fn put_stage(&mut self, mut stage: Stage, expected: Option<u64>) -> Result<Planned, Refused> {
         let protocol = self.protocol_of(&stage.api_id)?;
+        self.resolve_protection(&mut stage)?;
         self.leveled(&mut stage)?;
         let (found, expected) = self.present(&stage, expected)?;
         let before = found.map(|found| found.document);
@@ -220,8 +221,8 @@ fn next_epoch(before: Option<i64>, now_ms: u64) -> i64 {
     before.map_or(now, |before| now.max(before + 1))
 }
 
-/// The row of a stage; it holds on to the deployments that it serves, and to the VPC links, functions
-/// and credentials that it needs.
+/// The row of a stage; it holds on to the deployments that it serves, and to the VPC links, functions,
+/// credentials, web ACL and client certificate that it needs.
 ///
 /// # Errors
 /// `Level`.
@@ -237,6 +238,7 @@ pub(crate) fn stage_row<T: Tables>(
         refs.push(deployment(&canary.deployment_id));
     }
     refs.extend(callees);
+    refs.extend(protection_refs(view, stage));
     // The user did not ask for this record, so a cluster with older nodes omits it and accepts the change.
     let document = if stage.previous_variables.is_some() && level_fits(level::SECOND, view).is_err() {
         row_of_document(view, &leveled(Stage { previous_variables: None, ..stage.clone() }))?

@@ -1,0 +1,84 @@
+//! The ARNs of certificates, and the sealing of their private keys.
+//!
+//! Keys are sealed like backend credentials ([`crate::credential`]). A server's key never opens as a client's key or as any
+//! other secret.
+
+use sluice_proto::model::{Certificate, ClientCertificate};
+
+use crate::{AwsAccount, CredentialKey, Diagnostics, credential::sealed_text};
+
+/// The associated data of the cipher.
+const SERVER_KEY: &[u8] = b"private key of a certificate";
+const CLIENT_KEY: &[u8] = b"private key of a client certificate";
+
+/// Returns the ARN that Certificate Manager gives the certificate `id`.
+pub fn arn(account: &AwsAccount, id: &str) -> String {
+    format!("arn:{}:acm:{}:{}:certificate/{id}", account.partition(), account.region(), account.id())
+}
+
+/// Returns the ID in a certificate's ARN, whatever its account and region. Any other text is returned unchanged.
+pub fn id_from_reference(reference: &str) -> &str {
+    match reference.splitn(6, ':').collect::<Vec<_>>()[..] {
+        ["arn", _, "acm", _, _, resource] => resource.strip_prefix("certificate/").unwrap_or(reference),
+        _ => reference,
+    }
+}
+
+/// Returns whether `private_key` is in its stored, encrypted form.
+pub fn is_sealed(private_key: &str) -> bool {
+    sealed_text(private_key).is_some()
+}
+
+impl CredentialKey {
+    /// Seals the private key, unless it is sealed. Returns an error if it is sealed with another key.
+    pub fn seal_certificate(&self, certificate: &mut Certificate) -> Diagnostics {
+        self.seal_private_key(SERVER_KEY, certificate.private_key.as_mut())
+    }
+
+    /// Returns the private key as PEM; `None` if it is absent or does not open.
+    pub fn certificate_key(&self, certificate: &Certificate) -> Option<String> {
+        self.open_secret(SERVER_KEY, certificate.private_key.as_ref()?)
+    }
+
+    /// Seals the private key, unless it is sealed. Returns an error if it is sealed with another key.
+    pub fn seal_client_certificate(&self, certificate: &mut ClientCertificate) -> Diagnostics {
+        self.seal_private_key(CLIENT_KEY, certificate.private_key.as_mut())
+    }
+
+    /// Returns the private key as PEM; `None` if it is absent or does not open.
+    pub fn client_certificate_key(&self, certificate: &ClientCertificate) -> Option<String> {
+        self.open_secret(CLIENT_KEY, certificate.private_key.as_ref()?)
+    }
+
+    fn seal_private_key(&self, purpose: &[u8], private_key: Option<&mut String>) -> Diagnostics {
+        let mut problems = Diagnostics::new();
+        if let Some(private_key) = private_key {
+            self.seal_secret(("privateKey", purpose), private_key, &mut problems);
+        }
+        problems
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_is_an_id_or_an_arn() {
+        assert_eq!(id_from_reference(&arn(&AwsAccount::default(), "a-1")), "a-1");
+        for unchanged in ["a-1", "arn:aws:iam::000000000000:server-certificate/a-1"] {
+            assert_eq!(id_from_reference(unchanged), unchanged);
+        }
+    }
+
+    #[test]
+    fn a_private_key_opens_only_in_its_cluster_and_for_its_purpose() {
+        let [own, other] = [1, 2].map(|byte| CredentialKey::of(&[byte; 32], None));
+        let mut server = Certificate { private_key: Some("pem".into()), ..Certificate::default() };
+        assert!(own.seal_certificate(&mut server).is_empty() && is_sealed(server.private_key()));
+        assert_eq!(own.certificate_key(&server).as_deref(), Some("pem"));
+        assert_eq!(other.certificate_key(&server), None);
+        let mut client = ClientCertificate { private_key: server.private_key, ..ClientCertificate::default() };
+        assert!(own.seal_client_certificate(&mut client).has_errors());
+    }
+}

@@ -1,0 +1,17 @@
+//! Reads and verifies the certificates, private keys and revocation lists that operators import.
+//!
+//! Times are Unix seconds and are passed as arguments. No error contains key material.
+
+mod error;
+mod info;
+mod key_pair;
+mod pem;
+#[cfg(test)]
+mod tests;
+mod trust;
+
+pub use error::{Input, PemError};
+pub use info::{CertificateInfo, describe};
+pub use key_pair::{KeyPairPem, Purpose, certified_key};
+pub use pem::{certificates, has_private_key, revocation_lists};
+pub use trust::TrustBundle;

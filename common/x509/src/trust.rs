@@ -1,0 +1,108 @@
+//! The certificate authorities and revocation lists of a trust store.
+
+use rustls_pki_types::CertificateRevocationListDer;
+use x509_parser::certificate::X509Certificate;
+
+use crate::{
+    error::{Input, PemError},
+    info::{CertificateInfo, check_expiry, date, decode_all, is_plausible},
+    pem::{self, Blocks, CERTIFICATE, CRL},
+};
+
+/// The contents of a trust store, verified and in canonical PEM.
+#[derive(Debug)]
+pub struct TrustBundle {
+    /// The trusted certificates.
+    pub certificates: String,
+    /// The revocation lists; empty if there are none.
+    pub revocation_lists: String,
+    /// Expired certificates, and revocation lists that are outdated or cannot be verified.
+    pub warnings: Vec<PemError>,
+}
+
+impl TrustBundle {
+    /// Reads a trust store. `certificates` may also contain revocation lists.
+    ///
+    /// # Errors
+    /// An input is malformed or contains a private key, no certificate is valid at `now`, or a list has a wrong signature.
+    pub fn parse(certificates: &str, revocation_lists: &str, now: i64) -> Result<Self, PemError> {
+        let mut own = public_blocks(certificates, Input::Certificate)?;
+        let lists = public_blocks(revocation_lists, Input::RevocationLists)?;
+        if !lists.certificates.is_empty() {
+            let (message, hint) =
+                ("expected revocation lists, found a certificate", "add it to the certificates instead");
+            return Err(PemError::new(Input::RevocationLists, "invalid-crl", message, hint));
+        }
+        own.revocation_lists.extend(lists.revocation_lists);
+        let authorities = decode_all(&own.certificates, Input::Certificate)?;
+        if authorities.is_empty() {
+            let hint = "provide the certificates of the authorities that issue client certificates";
+            return Err(PemError::new(Input::Certificate, "required", "the PEM contains no certificate", hint));
+        }
+        let mut warnings = Vec::new();
+        for authority in &authorities {
+            check_authority(authority)?;
+            let info = CertificateInfo::from_certificate(authority);
+            warnings.extend(check_expiry(&info, now, Input::Certificate, "replace it with a current one").err());
+        }
+        if warnings.len() == authorities.len() {
+            return Err(warnings.swap_remove(0));
+        }
+        for list in &own.revocation_lists {
+            warnings.extend(check_list(list, &authorities, now)?);
+        }
+        Ok(Self {
+            certificates: own.certificates.iter().map(|der| pem::encode(CERTIFICATE, der)).collect(),
+            revocation_lists: own.revocation_lists.iter().map(|der| pem::encode(CRL, der)).collect(),
+            warnings,
+        })
+    }
+}
+
+fn public_blocks(text: &str, input: Input) -> Result<Blocks, PemError> {
+    if pem::has_private_key(text) {
+        let hint = "remove the key: a trust store needs only certificates, and every operator can read it";
+        return Err(PemError::new(input, "invalid-pem", "the PEM contains a private key", hint));
+    }
+    Blocks::parse(text, input)
+}
+
+/// A self-signed certificate can be trusted as the certificate of a single client.
+fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), PemError> {
+    let (subject, issuer) = (certificate.subject().to_string(), certificate.issuer().to_string());
+    if certificate.is_ca() || subject == issuer {
+        return Ok(());
+    }
+    let message = format!("{subject:?} is not a certificate authority; it was issued by {issuer:?}");
+    Err(PemError::new(Input::Certificate, "not-an-authority", message, "provide the issuer's certificate instead"))
+}
+
+/// Returns a warning, if the list deserves one.
+fn check_list(
+    der: &CertificateRevocationListDer<'_>,
+    authorities: &[X509Certificate<'_>],
+    now: i64,
+) -> Result<Option<PemError>, PemError> {
+    let problem = |code, message: String, hint| PemError::new(Input::RevocationLists, code, message, hint);
+    let Ok(([], list)) = x509_parser::parse_x509_crl(der) else {
+        let message = "a revocation list is not a valid X.509 CRL".to_owned();
+        return Err(problem("invalid-crl", message, "copy the file again without changing it"));
+    };
+    let issuer = list.issuer().to_string();
+    let signers: Vec<_> = authorities.iter().filter(|one| one.subject().to_string() == issuer).collect();
+    if signers.is_empty() {
+        let message =
+            format!("the revocation list of {issuer:?} cannot be verified: the trust store lacks that issuer");
+        return Ok(Some(problem("unknown-crl-issuer", message, "add the issuer's certificate, or remove the list")));
+    }
+    if !signers.iter().any(|signer| is_plausible(&list.verify_signature(signer.public_key()))) {
+        let message =
+            format!("the revocation list of {issuer:?} was not signed by the trust store's authority of that name");
+        return Err(problem("invalid-crl", message, "use the list that this authority has published"));
+    }
+    let due = list.next_update().map(|time| time.timestamp()).filter(|due| *due < now);
+    Ok(due.map(|due| {
+        let message = format!("the revocation list of {issuer:?} was due for an update on {}", date(due));
+        problem("outdated-crl", message, "import the authority's current list")
+    }))
+}

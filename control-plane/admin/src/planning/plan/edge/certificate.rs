@@ -1,0 +1,123 @@
+//! Server certificates.
+
+use sluice_model::domain::covers;
+use sluice_proto::{
+    model::{Certificate, Diagnostic},
+    raft::Table,
+};
+use sluice_state::Tables;
+use sluice_x509::{KeyPairPem, Purpose};
+
+use super::pem::{PemFields, non_empty, plain_key};
+use crate::{
+    document::read,
+    error::{Refused, fault},
+    planning::{
+        plan::{Planned, Planner, checked, planned, seconds},
+        protocol::reject,
+    },
+};
+
+const FIELDS: PemFields = PemFields { certificate: "certificate", chain: "certificateChain" };
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a certificate. One without PEM retains the stored certificate and key.
+    pub(crate) fn put_certificate(
+        &mut self,
+        mut certificate: Certificate,
+        expected: Option<u64>,
+    ) -> Result<Planned, Refused> {
+        if certificate.id.is_empty() {
+            let view = &self.view;
+            certificate.id = self.ids.short(|id| read::exists(view, Table::Certificate, &[id.to_owned()]));
+        }
+        self.leveled(&mut certificate)?;
+        let mut warnings = checked(&certificate)?;
+        let (found, expected) = self.present(&certificate, expected)?;
+        let before = found.map(|found| found.document).unwrap_or_default();
+        let given = [&certificate.certificate, &certificate.certificate_chain, &certificate.private_key];
+        if given.into_iter().any(Option::is_some) {
+            warnings.extend(self.import_certificate(&mut certificate, &before)?);
+        } else {
+            retain_material(&mut certificate, &before)?;
+        }
+        let now = Some(seconds(self.now_ms));
+        certificate.created_date = before.created_date.or(now);
+        certificate.updated_date =
+            if certificate.certificate == before.certificate { before.updated_date } else { now };
+        self.check_domains_of(&certificate)?;
+        let rows = vec![self.row(&certificate, Vec::new(), expected)?];
+        Ok(Planned { warnings, ..planned(certificate, rows) })
+    }
+
+    /// Verifies the PEM, replaces it with its canonical form and seals the key. Returns the warnings.
+    fn import_certificate(
+        &self,
+        certificate: &mut Certificate,
+        before: &Certificate,
+    ) -> Result<Vec<Diagnostic>, Refused> {
+        let key = self.tools.secrets.credentials(&self.view)?;
+        let open = |sealed| key.certificate_key(&Certificate { private_key: Some(sealed), ..Certificate::default() });
+        let pem = certificate.certificate();
+        let private_key = plain_key(pem, certificate.private_key.as_ref(), before.private_key.as_ref(), open)?;
+        let mut pair = KeyPairPem::parse(pem, certificate.certificate_chain(), &private_key, Purpose::Server)
+            .map_err(|problem| FIELDS.error(problem))?;
+        // The tags of an expired certificate can still change.
+        if pair.certificate == before.certificate() && pair.chain == before.certificate_chain() {
+            pair.warnings.clear();
+        } else {
+            pair.check_validity(seconds(self.now_ms)).map_err(|problem| FIELDS.error(problem))?;
+        }
+        certificate.certificate = Some(pair.certificate);
+        certificate.certificate_chain = non_empty(pair.chain);
+        certificate.private_key = Some(pair.private_key);
+        certificate.domain_names = pair.info.domain_names;
+        certificate.not_before = Some(pair.info.not_before);
+        certificate.not_after = Some(pair.info.not_after);
+        reject(key.seal_certificate(certificate).into_messages())?;
+        Ok(pair.warnings.into_iter().map(|problem| FIELDS.warning(problem)).collect())
+    }
+
+    /// Checks that the certificate covers every domain that uses it.
+    fn check_domains_of(&self, certificate: &Certificate) -> Result<(), Refused> {
+        let users = self.view.refs_to(Table::Certificate, &[&certificate.id], usize::MAX);
+        let mut domains = users.into_iter().filter(|(table, _)| *table == Table::DomainName).flat_map(|(_, key)| key);
+        let Some(domain) = domains.find(|domain| !is_valid_for(certificate, domain)) else { return Ok(()) };
+        let message = format!("domain {domain} uses this certificate, but {}", coverage(certificate));
+        let at = if certificate.acme.is_some() { "acme.domainNames" } else { "certificate" };
+        let hint = "use a certificate that includes the domain, or first give the domain another certificate";
+        Err(Refused::faults(vec![fault("name-not-covered", at, message, hint)]))
+    }
+}
+
+fn retain_material(certificate: &mut Certificate, before: &Certificate) -> Result<(), Refused> {
+    certificate.domain_names = match (&before.certificate, &certificate.acme) {
+        (Some(_), _) => before.domain_names.clone(),
+        (None, Some(acme)) => acme.domain_names.clone(),
+        (None, None) => {
+            let hint = "provide the certificate and its private key as PEM, or set `acme`";
+            return Err(Refused::faults(vec![fault("required", "certificate", "a certificate is required", hint)]));
+        }
+    };
+    certificate.certificate.clone_from(&before.certificate);
+    certificate.certificate_chain.clone_from(&before.certificate_chain);
+    certificate.private_key.clone_from(&before.private_key);
+    (certificate.not_before, certificate.not_after) = (before.not_before, before.not_after);
+    Ok(())
+}
+
+/// The names that a certificate is valid for. With ACME, they are those of its next order.
+fn names(certificate: &Certificate) -> &[String] {
+    certificate.acme.as_ref().map_or(&certificate.domain_names, |acme| &acme.domain_names)
+}
+
+pub(super) fn is_valid_for(certificate: &Certificate, domain: &str) -> bool {
+    names(certificate).iter().any(|name| covers(name, domain))
+}
+
+pub(super) fn coverage(certificate: &Certificate) -> String {
+    match names(certificate) {
+        [] => "the certificate has no domain names".to_owned(),
+        names => format!("the certificate is valid only for {}", names.join(", ")),
+    }
+}

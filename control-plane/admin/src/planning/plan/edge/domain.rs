@@ -1,0 +1,199 @@
+//! Custom domains. A domain's row refers to its certificate, trust store and stages, which prevents their deletion.
+
+use sluice_model::{certificate::id_from_reference, day};
+use sluice_proto::{
+    model::{Certificate, Diagnostic, DomainName, RestApi},
+    raft::{RowRef, Table},
+};
+use sluice_state::Tables;
+
+use super::{
+    certificate::{coverage, is_valid_for},
+    trust_store::trust_store_name,
+};
+use crate::{
+    document::{read, resource_kind::row},
+    error::{Refused, fault, row_in_words},
+    planning::{
+        plan::{Planned, Planner, checked, planned, seconds},
+        protocol::reject,
+    },
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a domain with all its mappings and routing rules.
+    pub(crate) fn put_domain_name(
+        &mut self,
+        mut domain: DomainName,
+        expected: Option<u64>,
+    ) -> Result<Planned, Refused> {
+        normalize(&mut domain);
+        self.leveled(&mut domain)?;
+        let mut warnings = checked(&domain)?;
+        let (found, expected) = self.present(&domain, expected)?;
+        let before = found.map(|found| found.document).unwrap_or_default();
+        self.assign_ids(&mut domain, &before);
+        domain.created_date = before.created_date.or(Some(seconds(self.now_ms)));
+        let mut errors = Vec::from_iter(self.host_collision(&domain));
+        let mut refs = Vec::new();
+        let tls = [self.certificate_ref(&domain, &before), self.trust_store_ref(&domain)].into_iter().flatten();
+        for reference in tls.chain(self.target_refs(&domain)) {
+            match reference {
+                Ok(reference) if refs.contains(&reference) => {}
+                Ok(reference) => refs.push(reference),
+                Err(error) => errors.push(*error),
+            }
+        }
+        reject(errors)?;
+        warnings.extend(self.mutual_tls_bypasses(&domain, &before));
+        let rows = vec![self.row(&domain, refs, expected)?];
+        Ok(Planned { warnings, ..planned(domain, rows) })
+    }
+
+    /// Gives each mapping and rule without an ID that of its predecessor with the same base path or priority, or a new one.
+    fn assign_ids(&mut self, domain: &mut DomainName, before: &DomainName) {
+        let mut taken: Vec<String> = domain.mappings.iter().map(|mapping| mapping.id.clone()).collect();
+        taken.extend(domain.routing_rules.iter().map(|rule| rule.id.clone()));
+        let mut assign = |id: &mut String, earlier: Option<&String>| {
+            if id.is_empty() {
+                let is_taken = |id: &str| taken.iter().any(|other| other == id);
+                *id = earlier.filter(|id| !is_taken(id)).cloned().unwrap_or_else(|| self.ids.short(is_taken));
+                taken.push(id.clone());
+            }
+        };
+        for mapping in &mut domain.mappings {
+            let earlier = before.mappings.iter().find(|earlier| earlier.base_path == mapping.base_path);
+            assign(&mut mapping.id, earlier.map(|earlier| &earlier.id));
+        }
+        for rule in &mut domain.routing_rules {
+            let earlier = before.routing_rules.iter().find(|earlier| earlier.priority == rule.priority);
+            assign(&mut rule.id, earlier.map(|earlier| &earlier.id));
+        }
+    }
+
+    /// Rejects a domain that would take requests from the default endpoints, or from a portal that is served on it.
+    fn host_collision(&self, domain: &DomainName) -> Option<Diagnostic> {
+        let name = &domain.domain_name;
+        if name.split_once('.').is_some_and(|(_, rest)| rest.starts_with("execute-api.")) {
+            let message =
+                format!("{name} has the form API_ID.execute-api.DOMAIN, which is reserved for default endpoints");
+            return Some(fault(
+                "reserved-name",
+                "domainName",
+                message,
+                "use a name whose second label is not execute-api",
+            ));
+        }
+        let (at, _, _) = targets(domain).next()?;
+        let (table, key) = self.view.refs_to(Table::DomainName, &[name], 1).pop()?;
+        let message =
+            format!("{} is served on this domain, so it cannot also serve an API", row_in_words(&row(table, key)));
+        Some(fault("conflict", at, message, "use another domain for the API"))
+    }
+
+    fn certificate_ref(&self, domain: &DomainName, before: &DomainName) -> Option<Reference> {
+        let id = id_from_reference(domain.certificate_id.as_ref()?);
+        let error = |code, message: String, hint| Some(Err(Box::new(fault(code, "certificateId", message, hint))));
+        let Some(certificate) = read::by_id::<Certificate, _>(&self.view, id) else {
+            let hint = "import it with `sluice certificate import`, or see `sluice certificate list`";
+            return error("not-found", format!("certificate {id} does not exist"), hint);
+        };
+        if !is_valid_for(&certificate, &domain.domain_name) {
+            let message = format!("certificate {id} does not cover {}: {}", domain.domain_name, coverage(&certificate));
+            return error("name-not-covered", message, "use a certificate that includes the domain");
+        }
+        let is_new = id != id_from_reference(before.certificate_id());
+        let expiry = certificate.not_after.filter(|expiry| *expiry < seconds(self.now_ms));
+        if let Some(expiry) = expiry.filter(|_| is_new && certificate.acme.is_none()) {
+            let date = day::text(day::day_of_ms(expiry.unsigned_abs() * 1000));
+            return error(
+                "certificate-expired",
+                format!("certificate {id} expired on {date}"),
+                "import a renewed certificate",
+            );
+        }
+        Some(Ok(row(Table::Certificate, vec![certificate.id])))
+    }
+
+    fn trust_store_ref(&self, domain: &DomainName) -> Option<Reference> {
+        let reference = &domain.mutual_tls_authentication.as_ref()?.truststore_uri;
+        let found = trust_store_name(&self.view, reference).map(|name| row(Table::TrustStore, vec![name]));
+        Some(found.ok_or_else(|| {
+            let message = format!("no trust store has the name or URI {reference}");
+            let hint = "Sluice does not download trust stores; create it with `sluice trust-store create NAME \
+                        --certificates FILE [--uri URI]`";
+            Box::new(fault("not-found", "mutualTlsAuthentication.truststoreUri", message, hint))
+        }))
+    }
+
+    fn target_refs(&self, domain: &DomainName) -> Vec<Reference> {
+        let reference = |(at, api_id, stage): (String, &str, Option<&str>)| {
+            if !read::api_exists(&self.view, api_id) {
+                let message = format!("API {api_id} does not exist");
+                return Err(Box::new(fault("not-found", format!("{at}.apiId"), message, "see `sluice api list`")));
+            }
+            let Some(stage) = stage else { return Ok(row(Table::RestApi, vec![api_id.to_owned()])) };
+            let key = vec![api_id.to_owned(), stage.to_owned()];
+            if !read::exists(&self.view, Table::Stage, &key) {
+                let message = format!("API {api_id} has no stage {stage}");
+                return Err(Box::new(fault(
+                    "not-found",
+                    format!("{at}.stage"),
+                    message,
+                    "deploy the API to that stage first",
+                )));
+            }
+            Ok(row(Table::Stage, key))
+        };
+        targets(domain).map(reference).collect()
+    }
+
+    /// Warns of each API that gets mutual TLS through this domain but remains reachable without it.
+    fn mutual_tls_bypasses(&self, domain: &DomainName, before: &DomainName) -> Vec<Diagnostic> {
+        let protected = |domain: &DomainName| -> Vec<String> {
+            let all = targets(domain).filter(|_| domain.mutual_tls_authentication.is_some());
+            all.map(|(_, api_id, _)| api_id.to_owned()).collect()
+        };
+        let (mut known, mut warnings) = (protected(before), Vec::new());
+        for api_id in protected(domain) {
+            let api = if known.contains(&api_id) { None } else { read::by_id::<RestApi, _>(&self.view, &api_id) };
+            if let Some(api) = api.filter(|api| !api.disable_execute_api_endpoint()) {
+                let message =
+                    format!("clients can still call API {} without a certificate at its default endpoint", api.name);
+                let hint = "set disableExecuteApiEndpoint on the API and deploy it";
+                let warning = fault("default-endpoint-enabled", "mutualTlsAuthentication", message, hint);
+                warnings.push(Diagnostic { severity: "warning".to_owned(), ..warning });
+            }
+            known.push(api_id);
+        }
+        warnings
+    }
+}
+
+/// A row that a domain refers to, or the reason why it cannot.
+type Reference = Result<RowRef, Box<Diagnostic>>;
+
+/// Returns the field path, API and stage of every mapping and routing rule.
+fn targets(domain: &DomainName) -> impl Iterator<Item = (String, &str, Option<&str>)> {
+    let mappings = domain.mappings.iter().enumerate();
+    let mappings =
+        mappings.map(|(index, one)| (format!("mappings[{index}]"), one.api_id.as_str(), one.stage.as_deref()));
+    let rules = domain.routing_rules.iter().enumerate();
+    mappings.chain(
+        rules.map(|(index, one)| (format!("routingRules[{index}]"), one.api_id.as_str(), Some(one.stage.as_str()))),
+    )
+}
+
+fn normalize(domain: &mut DomainName) {
+    domain.domain_name.make_ascii_lowercase();
+    domain.certificate_id.take_if(|id| id.is_empty());
+    for mapping in &mut domain.mappings {
+        // AWS's name for the empty base path.
+        let path = if mapping.base_path == "(none)" { "" } else { mapping.base_path.trim_matches('/') };
+        mapping.base_path = path.to_owned();
+        mapping.stage.take_if(|stage| stage.is_empty());
+    }
+    for path in domain.routing_rules.iter_mut().filter_map(|rule| rule.base_path.as_mut()) {
+        *path = path.trim_matches('/').to_owned();
+    }
+}

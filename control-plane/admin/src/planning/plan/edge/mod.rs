@@ -1,0 +1,11 @@
+//! Plans custom domains, certificates and WAF resources, and a stage's references to them.
+
+mod certificate;
+mod client_certificate;
+mod domain;
+mod pem;
+mod stage;
+mod trust_store;
+mod waf;
+
+pub(super) use stage::protection_refs;

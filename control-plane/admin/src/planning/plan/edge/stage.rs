@@ -1,0 +1,47 @@
+//! A stage's references to its web ACL and client certificate.
+
+use sluice_model::waf_arn::WafKind;
+use sluice_proto::{
+    model::{ClientCertificate, Stage},
+    raft::{RowRef, Table},
+};
+use sluice_state::{Tables, View};
+
+use super::waf::WafTarget;
+use crate::{
+    document::{read, resource_kind::row},
+    error::{Refused, fault},
+    planning::{plan::Planner, protocol::reject},
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Checks that the stage's web ACL and client certificate exist, and replaces the name or ID of the web ACL with its ARN.
+    pub(crate) fn resolve_protection(&self, stage: &mut Stage) -> Result<(), Refused> {
+        stage.web_acl_arn.take_if(|arn| arn.is_empty());
+        stage.client_certificate_id.take_if(|id| id.is_empty());
+        let mut errors = Vec::new();
+        if let Some(reference) = &mut stage.web_acl_arn {
+            self.resolve_waf_reference(WafKind::WebAcl, reference, "webAclArn", &mut errors);
+        }
+        if let Some(id) = &stage.client_certificate_id
+            && read::by_id::<ClientCertificate, _>(&self.view, id).is_none()
+        {
+            let hint = "create one with `sluice client-certificate create`, or see `sluice client-certificate list`";
+            errors.push(fault(
+                "not-found",
+                "clientCertificateId",
+                format!("client certificate {id} does not exist"),
+                hint,
+            ));
+        }
+        reject(errors)
+    }
+}
+
+/// Returns the rows of a stage's web ACL and client certificate.
+pub(crate) fn protection_refs<T: Tables>(view: &View<T>, stage: &Stage) -> Vec<RowRef> {
+    let acl = stage.web_acl_arn.as_ref().and_then(|arn| WafTarget::find(view, WafKind::WebAcl, arn));
+    let client = stage.client_certificate_id.as_ref().and_then(|id| read::by_id::<ClientCertificate, _>(view, id));
+    let acl = acl.map(|acl| row(Table::WebAcl, vec![acl.id]));
+    acl.into_iter().chain(client.map(|client| row(Table::ClientCertificate, vec![client.id]))).collect()
+}

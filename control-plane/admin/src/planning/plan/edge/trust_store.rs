@@ -1,0 +1,65 @@
+//! Trust stores for mutual TLS.
+
+use sluice_model::{Digest, domain::trust_store_matches};
+use sluice_proto::{
+    model::{DomainName, TrustStore},
+    raft::{PutRow, Table},
+};
+use sluice_state::{Tables, View};
+use sluice_x509::TrustBundle;
+
+use super::pem::{PemFields, non_empty};
+use crate::{
+    document::read,
+    error::Refused,
+    planning::plan::{Planned, Planner, checked, planned, put_row, row::row_of_document, seconds},
+};
+
+const FIELDS: PemFields = PemFields { certificate: "certificates", chain: "certificates" };
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a trust store.
+    pub(crate) fn put_trust_store(&mut self, mut store: TrustStore, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.leveled(&mut store)?;
+        let mut warnings = checked(&store)?;
+        let (_, expected) = self.present(&store, expected)?;
+        let bundle = TrustBundle::parse(&store.certificates, store.revocation_lists(), seconds(self.now_ms))
+            .map_err(|problem| FIELDS.error(problem))?;
+        store.certificates = bundle.certificates;
+        store.revocation_lists = non_empty(bundle.revocation_lists);
+        warnings.extend(bundle.warnings.into_iter().map(|problem| FIELDS.warning(problem)));
+        self.check_uri(&store)?;
+        let unique = store.uri.as_deref().map(unique_value).unwrap_or_default().into();
+        let row = PutRow { unique, expected_version: expected, ..row_of_document(&self.view, &store)? };
+        Ok(Planned { warnings, ..planned(store, vec![put_row(row)]) })
+    }
+
+    /// Checks that the URI is unique, and that no domain refers to the store by an earlier URI.
+    fn check_uri(&self, store: &TrustStore) -> Result<(), Refused> {
+        let holder = store.uri.as_deref().and_then(|uri| trust_store_name(&self.view, uri));
+        if let Some(other) = holder.filter(|other| *other != store.name) {
+            let message = format!("trust store {other} already has the URI {}", store.uri());
+            return Err(Refused::invalid("uri", message, "use another URI, or change that trust store"));
+        }
+        for (_, key) in self.view.refs_to(Table::TrustStore, &[&store.name], usize::MAX) {
+            let domain = read::find::<DomainName, _>(&self.view, &key).map(|found| found.document).unwrap_or_default();
+            let Some(used) = domain.mutual_tls_authentication else { continue };
+            if !trust_store_matches(store, &used.truststore_uri) {
+                let message =
+                    format!("domain {} refers to this trust store as {}", domain.domain_name, used.truststore_uri);
+                return Err(Refused::invalid("uri", message, "first let the domain refer to the trust store by name"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the name of the trust store that has this name or URI.
+pub(super) fn trust_store_name<T: Tables>(view: &View<T>, reference: &str) -> Option<String> {
+    let by_name = read::by_id::<TrustStore, _>(view, reference).map(|store| store.name);
+    by_name.or_else(|| view.by_unique(Table::TrustStore, &unique_value(reference))?.pop())
+}
+
+fn unique_value(uri: &str) -> Vec<u8> {
+    Digest::of(uri.as_bytes()).as_bytes().to_vec()
+}

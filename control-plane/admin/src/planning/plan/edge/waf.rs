@@ -1,0 +1,173 @@
+//! Web ACLs, rule groups, IP sets and regex pattern sets. Names are unique within a kind and, as on AWS, cannot change.
+
+use serde_json::Value;
+use sluice_model::{Digest, catalog::describe, part::key_is_valid, waf_arn::WafKind};
+use sluice_proto::{
+    model::{Diagnostic, IpSet, RegexPatternSet, RuleGroup, WafRule, WebAcl},
+    raft::{PutRow, RowRef},
+};
+use sluice_state::{Tables, View};
+
+use crate::{
+    document::{
+        read,
+        resource_kind::{ResourceKind, row},
+    },
+    error::{Refused, exists, fault, join},
+    planning::{
+        plan::{Planned, Planner, checked, planned, put_row, row::row_of_document},
+        protocol::reject,
+    },
+};
+
+/// The WAF document that a reference names.
+pub(crate) struct WafTarget {
+    pub(crate) id: String,
+    pub(crate) name: String,
+}
+
+impl WafTarget {
+    /// Finds a document by its ARN, name or ID.
+    pub(crate) fn find<T: Tables>(view: &View<T>, kind: WafKind, reference: &str) -> Option<Self> {
+        let id = kind.id_from_reference(reference).filter(|id| key_is_valid(&[id]))?;
+        let named = if id == reference { read::named_so(view, kind.table(), id).pop() } else { None };
+        let id = named.unwrap_or_else(|| id.to_owned());
+        Some(Self { name: view.get(kind.table(), &[&id])?.name, id })
+    }
+}
+
+/// Calls `visit` with the kind, text and field path of every reference in the JSON form of rules.
+pub(crate) fn visit_waf_references(value: &mut Value, at: &str, visit: &mut impl FnMut(WafKind, &mut String, &str)) {
+    match value {
+        Value::Array(items) => {
+            for (index, item) in items.iter_mut().enumerate() {
+                visit_waf_references(item, &format!("{at}[{index}]"), visit);
+            }
+        }
+        Value::Object(fields) => {
+            for (field, value) in fields {
+                let at = join(at, field);
+                let kind = match field.as_str() {
+                    "IPSetReferenceStatement" => Some(WafKind::IpSet),
+                    "RegexPatternSetReferenceStatement" => Some(WafKind::RegexPatternSet),
+                    "RuleGroupReferenceStatement" => Some(WafKind::RuleGroup),
+                    _ => None,
+                };
+                match (kind, value.get_mut("ARN")) {
+                    (Some(kind), Some(Value::String(reference))) => visit(kind, reference, &join(&at, "ARN")),
+                    _ => visit_waf_references(value, &at, visit),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+impl<T: Tables> Planner<'_, T> {
+    /// Creates or replaces a web ACL.
+    pub(crate) fn put_web_acl(&mut self, mut acl: WebAcl, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.identify(WafKind::WebAcl, &mut acl.id, &mut acl.name);
+        let refs = self.resolve_rules(&mut acl.rules)?;
+        self.put_waf_document(acl, refs, Vec::new(), expected)
+    }
+
+    /// Creates or replaces a rule group.
+    pub(crate) fn put_rule_group(&mut self, mut group: RuleGroup, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.identify(WafKind::RuleGroup, &mut group.id, &mut group.name);
+        let refs = self.resolve_rules(&mut group.rules)?;
+        self.put_waf_document(group, refs, Vec::new(), expected)
+    }
+
+    /// Creates or replaces an IP set.
+    pub(crate) fn put_ip_set(&mut self, mut set: IpSet, expected: Option<u64>) -> Result<Planned, Refused> {
+        self.identify(WafKind::IpSet, &mut set.id, &mut set.name);
+        self.put_waf_document(set, Vec::new(), Vec::new(), expected)
+    }
+
+    /// Creates or replaces a regex pattern set.
+    pub(crate) fn put_regex_pattern_set(
+        &mut self,
+        mut set: RegexPatternSet,
+        expected: Option<u64>,
+    ) -> Result<Planned, Refused> {
+        self.identify(WafKind::RegexPatternSet, &mut set.id, &mut set.name);
+        self.put_waf_document(set, Vec::new(), Vec::new(), expected)
+    }
+
+    /// Generates a missing ID. A missing name is the stored one, or the ID.
+    fn identify(&mut self, kind: WafKind, id: &mut String, name: &mut String) {
+        let view = &self.view;
+        if id.is_empty() {
+            *id = self.ids.short(|id| read::exists(view, kind.table(), &[id.to_owned()]));
+        }
+        if name.is_empty() {
+            *name = view.get(kind.table(), &[id.as_str()]).map_or_else(|| id.clone(), |stored| stored.name);
+        }
+    }
+
+    /// `problems` are the results of validating the document's rules or entries.
+    fn put_waf_document<N: ResourceKind>(
+        &self,
+        mut document: N,
+        refs: Vec<RowRef>,
+        problems: Vec<Diagnostic>,
+        expected: Option<u64>,
+    ) -> Result<Planned, Refused> {
+        self.leveled(&mut document)?;
+        let mut warnings = checked(&document)?;
+        if problems.iter().any(|problem| problem.severity != "warning") {
+            return Err(Refused::faults(problems));
+        }
+        warnings.extend(problems);
+        let (found, expected) = self.present(&document, expected)?;
+        let (noun, name) = (describe(N::TABLE).display_name, document.name());
+        match found {
+            Some(found) if found.document.name() != name => {
+                let message = format!("{noun} {} cannot be renamed to {name}", found.document.name());
+                return Err(Refused::invalid("name", message, "create another one with the new name"));
+            }
+            None if !read::named_so(&self.view, N::TABLE, name).is_empty() => {
+                return Err(Refused::conflict(exists(&format!("{noun} {name}"))).about(N::KIND, &document.key()));
+            }
+            _ => {}
+        }
+        let unique = Digest::of(name.as_bytes()).as_bytes().to_vec().into();
+        let row = PutRow { refs, unique, expected_version: expected, ..row_of_document(&self.view, &document)? };
+        Ok(Planned { warnings, ..planned(document, vec![put_row(row)]) })
+    }
+
+    /// Resolves the references in `rules`, and returns their rows.
+    fn resolve_rules(&self, rules: &mut Vec<WafRule>) -> Result<Vec<RowRef>, Refused> {
+        let invalid = |error: serde_json::Error| Refused::invalid("rules", error.to_string(), "");
+        let mut json = serde_json::to_value(&*rules).map_err(invalid)?;
+        let (mut refs, mut errors) = (Vec::new(), Vec::new());
+        visit_waf_references(&mut json, "rules", &mut |kind, reference, at| {
+            let found = self.resolve_waf_reference(kind, reference, at, &mut errors);
+            if let Some(found) = found.filter(|found| !refs.contains(found)) {
+                refs.push(found);
+            }
+        });
+        reject(errors)?;
+        *rules = serde_json::from_value(json).map_err(invalid)?;
+        Ok(refs)
+    }
+
+    /// Returns the row that `reference` names, and replaces a name or ID with the ARN. Adds an error if there is no such row.
+    pub(super) fn resolve_waf_reference(
+        &self,
+        kind: WafKind,
+        reference: &mut String,
+        at: &str,
+        errors: &mut Vec<Diagnostic>,
+    ) -> Option<RowRef> {
+        let Some(target) = WafTarget::find(&self.view, kind, reference) else {
+            let message = format!("{} {reference} does not exist", describe(kind.table()).display_name);
+            errors.push(fault("not-found", at, message, "create it first, and refer to it by its name or ARN"));
+            return None;
+        };
+        if !reference.starts_with("arn:") {
+            *reference = kind.arn(&read::aws_account(&self.view), &target.name, &target.id);
+        }
+        Some(row(kind.table(), vec![target.id]))
+    }
+}
