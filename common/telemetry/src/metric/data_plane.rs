@@ -82,7 +82,7 @@ pub const TLS_HANDSHAKES: Metric =
 pub const HANDSHAKES_FAILED: Metric = metric(
     "sluice_handshakes_failed_total",
     Unit::Count,
-    "client connections that failed before their first request, by cause: tls, proxy_protocol",
+    "client connections that failed before their first request, by cause: tls, client_certificate, proxy_protocol",
     &[KIND],
 );
 /// Expiry of the server certificate loaded from this file, as Unix time.
@@ -297,6 +297,15 @@ pub const APIS_BROKEN: Metric = metric(
     "sluice_apis_broken",
     Unit::Count,
     "APIs that failed to compile and are served in their previous version",
+    &[],
+);
+/// Custom domains in this node's configuration.
+pub const DOMAINS: Metric = metric("sluice_domains", Unit::Count, "custom domains in this node's configuration", &[]);
+/// Custom domains whose settings, certificate or trust store this node cannot load.
+pub const DOMAINS_BROKEN: Metric = metric(
+    "sluice_domains_broken",
+    Unit::Count,
+    "custom domains whose settings, certificate or trust store this node cannot load",
     &[],
 );
 /// 1 while an older revision is served because of a bug in Sluice, otherwise 0.
