@@ -150,7 +150,7 @@ macro_rules! with_kinds {
             }
             VpcLink {
                 table: VpcLink, check: vpc_link::check, put: put_vpc_link,
-                needs_level_2: |link| !link.load_balancer_arns.is_empty() || link.network.is_some(),
+                needs_level_2: $crate::check::vpc_link::needs_level_2,
                 key: [id], id: Short, name: name, indexed: true,
                 read_only: ["id"],
             }

@@ -23,8 +23,8 @@ pub use self::route::{has_readable_mapping, is_secret_mapping};
 use crate::{
     Diagnostic, Diagnostics,
     check::{
-        at_key,
         expression::{Source, target},
+        integration::aggregation::{all_parameters, all_parameters_mut, parameter_path},
     },
 };
 
@@ -73,13 +73,13 @@ impl CredentialKey {
     /// Returns an error for each that is sealed with another key.
     pub fn seal(&self, method: &mut Method) -> Diagnostics {
         let mut problems = Diagnostics::new();
-        for (name, value) in parameters(method) {
+        for (call, name, value) in parameters(method) {
             match Source::parse(value) {
                 Some(Source::Static(text)) if is_credential(name) => {
                     *value = self.seal_text(CONSTANT, text);
                 }
                 Some(Source::Sealed(sealed)) if self.open_text(CONSTANT, sealed).is_none() => {
-                    problems.push(unopened(name));
+                    problems.push(unopened(call, name));
                 }
                 Some(_) | None => {}
             }
@@ -92,11 +92,11 @@ impl CredentialKey {
     /// Returns an error for each that does not open.
     pub fn open(&self, method: &mut Method) -> Diagnostics {
         let mut problems = Diagnostics::new();
-        for (name, value) in parameters(method) {
+        for (call, name, value) in parameters(method) {
             let Some(Source::Sealed(sealed)) = Source::parse(value) else { continue };
             match self.open_text(CONSTANT, sealed) {
                 Some(text) => *value = format!("'{text}'"),
-                None => problems.push(unopened(name)),
+                None => problems.push(unopened(call, name)),
             }
         }
         problems
@@ -180,8 +180,9 @@ pub fn is_credential_name(name: &str) -> bool {
 
 /// Whether a method holds a credential that anyone can read: then it may not become a row.
 pub fn is_readable(method: &Method) -> bool {
-    let parameters = method.method_integration.iter().flat_map(|integration| &integration.request_parameters);
-    parameters.into_iter().any(|(name, value)| value.starts_with('\'') && is_credential(name))
+    let integrations = method.method_integration.iter();
+    let mut parameters = integrations.flat_map(|one| all_parameters(&one.request_parameters, one.aggregation.as_ref()));
+    parameters.any(|(_, name, value)| value.starts_with('\'') && is_credential(name))
 }
 
 /// Whether a credential has a secret that anyone can read: then it may not become a row.
@@ -195,8 +196,9 @@ pub(crate) fn sealed_text(value: &str) -> Option<&str> {
     value.strip_prefix(SEALED).filter(|text| STANDARD.decode(text).is_ok_and(|bytes| !bytes.is_empty()))
 }
 
-fn parameters(method: &mut Method) -> impl Iterator<Item = (&String, &mut String)> {
-    method.method_integration.iter_mut().flat_map(|integration| &mut integration.request_parameters)
+fn parameters(method: &mut Method) -> impl Iterator<Item = (Option<usize>, &String, &mut String)> {
+    let integrations = method.method_integration.iter_mut();
+    integrations.flat_map(|one| all_parameters_mut(&mut one.request_parameters, one.aggregation.as_mut()))
 }
 
 /// The secrets of an access key, by the names of their fields, and what they are sealed as.
@@ -208,8 +210,8 @@ fn secrets(credential: &mut Credential) -> impl Iterator<Item = (&'static str, &
     secrets.into_iter().filter_map(|(at, what, value)| Some((at, what, value.as_mut()?)))
 }
 
-fn unopened(parameter: &str) -> Diagnostic {
-    let at = format!("methodIntegration.{}", at_key("requestParameters", parameter));
+fn unopened(call: Option<usize>, parameter: &str) -> Diagnostic {
+    let at = format!("methodIntegration.{}", parameter_path(call, parameter));
     let message = "cannot decrypt the value: it was not encrypted by this cluster";
     Diagnostic::error("sealed-elsewhere", at, message).hint("provide the credential in plain text, in quotes: 'TEXT'")
 }

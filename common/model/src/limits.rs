@@ -253,6 +253,15 @@ pub const INTEGRATION_TIMEOUT_MS_MAX: i32 = 300_000;
 /// Milliseconds that an integration may take where it does not say. AWS: 29,000.
 pub const INTEGRATION_TIMEOUT_MS_DEFAULT: i32 = 29_000;
 
+/// Calls of one AGGREGATE integration.
+pub const AGGREGATE_CALLS_MAX: usize = 20;
+/// Calls of one request that are in flight at once, unless `maxConcurrency` is set.
+pub const AGGREGATE_CONCURRENCY_DEFAULT: i32 = 8;
+/// Bytes of one call's response body, unless `maxResponseBytes` is set.
+pub const AGGREGATE_RESPONSE_BYTES_DEFAULT: i32 = 1024 * 1024;
+/// The largest value of `maxResponseBytes`.
+pub const AGGREGATE_RESPONSE_BYTES_MAX: i32 = 10 * 1024 * 1024;
+
 /// Requests per second of a throttle, least: one an hour. None at all is a rate, too.
 pub const THROTTLE_RATE_MIN: f64 = 1.0 / 3600.0;
 /// Requests per second of a throttle, most.

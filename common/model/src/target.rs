@@ -1,6 +1,11 @@
 //! Targets of VPC links: where a private backend listens.
 
+pub mod cloud_map;
+pub mod load_balancer;
+
 use std::{fmt, net::SocketAddr};
+
+use self::cloud_map::CloudMapService;
 
 /// Characters of a DNS name (RFC 1035, section 2.3.4).
 const NAME_CHARS_MAX: usize = 253;
@@ -21,6 +26,8 @@ pub enum Target {
     },
     /// As many as the name has SRV records, which know their ports: `_http._tcp.orders.internal`, in lower case.
     Service(Box<str>),
+    /// The instances of an AWS Cloud Map service.
+    CloudMap(Box<CloudMapService>),
 }
 
 /// A text that is no target.
@@ -31,7 +38,8 @@ pub struct NotATarget {
 }
 
 impl Target {
-    /// Parses `text`: `10.0.0.5:8080`, `[fd00::5]:8080`, `orders.internal:8080` or `_http._tcp.orders.internal`.
+    /// Parses `text`: `10.0.0.5:8080`, `[fd00::5]:8080`, `orders.internal:8080`, `_http._tcp.orders.internal` or a
+    /// [Cloud Map service](CloudMapService::parse).
     ///
     /// # Errors
     /// `NotATarget` for anything else, also with a scheme or a path.
@@ -49,7 +57,8 @@ impl Target {
             let is_service = name.starts_with('_') && name.split('.').nth(1) == Some("_tcp") && is_name(&name);
             (is_service && name.split('.').count() > 2).then(|| Self::Service(name.into()))
         };
-        let found = by_address().or_else(by_name).or_else(by_service);
+        let by_cloud_map = || CloudMapService::parse(text).ok().map(|service| Self::CloudMap(Box::new(service)));
+        let found = by_address().or_else(by_name).or_else(by_service).or_else(by_cloud_map);
         found.ok_or_else(|| NotATarget { found: text.chars().take(160).collect() })
     }
 }
@@ -71,6 +80,7 @@ impl fmt::Display for Target {
             Self::Address(address) => address.fmt(formatter),
             Self::Name { name, port } => write!(formatter, "{name}:{port}"),
             Self::Service(name) => formatter.write_str(name),
+            Self::CloudMap(service) => service.fmt(formatter),
         }
     }
 }

@@ -233,6 +233,7 @@ async fn places(target: &Target, names: &Names) -> TargetResult {
         Target::Address(address) => Ok(vec![equal(*address)]),
         Target::Name { name, port } => Ok(host(name, *port, names).await?.into_iter().map(equal).collect()),
         Target::Service(name) => service(name, names).await,
+        Target::CloudMap(service) => Err(TargetError::Failed(timed_out(&service.to_string()))),
     }
 }
 

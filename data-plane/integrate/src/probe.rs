@@ -72,6 +72,7 @@ impl Prober {
     pub async fn addresses(&self, target: &Target) -> io::Result<Vec<SocketAddr>> {
         let hosts = match target {
             Target::Address(address) => return Ok(vec![*address]),
+            Target::CloudMap(_) => return Err(io::ErrorKind::Unsupported.into()),
             Target::Name { name, port } => vec![(name.to_string(), *port)],
             Target::Service(name) => {
                 let records = srv::lookup(name, &[]).await?;
@@ -148,7 +149,7 @@ async fn status(mut io: Io, request: &[u8]) -> Result<u16, ProbeFailure> {
 fn server_name(target: &Target, address: SocketAddr) -> ServerName<'static> {
     let name = match target {
         Target::Name { name, .. } => ServerName::try_from(name.trim_end_matches('.').to_owned()).ok(),
-        Target::Address(_) | Target::Service(_) => None,
+        Target::Address(_) | Target::Service(_) | Target::CloudMap(_) => None,
     };
     name.unwrap_or_else(|| ServerName::IpAddress(address.ip().into()))
 }

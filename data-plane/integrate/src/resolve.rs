@@ -92,7 +92,7 @@ impl Names {
     /// Why the last lookup of a target failed. Its earlier addresses may still be in use.
     pub(crate) fn failure_of(&self, target: &Target) -> Option<String> {
         let (name, error) = match target {
-            Target::Address(_) => return None,
+            Target::Address(_) | Target::CloudMap(_) => return None,
             Target::Name { name, .. } => (name, self.hosts.last_error(name)?),
             Target::Service(name) => (name, self.services.last_error(name)?),
         };

@@ -64,7 +64,7 @@ fn is_account_id(text: &str) -> bool {
 }
 
 /// Whether `text` is two or more lower-case words and a number, joined by hyphens.
-fn is_region(text: &str) -> bool {
+pub(super) fn is_region(text: &str) -> bool {
     let is_run = |part: &str, is_valid: fn(&u8) -> bool| !part.is_empty() && part.as_bytes().iter().all(is_valid);
     text.len() <= REGION_BYTES_MAX
         && text.rsplit_once('-').is_some_and(|(words, number)| {

@@ -1,5 +1,7 @@
 //! Integrations: what answers a method.
 
+pub mod aggregation;
+
 use sluice_proto::model::{Integration, IntegrationResponse};
 
 use super::{
@@ -15,7 +17,7 @@ use crate::{
     selection_pattern::{MESSAGE_STEPS_MAX, SelectionPattern},
 };
 
-/// The types of integrations.
+/// The integration types of AWS. Sluice adds [`aggregation::TYPE`].
 pub const TYPES: [&str; 5] = ["HTTP", "HTTP_PROXY", "AWS", "AWS_PROXY", "MOCK"];
 
 /// The longest timeout of an integration that streams its response, in milliseconds. AWS: 15 minutes.
@@ -24,8 +26,11 @@ pub const STREAM_TIMEOUT_MS_MAX: i32 = 900_000;
 /// Checks an integration and its responses.
 pub fn check(integration: &Integration) -> Diagnostics {
     let mut checker = Checker::default();
-    checker.one_of("type", &integration.r#type, &TYPES);
-    target_of(integration, &mut checker);
+    checker.one_of("type", &integration.r#type, &[&TYPES[..], &[aggregation::TYPE]].concat());
+    aggregation::check_integration(integration, &mut checker);
+    if integration.r#type != aggregation::TYPE {
+        target_of(integration, &mut checker);
+    }
     connection(integration, &mut checker);
     let passthrough = integration.passthrough_behavior.as_ref();
     checker.optional_one_of("passthroughBehavior", passthrough, &["WHEN_NO_MATCH", "WHEN_NO_TEMPLATES", "NEVER"]);
@@ -51,6 +56,7 @@ pub fn check(integration: &Integration) -> Diagnostics {
 pub(super) fn needs_level_2(integration: &Integration) -> bool {
     let responses = integration.integration_responses.values().flat_map(|response| response.response_templates.keys());
     integration.response_transfer_mode.is_some()
+        || integration.aggregation.is_some()
         || integration.integration_target.is_some()
         || integration.web_socket_passthrough.is_some()
         || integration.backend_protocol.is_some()

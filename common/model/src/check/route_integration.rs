@@ -6,20 +6,24 @@ use sluice_proto::model::{RouteIntegration, RouteIntegrationResponse};
 
 use super::{
     checker::{Checker, at_key},
-    integration::{TYPES, Transfer, content_handling, http_uri},
+    integration::{TYPES, Transfer, aggregation, content_handling, http_uri},
     text::{VERBS, is_status_code},
 };
 use crate::{
     Diagnostics, limits,
     selection_pattern::{MESSAGE_STEPS_MAX, SelectionPattern},
+    target::cloud_map::{self, CloudMapService},
 };
 
 /// Checks the rules that apply to integrations of both API types. AWS: CreateIntegration, CreateIntegrationResponse.
 pub fn check(integration: &RouteIntegration) -> Diagnostics {
     let mut checker = Checker::of_level(integration.level);
-    checker.one_of("integrationType", &integration.integration_type, &TYPES);
+    checker.one_of("integrationType", &integration.integration_type, &[&TYPES[..], &[aggregation::TYPE]].concat());
     checker.description(integration.description.as_ref());
-    backend(integration, &mut checker);
+    aggregation::check_route_integration(integration, &mut checker);
+    if integration.integration_type != aggregation::TYPE {
+        backend(integration, &mut checker);
+    }
     checker.optional_one_of("payloadFormatVersion", integration.payload_format_version.as_ref(), &["1.0", "2.0"]);
     let passthrough = integration.passthrough_behavior.as_ref();
     checker.optional_one_of("passthroughBehavior", passthrough, &["WHEN_NO_MATCH", "WHEN_NO_TEMPLATES", "NEVER"]);
@@ -82,6 +86,11 @@ fn backend(integration: &RouteIntegration, checker: &mut Checker) {
         // A stage variable can hold the whole URL.
         Some(uri) if is_http && !uri.starts_with('$') && !(is_private && uri.starts_with("arn:")) => {
             checker.absorb("integrationUri", http_uri(uri));
+        }
+        Some(uri) if is_private && cloud_map::is_service(uri) && !uri.contains('$') => {
+            if let Err(error) = CloudMapService::parse(uri) {
+                checker.error("invalid-uri", "integrationUri", error.to_string());
+            }
         }
         None | Some("") if kind != "MOCK" && integration.integration_subtype.is_none() => {
             checker.error("required", "integrationUri", "the backend URI is required");

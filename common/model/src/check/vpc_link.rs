@@ -4,8 +4,15 @@ use std::collections::BTreeSet;
 
 use sluice_proto::model::VpcLink;
 
-use super::{checker::Checker, health_check::HealthCheck};
-use crate::{Diagnostics, limits, target::Target};
+use super::{account::is_region, checker::Checker, credential, health_check::HealthCheck};
+use crate::{
+    Diagnostics, limits,
+    target::{
+        Target,
+        cloud_map::{self, CloudMapService},
+        load_balancer,
+    },
+};
 
 /// Checks a VPC link. AWS: CreateVpcLink; its targets are ARNs of load balancers, here they are the backends themselves.
 pub fn check(link: &VpcLink) -> Diagnostics {
@@ -31,8 +38,11 @@ pub fn check(link: &VpcLink) -> Diagnostics {
             ids.iter().for_each(|id| checker.name(at, id));
         }
     }
-    // A link that was created for a load balancer or for subnets gets its targets later.
-    let least = usize::from(link.load_balancer_arns.is_empty() && link.network.is_none());
+    mapped_arns(link, &mut checker);
+    cloud_map_settings(link, &mut checker);
+    // Without targets of its own, a link sends requests to a mapped ARN or to the Cloud Map service of an integration.
+    let has_other_use = !link.load_balancer_arns.is_empty() || link.network.is_some() || link.cloud_map.is_some();
+    let least = usize::from(!has_other_use || !link.mapped_arns.is_empty());
     if !(least..=limits::LINK_TARGETS_MAX).contains(&link.target_arns.len()) {
         let message =
             format!("a VPC link must have 1 to {} targets, found {}", limits::LINK_TARGETS_MAX, link.target_arns.len());
@@ -46,6 +56,10 @@ pub fn check(link: &VpcLink) -> Diagnostics {
                 checker.error("duplicate-target", at, format!("the target {target} is listed twice"));
             }
             Ok(_) => {}
+            Err(_) if cloud_map::is_service(text) => {
+                let message = CloudMapService::parse(text).err().map(|error| error.to_string());
+                checker.error("invalid-target", at, message.unwrap_or_default());
+            }
             Err(problem) => {
                 let hint = "list the backends as HOST:PORT, not an AWS load balancer; the scheme comes from the \
                          integration's uri";
@@ -58,6 +72,44 @@ pub fn check(link: &VpcLink) -> Diagnostics {
     }
     checker.tags(&link.tags);
     checker.finish()
+}
+
+/// Returns whether a link has a field or value that release 0.1.0 does not support.
+pub fn needs_level_2(link: &VpcLink) -> bool {
+    !link.load_balancer_arns.is_empty()
+        || link.network.is_some()
+        || !link.mapped_arns.is_empty()
+        || link.cloud_map.is_some()
+        || link.target_arns.iter().any(|target| cloud_map::is_service(target))
+}
+
+fn mapped_arns(link: &VpcLink, checker: &mut Checker) {
+    checker.list_size("mappedArns", &link.mapped_arns);
+    for (index, arn) in link.mapped_arns.iter().enumerate() {
+        let at = format!("mappedArns[{index}]");
+        checker.text(&at, arn, limits::NAME_CHARS_MAX);
+        if !load_balancer::is_mappable(arn) {
+            let message = format!(
+                "expected the ARN of a listener, or the ARN of a load balancer with an optional :PORT, found {arn:?}"
+            );
+            checker.error("invalid-arn", at, message);
+        } else if link.mapped_arns[..index].contains(arn) {
+            checker.error("duplicate", at, format!("the ARN {arn} is listed twice"));
+        }
+    }
+}
+
+fn cloud_map_settings(link: &VpcLink, checker: &mut Checker) {
+    let Some(settings) = &link.cloud_map else { return };
+    if let Some(name) = settings.credential.as_deref().filter(|name| !credential::is_name(name)) {
+        let message = format!("expected the name of a credential, found {name:?}");
+        checker.error("invalid-name", "cloudMap.credential", message);
+    }
+    if let Some(region) = settings.region.as_deref().filter(|region| !is_region(region)) {
+        let message = format!("expected a region such as eu-west-1, found {region:?}");
+        checker.error("invalid-region", "cloudMap.region", message);
+    }
+    checker.range("cloudMap.refreshIntervalSeconds", settings.refresh_interval_seconds, 1, 300);
 }
 
 /// Returns whether `text` has the six parts of an ARN.

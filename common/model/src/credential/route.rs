@@ -3,17 +3,22 @@
 use sluice_proto::model::RouteIntegration;
 
 use super::{CONSTANT, CredentialKey, is_credential, is_credential_name, sealed_text};
-use crate::{Diagnostic, Diagnostics, check::at_key};
+use crate::{
+    Diagnostic, Diagnostics,
+    check::integration::aggregation::{all_parameters, all_parameters_mut, parameter_path},
+};
 
 impl CredentialKey {
     /// Encrypts the plain-text credentials of an integration. Returns an error for each that has another key.
     pub fn seal_integration(&self, integration: &mut RouteIntegration) -> Diagnostics {
         let mut errors = Diagnostics::new();
-        for (name, value) in &mut integration.request_parameters {
+        for (call, name, value) in
+            all_parameters_mut(&mut integration.request_parameters, integration.aggregation.as_mut())
+        {
             if let Some(text) = plain_credential(name, value) {
                 *value = self.seal_text(CONSTANT, text);
             } else if sealed_text(value).is_some_and(|sealed| self.open_text(CONSTANT, sealed).is_none()) {
-                errors.push(undecryptable(name));
+                errors.push(undecryptable(call, name));
             }
         }
         errors
@@ -22,12 +27,14 @@ impl CredentialKey {
     /// Decrypts the credentials of an integration. Returns an error for each that has another key.
     pub fn open_integration(&self, integration: &mut RouteIntegration) -> Diagnostics {
         let mut errors = Diagnostics::new();
-        for (name, value) in &mut integration.request_parameters {
+        for (call, name, value) in
+            all_parameters_mut(&mut integration.request_parameters, integration.aggregation.as_mut())
+        {
             let Some(sealed) = sealed_text(value) else { continue };
             match self.open_text(CONSTANT, sealed) {
                 Some(text) if name.starts_with("integration.request.") => *value = format!("'{text}'"),
                 Some(text) => *value = text,
-                None => errors.push(undecryptable(name)),
+                None => errors.push(undecryptable(call, name)),
             }
         }
         errors
@@ -48,7 +55,8 @@ pub fn is_secret_mapping(key: &str, value: &str) -> bool {
 
 /// Returns whether an integration has a credential in plain text, which must not be stored.
 pub fn has_readable_mapping(integration: &RouteIntegration) -> bool {
-    integration.request_parameters.iter().any(|(name, value)| plain_credential(name, value).is_some())
+    all_parameters(&integration.request_parameters, integration.aggregation.as_ref())
+        .any(|(_, name, value)| plain_credential(name, value).is_some())
 }
 
 /// Returns the constant that a parameter sets, if it is a credential that is not encrypted.
@@ -63,9 +71,9 @@ fn plain_credential<'a>(key: &str, value: &'a str) -> Option<&'a str> {
     (!has_variable).then_some(value)
 }
 
-fn undecryptable(parameter: &str) -> Diagnostic {
+fn undecryptable(call: Option<usize>, parameter: &str) -> Diagnostic {
     let message = "cannot decrypt the value: it was not encrypted by this cluster";
-    Diagnostic::error("sealed-elsewhere", at_key("requestParameters", parameter), message)
+    Diagnostic::error("sealed-elsewhere", parameter_path(call, parameter), message)
         .hint("provide the credential in plain text")
 }
 
