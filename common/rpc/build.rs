@@ -11,6 +11,7 @@ fn main() -> Result<()> {
     let services = [
         "admin/v1/backup",
         "admin/v1/config",
+        "admin/v1/console",
         "admin/v1/api",
         "admin/v1/key",
         "admin/v1/fleet",
