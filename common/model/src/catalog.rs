@@ -144,6 +144,7 @@ macro_rules! with_kinds {
                         || account.region.is_some()
                         || account.cloudwatch_role_arn.is_some()
                         || account.execute_api_url.is_some()
+                        || account.acme_issuer.is_some()
                 },
                 key: [id], id: Account, name: id, indexed: false,
                 read_only: ["id"],
@@ -356,6 +357,7 @@ tables! {
     DocumentationVersion:
         table("documentation version", SECOND, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     LogGroup: table("log group", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    AcmeAccount: table("ACME account", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     Owned: table("ownership", FIRST, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     Alarm: table("alarm", FIRST, Some(1), Visibility::Never, ChangeRule::Alarm, OnRestore::Replaced).owned_as("Alarm"),
 

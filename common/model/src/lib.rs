@@ -3,6 +3,7 @@
 //! Promise: everything here is a function of its arguments; a check names every problem of a document at once, with the
 //! path of its field. Absent: what needs more than one document (references, routes: `sluice-compile` and `sluice-state`).
 
+pub mod acme;
 pub mod alarm;
 pub mod aws_account;
 pub mod catalog;

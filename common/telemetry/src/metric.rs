@@ -212,6 +212,27 @@ pub const SYNC_SENT: Metric = metric(
     "configuration updates (incremental and full) sent to data nodes",
     &[KIND],
 );
+/// Expiry of the certificates and revocation lists in the configuration.
+pub const STORED_CERTIFICATE_EXPIRY: Metric = metric(
+    "sluice_stored_certificate_expiry_seconds",
+    Unit::Seconds,
+    "expiry of a stored certificate as Unix time, by kind: imported, acme, client, trust_store, revocation_list",
+    &[KIND, "id"],
+);
+/// When an ACME certificate is due to be ordered.
+pub const ACME_RENEWAL_SECONDS: Metric = metric(
+    "sluice_acme_renewal_seconds",
+    Unit::Seconds,
+    "Unix time at which an ACME certificate is due to be ordered; it stays in the past until the order succeeds",
+    &["id"],
+);
+/// Attempts to obtain an ACME certificate.
+pub const ACME_ATTEMPTS: Metric = metric(
+    "sluice_acme_attempts_total",
+    Unit::Count,
+    "this node's attempts to obtain an ACME certificate, by result: issued, failed",
+    &[KIND],
+);
 /// Admin API calls.
 pub const ADMIN_CALLS: Metric =
     metric("sluice_admin_calls_total", Unit::Count, "admin API calls, by method and gRPC status code", &[METHOD, CODE]);
@@ -257,6 +278,7 @@ pub const COUNTERS: &[Metric] = &[
     ADMIN_CALLS,
     MANAGEMENT_REQUESTS,
     ALARM_WEBHOOKS,
+    ACME_ATTEMPTS,
     REQUESTS,
     THROTTLED,
     ADMITTED,
@@ -311,6 +333,8 @@ pub const GAUGES: &[Metric] = &[
     TELEMETRY_BYTES,
     SYNC_SESSIONS,
     ALARMS_JUDGED_SECONDS,
+    STORED_CERTIFICATE_EXPIRY,
+    ACME_RENEWAL_SECONDS,
     CONNECTIONS,
     CONNECTIONS_RESTING,
     CORE_CONNECTIONS,

@@ -52,7 +52,7 @@ impl<S: Source> directory_server::Directory for DirectoryServer<S> {
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterReply>, Status> {
         let node_id = Peer::data_node(&request)?;
         let from = request.extensions().get::<ConnectionPeer>().map(|connection| connection.address.ip());
-        let RegisterRequest { address, known } = request.into_inner();
+        let RegisterRequest { address, known, .. } = request.into_inner();
         let place = match &*address {
             "" => None,
             _ => Some(Place::read(address, from.is_some_and(|from| from.is_loopback()))?),
@@ -114,14 +114,21 @@ impl Listing {
         let nodes = if known == Some(self.digest) { Vec::new() } else { self.nodes.clone() };
         let listed = self.attendance.present_for(now, node_id);
         let listed_ms = listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
-        (!self.attendance.listens(now)).then_some(Registered { digest: self.digest, nodes, listed_ms })
+        (!self.attendance.listens(now)).then_some(Registered {
+            digest: self.digest,
+            nodes,
+            listed_ms,
+            remote_nodes: Vec::new(),
+        })
     }
 
     /// Those that all others reach: an address on loopback means another machine to each, unless all are on one.
     fn reachable(&self) -> Vec<DataNode> {
         let one_machine = self.attendance.nodes().all(|(_, place)| place.is_here);
         let reached = self.attendance.nodes().filter(|(_, place)| one_machine || !place.is_loopback);
-        reached.map(|(id, place)| DataNode { node_id: id.clone(), address: place.address.clone() }).collect()
+        reached
+            .map(|(id, place)| DataNode { node_id: id.clone(), address: place.address.clone(), ..DataNode::default() })
+            .collect()
     }
 }
 

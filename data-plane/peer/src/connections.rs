@@ -114,7 +114,11 @@ impl ConnectionRouter {
     pub fn persist_to(&self, file: PathBuf) {
         let saved = std::fs::read_to_string(self.file.get_or_init(|| file)).unwrap_or_default();
         let lines = saved.lines().filter_map(|line| line.split_once(' '));
-        let nodes = lines.map(|(node_id, address)| DataNode { node_id: node_id.into(), address: address.into() });
+        let nodes = lines.map(|(node_id, address)| DataNode {
+            node_id: node_id.into(),
+            address: address.into(),
+            ..DataNode::default()
+        });
         self.directory.send_modify(|directory| {
             if directory.replies == 0 {
                 directory.replace(&nodes.collect::<Vec<_>>(), Instant::now(), |node| self.dial(node));
@@ -264,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_departed_node_may_call_briefly_and_is_then_forgotten() {
-        let node = |node_id: &str| DataNode { node_id: node_id.into(), address: "h:1".into() };
+        let node = |node_id: &str| DataNode { node_id: node_id.into(), address: "h:1".into(), ..DataNode::default() };
         let (mut directory, start) = (Directory::default(), Instant::now());
         directory.replace(&[node("a"), node("b")], start, |_| None);
         directory.replace(&[node("a")], start, |_| None);

@@ -39,7 +39,7 @@ impl Members {
             let known = self.0.iter().find(|known| known.node_id == node.node_id && known.address == node.address);
             known.cloned().unwrap_or_else(|| {
                 let way = dial(&node).map(|channel| Way { channel, absence: Absence::default() });
-                let DataNode { node_id, address } = node;
+                let DataNode { node_id, address, .. } = node;
                 Arc::new(Member { seed: Seed::of(&node_id), node_id, address, way })
             })
         };
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     fn node(node_id: &str, address: &str) -> DataNode {
-        DataNode { node_id: node_id.into(), address: address.into() }
+        DataNode { node_id: node_id.into(), address: address.into(), ..DataNode::default() }
     }
 
     #[test]

@@ -65,13 +65,17 @@ impl Registration {
     /// What the leader says, if it says anything. An earlier release does not know the call.
     async fn register(&self, address: &str) -> Option<Registered> {
         let leader = self.leader.borrow().clone()?;
-        let request = RegisterRequest { address: address.to_owned(), known: self.known.map(|(digest, _)| digest) };
+        let request = RegisterRequest {
+            address: address.to_owned(),
+            known: self.known.map(|(digest, _)| digest),
+            ..RegisterRequest::default()
+        };
         let reply = timeout(ANSWER_MAX, DirectoryClient::new(leader).register(request)).await.ok()?;
         reply.ok()?.into_inner().registered
     }
 
     /// Takes in what the leader said when it was `asked`.
-    fn hear(&mut self, Registered { digest, nodes, listed_ms }: Registered, asked: Instant) {
+    fn hear(&mut self, Registered { digest, nodes, listed_ms, .. }: Registered, asked: Instant) {
         let before = self.known.replace((digest, Instant::now()));
         let unheard = before.map(|(_, heard)| asked.saturating_duration_since(heard).as_millis());
         if listed_ms.is_some_and(|listed| unheard.is_none_or(|unheard| u128::from(listed) < unheard)) {

@@ -61,10 +61,13 @@ impl Directory for Leader {
         let (_, since) = listing.nodes.entry(node_id.clone()).or_insert((address, Instant::now()));
         let listed_ms = Some(since.elapsed().as_millis().try_into().unwrap());
         let told = listing.nodes.iter().filter(|(id, _)| **id != "stranger" || **id == node_id);
-        let nodes: Vec<_> =
-            told.map(|(id, (address, _))| DataNode { node_id: id.clone(), address: address.clone() }).collect();
+        let nodes: Vec<_> = told
+            .map(|(id, (address, _))| DataNode { node_id: id.clone(), address: address.clone(), ..DataNode::default() })
+            .collect();
         let digest = nodes.iter().flat_map(|node| node.node_id.bytes()).fold(7, |sum, byte| sum * 31 + u64::from(byte));
-        Ok(Response::new(RegisterReply { registered: Some(Registered { digest, nodes, listed_ms }) }))
+        Ok(Response::new(RegisterReply {
+            registered: Some(Registered { digest, nodes, listed_ms, remote_nodes: Vec::new() }),
+        }))
     }
 }
 

@@ -31,6 +31,9 @@ pub fn check(account: &Account) -> Diagnostics {
         let message = format!("expected http[s]://execute-api.DOMAIN[:PORT], found {url:?}");
         checker.error("invalid-uri", "executeApiUrl", message);
     }
+    if let Some(issuer) = &account.acme_issuer {
+        checker.absorb("acmeIssuer", super::acme::issuer(issuer));
+    }
     checker.map_size("userPools", &account.user_pools);
     for (pool, issuer) in &account.user_pools {
         let at = at_key("userPools", pool);

@@ -4,6 +4,7 @@
 //! needs other documents (does the parent exist, do routes clash), and what this release cannot run: `sluice-compile`.
 
 pub mod account;
+pub mod acme;
 pub mod alarm;
 pub mod api_key;
 pub mod authorizer;

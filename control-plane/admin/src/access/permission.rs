@@ -129,6 +129,7 @@ fn operation_kind(operation: &Operation) -> Option<Kind> {
         operation::Kind::Delete(delete) => delete.target.as_ref()?.kind(),
         operation::Kind::Deploy(_) | operation::Kind::DeployCanary(_) => Kind::Deployment,
         operation::Kind::FlushStageCache(_) => Kind::Stage,
+        operation::Kind::RenewAcmeCertificate(_) => Kind::Certificate,
     })
 }
 

@@ -176,6 +176,7 @@ mod tests {
         NodeServing {
             node_id: id.into(),
             private_address: String::new(),
+            edge_location: String::new(),
             address: "127.0.0.1:8080".into(),
             state: state.into(),
             applied_number: 4,

@@ -220,6 +220,7 @@ fn line<'a>(session: Session, state: &str, control: &impl Fn(u64) -> Option<&'a 
         role: "data".to_owned(),
         address: session.address,
         private_address: session.private_address,
+        edge_location: session.edge_location,
         runs_functions: session.runs_functions,
         state: state.to_owned(),
         version: session.version,

@@ -144,6 +144,7 @@ impl Own {
             incarnation: shortened(&hello.incarnation, LABEL_BYTES_MAX),
             address: shortened(&hello.address, LABEL_BYTES_MAX),
             private_address: shortened(&hello.private_address, LABEL_BYTES_MAX),
+            edge_location: shortened(&hello.edge_location, LABEL_BYTES_MAX),
             version: shortened(&hello.version, LABEL_BYTES_MAX),
             level: hello.level,
             runs_functions: hello.runs_functions,

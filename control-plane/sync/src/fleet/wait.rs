@@ -174,6 +174,7 @@ impl Seen {
                 node_id: id.clone(),
                 address: session.address.clone(),
                 private_address: session.private_address.clone(),
+                edge_location: session.edge_location.clone(),
                 state: self.standing(id, awaited).as_str().to_owned(),
                 applied_number: session.applied_number,
                 diagnostics: diagnostics_of(session),

@@ -1,5 +1,7 @@
 //! The account: what holds for the whole cluster.
 
+mod acme;
+
 use sluice_model::ids::ACCOUNT_ID;
 use sluice_proto::model::{Account, ThrottleSettings};
 use sluice_state::Tables;
@@ -18,6 +20,7 @@ impl<T: Tables> Planner<'_, T> {
         self.leveled(&mut account)?;
         let (found, expected) = self.present(&account, expected)?;
         let mut warnings = checked(&account)?;
+        self.seal_acme_issuer("acmeIssuer", account.acme_issuer.as_mut())?;
         warnings.extend(newly_closed(&account, found.map(|found| found.document).as_ref()));
         let rows = vec![self.row(&account, Vec::new(), expected)?];
         Ok(Planned { warnings, ..planned(account, rows) })

@@ -205,6 +205,7 @@ impl<T: Tables> Planner<'_, T> {
             Some(operation::Kind::Deploy(deploy)) => self.deploy(deploy),
             Some(operation::Kind::DeployCanary(deploy)) => self.deploy_canary(deploy),
             Some(operation::Kind::FlushStageCache(flush)) => self.flush_stage_cache(flush),
+            Some(operation::Kind::RenewAcmeCertificate(renew)) => self.renew_acme_certificate(renew),
             None => {
                 Err(Refused::invalid("", "the operation is empty; expected put, patch, delete, deploy or flush", ""))
             }

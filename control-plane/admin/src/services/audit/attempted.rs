@@ -57,6 +57,7 @@ fn operation_in_words(operation: &operation::Kind) -> String {
         Kind::FlushStageCache(FlushStageCache { api_id, stage_name }) => {
             format!("flush the cache of stage {stage_name} of {api_id}")
         }
+        Kind::RenewAcmeCertificate(renew) => format!("renew certificate {}", renew.id),
     }
 }
 

@@ -47,6 +47,9 @@ pub(super) fn replayed<T: Tables>(
             Some(operation::Kind::FlushStageCache(flush)) => {
                 Some(Ref { kind: Kind::Stage.into(), ids: vec![flush.api_id.clone(), flush.stage_name.clone()] })
             }
+            Some(operation::Kind::RenewAcmeCertificate(renew)) => {
+                Some(Ref { kind: Kind::Certificate.into(), ids: vec![renew.id.clone()] })
+            }
             None => None,
         };
         results.push(stored(view, tools, name.unwrap_or_default(), created_by(operation)));

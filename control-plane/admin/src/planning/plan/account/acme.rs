@@ -1,0 +1,39 @@
+//! The ACME settings of the account and of certificates, and requests to renew a certificate.
+
+use sluice_model::{Diagnostics, acme};
+use sluice_proto::{
+    admin::RenewAcmeCertificate,
+    model::{AcmeIssuer, Certificate, Kind},
+};
+use sluice_state::Tables;
+
+use crate::{
+    document::read,
+    error::Refused,
+    planning::plan::{PENDING, Planned, Planner, missing, planned, seconds},
+};
+
+impl<T: Tables> Planner<'_, T> {
+    /// Encrypts the secret of the issuer in the field `at`.
+    pub(crate) fn seal_acme_issuer(&self, at: &str, issuer: Option<&mut AcmeIssuer>) -> Result<(), Refused> {
+        let Some(issuer) = issuer else { return Ok(()) };
+        let mut errors = Diagnostics::new();
+        errors.absorb(at, self.tools.secrets.credentials(&self.view)?.seal_acme_issuer(issuer));
+        if errors.has_errors() { Err(Refused::faults(errors.into_messages())) } else { Ok(()) }
+    }
+
+    /// Makes an ACME certificate due for renewal and ends its backoff.
+    pub(crate) fn renew_acme_certificate(&mut self, renew: &RenewAcmeCertificate) -> Result<Planned, Refused> {
+        let key = [renew.id.clone()];
+        let found = read::find::<Certificate, _>(&self.view, &key).ok_or_else(|| missing(Kind::Certificate, &key))?;
+        let mut certificate = found.document;
+        if certificate.acme.is_none() {
+            let message = format!("certificate {} was imported, so the cluster cannot renew it", renew.id);
+            return Err(Refused::invalid("id", message, "import the new certificate under the same ID"));
+        }
+        certificate.acme_status = Some(acme::status_after_renew(certificate.acme_status.take(), seconds(self.now_ms)));
+        let rows = vec![self.row(&certificate, Vec::new(), (found.version != PENDING).then_some(found.version))?];
+        certificate.private_key = None;
+        Ok(planned(certificate, rows))
+    }
+}
