@@ -31,6 +31,7 @@ fn main() -> Result<()> {
         "limit/v1/waf_rate",
         "health/v1/health",
         "peer/v1/peer",
+        "portal/v1/portal",
         "telemetry/v1/telemetry",
     ];
     let files = services.map(|name| root.join(format!("sluice/{name}.proto")));
@@ -47,6 +48,7 @@ fn main() -> Result<()> {
         .extern_path(".sluice.limit.v1", "::sluice_proto::limit")
         .extern_path(".sluice.health.v1", "::sluice_proto::health")
         .extern_path(".sluice.peer.v1", "::sluice_proto::peer")
+        .extern_path(".sluice.portal.v1", "::sluice_proto::portal")
         .extern_path(".sluice.telemetry.v1", "::sluice_proto::telemetry")
         .compile_fds(descriptors)
 }

@@ -203,6 +203,18 @@ macro_rules! with_kinds {
                 key: [role_name], id: Client, name: role_name, indexed: true,
                 read_only: ["roleName", "roleId", "createDate"],
             }
+            Portal {
+                table: Portal, check: portal::check, put: put_portal,
+                needs_level_2: |_| true,
+                key: [name], id: Client, name: name, indexed: true,
+                read_only: ["name", "createdDate"],
+            }
+            PortalSubscription {
+                table: PortalSubscription, check: portal::subscription, put: put_portal_subscription,
+                needs_level_2: |_| true,
+                key: [portal_name, id], id: Client, name: status, indexed: false,
+                read_only: ["portalName", "id", "planId", "issuer", "subject", "keyIds", "createdDate", "lastUpdatedDate"],
+            }
             Alarm {
                 table: Alarm, check: alarm::check, put: put_alarm,
                 needs_level_2: |alarm| {
@@ -335,6 +347,14 @@ tables! {
     Domain: table("row", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
     Setting: table("row", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
     Account: table("account", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
+
+    // Developer portals. Data nodes receive the first two tables.
+    PortalReference:
+        table("API reference", SECOND, Some(2), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
+    Portal: table("portal", SECOND, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
+        .owned_as("Portal"),
+    PortalSubscription:
+        table("subscription", SECOND, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
 
     // The entries of an editable API.
     RestApi: table("api", FIRST, Some(1), Visibility::Never, ChangeRule::Api, OnRestore::Replaced).owned_as("RestApi"),

@@ -23,6 +23,7 @@ pub mod level;
 pub mod limits;
 pub mod nearest;
 pub mod part;
+pub mod portal;
 pub mod protocol;
 pub mod revision;
 pub mod selection_pattern;

@@ -43,6 +43,11 @@ mod sluice {
             include!(concat!(env!("OUT_DIR"), "/sluice.peer.v1.rs"));
         }
     }
+    pub(crate) mod portal {
+        pub mod v1 {
+            include!(concat!(env!("OUT_DIR"), "/sluice.portal.v1.rs"));
+        }
+    }
     pub(crate) mod telemetry {
         pub mod v1 {
             include!(concat!(env!("OUT_DIR"), "/sluice.telemetry.v1.rs"));
@@ -52,7 +57,7 @@ mod sluice {
 
 pub use sluice::{
     admin::v1 as admin, health::v1 as health, limit::v1 as limit, model::v1 as model, peer::v1 as peer,
-    raft::v1 as raft, sync::v1 as sync, telemetry::v1 as telemetry,
+    portal::v1 as portal, raft::v1 as raft, sync::v1 as sync, telemetry::v1 as telemetry,
 };
 
 /// The compiled `.proto` files: what fields messages have.

@@ -34,6 +34,11 @@ pub mod peer {
     tonic::include_proto!("sluice.peer.v1");
 }
 
+/// Calls on behalf of the visitors of developer portals.
+pub mod portal {
+    tonic::include_proto!("sluice.portal.v1");
+}
+
 /// Counts and logs of data nodes.
 pub mod telemetry {
     tonic::include_proto!("sluice.telemetry.v1");

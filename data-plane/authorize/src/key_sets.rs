@@ -15,10 +15,9 @@ use futures_util::{
     FutureExt as _,
     future::{LocalBoxFuture, Shared},
 };
+use sluice_jwk::{Algorithm, Key, Keys};
 use sluice_model::limits;
 use tokio::task::spawn_local;
-
-use crate::keys::{Algorithm, Key, Keys};
 
 /// How long a set is not fetched again for a key that it has.
 const FRESH_FOR: Duration = Duration::from_secs(300);

@@ -11,7 +11,6 @@ mod identity;
 mod jwt_error;
 mod kept;
 mod key_sets;
-mod keys;
 mod seats;
 mod token;
 
@@ -20,6 +19,6 @@ pub use decisions::{Decisions, Outcome, Refusal};
 pub use identity::Identity;
 pub use jwt_error::{Flaw, JwtError};
 pub use key_sets::{Fetched, KeySets};
-pub use keys::{Algorithm, Key, Keys};
+pub use sluice_jwk::{Algorithm, Key, Keys};
 pub use sluice_sigv4::{BodyHash, Request, Signature, SigningKeys, Unverified};
 pub use token::Token;

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use sluice_jwk::{Algorithm, Key};
 use time::OffsetDateTime;
 
 use crate::{
     decision::Decision,
     decisions::Refusal,
     jwt_error::{Flaw, JwtError},
-    keys::{Algorithm, Key},
 };
 
 /// Seconds by which an issuer's clock may be ahead of this one.

@@ -21,6 +21,7 @@ pub mod integration;
 pub mod log_group;
 pub mod method;
 pub mod model;
+pub mod portal;
 pub mod request_validator;
 pub mod resource;
 pub mod rest_api;

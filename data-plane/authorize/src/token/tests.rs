@@ -1,8 +1,8 @@
 use ring::{rand::SystemRandom, rsa, signature};
 use serde_json::json;
+use sluice_jwk::Keys;
 
 use super::*;
-use crate::keys::Keys;
 
 /// A key that signs nothing but tokens of tests.
 const SECRET: &[u8] = include_bytes!("../../../../tests/data/issuer.pk8");

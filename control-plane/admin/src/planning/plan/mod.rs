@@ -18,6 +18,7 @@ mod edge;
 mod function;
 mod iam;
 mod log_group;
+mod portal;
 mod row;
 mod served;
 mod stage;
@@ -273,6 +274,7 @@ impl<T: Tables> Planner<'_, T> {
             Kind::Model => self.model_is_free(&key).map(|()| Vec::new())?,
             Kind::RequestValidator => self.request_validator_is_free(&key).map(|()| Vec::new())?,
             Kind::Authorizer => self.authorizer_is_free(&key).map(|()| Vec::new())?,
+            Kind::PortalSubscription => self.key_removals_of(&key),
             Kind::RouteIntegration => self.integration_is_free(&key).map(|()| Vec::new())?,
             // The state machine handles the other kinds: it deletes dependent rows as the table's `ChangeRule` specifies, and
             // rejects the deletion of a row that another refers to.

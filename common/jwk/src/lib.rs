@@ -142,11 +142,12 @@ impl Key {
     }
 
     /// Whether the issuer names this algorithm for the key, or names none.
-    pub(crate) fn allows(&self, algorithm: Algorithm) -> bool {
+    pub fn allows(&self, algorithm: Algorithm) -> bool {
         self.algorithm.as_deref().is_none_or(|name| name == algorithm.name())
     }
 
-    pub(crate) fn has_signed(&self, algorithm: Algorithm, text: &[u8], signed: &[u8]) -> bool {
+    /// Returns whether `signed` is this key's signature of `text`.
+    pub fn has_signed(&self, algorithm: Algorithm, text: &[u8], signed: &[u8]) -> bool {
         let rsa = |parameters: &signature::RsaParameters| match &self.material {
             Material::Rsa { modulus, exponent } => {
                 RsaPublicKeyComponents { n: modulus, e: exponent }.verify(parameters, text, signed).is_ok()

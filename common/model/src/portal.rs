@@ -1,0 +1,134 @@
+//! Developer portals: subscription statuses and IDs, and the sealing of the client secret.
+
+use sluice_proto::model::{Portal, PortalPlan, PortalSignIn};
+
+use crate::{CredentialKey, Diagnostics, credential::sealed_text, ids::id_from_name};
+
+/// A subscription that waits for an operator's decision.
+pub const PENDING: &str = "PENDING";
+/// A subscription that may have keys.
+pub const APPROVED: &str = "APPROVED";
+/// A subscription that an operator has rejected or suspended. The developer cannot change it.
+pub const REJECTED: &str = "REJECTED";
+/// A subscription that its developer has ended.
+pub const CANCELLED: &str = "CANCELLED";
+/// Every status of a subscription.
+pub const STATUSES: [&str; 4] = [PENDING, APPROVED, REJECTED, CANCELLED];
+
+/// The stages, and the plans, of one portal.
+pub const ENTRIES_MAX: usize = 200;
+/// The keys of one subscription.
+pub const KEYS_MAX: i32 = 10;
+/// The characters of a message between a developer and an operator.
+pub const MESSAGE_CHARS_MAX: usize = 1_000;
+/// The lifetime of a session unless the portal sets one.
+pub const SESSION_MINUTES_DEFAULT: i32 = 480;
+
+/// 103 bits, so that no two developers share an ID.
+const DEVELOPER_ID_CHARS: usize = 20;
+const CLIENT_SECRET: &[u8] = b"client secret of a portal";
+
+/// Returns the prefix that the IDs of one developer's subscriptions share.
+pub fn developer_id(issuer: &str, subject: &str) -> String {
+    id_from_name(&format!("{}:{issuer}:{subject}", issuer.len()), DEVELOPER_ID_CHARS)
+}
+
+/// Returns the ID of a developer's subscription to a plan.
+pub fn subscription_id(issuer: &str, subject: &str, plan_id: &str) -> String {
+    format!("{}{plan_id}", developer_id(issuer, subject))
+}
+
+/// Returns the number of keys that a subscription to `plan` may have.
+pub fn max_keys(plan: &PortalPlan) -> u32 {
+    plan.max_keys.unwrap_or(1).clamp(1, KEYS_MAX).unsigned_abs()
+}
+
+/// Returns whether `host` is a name or address that only reaches the local machine.
+pub fn is_loopback(host: &str) -> bool {
+    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<std::net::IpAddr>();
+    host == "localhost" || host.ends_with(".localhost") || address.is_ok_and(|address| address.is_loopback())
+}
+
+/// The scheme and host of an `http` or `https` URL without credentials, query or fragment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BaseUrl<'a> {
+    /// Whether the scheme is `https`.
+    pub is_https: bool,
+    /// The host, without the port.
+    pub host: &'a str,
+    /// Empty, or starts with a slash.
+    pub path: &'a str,
+}
+
+impl<'a> BaseUrl<'a> {
+    /// Parses `url`.
+    pub fn parse(url: &'a str) -> Option<Self> {
+        let (scheme, rest) = url.split_once("://").filter(|(scheme, _)| matches!(*scheme, "http" | "https"))?;
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let host = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
+            Some((host, port)) => port.parse::<u16>().ok().map(|_| host)?,
+            None => authority,
+        };
+        let has_only =
+            |text: &str, extra: &[u8]| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || extra.contains(&byte));
+        let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+            Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+            None => !host.is_empty() && has_only(host, b"-._"),
+        };
+        (is_host && has_only(path, b"/-._~%$+!*(),:@=")).then_some(Self { is_https: scheme == "https", host, path })
+    }
+
+    /// Returns whether traffic to the URL is encrypted or stays on the local machine.
+    pub fn is_secure(&self) -> bool {
+        self.is_https || is_loopback(self.host)
+    }
+}
+
+/// Returns whether a portal has a client secret in plain text, which must not be stored.
+pub fn has_readable_secret(portal: &Portal) -> bool {
+    let secret = portal.sign_in.as_ref().and_then(|sign_in| sign_in.client_secret.as_deref());
+    secret.is_some_and(|secret| sealed_text(secret).is_none())
+}
+
+impl CredentialKey {
+    /// Seals a portal's client secret unless it is sealed. Returns an error if another cluster sealed it.
+    pub fn seal_portal(&self, portal: &mut Portal) -> Diagnostics {
+        let mut problems = Diagnostics::new();
+        if let Some(secret) = portal.sign_in.as_mut().and_then(|sign_in| sign_in.client_secret.as_mut()) {
+            self.seal_secret(("signIn.clientSecret", CLIENT_SECRET), secret, &mut problems);
+        }
+        problems
+    }
+
+    /// Returns the settings with the client secret in plain text, or `None` if it cannot be decrypted.
+    pub fn open_sign_in(&self, mut sign_in: PortalSignIn) -> Option<PortalSignIn> {
+        if let Some(secret) = &mut sign_in.client_secret {
+            *secret = self.open_secret(CLIENT_SECRET, secret)?;
+        }
+        Some(sign_in)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_base_url_has_no_credentials_query_or_markup() {
+        let parsed = |url| BaseUrl::parse(url).map(|url| (url.host, url.path, url.is_secure()));
+        assert_eq!(parsed("https://a.example:8443/v1"), Some(("a.example", "/v1", true)));
+        assert_eq!(parsed("http://[::1]"), Some(("[::1]", "", true)));
+        assert_eq!(parsed("http://portal.localhost:80"), Some(("portal.localhost", "", true)));
+        assert_eq!(parsed("http://localhost.example"), Some(("localhost.example", "", false)));
+        for url in
+            ["", "ftp://a", "https://", "https://u@a", "https://a:x", "https://a/?q", "https://a/\"", "https://a#"]
+        {
+            assert_eq!(parsed(url), None, "{url}");
+        }
+    }
+
+    #[test]
+    fn the_boundary_between_issuer_and_subject_changes_the_id() {
+        assert_ne!(developer_id("https://a", "b:c"), developer_id("https://a:b", "c"));
+    }
+}
