@@ -107,6 +107,7 @@ fn weight(operations: &[Operation]) -> Weight {
             matches!(kind, Some(Kind::ApiKey | Kind::Stage | Kind::UsagePlanKey | Kind::Deployment))
         }
         Some(operation::Kind::Deploy(_) | operation::Kind::DeployCanary(_) | operation::Kind::FlushStageCache(_))
+        | Some(operation::Kind::RenewAcmeCertificate(_))
         | None => false,
     };
     if operations.len() <= LIGHT_OPERATIONS_MAX && operations.iter().all(is_light) {
