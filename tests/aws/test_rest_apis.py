@@ -150,14 +150,8 @@ def test_an_invalid_patch_changes_nothing(apigateway, api, operation, message):
     assert apigateway.get_rest_api(restApiId=api["id"])["name"] == api["name"]
 
 
-@pytest.mark.parametrize(
-    ("path", "unenforceable", "enforceable"),
-    [
-        ("/securityPolicy", "SecurityPolicy_TLS13_1_3_2025_09", "TLS_1_2"),
-        ("/endpointAccessMode", "STRICT", "BASIC"),
-    ],
-)
-def test_an_unenforceable_tls_setting_prevents_deployment(apigateway, path, unenforceable, enforceable):
+def test_an_unenforceable_security_policy_prevents_deployment(apigateway):
+    path, unenforceable, enforceable = "/securityPolicy", "SecurityPolicy_TLS13_1_3_FIPS_2025_09", "SecurityPolicy_TLS13_1_3_2025_09"
     api_id = apigateway.import_rest_api(body=json.dumps(pets()))["id"]
     apigateway.update_rest_api(restApiId=api_id, patchOperations=patch(("replace", path, unenforceable)))
     status, _, message = error_of(apigateway.create_deployment, restApiId=api_id)

@@ -19,10 +19,12 @@
 //! | `auth` | authorizers, user pools, IAM identities and resource policies |
 //! | `rest` | one deployment of an API: resources, methods, validators, gateway responses and CORS; routes, lowered to methods |
 //! | `stage` | a deployment combined with a stage's variables, limits, cache and log settings |
+//! | `domain` | custom domains, their mappings and routing rules; certificates and trust stores |
 //! | `usage` | API keys and usage plans |
 //! | `snapshot` | all stages, keys and plans at one revision |
 
 mod auth;
+mod domain;
 mod expression;
 mod hash;
 mod input;
@@ -44,8 +46,14 @@ pub use auth::{
     jwt::{JwtRules, TrustedIssuer},
     user_pool::{Issuer, UserPools},
 };
+pub use domain::{
+    Domains, canonical_host,
+    certificate::{CompiledCertificate, CompiledTrustStore, ParsedCache},
+    routes::{DomainRoutes, DomainSelector, DomainTarget},
+    settings::CompiledDomain,
+};
 pub use expression::{
-    context::{Check, ContextVariable, LogVariable, WebSocketVariable},
+    context::{Check, ContextVariable, EndpointVariable, LogVariable, WebSocketVariable},
     selection::SelectionExpression,
     stage_variables::Variables,
     uri::{CompiledUri, Origin, Piece, Scheme},
@@ -87,6 +95,7 @@ pub use rest::{
         lowered_routes,
         web_socket::{EventType, MANAGEMENT_ROUTE, UNMATCHED_ROUTE, WebSocketApi, WebSocketRoute},
     },
+    tls::TlsRequirements,
     validator::{RequestCheck, RequiredParameter},
 };
 pub use routing::{

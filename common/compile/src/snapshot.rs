@@ -13,6 +13,7 @@ use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
 
 use crate::{
     auth::iam::Identities,
+    domain::Domains,
     integration::function::version::LocalFunction,
     stage::{CompiledStage, callees::Callees, redacted_names::RedactedNames},
     throttle::{Throttle, ThrottleId},
@@ -28,6 +29,8 @@ pub struct Snapshot {
     /// The revision that it was compiled from.
     pub revision: Revision,
     pub(crate) apis: AHashMap<Arc<str>, Arc<ApiUnit>>,
+    /// The custom domains, certificates and trust stores.
+    pub domains: Domains,
     pub(crate) keys: KeyTable,
     pub(crate) plans: AHashMap<Arc<str>, Arc<CompiledPlan>>,
     /// The cluster-wide resources that the stages were compiled with.
@@ -62,6 +65,7 @@ impl Snapshot {
         Self {
             revision,
             apis: AHashMap::new(),
+            domains: Domains::default(),
             keys: KeyTable::default(),
             plans: AHashMap::new(),
             callees: Callees::default(),

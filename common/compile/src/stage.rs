@@ -69,6 +69,8 @@ pub struct CompiledStage {
     pub redacted_names: RedactedNames,
     /// The limits of its connections, if it belongs to a WebSocket API.
     pub web_socket_limits: WebSocketLimits,
+    /// The ID of the certificate that it presents to backends.
+    pub client_certificate_id: Option<Box<str>>,
     /// Identifies the stage in usage plans and throttle IDs.
     pub(crate) hash: u128,
 }
@@ -261,6 +263,7 @@ impl CompiledStage {
             cache_epoch: stage.cache_epoch.and_then(|epoch| u64::try_from(epoch).ok()).unwrap_or(0),
             redacted_names: RedactedNames::of(&stage.redacted_names),
             web_socket_limits: WebSocketLimits::from_stage(stage),
+            client_certificate_id: stage.client_certificate_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
             hash,
         })
     }

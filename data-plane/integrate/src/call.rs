@@ -1,10 +1,11 @@
 //! What an integration is called with, and what it answers.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use http::header::HeaderMap;
 use http::{HeaderValue, Method, StatusCode};
-use sluice_compile::{HttpProxy, ValueSource};
+use sluice_compile::{CompiledCertificate, HttpProxy, ValueSource};
 
 use crate::body::Body;
 use crate::fault::Fault;
@@ -85,6 +86,11 @@ pub trait Values: std::fmt::Debug {
     /// Calls `take` with each value of `source`: once for all but the multi-valued sources, never for an absent value.
     /// Values are decoded, but for `ValueSource::Path`, which is as the client sent it.
     fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str));
+
+    /// Returns the certificate that the request's stage presents to HTTPS backends.
+    fn client_certificate(&self) -> Option<&Arc<CompiledCertificate>> {
+        None
+    }
 }
 
 /// What an integration answered, without the fields that the HTTP engine writes.

@@ -115,7 +115,10 @@ impl Dialer {
             Speaks::Https(TlsPolicy::SkipVerification) => &self.tls.any_authority,
         };
         let name = backend.server_name.clone().expect("a backend with TLS is made with its name");
-        let connector = TlsConnector::from(Arc::clone(config));
+        let connector = TlsConnector::from(match &backend.certificate {
+            Some(certificate) => tls::with_client_certificate(config, certificate)?,
+            None => Arc::clone(config),
+        });
         let connected = match alpn {
             Some(protocol) => connector.with_alpn(vec![protocol.into()]).connect(name, tcp).await,
             None => connector.connect(name, tcp).await,

@@ -70,5 +70,5 @@ pub use room::{Client, Room};
 pub use settings::UpstreamSettings;
 pub use sluice_sign::Signer;
 pub use streaming::{event_stream::CompletionCheck, tunnel::Tunnel};
-pub use tls::{SystemRoots, TlsFailure, UpstreamTls};
+pub use tls::{SystemRoots, TlsFailure, UpstreamTls, certified_key};
 pub use upstreams::Upstreams;

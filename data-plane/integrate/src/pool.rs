@@ -7,12 +7,14 @@
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ahash::AHashMap;
 use rustls_pki_types::ServerName;
-use sluice_compile::{Origin, Scheme, TlsPolicy};
+use sluice_compile::{CompiledCertificate, HttpProxy, Origin, Scheme, TlsPolicy};
 use tokio::time::Instant;
 
+use crate::call::Values;
 use crate::conn::Conn;
 use crate::counters::{Counters, add, less};
 use crate::fault::{Fault, FaultKind};
@@ -40,6 +42,8 @@ pub(crate) struct Backend {
     pub(crate) at: Option<SocketAddr>,
     /// For SNI and verification; none for plain TCP.
     pub(crate) server_name: Option<ServerName<'static>>,
+    /// The certificate that its connections present. Callers with different certificates never share a connection.
+    pub(crate) certificate: Option<Arc<CompiledCertificate>>,
     idle: RefCell<Vec<Conn>>,
     shared: Rc<Shared>,
 }
@@ -47,7 +51,7 @@ pub(crate) struct Backend {
 /// All backends of a core.
 #[derive(Debug)]
 pub(crate) struct Pool {
-    /// By host; more than one only when port, scheme or place differ.
+    /// By host; more than one only when port, scheme, address or client certificate differ.
     backends: RefCell<AHashMap<Box<str>, Vec<Rc<Backend>>>>,
     shared: Rc<Shared>,
 }
@@ -64,27 +68,32 @@ impl Pool {
         Self { backends: RefCell::default(), shared: Rc::new(shared) }
     }
 
-    /// The backend at `origin`, or the one that is called by its name `at` another place.
+    /// Returns the backend of `proxy` for a request. `at` is the address of a VPC link target.
     ///
     /// # Errors
     /// `BadTarget` when TLS is to be spoken to a host that no certificate can name.
     pub(crate) fn backend(
         &self,
-        origin: &Origin,
-        policy: TlsPolicy,
+        proxy: &HttpProxy,
+        values: &dyn Values,
         at: Option<SocketAddr>,
     ) -> Result<Rc<Backend>, Fault> {
-        let speaks = match origin.scheme {
-            Scheme::Http => Speaks::Http,
-            Scheme::Https => Speaks::Https(policy),
+        let origin = &proxy.uri.origin;
+        let (speaks, certificate) = match origin.scheme {
+            Scheme::Http => (Speaks::Http, None),
+            // Calls of AWS services authenticate with their signature.
+            Scheme::Https => {
+                (Speaks::Https(proxy.tls), values.client_certificate().filter(|_| proxy.signing.is_none()))
+            }
         };
-        if let Some(known) = self.backends.borrow().get(&*origin.host)
-            && let Some(backend) =
-                known.iter().find(|known| known.port == origin.port && known.speaks == speaks && known.at == at)
-        {
+        let is_same = |known: &&Rc<Backend>| {
+            let has_certificate = known.certificate.as_ref().map(Arc::as_ptr) == certificate.map(Arc::as_ptr);
+            known.port == origin.port && known.speaks == speaks && known.at == at && has_certificate
+        };
+        if let Some(backend) = self.backends.borrow().get(&*origin.host).and_then(|known| known.iter().find(is_same)) {
             return Ok(Rc::clone(backend));
         }
-        let backend = Rc::new(Backend::new(origin, speaks, at, Rc::clone(&self.shared))?);
+        let backend = Rc::new(Backend::new(origin, (speaks, certificate.cloned()), at, Rc::clone(&self.shared))?);
         let mut backends = self.backends.borrow_mut();
         if backends.len() < BACKENDS_MAX {
             backends.entry(origin.host.clone()).or_default().push(Rc::clone(&backend));
@@ -107,7 +116,12 @@ impl Pool {
 }
 
 impl Backend {
-    fn new(origin: &Origin, speaks: Speaks, at: Option<SocketAddr>, shared: Rc<Shared>) -> Result<Self, Fault> {
+    fn new(
+        origin: &Origin,
+        (speaks, certificate): (Speaks, Option<Arc<CompiledCertificate>>),
+        at: Option<SocketAddr>,
+        shared: Rc<Shared>,
+    ) -> Result<Self, Fault> {
         let host = origin.host.clone();
         let server_name = match speaks {
             Speaks::Http => None,
@@ -118,7 +132,7 @@ impl Backend {
                 )
             })?),
         };
-        Ok(Self { speaks, host, port: origin.port, at, server_name, idle: RefCell::default(), shared })
+        Ok(Self { speaks, host, port: origin.port, at, server_name, certificate, idle: RefCell::default(), shared })
     }
 
     /// An idle connection that still lives, the one used last.

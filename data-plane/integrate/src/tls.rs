@@ -2,8 +2,8 @@
 //!
 //! Promise: made once per process and shared by its cores; certificates are read from the system and from extra files;
 //! names are verified always, but by probes of health.
-//! Absent: client certificates.
 
+mod certificate;
 mod verifier;
 
 use std::io;
@@ -19,6 +19,8 @@ use sluice_sign::Signer;
 use tokio::runtime::Handle;
 use tracing::warn;
 
+pub use self::certificate::certified_key;
+pub(crate) use self::certificate::with_client_certificate;
 use self::verifier::{Checks, TrustStore, Verifier};
 
 /// TLS configurations of a process.

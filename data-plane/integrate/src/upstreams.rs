@@ -263,10 +263,10 @@ impl Core {
         let (backend, conn, mut head);
         if let Some(link) = &proxy.link {
             // In a box: calls of other backends need no room for it.
-            let exchanged = Box::pin(self.exchange_linked(link, proxy, method, &mut upload, deadline));
+            let exchanged = Box::pin(self.exchange_linked(link, (proxy, call.values), method, &mut upload, deadline));
             (backend, conn, head) = exchanged.await?;
         } else {
-            backend = self.pool.backend(&proxy.uri.origin, proxy.tls, None)?;
+            backend = self.pool.backend(proxy, call.values, None)?;
             let exchanged = timeout_at(deadline, self.exchange(&backend, method, &mut upload, Duration::MAX)).await;
             (conn, head) = exchanged.unwrap_or_else(|_| Err(out_of_time(&upload)))?;
         }

@@ -2,6 +2,7 @@
 //!
 //! The phases record their results in the `Exchange`. Mapping expressions, logs and spans read them there.
 
+pub(crate) mod domain;
 pub(crate) mod exchange;
 pub(crate) mod local_functions;
 pub(crate) mod logged_stage;

@@ -117,6 +117,8 @@ pub(crate) enum Retry {
 pub(crate) enum FaultKind {
     /// No API or stage has this address.
     UnknownApi,
+    /// The request needs a TLS connection that was opened for its own host.
+    MisdirectedRequest,
     /// An HTTP API has no such stage or route.
     NotFound,
     /// The node has no configuration yet.
@@ -229,6 +231,9 @@ impl FaultKind {
     pub(crate) const fn default_response(self) -> DefaultResponse {
         match self {
             Self::UnknownApi => response!(None, FORBIDDEN, "Forbidden", "ForbiddenException"),
+            Self::MisdirectedRequest => {
+                response!(None, MISDIRECTED_REQUEST, "Misdirected Request", "MisdirectedRequestException")
+            }
             Self::NotFound => response!(None, NOT_FOUND, "Not Found", "NotFoundException"),
             // RFC 9110, section 15.6.4: a temporary overload. After a 413, a client would never retry a request that is
             // within AWS's limits.

@@ -38,8 +38,10 @@ use crate::phases::respond::{conform, identify, respond};
 use crate::reporting::completion::CompletionGuard;
 use crate::reporting::failed_request;
 use crate::request::connection::Connection;
+use crate::request::headers::host;
 use crate::request::id::RequestIds;
 use crate::request::received::Received;
+use crate::request::tls;
 use crate::telemetry::counters::CoreTally;
 use crate::telemetry::events::{EventLog, EventSink};
 use crate::telemetry::failed_requests::Stories;
@@ -141,6 +143,13 @@ impl Gateway {
             _ => RequestBody::stream(body, bytes_max, receiving),
         };
         self.answer(parts, body, connection)
+    }
+
+    /// Returns whether the request's host is a custom domain whose settings allow this connection.
+    pub fn admits_host(&self, parts: &request::Parts, connection: &Connection) -> bool {
+        let Some(view) = self.core.pin.view() else { return false };
+        let (domains, host) = (&view.snapshot.domains, host(&parts.uri, &parts.headers));
+        domains.find(host).is_some_and(|domain| tls::admit((domain, domains), host, connection.transport()).is_ok())
     }
 
     /// Serves a request whose body is already a `RequestBody`. `X-HTTP-Method-Override` is applied to `parts`.

@@ -6,5 +6,6 @@ pub(crate) mod header_spelling;
 pub(crate) mod headers;
 pub(crate) mod id;
 pub(crate) mod received;
+pub(crate) mod tls;
 pub(crate) mod trusted_proxies;
 pub(crate) mod view;

@@ -45,7 +45,7 @@ pub enum StartFailure {
          protocol headers"
     )]
     NoProxies,
-    /// The private HTTPS listener has no certificate.
+    /// Never returned: an HTTPS listener without certificate files serves the certificates of custom domains.
     #[error("the setting listen.private_https requires a certificate; set tls.certificates and tls.keys")]
     NoCertificates,
     /// The certificates for clients cannot be used.

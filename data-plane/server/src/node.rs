@@ -31,7 +31,6 @@ use sluice_pipeline::{
 use sluice_telemetry::{Metrics, bound, metric};
 use sluice_websocket::WebSockets;
 use tokio::{runtime::Handle, sync::watch};
-use tokio_rustls::TlsAcceptor;
 use tokio_util::{
     sync::{CancellationToken, DropGuard},
     task::{AbortOnDropHandle, TaskTracker},
@@ -55,7 +54,7 @@ use crate::{
         operations_port::{self, Report},
         prometheus::{self, NodeGauges},
     },
-    tls::ClientTls,
+    tls,
     traffic::{self, CoreHandle, Lifecycle, Shared, balancer::Balancer, cache::NodeCache, limits::NodeLimits},
 };
 
@@ -120,8 +119,8 @@ impl DataNode {
         metrics: Metrics,
     ) -> Result<Self, StartFailure> {
         let (lifecycle, watched) = watch::channel(Lifecycle::Serving);
-        let tls = preflight.client_tls.take();
-        let acceptor = tls.as_ref().map(ClientTls::acceptor);
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let reloader = preflight.client_tls.take_reloader(stop.clone());
         let buckets = Arc::new(Buckets::new(Instant::now()));
         let limits = match configuration.purses() {
             Some(purses) => NodeLimits::Cluster { purses, seen: buckets },
@@ -137,12 +136,11 @@ impl DataNode {
         let cache = NodeCache::of(peers.as_ref(), settings.limits_cache);
         let web_sockets = web_sockets::host(&settings, configuration.source(), peers.as_ref(), &metrics);
         let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
-        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, acceptor));
+        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
         metrics.gauge(&metric::BUILD, &[env!("CARGO_PKG_VERSION")]).set(1.0);
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let host = web_sockets::start(&shared.web_sockets, host, &tasks, &stop)?;
         let logs = host.as_ref().map(Host::logs).unwrap_or_default();
         let backlog = host.as_ref().map(Host::backlog);
@@ -164,9 +162,10 @@ impl DataNode {
         exporters.report(move || page.metrics());
         let crowded = metrics.counter(&metric::BOUNDS_HIT, &[bound::OPERATIONS_CONNECTIONS]);
         tasks.spawn(operations_port::serve(sockets.operations, report, proxies, crowded, stop.clone()));
+        tasks.spawn(tls::preload::run(configuration.source(), metrics.clone(), stop.clone()));
         tasks.spawn(every(UPKEEP_EVERY, stop.clone(), move || metrics.upkeep()));
-        if let Some(tls) = tls {
-            tasks.spawn(tls.follow(stop.clone()));
+        if let Some(reloader) = reloader {
+            tasks.spawn(reloader);
         }
         tasks.spawn(health.run(stop.clone()));
         if let Some(host) = host {
@@ -276,7 +275,6 @@ fn shared(
     preflight: Preflight,
     (source, limits, cache, functions, unhealthy, sinks, web_sockets): Followed,
     balancer: Arc<Balancer>,
-    acceptor: Option<TlsAcceptor>,
 ) -> Shared {
     let cores = settings.core_count();
     let stories_bytes = usize::try_from(settings.limits_stories).expect("the range ends within 32 bits");
@@ -287,6 +285,7 @@ fn shared(
             body_bytes_max: settings.limits_body,
             trace_sampling: settings.trace_sampling,
         },
+        acceptor: preflight.client_tls.acceptor(Arc::clone(&source)),
         source,
         limits,
         balancer,
@@ -300,7 +299,6 @@ fn shared(
         }),
         address_connections: Arc::new(AddressConnections::new(settings.limits_address_connections)),
         address_rate: AddressRate::new(settings.limits_connection_rate, settings.limits_connection_burst),
-        acceptor,
         proxy_header: if settings.proxy_protocol { ProxyHeader::Required } else { ProxyHeader::Unknown },
         signer: preflight.upstream_tls.signer(Handle::current()),
         tls: preflight.upstream_tls,

@@ -82,8 +82,9 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_LISTEN__HTTP", value_name = "IP:PORT", default_value = "127.0.0.1:8080")]
     pub listen_http: SocketAddr,
 
-    /// Listen address for HTTPS client traffic: HTTP/1.1 or HTTP/2, negotiated by ALPN. Used only if --tls-certificates
-    /// is set. Port 0 selects a free port.
+    /// Listen address for HTTPS client traffic: HTTP/1.1 or HTTP/2, negotiated by ALPN. Serves the certificates of custom
+    /// domains and those in --tls-certificates. Port 0 selects a free port. If the default address is in use and
+    /// --tls-certificates is not set, the node starts without HTTPS.
     #[arg(long, env = "SLUICE_LISTEN__HTTPS", value_name = "IP:PORT", default_value = "127.0.0.1:8443")]
     pub listen_https: SocketAddr,
 
@@ -93,8 +94,8 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_LISTEN__PRIVATE_HTTP", value_name = "IP:PORT")]
     pub listen_private_http: Option<SocketAddr>,
 
-    /// HTTPS listen address for private APIs. Uses the certificates in --tls-certificates. Default: none. Example:
-    /// 10.0.0.1:8453.
+    /// HTTPS listen address for private APIs and private custom domains. Uses the same certificates as --listen-https.
+    /// Default: none. Example: 10.0.0.1:8453.
     #[arg(long, env = "SLUICE_LISTEN__PRIVATE_HTTPS", value_name = "IP:PORT")]
     pub listen_private_https: Option<SocketAddr>,
 
@@ -132,9 +133,9 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_CORES", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub cores: Option<u16>,
 
-    /// Comma-separated certificate files (PEM) for HTTPS, each with its chain. A client receives the certificate that
-    /// matches its server name (SNI), or the first one. Files are reloaded when they change. Default: none, which
-    /// disables HTTPS. Example: /etc/sluice/tls.crt.
+    /// Comma-separated certificate files (PEM) for HTTPS, each with its chain. Unless its server name (SNI) is a custom
+    /// domain with a certificate, a client receives the file that matches the name, or the first one. Files are reloaded
+    /// when they change. Default: none. Example: /etc/sluice/tls.crt.
     #[arg(long, env = "SLUICE_TLS__CERTIFICATES", value_name = "FILE", value_delimiter = ',')]
     pub tls_certificates: Vec<PathBuf>,
 

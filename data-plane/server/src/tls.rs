@@ -1,22 +1,27 @@
-//! TLS for clients: versions 1.2 and 1.3, HTTP/2 and HTTP/1.1 by ALPN, certificates by SNI.
+//! TLS for clients: versions 1.2 and 1.3, HTTP/2 and HTTP/1.1 by ALPN, and settings by server name (SNI).
 //!
-//! All cores share one configuration. A changed certificate applies to new connections only. Sessions resume with
-//! tickets that only this node can decrypt, so they use no memory. Client certificates, OCSP stapling, early data and
-//! custom domain names are not supported.
+//! A custom domain has its own certificate, security policy and trust store. Other names get a certificate from the
+//! node's files. A changed certificate applies to new connections only. Sessions resume with tickets that only this node
+//! can decrypt, so they use no memory. OCSP stapling and early data are not supported.
 
+mod acceptor;
 mod certificate;
+mod client_chain;
+pub(crate) mod preload;
 mod reload;
 mod sni;
+mod tickets;
+mod trust_store;
 
 use std::{path::PathBuf, sync::Arc};
 
-use rustls::{ServerConfig, crypto::ring, server::NoServerSessionStorage};
+use sluice_pipeline::SnapshotSource;
 use sluice_telemetry::Metrics;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::acceptor::Acceptor;
 pub use self::certificate::CertificateFailure;
-use self::{certificate::Pair, reload::Files, sni::SniResolver};
+use self::{acceptor::Configurations, certificate::Pair, reload::Files, sni::SniResolver};
 use crate::settings::Settings;
 
 /// What clients may choose, best first.
@@ -48,46 +53,35 @@ pub enum ClientTlsFailure {
 /// HTTPS of a node.
 #[derive(Debug)]
 pub(crate) struct ClientTls {
-    config: Arc<ServerConfig>,
-    files: Files,
+    configurations: Arc<Configurations>,
+    files: Option<Files>,
 }
 
 impl ClientTls {
-    /// Reads the certificates that the settings name; `None` when they name none.
+    /// Reads the certificates that the settings name, if any.
     ///
     /// # Errors
     /// [`ClientTlsFailure`], for the first pair that cannot be used.
-    pub(crate) fn load(settings: &Settings, metrics: &Metrics) -> Result<Option<Self>, ClientTlsFailure> {
+    pub(crate) fn load(settings: &Settings, metrics: &Metrics) -> Result<Self, ClientTlsFailure> {
         let (certificates, keys) = (&settings.tls_certificates, &settings.tls_keys);
         if certificates.len() != keys.len() {
             return Err(ClientTlsFailure::Unpaired { certificates: certificates.len(), keys: keys.len() });
         }
-        if certificates.is_empty() {
-            return Ok(None);
-        }
         let pair =
             |(certificate, key): (&PathBuf, &PathBuf)| Pair { certificate: certificate.clone(), key: key.clone() };
-        let directory = Arc::new(SniResolver::default());
-        let files = Files::open(certificates.iter().zip(keys).map(pair), Arc::clone(&directory), metrics)?;
-        Ok(Some(Self { config: Arc::new(config(directory)?), files }))
+        let resolver = Arc::new(SniResolver::default());
+        let open = || Files::open(certificates.iter().zip(keys).map(pair), Arc::clone(&resolver), metrics);
+        let files = (!certificates.is_empty()).then(open).transpose()?;
+        Ok(Self { configurations: Arc::new(Configurations::new(resolver)?), files })
     }
 
-    /// What makes a connection's handshake.
-    pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        Arc::clone(&self.config).into()
+    /// Returns the acceptor of client connections, which serves the domains of `source`.
+    pub(crate) fn acceptor(&self, source: Arc<dyn SnapshotSource>) -> Acceptor {
+        Acceptor { configurations: Arc::clone(&self.configurations), source }
     }
 
-    /// Reads the files again when they change, until `stop`.
-    pub(crate) async fn follow(self, stop: CancellationToken) {
-        self.files.follow(stop).await;
+    /// Returns the task that reloads changed certificate files until `stop`, if there are files.
+    pub(crate) fn take_reloader(&mut self, stop: CancellationToken) -> Option<impl Future<Output = ()> + use<>> {
+        self.files.take().map(|files| files.follow(stop))
     }
-}
-
-fn config(directory: Arc<SniResolver>) -> Result<ServerConfig, rustls::Error> {
-    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let mut config = builder.with_safe_default_protocol_versions()?.with_no_client_auth().with_cert_resolver(directory);
-    config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP1.to_vec()];
-    config.ticketer = ring::Ticketer::new()?;
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    Ok(config)
 }

@@ -9,6 +9,7 @@ pub(crate) mod balancer;
 pub(crate) mod cache;
 pub(crate) mod limits;
 mod listeners;
+mod revocation;
 
 use std::{
     cell::Cell,
@@ -30,10 +31,9 @@ use tokio::{
     sync::{mpsc, oneshot, watch},
     task::LocalSet,
 };
-use tokio_rustls::TlsAcceptor;
 use tracing::{debug, warn};
 
-use self::listeners::Listeners;
+use self::{listeners::Listeners, revocation::DomainConnections};
 use crate::{
     connection::{
         ConnectionLimits, Engine,
@@ -42,6 +42,7 @@ use crate::{
         watchdog::{ClientTimeouts, Connections, Order},
     },
     listener::ClientSocket,
+    tls::Acceptor,
     traffic::{
         balancer::{Balancer, Handoff},
         cache::NodeCache,
@@ -89,8 +90,8 @@ pub(crate) struct Shared {
     pub(crate) spans: Option<Arc<dyn SpanSink>>,
     pub(crate) address_rate: AddressRate,
     pub(crate) address_connections: Arc<AddressConnections>,
-    /// How the TLS handshakes of clients are made; `None` without HTTPS.
-    pub(crate) acceptor: Option<TlsAcceptor>,
+    /// Performs the TLS handshakes of clients.
+    pub(crate) acceptor: Acceptor,
     pub(crate) proxy_header: ProxyHeader,
     /// The VPC identity of the private listeners.
     pub(crate) private_network: Arc<PrivateNetwork>,
@@ -166,11 +167,16 @@ async fn run(
     let listeners = Listeners::of(sockets.clients)?;
     let core = TrafficCore::assemble(index, shared, tally);
     let sweeper = tokio::task::spawn_local(Rc::clone(&core).sweep());
+    let supervisor = tokio::task::spawn_local({
+        let core = Rc::clone(&core);
+        async move { core.domain_connections.supervise(&*core.shared.source).await }
+    });
     core.accept(&listeners, &mut sockets.handed, &mut lifecycle).await;
     core.take_waiting(&listeners, &mut sockets.handed);
     drop(listeners);
     core.finish().await;
     sweeper.abort();
+    supervisor.abort();
     Ok(())
 }
 
@@ -184,6 +190,7 @@ struct TrafficCore {
     connections: Rc<Connections>,
     draining: Rc<Cell<bool>>,
     handshakes: Rc<Handshakes>,
+    domain_connections: DomainConnections,
     began: Instant,
 }
 
@@ -220,6 +227,7 @@ impl TrafficCore {
             upstreams,
             draining,
             handshakes: Rc::new(Handshakes::new(shared.handshakes_max)),
+            domain_connections: DomainConnections::default(),
             began: Instant::now(),
             shared,
         })

@@ -5,7 +5,10 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use sluice_model::{AwsAccount, Diagnostic, Diagnostics, check};
+use sluice_model::{
+    AwsAccount, Diagnostic, Diagnostics, check,
+    domain::{TLS_POLICIES, tls_policy},
+};
 use sluice_policy::Attached;
 use sluice_proto::{
     model::{Authorizer, Method, Resource, RestApi, Route},
@@ -81,24 +84,14 @@ fn route_authorization(route: Route) -> (Option<String>, Method) {
     (Some(route_key), Method { level, authorization_type, authorizer_id, authorization_scopes, ..Method::default() })
 }
 
-/// Rejects the TLS settings that data nodes cannot enforce. They accept TLS 1.2 and 1.3 with forward secrecy for every API.
+/// Rejects a security policy that data nodes cannot enforce. `TLS_1_0` is AWS's default, and sets no requirement.
 fn check_tls(api: &RestApi, problems: &mut Diagnostics) {
-    const SATISFIED_POLICIES: [&str; 5] = [
-        "TLS_1_0",
-        "TLS_1_2",
-        "SecurityPolicy_TLS13_1_2_2021_06",
-        "SecurityPolicy_TLS12_PFS_2025_EDGE",
-        "SecurityPolicy_TLS12_2018_EDGE",
-    ];
-    if let Some(policy) = api.security_policy.as_deref().filter(|policy| !SATISFIED_POLICIES.contains(policy)) {
-        let message =
-            format!("{policy} cannot be enforced: Sluice accepts TLS 1.2 and has no FIPS or post-quantum ciphers");
-        let hint = format!("use one of {}", SATISFIED_POLICIES.join(", "));
+    let is_enforced = |name: &str| name == "TLS_1_0" || tls_policy(Some(name)).is_some();
+    if let Some(policy) = api.security_policy.as_deref().filter(|name| !is_enforced(name)) {
+        let message = format!("{policy} cannot be enforced: Sluice has no FIPS or post-quantum ciphers");
+        let names: Vec<&str> = TLS_POLICIES.iter().map(|policy| policy.name).collect();
+        let hint = format!("use one of {}", names.join(", "));
         problems.push(Diagnostic::error("not-supported-yet", "securityPolicy", message).hint(hint));
-    }
-    if api.endpoint_access_mode.as_deref() == Some("STRICT") {
-        let message = "STRICT cannot be enforced: Sluice does not compare the TLS server name with the Host header";
-        problems.push(Diagnostic::error("not-supported-yet", "endpointAccessMode", message).hint("use BASIC"));
     }
 }
 

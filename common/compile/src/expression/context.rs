@@ -3,8 +3,7 @@
 //! AWS: "Variables for data transformations for API Gateway" and "Variables for access logging for API Gateway". The
 //! members of `$context.authorizer` are not listed, because each authorizer defines its own.
 
-/// Groups of variables of access logs that are always absent here: how an answer is streamed, what custom domains, web ACLs and
-/// templates did.
+/// Groups of access log variables in which any member that this release does not know is absent.
 const ABSENT: [&str; 6] = [
     "customDomain.",
     "integration.responseTransferMode",
@@ -75,12 +74,57 @@ pub enum ContextVariable {
     Caller,
     /// `identity.userArn`: of who has signed the request.
     UserArn,
+    /// One that describes the TLS connection or the custom domain.
+    Endpoint(EndpointVariable),
     /// One that only WebSocket APIs have.
     WebSocket(WebSocketVariable),
     /// One that only access logs have.
     Logged(LogVariable),
     /// One that AWS has and that is always absent here.
     Absent,
+}
+
+/// The variables that describe the TLS connection, the custom domain and the client certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum EndpointVariable {
+    /// `tlsVersion`
+    TlsVersion,
+    /// `cipherSuite`
+    CipherSuite,
+    /// `customDomain.basePathMatched`
+    BasePathMatched,
+    /// `customDomain.routingRuleIdMatched`
+    RoutingRuleIdMatched,
+    /// `identity.clientCert.clientCertPem`
+    ClientCertPem,
+    /// `identity.clientCert.subjectDN`
+    SubjectDn,
+    /// `identity.clientCert.issuerDN`
+    IssuerDn,
+    /// `identity.clientCert.serialNumber`
+    SerialNumber,
+    /// `identity.clientCert.validity.notBefore`
+    NotBefore,
+    /// `identity.clientCert.validity.notAfter`
+    NotAfter,
+}
+
+impl EndpointVariable {
+    fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "tlsVersion" => Self::TlsVersion,
+            "cipherSuite" => Self::CipherSuite,
+            "customDomain.basePathMatched" => Self::BasePathMatched,
+            "customDomain.routingRuleIdMatched" => Self::RoutingRuleIdMatched,
+            "identity.clientCert.clientCertPem" => Self::ClientCertPem,
+            "identity.clientCert.subjectDN" => Self::SubjectDn,
+            "identity.clientCert.issuerDN" => Self::IssuerDn,
+            "identity.clientCert.serialNumber" => Self::SerialNumber,
+            "identity.clientCert.validity.notBefore" => Self::NotBefore,
+            "identity.clientCert.validity.notAfter" => Self::NotAfter,
+            _ => return None,
+        })
+    }
 }
 
 /// The variables that describe the connection and the event of a WebSocket API.
@@ -187,8 +231,11 @@ impl ContextVariable {
             "error.responseType" => Self::ErrorResponseType,
             "error.validationErrorString" => Self::ErrorValidationString,
             "awsEndpointRequestId" | "awsEndpointRequestId2" | "wafResponseCode" | "webaclArn" => Self::Absent,
-            _ if name.starts_with("identity.") => Self::Absent,
-            _ => Self::WebSocket(WebSocketVariable::ALL.into_iter().find(|(known, _)| *known == name)?.1),
+            _ => match EndpointVariable::parse(name) {
+                Some(variable) => Self::Endpoint(variable),
+                None if name.starts_with("identity.") => Self::Absent,
+                None => Self::WebSocket(WebSocketVariable::ALL.into_iter().find(|(known, _)| *known == name)?.1),
+            },
         })
     }
 
@@ -225,11 +272,9 @@ impl ContextVariable {
             "authenticate.latency"
             | "authorize.latency"
             | "authorizer.requestId"
-            | "cipherSuite"
             | "endpointType"
-            | "integration.requestId"
-            | "tlsVersion" => return Some(Self::Absent),
-            _ if ABSENT.iter().any(|group| name.starts_with(group)) => return Some(Self::Absent),
+            | "integration.requestId" => return Some(Self::Absent),
+            _ if ABSENT.iter().any(|group| name.starts_with(group)) => return Self::parse(name).or(Some(Self::Absent)),
             _ => return Self::parse(name),
         };
         Some(Self::Logged(logged))

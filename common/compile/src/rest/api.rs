@@ -25,6 +25,7 @@ use crate::{
         method::{CompiledMethod, MethodIntegration, method_path},
         part::CompiledPart,
         routes::{self, web_socket::WebSocketApi},
+        tls::TlsRequirements,
         validator::validated,
     },
     routing::{
@@ -51,6 +52,8 @@ pub struct CompiledApi {
     pub endpoint: Endpoint,
     /// Whether the API is public or private.
     pub exposure: Exposure,
+    /// The TLS settings of the default endpoint.
+    pub tls: TlsRequirements,
     /// The warnings from compilation.
     pub warnings: Diagnostics,
     /// Binary media types and compression. With `None`, bodies pass through unchanged.
@@ -196,6 +199,7 @@ impl CompiledApi {
             web_socket,
             endpoint: if disabled { Endpoint::Disabled } else { Endpoint::Enabled },
             exposure: Exposure::of(settings),
+            tls: TlsRequirements::from_api(settings),
             warnings: problems,
             payloads,
             arn,

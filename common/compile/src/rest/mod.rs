@@ -10,4 +10,5 @@ pub(crate) mod invalid_integration;
 pub(crate) mod method;
 pub(crate) mod part;
 pub(crate) mod routes;
+pub(crate) mod tls;
 pub(crate) mod validator;

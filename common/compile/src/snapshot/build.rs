@@ -19,6 +19,7 @@ use sluice_proto::{
 use crate::{
     COMPILE_PANICKED,
     auth::iam::Identities,
+    domain::Domains,
     input::rows::{Changed, RowChange, Rows},
     rest::{
         api::CompiledApi,
@@ -82,6 +83,7 @@ fn compile_all(
     Snapshot {
         revision,
         apis: compiled.collect(),
+        domains: Domains::from_rows(rows, credentials),
         keys,
         plans: rows.rows(Table::Plan).filter_map(|(key, row)| plan(key, row)).collect(),
         callees,
@@ -136,7 +138,8 @@ fn compile_changes(
         false => previous.identities.clone(),
     };
     let (account, redacted_names) = account(rows);
-    Snapshot { revision, apis, keys, plans, callees, identities, account, redacted_names }
+    let domains = previous.domains.with_changes(rows, changes, credentials);
+    Snapshot { revision, apis, domains, keys, plans, callees, identities, account, redacted_names }
 }
 
 fn is_of_callee(change: &RowChange) -> bool {

@@ -106,9 +106,6 @@ pub(crate) fn check_stage(stage: &Stage, problems: &mut Diagnostics) {
             "remove the field to serve the stage without web ACL protection",
         );
     }
-    if stage.client_certificate_id.is_some() {
-        refuse("clientCertificateId", "client certificates for backends are not supported yet", "remove it");
-    }
     let by_method = stage.method_settings.iter().map(|entry| ("methodSettings", entry));
     for (field, (place, setting)) in by_method.chain(stage.route_settings.iter().map(|entry| ("routeSettings", entry)))
     {

@@ -9,6 +9,7 @@ use sluice_compile::{CompiledVpcLink, HttpProxy};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Core, out_of_time};
+use crate::call::Values;
 use crate::conn::Conn;
 use crate::counters::add;
 use crate::fault::{Fault, FaultKind, FaultOrigin};
@@ -27,7 +28,7 @@ impl Core {
     pub(super) async fn exchange_linked(
         &self,
         link: &Arc<CompiledVpcLink>,
-        proxy: &HttpProxy,
+        (proxy, values): (&HttpProxy, &dyn Values),
         method: &Method,
         upload: &mut Upload,
         deadline: Instant,
@@ -40,7 +41,7 @@ impl Core {
         let mut next = link.next(&tried, Instant::now());
         let mut unanswered = Fault::before_sending(FaultKind::Connect, "the VPC link has no targets");
         while let Some(owed) = next {
-            let backend = self.pool.backend(&proxy.uri.origin, proxy.tls, Some(owed.member.address))?;
+            let backend = self.pool.backend(proxy, values, Some(owed.member.address))?;
             let is_last = tried.len() + 1 >= link.len().min(TRIED_MAX);
             let within = if is_last { Duration::MAX } else { CONNECT_WITHIN };
             let departures = upload.departures();

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Core;
 use super::linked::{CONNECT_WITHIN, TRIED_MAX};
-use crate::call::{Answer, Call};
+use crate::call::{Answer, Call, Values};
 use crate::counters::add;
 use crate::fault::{Fault, FaultKind, FaultOrigin, Retry};
 use crate::http2::bodies::{Duplex, response_body};
@@ -21,6 +21,7 @@ use crate::http2::pool::Lease;
 /// One request, which may be tried on several connections.
 struct Attempts<'a> {
     proxy: &'a HttpProxy,
+    values: &'a dyn Values,
     head: request::Parts,
     duplex: Duplex,
     deadline: Instant,
@@ -37,7 +38,7 @@ impl Core {
         let head = request_head(proxy, &call)?;
         let deadline = Instant::from_std(call.began) + proxy.timeout;
         let duplex = Duplex::new(call.body, proxy, self.settings.remainder_within);
-        let request = Attempts { proxy, head, duplex, deadline, idle_timeout };
+        let request = Attempts { proxy, values: call.values, head, duplex, deadline, idle_timeout };
         let Some(link) = &proxy.link else { return self.send_http2(&request, None, Duration::MAX).await };
         let link = timeout_at(deadline, self.links.link(link, &self.dialer.names)).await.map_err(|_| {
             Fault::before_sending(FaultKind::Resolve, "timed out resolving the targets of the VPC link")
@@ -75,7 +76,7 @@ impl Core {
         target: Option<SocketAddr>,
         connect_timeout: Duration,
     ) -> Result<Answer, Fault> {
-        let backend = self.pool.backend(&request.proxy.uri.origin, request.proxy.tls, target)?;
+        let backend = self.pool.backend(request.proxy, request.values, target)?;
         if let Some(lease) = self.http2.lease(&backend) {
             add(&self.counters.reused, 1);
             match self.send_on(lease, request).await {

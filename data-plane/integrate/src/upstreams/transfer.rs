@@ -71,9 +71,9 @@ impl Core {
         let mut upload = Upload::new(head, call.body, LengthExpected::of(method));
         upload.is_upgrade = true;
         let (backend, conn, mut head) = if let Some(link) = &proxy.link {
-            self.exchange_linked(link, proxy, method, &mut upload, deadline).await?
+            self.exchange_linked(link, (proxy, call.values), method, &mut upload, deadline).await?
         } else {
-            let backend = self.pool.backend(&proxy.uri.origin, proxy.tls, None)?;
+            let backend = self.pool.backend(proxy, call.values, None)?;
             let exchanged = timeout_at(deadline, self.exchange(&backend, method, &mut upload, Duration::MAX)).await;
             let (conn, head) = exchanged.unwrap_or_else(|_| Err(out_of_time(&upload)))?;
             (backend, conn, head)

@@ -2,6 +2,7 @@
 //!
 //! The phases record their results here. `reporting` reads them when the request ends.
 
+mod endpoint;
 mod redaction;
 
 use std::net::IpAddr;
@@ -15,6 +16,7 @@ use sluice_compile::{CompiledMethod, Cors, ExecutionLog, KeyId, Signatory};
 use sluice_integrate::Upstreams;
 use sluice_model::protocol::Protocol;
 
+use crate::context::domain::DomainRequest;
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
 use crate::context::request_span::RequestSpan;
@@ -25,6 +27,7 @@ use crate::context::web_socket::WebSocketEvent;
 use crate::fault::Fault;
 use crate::limits::headers::RateLimitStatus;
 use crate::request::id::RequestId;
+use crate::request::tls::CipherSuite;
 use crate::telemetry::counters::{CacheResult, Ending, ThrottledBy};
 use crate::telemetry::events::{Event, MethodState, Reached};
 use crate::telemetry::log_buffer::{LineBuffer, LineOrigin};
@@ -38,6 +41,8 @@ pub(crate) struct Exchange {
     id: RequestId,
     started: Instant,
     client: IpAddr,
+    /// Set only if this node ends the connection's TLS.
+    cipher_suite: Option<CipherSuite>,
     core: Rc<Core>,
     seat: Option<Rc<StageState>>,
     variant: Variant,
@@ -73,6 +78,8 @@ struct Extras {
     limited: Option<RateLimitStatus>,
     /// Set only if the API has a CORS configuration.
     cors: Option<CorsHeaders>,
+    /// Set only for requests to a custom domain.
+    domain: Option<DomainRequest>,
     /// The IAM caller.
     signed: Option<Signer>,
     /// The steps recorded for a test or the execution log.
@@ -129,6 +136,7 @@ impl Exchange {
             id,
             started,
             client,
+            cipher_suite: None,
             core,
             seat: None,
             variant: Variant::Main,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ahash::AHashMap;
-use sluice_compile::{CompiledMethod, CompiledStage, RedactedNames, Snapshot};
+use sluice_compile::{CompiledCertificate, CompiledMethod, CompiledStage, RedactedNames, Snapshot};
 
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
@@ -50,6 +50,8 @@ pub(crate) struct StageState {
     tally: Arc<StageTally>,
     name: StageName,
     logged: Option<LoggedStage>,
+    /// The certificate that the stage presents to its backends.
+    pub(crate) backend_certificate: Option<Arc<CompiledCertificate>>,
     /// The field names that the execution log redacts.
     pub(crate) redacted: RedactedNames,
     /// The stage's index in the event batch, for requests that matched no method.
@@ -92,10 +94,12 @@ impl SnapshotView {
         let seat = || {
             let name = (Arc::clone(&stage.api_id), Arc::clone(&stage.name));
             let logged = core.access_log.as_ref().and_then(|_| LoggedStage::of(stage));
+            let certificate_id = stage.client_certificate_id.as_deref();
             Rc::new(StageState {
                 tally: core.tally.stage(&name),
                 name,
                 logged,
+                backend_certificate: certificate_id.map(|id| self.snapshot.domains.client_certificate(id)),
                 redacted: self.snapshot.redacted_names.with(&stage.redacted_names),
                 in_events: BatchIndex::default(),
                 in_lines: Default::default(),

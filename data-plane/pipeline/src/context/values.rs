@@ -2,6 +2,7 @@
 //!
 //! Values are borrowed from the request where possible.
 
+mod domain;
 mod headers;
 mod log_variables;
 #[cfg(test)]
@@ -17,8 +18,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, Method, Uri, Version, header};
 use percent_encoding::percent_decode_str;
 use sluice_compile::{
-    BodyPath, CompiledMethod, CompiledStage, CompiledVariant, ContextVariable, LogVariable, Piece, ValueSource,
-    Variables,
+    BodyPath, CompiledCertificate, CompiledMethod, CompiledStage, CompiledVariant, ContextVariable, LogVariable, Piece,
+    ValueSource, Variables,
 };
 use sluice_model::protocol::DEFAULT;
 use sluice_template::{Value, json};
@@ -321,6 +322,7 @@ impl<'a> RequestValues<'a> {
             ContextVariable::ErrorMessage => self.error.as_ref()?.fault.message()?,
             ContextVariable::ErrorResponseType => self.error.as_ref()?.fault.kind.default_response().response_type?,
             ContextVariable::UserAgent => return self.request.header(&header::USER_AGENT).next_back(),
+            ContextVariable::Path if self.domain().is_some() => self.request.uri.path(),
             ContextVariable::Path if stage?.name == DEFAULT => self.request.sent_path(),
             ContextVariable::Path => return Some(format!("/{}{}", stage?.name, self.request.sent_path()).into()),
             ContextVariable::ErrorMessageString => {
@@ -350,6 +352,7 @@ impl<'a> RequestValues<'a> {
             ContextVariable::WebSocket(variable) => {
                 return self.ended.or(self.in_flight)?.web_socket()?.variable(variable, self.id);
             }
+            ContextVariable::Endpoint(variable) => self.ended.or(self.in_flight)?.endpoint_variable(variable)?,
             ContextVariable::Absent => return None,
         };
         Some(Cow::Borrowed(borrowed))
@@ -363,6 +366,10 @@ impl<'a> RequestValues<'a> {
 }
 
 impl sluice_integrate::Values for RequestValues<'_> {
+    fn client_certificate(&self) -> Option<&Arc<CompiledCertificate>> {
+        self.in_flight?.backend_certificate()
+    }
+
     fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str)) {
         match source {
             ValueSource::MultiQuery(name) => self.request.query(name).for_each(|value| take(&value)),

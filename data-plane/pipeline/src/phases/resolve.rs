@@ -3,12 +3,14 @@
 //! This phase does not look at the API's resources, so a phase between it and `route` also sees requests that match no
 //! method.
 
+mod domain;
+
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, request};
-use sluice_compile::{ApiUnit, CompiledStage, CompiledVariant, Exposure};
+use sluice_compile::{ApiUnit, CompiledStage, CompiledVariant, Exposure, TlsRequirements};
 use sluice_model::protocol::{DEFAULT, Protocol};
 
 use crate::context::exchange::Exchange;
@@ -24,6 +26,7 @@ use crate::request::address::{Address, PathAddresses, PathForms};
 use crate::request::connection::Connection;
 use crate::request::headers::host;
 use crate::request::received::Received;
+use crate::request::tls;
 use crate::telemetry::phase_name;
 
 /// Names the API in a request to a VPC endpoint. AWS: "Invoke a private API".
@@ -58,11 +61,12 @@ impl<'v> Phase<'v> for Resolve {
         let view = view.ok_or_else(|| {
             Fault::new(FaultKind::NoConfiguration, "this data node has not loaded a configuration yet")
         })?;
+        exchange.set_connection(received.connection);
         let (stage, path_start) = self.locate(view, &received, exchange)?;
         let variant = stage.variant(|| self.core.ids.percent());
         // A canary has its own endpoint settings, and cannot be more exposed than the stage.
-        check_endpoint(&stage.main, &received)?;
-        check_endpoint(variant, &received)?;
+        check_endpoint(&stage.main, &received, exchange)?;
+        check_endpoint(variant, &received, exchange)?;
         exchange.reached(view.seat(stage, &self.core));
         if stage.tracing {
             exchange.trace_as(RequestSpan::begin(&self.core, &received, exchange));
@@ -88,12 +92,22 @@ impl Resolve {
     fn locate<'v>(
         &self,
         view: &'v SnapshotView,
-        received: &Received<'_>,
+        received: &Received<'v>,
         exchange: &mut Exchange,
     ) -> Result<(&'v Arc<CompiledStage>, usize), Fault> {
         let unknown = |detail: &'static str| Fault::new(FaultKind::UnknownApi, detail);
-        let address = self.address(received.parts, received.connection, exchange.client());
-        let address = address.ok_or_else(|| unknown("neither the host nor the path contains an API ID"))?;
+        // Only a disconnect event has a domain at this point: that of its handshake.
+        if exchange.domain().is_some() {
+            return Ok((domain::stage_of_disconnect(view, exchange)?, received.parts.uri.path().len()));
+        }
+        let domains = &view.snapshot.domains;
+        let domain = if domains.is_empty() { None } else { domains.find(received.host()) };
+        let address = match domain {
+            Some(domain) => domain::route((domain, domains), received, exchange)?,
+            None => self.address(received.parts, received.connection, exchange.client()).ok_or_else(|| {
+                unknown("the host is no custom domain, and neither it nor the path contains an API ID")
+            })?,
+        };
         let api = view.snapshot.api(&address.api_id).ok_or_else(|| unknown("no such API or stage"))?;
         exchange.set_protocol(protocol_of(api));
         let named = api.stage(address.stage).map(|unit| (unit, address.rest.start));
@@ -118,8 +132,14 @@ impl Resolve {
         view: Option<&SnapshotView>,
         client: IpAddr,
     ) -> Protocol {
-        let address = self.address(parts, connection, client);
-        address.and_then(|address| view?.snapshot.api(&address.api_id)).map(protocol_of).unwrap_or_default()
+        let Some(SnapshotView { snapshot, .. }) = view else { return Protocol::default() };
+        let api = match snapshot.domains.find(host(&parts.uri, &parts.headers)) {
+            Some(domain) => {
+                domain.routes.select(parts.uri.path(), &parts.headers).and_then(|to| snapshot.api(to.api_id))
+            }
+            None => self.address(parts, connection, client).and_then(|address| snapshot.api(&address.api_id)),
+        };
+        api.map(protocol_of).unwrap_or_default()
     }
 
     #[inline]
@@ -149,9 +169,13 @@ fn api_id_header<'r>(headers: &'r HeaderMap, connection: &Connection) -> Option<
 }
 
 /// Rejects a request that arrived at an endpoint that the deployment is not served on.
-fn check_endpoint(variant: &CompiledVariant, received: &Received<'_>) -> Result<(), Fault> {
-    if variant.api.endpoint == sluice_compile::Endpoint::Disabled {
+fn check_endpoint(variant: &CompiledVariant, received: &Received<'_>, exchange: &Exchange) -> Result<(), Fault> {
+    if variant.api.endpoint == sluice_compile::Endpoint::Disabled && exchange.domain().is_none() {
         return Err(Fault::new(FaultKind::UnknownApi, "the default endpoint of this API is disabled"));
+    }
+    // A custom domain has its own TLS settings. Steps are recorded this early only in tests, which have no connection.
+    if variant.api.tls != TlsRequirements::default() && exchange.domain().is_none() && exchange.trace().is_none() {
+        tls::check_requirements(variant.api.tls, received.host(), received.connection.tls.as_deref())?;
     }
     if variant.api.exposure == Exposure::Private && received.connection.network.is_none() {
         return Err(Fault::new(

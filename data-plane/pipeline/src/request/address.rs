@@ -1,10 +1,12 @@
 //! Extracts the API ID and the stage name from the host or the path.
 //!
-//! This allocates only for a host with capital letters. `resolve` checks whether the API exists. Custom domains are not
-//! handled here.
+//! This allocates only for a host with capital letters. `resolve` checks whether the API exists. A custom domain
+//! selects its API by its own mappings.
 
 use std::borrow::Cow;
 use std::ops::Range;
+
+use sluice_compile::DomainTarget;
 
 /// The second label of every default host name.
 const EXECUTE_API: &str = "execute-api";
@@ -63,6 +65,25 @@ pub(crate) fn locate<'a>(
     let mut address = find(host, header, path, forms)?;
     address.rest.start += leading_slashes(&path[address.rest.clone()]).saturating_sub(1);
     Some(address)
+}
+
+/// Returns the address that a custom domain has selected for `path`. Extra slashes are skipped as in [`locate`].
+pub(crate) fn from_domain<'a>(target: DomainTarget<'a>, path: &'a str) -> Address<'a> {
+    let (api_id, start) = (Cow::Borrowed(target.api_id), target.path_start);
+    let mut address = match target.stage {
+        Some(stage) => Address { api_id, stage, rest: start..path.len(), root: None },
+        None => {
+            let (stage, rest) = segment(path, start + leading_slashes(&path[start..]));
+            Address { api_id, root: Some(stage.start.saturating_sub(1).max(start)), stage: &path[stage], rest }
+        }
+    };
+    address.rest.start += leading_slashes(&path[address.rest.clone()]).saturating_sub(1);
+    address
+}
+
+/// Returns the API ID in the host name of a default endpoint.
+pub fn api_id_in_host(host: &str) -> Option<&str> {
+    api_of_host(host)
 }
 
 fn find<'a>(host: &'a str, header: Option<&'a str>, path: &'a str, forms: PathForms) -> Option<Address<'a>> {

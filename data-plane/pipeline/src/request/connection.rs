@@ -1,7 +1,11 @@
-//! A client connection: its peer, port, scheme and private network.
+//! A client connection: its peer, port, scheme, TLS session and private network.
 
 use std::net::IpAddr;
 use std::sync::Arc;
+
+use sluice_compile::Exposure;
+
+use crate::request::tls::TlsSession;
 
 /// The scheme of a client connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +38,8 @@ pub struct Connection {
     pub(crate) scheme: Scheme,
     /// Set if the connection arrived on a private listener.
     pub(crate) network: Option<Arc<PrivateNetwork>>,
+    /// Set if this node ends the connection's TLS. Unlike `scheme`, no proxy header changes it.
+    pub(crate) tls: Option<Arc<TlsSession>>,
 }
 
 /// The network whose clients can reach private APIs; the equivalent of a VPC with an endpoint.
@@ -49,12 +55,23 @@ impl Connection {
     /// A connection from `peer`, which called `port`.
     pub fn new(peer: IpAddr, port: u16, scheme: Scheme) -> Self {
         let peer = peer.to_canonical();
-        Self { peer, address: peer.to_string().into(), port: port.to_string().into(), scheme, network: None }
+        Self { peer, address: peer.to_string().into(), port: port.to_string().into(), scheme, network: None, tls: None }
     }
 
     /// Marks the connection as accepted by a private listener for `network`.
     #[must_use]
     pub fn within(self, network: Arc<PrivateNetwork>) -> Self {
         Self { network: Some(network), ..self }
+    }
+
+    /// Records the result of the connection's TLS handshake.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<Arc<TlsSession>>) -> Self {
+        Self { tls, ..self }
+    }
+
+    /// The TLS session, and the kind of listener that accepted the connection.
+    pub(crate) fn transport(&self) -> (Option<&TlsSession>, Exposure) {
+        (self.tls.as_deref(), if self.network.is_some() { Exposure::Private } else { Exposure::Public })
     }
 }

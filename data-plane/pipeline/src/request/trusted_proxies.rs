@@ -81,7 +81,7 @@ impl TrustedProxies {
             (None, None) => return None,
         };
         let forwarded = Connection::new(connection.peer, port, scheme.unwrap_or(connection.scheme));
-        Some(Box::new(Connection { network: connection.network.clone(), ..forwarded }))
+        Some(Box::new(Connection { network: connection.network.clone(), tls: connection.tls.clone(), ..forwarded }))
     }
 }
 

@@ -182,6 +182,8 @@ pub struct CoreTally {
     pub handshakes: Count,
     /// TLS handshakes that failed.
     pub handshakes_failed: Count,
+    /// TLS handshakes that failed because the client's certificate was missing or not accepted.
+    pub client_certificates_rejected: Count,
     /// Connections of trusted proxies that did not begin with a PROXY header.
     pub proxy_headers_failed: Count,
     /// Connections made to backends.

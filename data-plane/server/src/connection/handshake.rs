@@ -12,9 +12,8 @@ use std::{
 };
 
 use sluice_compile::Exposure;
-use sluice_pipeline::{AddressSeat, Connection, PrivateNetwork, Scheme};
+use sluice_pipeline::{AddressSeat, Connection, PrivateNetwork, Scheme, TlsSession};
 use tokio::{io::AsyncReadExt as _, net::TcpStream};
-use tokio_rustls::TlsAcceptor;
 
 use crate::{
     connection::{
@@ -22,7 +21,7 @@ use crate::{
         proxy_protocol::{Malformed, ProxiedPeer, Step, step},
         watchdog::Watchdog,
     },
-    tls::ALPN_HTTP2,
+    tls::{ALPN_HTTP2, Acceptor},
 };
 
 /// Bytes peeked at once to find the end of a line; a version 1 header fits.
@@ -46,6 +45,9 @@ pub(crate) enum HandshakeError {
     /// The handshake failed.
     #[error("the TLS handshake failed: {0}")]
     Tls(#[source] io::Error),
+    /// The domain requires a client certificate, and the client has none that it accepts.
+    #[error("the client certificate was rejected: {0}")]
+    ClientCertificate(#[source] io::Error),
 }
 
 /// Whether a connection begins with a PROXY header.
@@ -63,6 +65,7 @@ pub(crate) struct Established {
     pub(crate) stream: ClientStream,
     pub(crate) version: HttpVersion,
     pub(crate) caller: Caller,
+    pub(crate) tls: Option<Arc<TlsSession>>,
 }
 
 /// The client's address, and the listener it connected to.
@@ -140,22 +143,28 @@ async fn line_or_less(socket: &TcpStream, room: usize) -> io::Result<usize> {
     Ok(line.map_or(count, |end| end + 1).max(1))
 }
 
-/// Performs the TLS handshake and returns the negotiated HTTP version.
+/// Performs the TLS handshake and returns the negotiated HTTP version and the session.
 ///
 /// # Errors
-/// [`HandshakeError::Silent`] and `Tls`; the client has received a TLS alert.
+/// [`HandshakeError::Silent`], `Tls` and `ClientCertificate`; the client has received a TLS alert.
 pub(crate) async fn handshake(
-    acceptor: &TlsAcceptor,
+    acceptor: &Acceptor,
     socket: TcpStream,
+    caller: Caller,
     watch: &Rc<Watchdog>,
-) -> Result<(ClientStream, HttpVersion), HandshakeError> {
+) -> Result<(ClientStream, HttpVersion, Arc<TlsSession>), HandshakeError> {
     let socket = WatchedSocket::new(socket, Rc::clone(watch));
-    let stream = acceptor.accept(socket).await.map_err(|error| match error.kind() {
+    let (stream, session) = acceptor.accept(socket, caller.exposure).await.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset if !watch.is_unread() => HandshakeError::Silent,
-        _ => HandshakeError::Tls(error),
+        _ => match error.get_ref().and_then(|source| source.downcast_ref::<rustls::Error>()) {
+            Some(rustls::Error::NoCertificatesPresented | rustls::Error::InvalidCertificate(_)) => {
+                HandshakeError::ClientCertificate(error)
+            }
+            _ => HandshakeError::Tls(error),
+        },
     })?;
     // RFC 9113, section 3.3: HTTP/2 over TLS is agreed on by ALPN.
     let version =
         if stream.get_ref().1.alpn_protocol() == Some(ALPN_HTTP2) { HttpVersion::Http2 } else { HttpVersion::Http1 };
-    Ok((ClientStream::tls(stream), version))
+    Ok((ClientStream::tls(stream), version, Arc::new(session)))
 }

@@ -17,7 +17,7 @@ use crate::{error::StartFailure, settings::Settings, telemetry::cluster_report, 
 #[derive(Debug)]
 pub(crate) struct Preflight {
     pub(crate) trusted_proxies: TrustedProxies,
-    pub(crate) client_tls: Option<ClientTls>,
+    pub(crate) client_tls: ClientTls,
     pub(crate) upstream_tls: UpstreamTls,
     /// Where access logs are posted to.
     pub(crate) destination: Option<Destination>,
@@ -45,9 +45,6 @@ impl Preflight {
         if settings.proxy_protocol && settings.trusted_proxies.is_empty() {
             return Err(StartFailure::NoProxies);
         }
-        if settings.listen_private_https.is_some() && settings.tls_certificates.is_empty() {
-            return Err(StartFailure::NoCertificates);
-        }
         let trusted_proxies = TrustedProxies::parse(&settings.trusted_proxies)?;
         let client_tls = ClientTls::load(settings, metrics)?;
         let ca_files: Vec<PathBuf> = settings.backend_ca_file.iter().cloned().collect();
@@ -69,16 +66,6 @@ fn is_reachable(address: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_private_listener_over_tls_needs_a_certificate() {
-        let settings = Settings { listen_private_https: "127.0.0.1:0".parse().ok(), ..Settings::default() };
-        let refused = Preflight::run(&settings, &Metrics::new()).unwrap_err().to_string();
-        assert_eq!(
-            refused,
-            "the setting listen.private_https requires a certificate; set tls.certificates and tls.keys"
-        );
-    }
 
     #[test]
     fn access_logs_are_posted_from_a_spool_and_with_headers_that_can_be_read() {

@@ -7,6 +7,7 @@ use std::{net::SocketAddr, sync::Arc};
 use sluice_compile::Exposure;
 use sluice_pipeline::Scheme;
 use tokio::net::TcpListener;
+use tracing::info;
 
 use crate::{
     error::StartFailure,
@@ -41,9 +42,18 @@ impl Sockets {
             }
             Ok::<_, StartFailure>(Some(bound))
         };
-        let with_tls = Some(settings.listen_https).filter(|_| !settings.tls_certificates.is_empty());
         let http = clients("http", Some(settings.listen_http), Scheme::Http, Exposure::Public)?;
-        let https = clients("https", with_tls, Scheme::Https, Exposure::Public)?;
+        let https = match clients("https", Some(settings.listen_https), Scheme::Https, Exposure::Public) {
+            // Nodes that do not use HTTPS can share a machine without choosing a port for it.
+            Err(error)
+                if settings.tls_certificates.is_empty()
+                    && settings.listen_https == Settings::default().listen_https =>
+            {
+                info!(%error, "HTTPS is disabled, because its default address is not available");
+                None
+            }
+            bound => bound?,
+        };
         let private_http = clients("private-http", settings.listen_private_http, Scheme::Http, Exposure::Private)?;
         let private_https = clients("private-https", settings.listen_private_https, Scheme::Https, Exposure::Private)?;
         let operations = listener::bind("operations", settings.listen_operations, 1)?;

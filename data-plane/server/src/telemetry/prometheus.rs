@@ -56,7 +56,11 @@ pub(crate) fn render(cores: &[Arc<CoreTally>], standing: &NodeGauges) -> String 
     page.single(&metric::TLS_HANDSHAKES, "counter", total(|core| &core.handshakes));
     page.by_kind(
         &metric::HANDSHAKES_FAILED,
-        &[("tls", total(|core| &core.handshakes_failed)), ("proxy_protocol", total(|core| &core.proxy_headers_failed))],
+        &[
+            ("tls", total(|core| &core.handshakes_failed)),
+            ("client_certificate", total(|core| &core.client_certificates_rejected)),
+            ("proxy_protocol", total(|core| &core.proxy_headers_failed)),
+        ],
     );
     page.single(&metric::UPSTREAM_CONNECTIONS, "counter", total(|core| &core.upstream_opened));
     page.single(&metric::UPSTREAM_RETRIES, "counter", total(|core| &core.upstream_retried));

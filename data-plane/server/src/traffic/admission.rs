@@ -87,13 +87,20 @@ impl TrafficCore {
         watch: Rc<Watchdog>,
     ) {
         let established = if header == ProxyHeader::Unknown && caller.scheme == Scheme::Http {
-            Some(Established { stream: plain(socket, &watch), version: HttpVersion::AsItBegins, caller, seat })
+            Some(Established {
+                stream: plain(socket, &watch),
+                version: HttpVersion::AsItBegins,
+                caller,
+                seat,
+                tls: None,
+            })
         } else {
             // Boxed, for it is large and soon over.
             Box::pin(self.enter(socket, caller, header, seat, &watch)).await
         };
-        if let Some(Established { stream, version, caller, seat: _seat }) = established {
-            self.engine.clone().serve(stream, version, caller.connection(&self.shared.private_network), watch).await;
+        if let Some(Established { stream, version, caller, seat: _seat, tls }) = established {
+            let connection = caller.connection(&self.shared.private_network).with_tls(tls);
+            self.engine.clone().serve(stream, version, connection, watch).await;
         }
     }
 
@@ -122,6 +129,7 @@ impl TrafficCore {
                     HandshakeError::Silent | HandshakeError::Refused => {}
                     HandshakeError::Proxy(_) | HandshakeError::BrokeOff(_) => tally.proxy_headers_failed.add(1),
                     HandshakeError::Tls(_) => tally.handshakes_failed.add(1),
+                    HandshakeError::ClientCertificate(_) => tally.client_certificates_rejected.add(1),
                 }
                 debug!(%failure, peer = %caller.address, "client connection ended before its first request");
                 None
@@ -145,15 +153,14 @@ impl TrafficCore {
                 seat = Some(self.admit(caller.address).ok_or(HandshakeError::Refused)?);
             }
         }
-        let (stream, version) = match (caller.scheme, &self.shared.acceptor) {
-            (Scheme::Https, Some(acceptor)) => {
-                let agreed = handshake::handshake(acceptor, socket, watch).await?;
-                self.gateway.tally().handshakes.add(1);
-                agreed
-            }
-            _ => (plain(socket, watch), HttpVersion::AsItBegins),
-        };
-        Ok(Established { stream, version, caller, seat })
+        if caller.scheme == Scheme::Http {
+            let (stream, version) = (plain(socket, watch), HttpVersion::AsItBegins);
+            return Ok(Established { stream, version, caller, seat, tls: None });
+        }
+        let (stream, version, session) = handshake::handshake(&self.shared.acceptor, socket, caller, watch).await?;
+        self.gateway.tally().handshakes.add(1);
+        self.domain_connections.add(watch, &session, &*self.shared.source);
+        Ok(Established { stream, version, caller, seat, tls: Some(session) })
     }
 
     /// Counts one more connection of an address; `None` when it opens them too fast, or has too many.

@@ -64,6 +64,16 @@ pub(super) async fn test_method<R: Replica>(
     if targets.into_iter().filter(|is_set| *is_set).count() > 1 {
         return Err(Refused::invalid("resourceId", "set only one of stageName, resourceId and authorizerId", ""));
     }
+    if let Some(id) = &message.client_certificate_id {
+        if message.as_client {
+            let text = "a test as a client uses the stage's client certificate";
+            return Err(Refused::invalid("clientCertificateId", text, "remove one of the two options"));
+        }
+        if !read::exists(&view, Table::ClientCertificate, std::slice::from_ref(id)) {
+            let text = format!("client certificate {id} does not exist");
+            return Err(Refused::not_found(text).about(Kind::ClientCertificate, &[id]));
+        }
+    }
     let protocol = read::protocol(&view, &message.api_id);
     if protocol == Protocol::WebSocket && message.as_client && path != "/$connect" {
         let text = format!("a WebSocket API authorizes only the path /$connect, found `{path}`");
@@ -102,8 +112,8 @@ fn prepared<T: Tables>(view: &View<T>, tools: &Tools, mut request: TestMethodReq
         let stage = Stage { api_id: request.api_id.clone(), stage_name, ..Stage::default() };
         return Ok(Test { request: Some(request), stage: Some(stage), ..Test::default() });
     }
-    let (entries, variables) = match &request.stage_name {
-        None => (tools.compiler.entries_of_api(view, &request.api_id), Default::default()),
+    let (entries, variables, client_certificate_id) = match &request.stage_name {
+        None => (tools.compiler.entries_of_api(view, &request.api_id), Default::default(), None),
         Some(name) => {
             let stage = read::find::<Stage, _>(view, &[request.api_id.clone(), name.clone()]);
             let missing = || {
@@ -113,7 +123,7 @@ fn prepared<T: Tables>(view: &View<T>, tools: &Tools, mut request: TestMethodReq
             let stage = stage.ok_or_else(missing)?.document;
             matching::require_deployment(&stage)?;
             let entries = tools.compiler.entries_of_deployment(view, &request.api_id, &stage.deployment_id);
-            (entries, stage.variables)
+            (entries, stage.variables, stage.client_certificate_id)
         }
     };
     let default_stage = if request.authorizer_id.is_some() { AUTHORIZER_STAGE } else { STAGE };
@@ -123,10 +133,13 @@ fn prepared<T: Tables>(view: &View<T>, tools: &Tools, mut request: TestMethodReq
         stage_name: request.stage_name.clone().unwrap_or_else(|| default_stage.to_owned()),
         deployment_id: DEPLOYMENT.to_owned(),
         variables: variables.into_iter().chain(request.stage_variables.clone()).collect(),
+        client_certificate_id: request.client_certificate_id.clone().or(client_certificate_id),
         ..Stage::default()
     };
     let entries = tested_entries(view, tools, &mut request, &entries, &stage)?;
-    let mut rows = rows(view, callees_needed(&entries, &stage));
+    let mut needed = callees_needed(&entries, &stage);
+    needed.extend(stage.client_certificate_id.clone().map(|id| (Table::ClientCertificate, id)));
+    let mut rows = rows(view, needed);
     if request.authorizer_id.is_some() {
         // It has the issuers of user pools.
         let value = view.get(Table::Account, &[ACCOUNT_ID]).map(|row| row.bytes);

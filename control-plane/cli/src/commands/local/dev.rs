@@ -162,6 +162,7 @@ impl Cluster {
             "admin": layout.admin_urls(),
             "management": layout.management_urls(),
             "gateway": layout.gateway_urls(),
+            "gatewayTls": layout.gateway_tls_urls(),
             "private": layout.private_urls(),
             "operations": layout.operations_urls(),
             "pids": pids,

@@ -63,6 +63,9 @@ pub(crate) struct Test {
     /// Stage variable to set or override; may be repeated
     #[arg(long = "variable", value_parser = variable, value_name = "NAME=VALUE", conflicts_with = "no_integrate")]
     variables: Vec<(String, String)>,
+    /// ID of the client certificate to present to the backend [default: the stage's]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["no_integrate", "as_client"])]
+    client_certificate: Option<String>,
     /// Also enforce authorization, API keys, rate limits and quotas, as for a real client; by default a test skips them
     #[arg(long, requires = "stage", conflicts_with_all = ["no_integrate", "variables"])]
     as_client: bool,
@@ -149,6 +152,7 @@ impl Test {
             body: self.body.as_deref().map(bytes).transpose()?.unwrap_or_default(),
             stage_variables: self.variables.into_iter().collect(),
             as_client: self.as_client,
+            client_certificate_id: self.client_certificate,
             ..TestMethodRequest::default()
         };
         send_and_print(session, message).await

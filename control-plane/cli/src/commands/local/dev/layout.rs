@@ -59,6 +59,9 @@ impl Layout {
         for index in stored.data.len()..data {
             stored.data.push(chooser.data(index)?);
         }
+        for (index, ports) in stored.data.iter_mut().enumerate().filter(|(_, ports)| ports.https.is_none()) {
+            ports.https = Some(chooser.https(index)?);
+        }
         claims.extend(chooser.into_claims());
         let layout = Self { folder, stored, claims };
         let used = StoredLayout { control: layout.stored.control.clone(), data: layout.stored.data[..data].to_vec() };
@@ -114,6 +117,11 @@ impl Layout {
         self.stored.data.iter().map(|ports| url(ports.http)).collect()
     }
 
+    /// URLs of the HTTPS listeners.
+    pub(super) fn gateway_tls_urls(&self) -> Vec<String> {
+        self.stored.data.iter().filter_map(|ports| Some(format!("https://127.0.0.1:{}", ports.https?))).collect()
+    }
+
     /// URLs of the listeners for private APIs.
     pub(super) fn private_urls(&self) -> Vec<String> {
         self.stored.data.iter().filter_map(|ports| ports.private.map(url)).collect()
@@ -139,7 +147,7 @@ impl StoredLayout {
     fn ports(&self) -> Vec<u16> {
         let control = self.control.iter().flat_map(|ports| [ports.admin, ports.peer, ports.http]);
         let always = self.data.iter().flat_map(|ports| [ports.http, ports.operations]);
-        let of_later_releases = self.data.iter().flat_map(|ports| [ports.private, ports.peers]).flatten();
+        let of_later_releases = self.data.iter().flat_map(|ports| [ports.private, ports.peers, ports.https]).flatten();
         control.chain(always).chain(of_later_releases).collect()
     }
 }

@@ -99,6 +99,7 @@ impl Spec {
             }
             Role::Data { ports, control } => {
                 flag("--listen-http", local(ports.http).to_string());
+                flag("--listen-https", local(ports.https.unwrap_or(ANY)).to_string());
                 flag("--listen-operations", local(ports.operations).to_string());
                 if let Some(private) = ports.private {
                     flag("--listen-private-http", local(private).to_string());
@@ -135,6 +136,7 @@ impl Spec {
             data_dir: self.folder.clone(),
             follow: control.to_vec(),
             listen_http: local(ports.http),
+            listen_https: local(ports.https.unwrap_or(ANY)),
             listen_operations: local(ports.operations),
             listen_private_http: ports.private.map(local),
             listen_peer: local(ports.peers.unwrap_or(ANY)),
@@ -259,7 +261,7 @@ mod tests {
             assert_eq!(parsed.drain_timeout, settings.drain_timeout);
             assert!(parsed.development && settings.development);
         }
-        let ports = DataPorts { http: 5, operations: 6, private: Some(7), peers: Some(8) };
+        let ports = DataPorts { http: 5, operations: 6, private: Some(7), peers: Some(8), https: Some(9) };
         let control = vec!["http://127.0.0.1:1".to_owned()];
         let role = Role::Data { ports, control: control.clone() };
         let spec = Spec { name: "data-1".into(), folder: folder.path().join("d"), role };
@@ -267,6 +269,7 @@ mod tests {
         let settings = spec.data_settings(ports, &control);
         assert_eq!((parsed.listen_http, parsed.listen_operations), (settings.listen_http, settings.listen_operations));
         assert_eq!((parsed.listen_peer, settings.listen_peer.port()), (settings.listen_peer, 8));
+        assert_eq!((parsed.listen_https, settings.listen_https.port()), (settings.listen_https, 9));
         assert_eq!((parsed.follow, parsed.data_dir), (control, settings.data_dir));
         assert_eq!((parsed.drain_delay, parsed.drain_timeout), (settings.drain_delay, settings.drain_timeout));
     }

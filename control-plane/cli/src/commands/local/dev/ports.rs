@@ -40,6 +40,9 @@ pub(super) struct DataPorts {
     /// For the other data nodes; clusters of earlier releases have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) peers: Option<u16>,
+    /// Added when a cluster of an earlier release is opened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) https: Option<u16>,
 }
 
 /// Reserves a TCP port against other `dev` clusters while its node is not listening, by binding the UDP port of the
@@ -90,7 +93,7 @@ impl Chooser {
         match self.series {
             Series::Free => {
                 let (http, operations) = (self.free()?, self.free()?);
-                Ok(DataPorts { http, operations, private: Some(self.free()?), peers: Some(self.free()?) })
+                Ok(DataPorts { http, operations, private: Some(self.free()?), peers: Some(self.free()?), https: None })
             }
             Series::Documented if index >= DOCUMENTED_DATA_NODES => {
                 Err(CliError::usage(format!("more than {DOCUMENTED_DATA_NODES} data nodes need --ports auto")))
@@ -98,9 +101,15 @@ impl Chooser {
             Series::Documented => {
                 let index = narrow(index);
                 let (private, peers) = (Some(8180 + index), Some(7290 + index));
-                Ok(DataPorts { http: 8080 + index, operations: 7280 + index, private, peers })
+                Ok(DataPorts { http: 8080 + index, operations: 7280 + index, private, peers, https: None })
             }
         }
+    }
+
+    /// The HTTPS port of data node `index`: 8443, 8444, ... in the documented series, unless another program uses it.
+    pub(super) fn https(&mut self, index: usize) -> Result<u16, CliError> {
+        let port = 8443 + narrow(index);
+        if self.series == Series::Documented && is_free(port) { Ok(port) } else { self.free() }
     }
 
     fn free(&mut self) -> Result<u16, CliError> {
@@ -148,7 +157,7 @@ mod tests {
             taken.extend([admin, peer, http]);
         }
         for index in 0..DOCUMENTED_DATA_NODES {
-            let DataPorts { http, operations, private, peers } = chooser.data(index).unwrap();
+            let DataPorts { http, operations, private, peers, .. } = chooser.data(index).unwrap();
             taken.extend([http, operations, private.unwrap(), peers.unwrap()]);
         }
         assert_eq!(taken[..6], [7100, 7101, 7180, 7110, 7111, 7181]);

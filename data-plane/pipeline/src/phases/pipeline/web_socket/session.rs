@@ -19,6 +19,7 @@ use sluice_model::protocol::DISCONNECT;
 use tracing::error;
 
 use super::{enter_route, select_route};
+use crate::context::domain::DomainRequest;
 use crate::context::exchange::{AuthorizerResult, Exchange, Signer};
 use crate::context::per_core::Core;
 use crate::context::snapshot::SnapshotView;
@@ -58,6 +59,7 @@ pub(super) struct Session {
     key_check: KeyCheck,
     decision: Option<Rc<Decision>>,
     signer: Option<Box<Signer>>,
+    domain: Option<Box<DomainRequest>>,
 }
 
 /// Copies a header value, which would otherwise keep the whole read buffer of its request alive.
@@ -88,6 +90,7 @@ impl Session {
             key_check,
             decision: handshake.authorized().map(|authorized| Rc::clone(&authorized.decision)),
             signer: handshake.signed().cloned().map(Box::new),
+            domain: handshake.domain().cloned().map(Box::new),
         }
     }
 
@@ -99,6 +102,9 @@ impl Session {
         let mut completion = CompletionGuard(Exchange::new(id, started, self.details.source_ip, Rc::clone(core)));
         let exchange = &mut completion.0;
         let (mut parts, body) = self.request(&event.message);
+        if let Some(domain) = self.domain.as_deref().filter(|_| event.event_type == EventType::Disconnect) {
+            exchange.set_domain(domain.clone());
+        }
         exchange.set_web_socket(event);
         if let Some(decision) = self.decision.clone() {
             exchange.authorized_by(AuthorizerResult { decision, within: std::time::Duration::ZERO });

@@ -2,7 +2,7 @@
 
 use http::{HeaderMap, HeaderValue, Method, header};
 use sluice_cache::{Key, KeyParts};
-use sluice_compile::{CacheKeyParameter, ValueSource};
+use sluice_compile::{CacheKeyParameter, ValueSource, canonical_host};
 use sluice_integrate::Values as _;
 
 use crate::context::exchange::Exchange;
@@ -29,6 +29,11 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
         // The backend receives `Accept-Encoding` and chooses from it.
         let asked = &routed.received.parts.headers;
         parts.add(&CODINGS.map(|coding| u8::from(content_coding::accepts(asked, coding))));
+    }
+    if exchange.client_certificate().is_some() {
+        // Other endpoints of the stage must not serve a response that required this domain's client certificate.
+        parts.add(b"mutual TLS");
+        parts.add(canonical_host(routed.received.host()).as_bytes());
     }
     if let Some(reverse_proxy) = reverse_proxy {
         reverse_proxy.add_to_cache_key(&mut parts);

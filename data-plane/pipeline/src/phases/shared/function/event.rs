@@ -67,7 +67,8 @@ pub(super) fn event(values: &RequestValues<'_>, sent: &Sent<'_>) -> String {
     let variables = values.stage.iter().flat_map(|stage| stage.variables.iter());
     let event = Event {
         resource: route.map_or("", |route| route.resource_path),
-        path: request.path(),
+        // As on AWS, the path includes the base path of a custom domain.
+        path: if values.domain().is_some() { request.uri.path() } else { request.path() },
         http_method: request.method.as_str(),
         headers: some(last_of_each(&headers)),
         multi_value_headers: Some(&headers),
@@ -160,6 +161,9 @@ pub(super) fn request_context(values: &RequestValues<'_>) -> Value {
         identity["apiKey"] = json!(of(Of::ApiKey));
         identity["apiKeyId"] = json!(of(Of::ApiKeyId));
     }
+    if let Some(certificate) = values.client_cert_object() {
+        identity["clientCert"] = certificate;
+    }
     let mut context = json!({
         "accountId": of(Of::AccountId),
         "apiId": of(Of::ApiId),
@@ -178,6 +182,9 @@ pub(super) fn request_context(values: &RequestValues<'_>) -> Value {
         "resourcePath": of(Of::ResourcePath),
         "stage": of(Of::Stage),
     });
+    if let Some(domain) = values.custom_domain_object() {
+        context["customDomain"] = domain;
+    }
     if let Some(name) = values.route.and_then(|route| route.operation_name) {
         context["operationName"] = name.into();
     }

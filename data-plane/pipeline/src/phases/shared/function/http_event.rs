@@ -112,6 +112,9 @@ fn version_1(request: &EventRequest, values: &RequestValues<'_>) -> Value {
     let mut context = request_context(values);
     let path = decode_path(&request.path);
     context["path"] = path.as_str().into();
+    // Only this member shows the base path of a custom domain. A path that a mapping has overwritten takes precedence.
+    let is_unmapped = || values.value(&ValueSource::StagePath).is_some_and(|path| path == request.path);
+    let path = if values.domain().is_some() && is_unmapped() { decode_path(values.request.uri.path()) } else { path };
     json!({
         "version": "1.0",
         "resource": values.context(ContextVariable::ResourcePath),
@@ -141,6 +144,7 @@ fn version_2(request: &EventRequest, values: &RequestValues<'_>) -> Value {
     let request_context = without_nulls(json!({
         "accountId": context(Name::AccountId),
         "apiId": context(Name::ApiId),
+        "authentication": values.client_cert_object().map(|certificate| json!({"clientCert": certificate})),
         "authorizer": authorizer(values),
         "domainName": context(Name::DomainName),
         "domainPrefix": context(Name::DomainPrefix),

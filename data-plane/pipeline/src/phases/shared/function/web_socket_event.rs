@@ -96,7 +96,9 @@ fn request_context(values: &RequestValues<'_>) -> Map<String, Value> {
     };
     let own = WebSocketVariable::ALL.map(|(name, variable)| (name, ContextVariable::WebSocket(variable)));
     let mut context: Map<_, _> = CONTEXT.into_iter().chain(own).filter_map(member).collect();
-    context.insert("identity".into(), Value::Object(IDENTITY.into_iter().filter_map(member).collect()));
+    let certificate = values.client_cert_object().map(|certificate| ("clientCert".to_owned(), certificate));
+    context
+        .insert("identity".into(), Value::Object(IDENTITY.into_iter().filter_map(member).chain(certificate).collect()));
     if let Some(authorized) = values.authorized {
         let mut authorizer = authorized.decision.context().clone();
         let latency = u64::try_from(authorized.within.as_millis()).unwrap_or(u64::MAX);

@@ -56,15 +56,16 @@ const IDENTITY: [&str; 12] = [
     "identity.userAgent",
     "identity.userArn",
 ];
-/// The members that it has only for a request with an API key.
-const KEY_IDENTITY: [&str; 2] = ["identity.apiKey", "identity.apiKeyId"];
+/// The members that it has only for a request with an API key or a client certificate.
+const OPTIONAL_IDENTITY: [&str; 3] = ["identity.apiKey", "identity.apiKeyId", "identity.clientCert"];
 
 impl Variables for Context<'_> {
     fn variable(&self, name: &str) -> Option<Value> {
         match name {
             "" => {
                 let all = self.group(&NAMES);
-                for name in WebSocketVariable::ALL.map(|(name, _)| name).into_iter().chain(["routeKey"]) {
+                for name in WebSocketVariable::ALL.map(|(name, _)| name).into_iter().chain(["routeKey", "customDomain"])
+                {
                     if let Some(value) = self.variable(name) {
                         all.put_text(name, value);
                     }
@@ -77,6 +78,9 @@ impl Variables for Context<'_> {
             }
             "identity" => Some(self.identity()),
             "authorizer" => self.authorizer(),
+            "customDomain" => template_value(&self.0.custom_domain_object()?),
+            "identity.clientCert" => template_value(&self.0.client_cert_object()?),
+            "identity.clientCert.validity" => template_value(self.0.client_cert_object()?.get("validity")?),
             name => self.text(name).map(|value| text(&value)),
         }
     }
@@ -97,7 +101,7 @@ impl Context<'_> {
     }
 
     fn identity(&self) -> Value {
-        let identity = self.group(&KEY_IDENTITY);
+        let identity = self.group(&OPTIONAL_IDENTITY);
         for name in IDENTITY {
             identity.put_text(name.trim_start_matches("identity."), text(&self.text(name).unwrap_or_default()));
         }
@@ -125,6 +129,10 @@ impl Variables for Stage<'_> {
         variables.iter().for_each(|(name, value)| map.put_text(name, text(value)));
         Some(Value::Map(map))
     }
+}
+
+fn template_value(value: &serde_json::Value) -> Option<Value> {
+    json::parse(&value.to_string())
 }
 
 fn text(value: &str) -> Value {

@@ -1,0 +1,56 @@
+//! The parts of an exchange that describe its TLS session, its custom domain and its certificates.
+
+use std::sync::Arc;
+
+use sluice_compile::{CompiledCertificate, EndpointVariable};
+use sluice_model::domain::TlsVersion;
+
+use super::Exchange;
+use crate::context::domain::DomainRequest;
+use crate::request::connection::Connection;
+use crate::request::tls::CertificateDetails;
+
+impl Exchange {
+    #[inline]
+    pub(crate) fn set_connection(&mut self, connection: &Connection) {
+        self.cipher_suite = connection.tls.as_ref().map(|session| session.cipher_suite);
+    }
+
+    pub(crate) fn set_domain(&mut self, domain: DomainRequest) {
+        self.extras.get_or_insert_default().domain = Some(domain);
+    }
+
+    #[inline]
+    pub(crate) fn domain(&self) -> Option<&DomainRequest> {
+        self.extras.as_ref()?.domain.as_ref()
+    }
+
+    /// The certificate that the request's domain has verified.
+    pub(crate) fn client_certificate(&self) -> Option<&CertificateDetails> {
+        Some(self.domain()?.client.as_ref()?.details())
+    }
+
+    /// The certificate that the stage presents to its backends.
+    pub(crate) fn backend_certificate(&self) -> Option<&Arc<CompiledCertificate>> {
+        self.seat.as_ref()?.backend_certificate.as_ref()
+    }
+
+    /// Returns a `$context` variable.
+    pub(crate) fn endpoint_variable(&self, variable: EndpointVariable) -> Option<&str> {
+        Some(match variable {
+            EndpointVariable::TlsVersion => match self.cipher_suite?.version() {
+                TlsVersion::Tls12 => "TLSv1.2",
+                TlsVersion::Tls13 => "TLSv1.3",
+            },
+            EndpointVariable::CipherSuite => self.cipher_suite?.iana_name()?,
+            EndpointVariable::BasePathMatched => self.domain()?.base_path()?,
+            EndpointVariable::RoutingRuleIdMatched => self.domain()?.rule_id()?,
+            EndpointVariable::ClientCertPem => &self.client_certificate()?.pem,
+            EndpointVariable::SubjectDn => &self.client_certificate()?.subject,
+            EndpointVariable::IssuerDn => &self.client_certificate()?.issuer,
+            EndpointVariable::SerialNumber => &self.client_certificate()?.serial_number,
+            EndpointVariable::NotBefore => &self.client_certificate()?.not_before,
+            EndpointVariable::NotAfter => &self.client_certificate()?.not_after,
+        })
+    }
+}
