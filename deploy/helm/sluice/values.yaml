@@ -67,8 +67,9 @@ data:
     annotations: {}
     externalTrafficPolicy: Cluster # Local preserves the client's address; does not apply to ClusterIP
   tls:
+    enabled: false # serves HTTPS on port 8443 with the certificates of custom domains; implied by `secret`
     # A Secret of type kubernetes.io/tls, such as one from cert-manager. Its certificate is served on port 8443 and reloaded
-    # on renewal without a restart. If empty, HTTPS is disabled.
+    # on renewal without a restart.
     secret: ""
     port: 443 # the Service's HTTPS port
   resources:

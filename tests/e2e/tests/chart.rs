@@ -65,6 +65,7 @@ fn the_chart_passes_helm_with_any_of_its_values_and_its_parts_find_each_other() 
     };
     for values in [
         json!({}),
+        json!({"data": {"tls": {"enabled": true}}}),
         json!({"control": {"bootstrap": true, "replicas": 1}, "networkPolicy": {"enabled": false}}),
         json!({
             "image": {"tag": "1.2.3", "pullSecrets": [{"name": "registry"}]},

@@ -77,9 +77,11 @@ spec:
               value: "{{ include "sluice.podHost" . }}:8080"
             - name: SLUICE_LISTEN__HTTP
               value: "{{ include "sluice.anyHost" . }}:8080"
-            {{- if .Values.data.tls.secret }}
+            {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
             - name: SLUICE_LISTEN__HTTPS
               value: "{{ include "sluice.anyHost" . }}:8443"
+            {{- end }}
+            {{- if .Values.data.tls.secret }}
             - name: SLUICE_TLS__CERTIFICATES
               value: /etc/sluice/tls/tls.crt
             - name: SLUICE_TLS__KEYS
@@ -106,7 +108,7 @@ spec:
           {{- end }}
           ports:
             - {name: http, containerPort: 8080}
-            {{- if .Values.data.tls.secret }}
+            {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
             - {name: https, containerPort: 8443}
             {{- end }}
             - {name: operations, containerPort: 7280}
@@ -203,7 +205,7 @@ spec:
     app.kubernetes.io/component: data
   ports:
     - {name: http, port: {{ .Values.data.service.port }}, targetPort: http}
-    {{- if .Values.data.tls.secret }}
+    {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
     - {name: https, port: {{ .Values.data.tls.port }}, targetPort: https}
     {{- end }}
 ---

@@ -53,7 +53,7 @@ spec:
   ingress:
     - ports:
         - {port: 8080}
-        {{- if .Values.data.tls.secret }}
+        {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
         - {port: 8443}
         {{- end }}
     # Traffic between data nodes.
