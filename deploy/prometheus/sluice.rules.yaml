@@ -110,6 +110,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} APIs do not compile on {{ $labels.instance }}; their previous versions are served"
+      - alert: SluiceDomainBroken
+        expr: sluice_domains_broken > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load the settings, certificate or trust store of {{ $value }} custom domains"
       - alert: SluiceConfigurationNotCompiled
         expr: sluice_configuration_not_compiled > 0
         for: 1m
