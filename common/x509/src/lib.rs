@@ -13,5 +13,5 @@ mod trust;
 pub use error::{Input, PemError};
 pub use info::{CertificateInfo, describe};
 pub use key_pair::{KeyPairPem, Purpose, certified_key};
-pub use pem::{certificates, has_private_key, revocation_lists};
+pub use pem::{certificates, der_to_pem, has_private_key, revocation_lists};
 pub use trust::TrustBundle;

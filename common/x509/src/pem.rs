@@ -57,6 +57,17 @@ pub fn revocation_lists(text: &str) -> Result<Vec<CertificateRevocationListDer<'
     Ok(Blocks::parse(text, Input::RevocationLists)?.revocation_lists)
 }
 
+/// Converts a certificate, revocation list or unencrypted key from DER to PEM. Returns `None` for anything else.
+pub fn der_to_pem(der: &[u8]) -> Option<String> {
+    if matches!(x509_parser::parse_x509_certificate(der), Ok(([], _))) {
+        return Some(encode(CERTIFICATE, der));
+    }
+    if matches!(x509_parser::parse_x509_crl(der), Ok(([], _))) {
+        return Some(encode(CRL, der));
+    }
+    PrivateKeyDer::try_from(der).ok().map(|key| encode_key(&key))
+}
+
 /// Returns whether `text` contains a private key, as a file with a certificate and its key does.
 pub fn has_private_key(text: &str) -> bool {
     text.contains("PRIVATE KEY-----")

@@ -12,6 +12,7 @@ use crate::{
         apis::{api, deployment, route, stage},
         apply,
         backends::{credential, function, vpc_link},
+        edge::{certificate, client_certificate, domain, trust_store, waf},
         local::{completion, context, dev, echo, template},
         migrate,
         monitoring::{alarm, logs, metrics, top},
@@ -98,6 +99,21 @@ pub(crate) enum Command {
     /// Manage usage plans: which API keys may call which stages, and their rate limits and quotas
     #[command(subcommand)]
     Plan(plan::Command),
+    /// Manage custom domains and the APIs that they serve
+    #[command(subcommand)]
+    Domain(Box<domain::Command>),
+    /// Manage the TLS certificates of custom domains
+    #[command(subcommand)]
+    Certificate(Box<certificate::Command>),
+    /// Manage trust stores: the certificate authorities whose client certificates a domain accepts
+    #[command(subcommand)]
+    TrustStore(trust_store::Command),
+    /// Manage the certificates that stages present to their backends
+    #[command(subcommand)]
+    ClientCertificate(client_certificate::Command),
+    /// Manage the web application firewall: web ACLs, rule groups, IP sets and regex pattern sets
+    #[command(subcommand)]
+    Waf(waf::Command),
     /// Manage VPC links: pools of private backends for integrations
     #[command(subcommand)]
     VpcLink(vpc_link::Command),

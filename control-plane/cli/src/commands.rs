@@ -5,6 +5,7 @@ pub(crate) mod admin;
 pub(crate) mod apis;
 pub(crate) mod apply;
 pub(crate) mod backends;
+pub(crate) mod edge;
 pub(crate) mod local;
 pub(crate) mod migrate;
 pub(crate) mod monitoring;

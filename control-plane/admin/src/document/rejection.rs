@@ -128,6 +128,24 @@ fn way_out(rejected: &Rejected) -> String {
         (Some(row), Some(other)) if row.table() == Table::IamUser => {
             format!("delete its access keys first: `sluice iam access-key delete {}`", other.key.join(" "))
         }
+        (Some(row), Some(other)) if other.table() == Table::DomainName => {
+            let domain = other.key.join(" ");
+            match row.table() {
+                Table::Certificate => format!("first run `sluice domain set {domain} --certificate OTHER`"),
+                Table::TrustStore => format!("first run `sluice domain set {domain} --trust-store OTHER`"),
+                _ => format!("first remove its mappings and routing rules; see `sluice domain get {domain}`"),
+            }
+        }
+        (Some(row), Some(other)) if matches!(row.table(), Table::WebAcl | Table::ClientCertificate) => {
+            let flag = if row.table() == Table::WebAcl { "--web-acl" } else { "--client-certificate" };
+            format!(
+                "first run `sluice stage set {} {flag} none`",
+                other.key.join(" ").replace("$default", "'$default'")
+            )
+        }
+        (Some(_), Some(other)) if matches!(other.table(), Table::WebAcl | Table::RuleGroup) => {
+            "first remove the rules that refer to it".to_owned()
+        }
         _ => "delete that resource first".to_owned(),
     }
 }

@@ -1,7 +1,7 @@
 //! Serializes `Apply` calls that create objects.
 //!
 //! Files identify objects by name, and only `Apply` requires names to be unique. Two concurrent applies of the same files
-//! would therefore create everything twice. Other changes are not affected by the lock.
+//! would therefore create everything twice. Changes of domains, certificates and web ACLs share the in-memory mutex.
 //!
 //! INVARIANT: an apply that creates an object writes the lock row and expects the version that its plan saw, so it is
 //! planned on a state that includes every earlier apply, under any leader. The in-memory mutex only avoids wasted plans and
@@ -39,7 +39,7 @@ impl Turns {
     /// `Unavailable` when they take until `deadline`.
     pub(crate) async fn next(&self, deadline: Instant) -> Result<Turn, Refused> {
         let waited = tokio::time::timeout_at(leave_by(deadline).into(), self.0.clone().lock_owned()).await;
-        let late = "timed out waiting for other `apply` requests to finish; try again";
+        let late = "timed out waiting for other `apply` requests or changes to finish; try again";
         waited.map(|held| Turn { _held: held }).map_err(|_| Refused::new(Reason::Unavailable, late))
     }
 }

@@ -35,8 +35,9 @@ const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 /// The fields of a document.
 const KEYS: [&str; 3] = ["kind", "name", "spec"];
 /// The fields of a spec that hold a secret, with the Protobuf spellings.
-const SECRET_FIELDS: [&str; 7] = [
+const SECRET_FIELDS: [&str; 8] = [
     "value",
+    "privateKey",
     "secretAccessKey",
     "secret_access_key",
     "sessionToken",

@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-use sluice_model::protocol::Protocol;
+use sluice_model::{protocol::Protocol, waf_arn::WafKind};
 use sluice_proto::{
     admin::Object,
     model::{Account, Alarm, ApiKey, Credential, Function, RestApi, Stage, UsagePlan, VpcLink},
@@ -15,7 +15,7 @@ use sluice_state::{Tables, View};
 
 use crate::planning::function_variables::VariableReader;
 
-use super::{iam, names::protocol_of_kind, route_api};
+use super::{edge, iam, names::protocol_of_kind, route_api};
 use crate::{
     document::read,
     planning::{
@@ -24,15 +24,24 @@ use crate::{
 };
 
 /// The kinds that files hold, in the order in which they are applied: functions refer to credentials, APIs to both and to VPC links,
-/// plans to stages and keys, users and roles to policies, access keys to users, and alarms to APIs.
-pub(crate) const EXPORTED_KINDS: [(&str, Table); 14] = [
+/// plans to stages and keys, users and roles to policies, access keys to users, and alarms to APIs. Stages refer to web
+/// ACLs and client certificates, and domains to stages, certificates and trust stores.
+pub(crate) const EXPORTED_KINDS: [(&str, Table); 22] = [
     ("Account", Table::Account),
     ("VpcLink", Table::VpcLink),
     ("Credential", Table::Credential),
     ("Function", Table::Function),
+    ("Certificate", Table::Certificate),
+    ("TrustStore", Table::TrustStore),
+    ("ClientCertificate", Table::ClientCertificate),
+    ("IpSet", Table::IpSet),
+    ("RegexPatternSet", Table::RegexPatternSet),
+    ("RuleGroup", Table::RuleGroup),
+    ("WebAcl", Table::WebAcl),
     ("RestApi", Table::RestApi),
     ("HttpApi", Table::RestApi),
     ("WebSocketApi", Table::RestApi),
+    ("DomainName", Table::DomainName),
     ("ApiKey", Table::ApiKey),
     ("UsagePlan", Table::Plan),
     ("IamPolicy", Table::IamPolicy),
@@ -50,6 +59,10 @@ pub(crate) fn exported<T: Tables>(view: &View<T>, variables: &VariableReader, ki
     if let Some(of_identity) = iam::kind_of(kind) {
         let spec_json = iam::spec_of(view, of_identity, id)?.to_string();
         return Some(Object { kind: kind.to_owned(), name: id.to_owned(), spec_json, ..Object::default() });
+    }
+    if let Some(edge_kind) = edge::kind_of(kind) {
+        let (name, spec) = edge::exported(view, edge_kind, id)?;
+        return Some(Object { kind: kind.to_owned(), name, spec_json: spec.to_string(), ..Object::default() });
     }
     let (name, spec) = match kind {
         "Account" => (id.to_owned(), account_spec(&read::find::<Account, _>(view, &key)?.document)),
@@ -71,7 +84,7 @@ pub(crate) fn exported<T: Tables>(view: &View<T>, variables: &VariableReader, ki
             let stages = read::all_of_api::<Stage, _>(view, id);
             let mut exported = Map::new();
             for stage in stages {
-                let mut one = stage_spec(&stage.document, protocol);
+                let mut one = stage_spec(view, &stage.document, protocol);
                 if !stage.document.auto_deploy() {
                     set(&mut one, "deploy", json!(read::is_deployed(view, &stage.document)));
                 }
@@ -181,9 +194,12 @@ pub(crate) fn api_spec(contents: &Contents) -> Value {
     spec
 }
 
-/// The spec of a stage, but for `deploy`.
-pub(super) fn stage_spec(stage: &Stage, protocol: Protocol) -> Value {
+/// The spec of a stage, but for `deploy`. Its web ACL appears by name.
+pub(super) fn stage_spec<T: Tables>(view: &View<T>, stage: &Stage, protocol: Protocol) -> Value {
     let mut spec = json_of(stage);
+    if let Some(arn) = &stage.web_acl_arn {
+        set(&mut spec, "webAclArn", edge::waf_name(view, WafKind::WebAcl, arn).into());
+    }
     let left_out = [
         "apiId",
         "lastDeploymentStatusMessage",

@@ -9,6 +9,7 @@ mod alarm;
 mod api_key;
 mod credential;
 mod diff;
+mod edge;
 mod export;
 mod function;
 mod iam;
@@ -228,6 +229,9 @@ fn plan_by_kind<T: Tables>(
 ) -> Result<ObjectPlan, Refused> {
     if let Some(kind) = iam::kind_of(&object.kind) {
         return iam::plan(planner, kind, object);
+    }
+    if let Some(kind) = edge::kind_of(&object.kind) {
+        return edge::plan(planner, kind, object, names);
     }
     if let Some(protocol) = protocol_of_kind(&object.kind) {
         return rest_api::plan(planner, object, protocol, secrets);

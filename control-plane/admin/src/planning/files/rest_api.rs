@@ -88,8 +88,10 @@ pub(super) fn plan<T: Tables>(
         rows.push(replace_parts(planner, &contents.rest_api, &parts));
     }
     let staged = stage::plan(planner, &api_id, protocol, &parts, stages)?;
-    let stages_before = staged.before.iter().map(|stage| (stage.stage_name.clone(), stage_spec(stage, protocol)));
-    let stages_after = staged.after.iter().map(|stage| (stage.stage_name.clone(), stage_spec(stage, protocol)));
+    let stages_before =
+        staged.before.iter().map(|stage| (stage.stage_name.clone(), stage_spec(&planner.view, stage, protocol)));
+    let stages_after =
+        staged.after.iter().map(|stage| (stage.stage_name.clone(), stage_spec(&planner.view, stage, protocol)));
     differences.extend(diff::differences(
         &serde_json::json!({ "stages": stages_before.collect::<serde_json::Map<_, _>>() }),
         &serde_json::json!({ "stages": stages_after.collect::<serde_json::Map<_, _>>() }),

@@ -94,11 +94,12 @@ pub(super) fn plan<T: Tables>(
 ) -> Result<StagesPlan, Refused> {
     let mut plan = StagesPlan::default();
     let mut deployment: Option<String> = None;
-    for WantedStage { name, deploy, stage } in wanted {
+    for WantedStage { name, deploy, mut stage } in wanted {
         let at = format!("spec.stages[\"{name}\"]");
         let before = read::find::<Stage, _>(&planner.view, &[api_id.to_owned(), name.clone()]);
         let version = before.as_ref().map(|found| found.version);
         let before = before.map(|found| found.document);
+        planner.resolve_protection(&mut stage, before.as_ref()).map_err(|refused| refused.under(&at))?;
         let serves = before.as_ref().and_then(|stage| planner.view.deployment(api_id, &stage.deployment_id));
         let is_served = serves.is_some_and(|(_, row)| row.parts == parts.digest_bytes());
         let new_deployment = deploy && !is_served;

@@ -55,6 +55,7 @@ pub(crate) use auto_deploy::{AutoDeployed, changed_apis};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub(crate) use dry_run::Rehearsal;
+pub(crate) use edge::{WafTarget, visit_waf_references};
 pub(crate) use iam::ACCESS_KEY;
 pub(crate) use row::{level_fits, put_row, removal};
 pub(crate) use served::Served;
@@ -176,7 +177,7 @@ fn add_deployments(planned: &mut [Planned], deployed: AutoDeployed) {
 }
 
 /// Dispatches a put to the planner method of the document's kind.
-trait PlanPut {
+pub(crate) trait PlanPut {
     fn plan_put<T: Tables>(self, planner: &mut Planner<'_, T>, expected: Option<u64>) -> Result<Planned, Refused>;
 }
 

@@ -28,10 +28,10 @@ impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a stage. Only the stage of a REST API must have a deployment.
     pub(super) fn put_stage(&mut self, mut stage: Stage, expected: Option<u64>) -> Result<Planned, Refused> {
         let protocol = self.protocol_of(&stage.api_id)?;
-        self.resolve_protection(&mut stage)?;
-        self.leveled(&mut stage)?;
         let (found, expected) = self.present(&stage, expected)?;
         let before = found.map(|found| found.document);
+        self.resolve_protection(&mut stage, before.as_ref())?;
+        self.leveled(&mut stage)?;
         reject(check_stage(&stage, protocol))?;
         if let Some(before) = before.as_ref().filter(|_| stage.auto_deploy()) {
             if !stage.deployment_id.is_empty() && stage.deployment_id != before.deployment_id {

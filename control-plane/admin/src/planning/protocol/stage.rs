@@ -18,9 +18,7 @@ pub(crate) fn check_stage(stage: &Stage, protocol: Protocol) -> Vec<Diagnostic> 
         ("routeSettings", is_rest && !stage.route_settings.is_empty()),
         ("webSocketLimits", protocol != Protocol::WebSocket && stage.web_socket_limits.is_some()),
         ("canarySettings", !is_rest && stage.canary_settings.is_some()),
-        ("webAclArn", !is_rest && is_set(&stage.web_acl_arn)),
         ("documentationVersion", !is_rest && is_set(&stage.documentation_version)),
-        ("clientCertificateId", protocol == Protocol::Http && is_set(&stage.client_certificate_id)),
         ("cacheClusterEnabled", protocol == Protocol::WebSocket && stage.cache_cluster_enabled == Some(true)),
     ];
     let mut errors = unsupported(protocol, &fields);

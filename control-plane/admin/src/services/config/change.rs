@@ -14,7 +14,7 @@ use crate::{
     access::call::{Call, leave_by},
     document::{
         ids::Ids,
-        resource_kind::{KindLayout, ref_of},
+        resource_kind::{KindLayout, kind_of, ref_of},
     },
     error::{Attempted, Reason, Refused},
     node::replica::Replica,
@@ -45,6 +45,10 @@ pub(crate) async fn change<R: Replica>(
     let ids = Ids::of_request(&call.actor, &request.id);
     let operations: Arc<[Operation]> = message.operations.into();
     let how = How { place: Place::Here, weight: weight(&operations) };
+    let _turn = match operations.iter().any(is_checked_against_other_rows) {
+        true => Some(admin.turns.next(call.deadline).await?),
+        false => None,
+    };
     // All documents of an API share one version, so concurrent plans for it would lose to each other.
     let _api_guard = match operations.iter().find_map(edited_api) {
         Some(api_id) => Some(lock_api(admin, call, &api_id).await?),
@@ -115,6 +119,19 @@ fn weight(operations: &[Operation]) -> Weight {
     } else {
         Weight::Heavy
     }
+}
+
+/// Returns whether an operation is validated against rows that it does not write, as a domain is against its certificate.
+/// Such operations wait for each other and for `Apply`, because row versions cannot detect their conflicts.
+fn is_checked_against_other_rows(operation: &Operation) -> bool {
+    let kind = match &operation.kind {
+        Some(operation::Kind::Put(put)) => {
+            put.document.as_ref().and_then(|document| document.kind.as_ref()).map(kind_of)
+        }
+        Some(operation::Kind::Patch(patch)) => patch.target.as_ref().map(sluice_proto::model::Ref::kind),
+        _ => None,
+    };
+    matches!(kind, Some(Kind::DomainName | Kind::Certificate | Kind::TrustStore | Kind::WebAcl | Kind::RuleGroup))
 }
 
 /// Returns the ID of the existing API whose documents an operation changes or deploys.

@@ -76,6 +76,7 @@ Examples:
   sluice stage set pets prod '*/*/throttling/rateLimit=100' '~1pets/GET/throttling/burstLimit=20'
   sluice stage set pets prod variables/backend=b1 description-
   sluice stage set pets prod 'accessLogSettings/format=$context.requestId $context.status'
+  sluice stage set pets prod --web-acl shop --client-certificate gateway
   sluice stage set pets prod redactedNames=x-patient-id,iban
   sluice stage set shop '$default' autoDeploy=true defaultRouteSettings/throttlingRateLimit=100
   sluice stage set shop '$default' 'routeSettings/GET /pets/{id}/throttlingBurstLimit=20'")]
@@ -86,8 +87,15 @@ Examples:
         #[arg(value_parser = stage_name)]
         stage: String,
         /// Changes to make: PATH=VALUE sets the field at PATH, and PATH- removes it
-        #[arg(required = true, value_parser = patch::parse, value_name = "PATH=VALUE|PATH-")]
+        #[arg(required_unless_present_any = ["web_acl", "client_certificate"])]
+        #[arg(value_parser = patch::parse, value_name = "PATH=VALUE|PATH-")]
         assignments: Vec<Assignment>,
+        /// Name or ARN of the web ACL that protects the stage; `none` removes it
+        #[arg(long, value_name = "NAME")]
+        web_acl: Option<String>,
+        /// Name of the client certificate that the stage presents to its backends; `none` removes it
+        #[arg(long, value_name = "NAME")]
+        client_certificate: Option<String>,
     },
     /// Promote the canary of a stage, so that its deployment serves all requests
     Promote(Promote),
@@ -131,8 +139,12 @@ impl Command {
                 let session = &session.reading(freshness);
                 get(session, &[&session.id_of(&API, &api).await?, &stage]).await
             }
-            Self::Set { api, stage, assignments } => {
-                let operations = assignments.into_iter().map(PatchOperation::from).collect();
+            Self::Set { api, stage, assignments, web_acl, client_certificate } => {
+                let mut operations: Vec<_> = assignments.into_iter().map(PatchOperation::from).collect();
+                for (field, name) in [("webAclArn", web_acl), ("clientCertificateId", client_certificate)] {
+                    // The leader removes an empty reference.
+                    operations.extend(name.map(|name| patch::replace(field, if name == "none" { "" } else { &name })));
+                }
                 let changed =
                     STAGE.patch(session, "changed", &[&session.id_of(&API, &api).await?, &stage], operations).await;
                 changed.map_err(|failure| with_deploy_hint(failure, &api, &stage))

@@ -1,6 +1,6 @@
 //! Server certificates.
 
-use sluice_model::domain::covers;
+use sluice_model::{acme::status_after_put, check, domain::covers};
 use sluice_proto::{
     model::{Certificate, Diagnostic},
     raft::Table,
@@ -35,8 +35,9 @@ impl<T: Tables> Planner<'_, T> {
         let mut warnings = checked(&certificate)?;
         let (found, expected) = self.present(&certificate, expected)?;
         let before = found.map(|found| found.document).unwrap_or_default();
+        self.plan_acme(&mut certificate, &before)?;
         let given = [&certificate.certificate, &certificate.certificate_chain, &certificate.private_key];
-        if given.into_iter().any(Option::is_some) {
+        if certificate.acme.is_none() && given.into_iter().any(Option::is_some) {
             warnings.extend(self.import_certificate(&mut certificate, &before)?);
         } else {
             retain_material(&mut certificate, &before)?;
@@ -48,6 +49,25 @@ impl<T: Tables> Planner<'_, T> {
         self.check_domains_of(&certificate)?;
         let rows = vec![self.row(&certificate, Vec::new(), expected)?];
         Ok(Planned { warnings, ..planned(certificate, rows) })
+    }
+
+    /// Checks the ACME settings, seals their secret and sets the status.
+    fn plan_acme(&self, certificate: &mut Certificate, before: &Certificate) -> Result<(), Refused> {
+        certificate.acme_status = None;
+        let Some(settings) = &mut certificate.acme else { return Ok(()) };
+        reject(check::acme::settings(settings).into_messages()).map_err(|refused| refused.under("acme"))?;
+        // A client may send back what it has read.
+        if certificate.certificate.is_some() && certificate.certificate != before.certificate {
+            let message = "a certificate cannot be both imported and obtained with ACME";
+            return Err(Refused::invalid(
+                "certificate",
+                message,
+                "remove either `acme` or the certificate and its key",
+            ));
+        }
+        self.seal_acme_issuer("acme.issuer", settings.issuer.as_mut())?;
+        certificate.acme_status = Some(status_after_put(settings, Some(before), seconds(self.now_ms)));
+        Ok(())
     }
 
     /// Verifies the PEM, replaces it with its canonical form and seals the key. Returns the warnings.

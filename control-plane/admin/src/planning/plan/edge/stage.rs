@@ -16,11 +16,19 @@ use crate::{
 
 impl<T: Tables> Planner<'_, T> {
     /// Checks that the stage's web ACL and client certificate exist, and replaces the name or ID of the web ACL with its ARN.
-    pub(crate) fn resolve_protection(&self, stage: &mut Stage) -> Result<(), Refused> {
+    pub(crate) fn resolve_protection(&self, stage: &mut Stage, before: Option<&Stage>) -> Result<(), Refused> {
         stage.web_acl_arn.take_if(|arn| arn.is_empty());
         stage.client_certificate_id.take_if(|id| id.is_empty());
         let mut errors = Vec::new();
         if let Some(reference) = &mut stage.web_acl_arn {
+            // The stored ARN may have another account or region. Naming the same web ACL again is no change.
+            let stored = before.and_then(|before| before.web_acl_arn.as_ref());
+            let is_named = |arn: &&String| {
+                WafTarget::find(&self.view, WafKind::WebAcl, arn).is_some_and(|acl| acl.name == *reference)
+            };
+            if let Some(stored) = stored.filter(is_named) {
+                reference.clone_from(stored);
+            }
             self.resolve_waf_reference(WafKind::WebAcl, reference, "webAclArn", &mut errors);
         }
         if let Some(id) = &stage.client_certificate_id

@@ -1,0 +1,8 @@
+//! Commands for the public edge: custom domains, certificates and web ACLs.
+
+pub(crate) mod certificate;
+pub(crate) mod client_certificate;
+pub(crate) mod domain;
+mod shared;
+pub(crate) mod trust_store;
+pub(crate) mod waf;

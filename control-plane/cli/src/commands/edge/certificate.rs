@@ -1,0 +1,78 @@
+//! `certificate`: the server certificates of custom domains.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use sluice_proto::model::{Certificate, Kind, document};
+
+use super::shared::{self, DeleteArgs, GetArgs, read_pem};
+use crate::{
+    args::Page,
+    client::{resource_kind::ResourceKind, session::Session},
+    error::CliError,
+    output::table::{column, time},
+};
+
+pub(super) const CERTIFICATE: ResourceKind = ResourceKind {
+    kind: Kind::Certificate,
+    word: "certificate",
+    id_chars: None,
+    columns: &[column("NAME", "id"), column("DOMAINS", "domainNames"), time("EXPIRES", "notAfter")],
+    absent: &[],
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Import a certificate and its private key, or replace the certificate of that name without dropping connections
+    #[command(after_help = "\
+Examples:
+  sluice certificate import example --certificate fullchain.pem --private-key privkey.pem
+  sluice certificate import example --certificate cert.pem --chain chain.pem --private-key privkey.pem")]
+    Import {
+        /// Name by which domains refer to the certificate
+        name: String,
+        /// PEM or DER file with the certificate. A PEM file may also contain the chain and the key; - reads stdin
+        #[arg(long, value_name = "FILE")]
+        certificate: PathBuf,
+        /// File with the unencrypted private key [default: the key in --certificate, or the stored key]
+        #[arg(long, value_name = "FILE")]
+        private_key: Option<PathBuf>,
+        /// File with the intermediate certificates
+        #[arg(long, value_name = "FILE")]
+        chain: Option<PathBuf>,
+    },
+    /// List certificates with their domain names and expiry dates
+    #[command(after_help = "Example:\n  sluice certificate list")]
+    List(#[command(flatten)] Page),
+    /// Show a certificate; JSON and YAML output include its PEM and its encrypted key
+    #[command(after_help = "Example:\n  sluice certificate get example")]
+    Get(GetArgs),
+    /// Delete a certificate; fails if a domain uses it
+    #[command(after_help = "Example:\n  sluice certificate delete example --yes")]
+    Delete(DeleteArgs),
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
+        match self {
+            Self::Import { name, certificate, private_key, chain } => {
+                let imported = Certificate {
+                    certificate: Some(read_pem(&certificate)?),
+                    certificate_chain: chain.as_deref().map(read_pem).transpose()?,
+                    private_key: private_key.as_deref().map(read_pem).transpose()?,
+                    ..Certificate::default()
+                };
+                let (stored, version) = shared::read_or_default::<Certificate>(session, &CERTIFICATE, &name).await?;
+                let imported = Certificate { id: name, tags: stored.tags, ..imported };
+                shared::write(session, &CERTIFICATE, document::Kind::Certificate(imported), version).await
+            }
+            Self::List(page) => CERTIFICATE.list(session, &[], &page).await,
+            Self::Get(GetArgs { name, freshness }) => {
+                let session = &session.reading(freshness);
+                shared::show_with_certificates(session, shared::read(session, &CERTIFICATE, &name).await?.0);
+                Ok(())
+            }
+            Self::Delete(arguments) => arguments.run(session, &CERTIFICATE).await,
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! `domain`: custom domains and their mappings.
+
+mod rule;
+
+use clap::{Args, Subcommand};
+use sluice_model::domain::RoutingMode;
+use sluice_proto::model::{ApiMapping, DomainName, Kind, MutualTlsAuthentication, document};
+
+use super::shared::{self, NONE};
+use crate::{
+    args::{Confirmation, Page, freshness::Freshness, stage_name},
+    client::{kinds::API, resource_kind::ResourceKind, session::Session},
+    error::CliError,
+    output::table::{column, count},
+};
+
+const DOMAIN: ResourceKind = ResourceKind {
+    kind: Kind::DomainName,
+    word: "domain",
+    id_chars: None,
+    columns: &[
+        column("DOMAIN", "domainName"),
+        column("CERTIFICATE", "certificateId"),
+        column("TRUST STORE", "mutualTlsAuthentication.truststoreUri"),
+        count("MAPPINGS", "mappings"),
+        count("RULES", "routingRules"),
+    ],
+    absent: &[],
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create a custom domain; then add an API to it with `sluice domain map`
+    #[command(after_help = "\
+Examples:
+  sluice domain create api.example.com --certificate example
+  sluice domain create '*.example.com' --certificate wildcard --trust-store partners")]
+    Create {
+        /// Domain name; a leading `*.` matches any one label
+        #[arg(value_parser = domain_name)]
+        domain: String,
+        #[command(flatten)]
+        settings: Settings,
+    },
+    /// Change the certificate, TLS settings or routing mode of a domain
+    #[command(
+        after_help = "Example:\n  sluice domain set api.example.com --security-policy SecurityPolicy_TLS13_1_3_2025_09"
+    )]
+    Set {
+        /// Domain name
+        #[arg(value_parser = domain_name)]
+        domain: String,
+        #[command(flatten)]
+        settings: Settings,
+    },
+    /// Serve a stage of an API under a base path of a domain
+    #[command(after_help = "\
+Examples:
+  sluice domain map api.example.com pets prod
+  sluice domain map api.example.com orders prod --base-path orders/v2")]
+    Map(Map),
+    /// Remove a mapping from a domain
+    #[command(after_help = "Example:\n  sluice domain unmap api.example.com --base-path orders/v2")]
+    Unmap {
+        /// Domain name
+        #[arg(value_parser = domain_name)]
+        domain: String,
+        /// Base path of the mapping
+        #[arg(long, default_value = "/", value_name = "PATH")]
+        base_path: String,
+    },
+    /// Manage routing rules, which select a stage by request headers and base path
+    #[command(subcommand)]
+    Rule(rule::Command),
+    /// List custom domains
+    #[command(after_help = "Example:\n  sluice domain list")]
+    List(#[command(flatten)] Page),
+    /// Show a domain with its mappings and routing rules
+    #[command(after_help = "Example:\n  sluice domain get api.example.com")]
+    Get {
+        /// Domain name
+        #[arg(value_parser = domain_name)]
+        domain: String,
+        #[command(flatten)]
+        freshness: Freshness,
+    },
+    /// Delete a domain with its mappings and routing rules; its certificate is not deleted
+    #[command(after_help = "Example:\n  sluice domain delete api.example.com --yes")]
+    Delete {
+        /// Domain name
+        #[arg(value_parser = domain_name)]
+        domain: String,
+        #[command(flatten)]
+        consent: Confirmation,
+    },
+}
+
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub(crate) struct Settings {
+    /// Name or ARN of a certificate that covers the domain, from `sluice certificate import`; `none` removes it
+    #[arg(long, value_name = "NAME")]
+    certificate: Option<String>,
+    /// Require a client certificate from an authority in this trust store (mutual TLS); `none` turns that off
+    #[arg(long, value_name = "NAME")]
+    trust_store: Option<String>,
+    /// AWS security policy: TLS_1_2 allows TLS 1.2 and 1.3, and SecurityPolicy_TLS13_1_3_2025_09 only TLS 1.3 [default:
+    /// TLS_1_2]
+    #[arg(long, value_name = "POLICY")]
+    security_policy: Option<String>,
+    /// With STRICT, the TLS server name must equal the Host header [default: BASIC]
+    #[arg(long, value_parser = ["BASIC", "STRICT"], ignore_case = true, value_name = "MODE")]
+    access_mode: Option<String>,
+    /// Endpoint type of the domain [default: REGIONAL]
+    #[arg(long, value_parser = ["REGIONAL", "EDGE", "PRIVATE"], ignore_case = true, value_name = "TYPE")]
+    endpoint_type: Option<String>,
+    /// Whether mappings, routing rules or both select the stage [default: API_MAPPING_ONLY]
+    #[arg(long, value_parser = RoutingMode::ALL.map(RoutingMode::as_str), ignore_case = true, value_name = "MODE")]
+    routing_mode: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Map {
+    /// Domain name
+    #[arg(value_parser = domain_name)]
+    domain: String,
+    /// ID or name of the API
+    api: String,
+    /// Name of the stage [default: every stage, named by the path segment after the base path]
+    #[arg(value_parser = stage_name)]
+    stage: Option<String>,
+    /// Path under which the stage is served, such as orders or orders/v2
+    #[arg(long, default_value = "/", value_name = "PATH")]
+    base_path: String,
+    /// Replace an existing mapping of the base path in one step
+    #[arg(long)]
+    replace: bool,
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
+        match self {
+            Self::Create { domain, settings } => {
+                let mut domain = DomainName { domain_name: domain, ..DomainName::default() };
+                settings.apply(&mut domain);
+                DOMAIN.create(session, document::Kind::DomainName(domain)).await
+            }
+            Self::Set { settings, .. } if settings == Settings::default() => {
+                Err(CliError::usage("nothing to change; `sluice domain set --help` lists the flags"))
+            }
+            Self::Set { domain, settings } => {
+                edit(session, &domain, |domain| {
+                    settings.apply(domain);
+                    Ok(())
+                })
+                .await
+            }
+            Self::Map(map) => map.run(session).await,
+            Self::Unmap { domain, base_path } => edit(session, &domain, |domain| unmap(domain, &base_path)).await,
+            Self::Rule(command) => command.run(session).await,
+            Self::List(page) => DOMAIN.list(session, &[], &page).await,
+            Self::Get { domain, freshness } => {
+                let session = &session.reading(freshness);
+                session.show(&shared::read::<serde_json::Value>(session, &DOMAIN, &domain).await?.0);
+                Ok(())
+            }
+            Self::Delete { domain, consent } => DOMAIN.delete(session, &[&domain], &domain, consent).await,
+        }
+    }
+}
+
+impl Settings {
+    fn apply(self, domain: &mut DomainName) {
+        if let Some(certificate) = self.certificate {
+            domain.certificate_id = Some(certificate).filter(|name| name != NONE);
+        }
+        if let Some(truststore_uri) = self.trust_store {
+            domain.mutual_tls_authentication =
+                (truststore_uri != NONE).then(|| MutualTlsAuthentication { truststore_uri, ..Default::default() });
+        }
+        let upper = |value: Option<String>| value.map(|value| value.to_ascii_uppercase());
+        for (field, value) in [
+            (&mut domain.security_policy, self.security_policy),
+            (&mut domain.endpoint_access_mode, upper(self.access_mode)),
+            (&mut domain.endpoint_type, upper(self.endpoint_type)),
+            (&mut domain.routing_mode, upper(self.routing_mode)),
+        ] {
+            *field = value.or(field.take());
+        }
+    }
+}
+
+impl Map {
+    async fn run(self, session: &Session) -> Result<(), CliError> {
+        let api_id = session.id_of(&API, &self.api).await?;
+        let base_path = self.base_path.trim_matches('/').to_owned();
+        let mapping = ApiMapping { base_path, api_id, stage: self.stage, ..ApiMapping::default() };
+        let replace = self.replace;
+        edit(session, &self.domain, |domain| {
+            match domain.mappings.iter_mut().find(|other| other.base_path == mapping.base_path) {
+                None => domain.mappings.push(mapping),
+                Some(other) if replace || (&other.api_id, &other.stage) == (&mapping.api_id, &mapping.stage) => {
+                    *other = mapping;
+                }
+                Some(ApiMapping { base_path, api_id, .. }) => {
+                    let message =
+                        format!("/{base_path} is already mapped to API {api_id}; pass --replace to change that");
+                    return Err(CliError { code: "conflict".to_owned(), ..CliError::failed(message) });
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+fn unmap(domain: &mut DomainName, base_path: &str) -> Result<(), CliError> {
+    let (name, base_path) = (&domain.domain_name, base_path.trim_matches('/'));
+    let index = domain.mappings.iter().position(|mapping| mapping.base_path == base_path).ok_or_else(|| {
+        CliError::not_found(format!("domain {name} has no mapping for /{base_path}; see `sluice domain get {name}`"))
+    })?;
+    domain.mappings.remove(index);
+    Ok(())
+}
+
+/// Reads a domain, changes it and stores it.
+async fn edit(
+    session: &Session,
+    name: &str,
+    change: impl FnOnce(&mut DomainName) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    let (mut domain, version) = shared::read(session, &DOMAIN, name).await?;
+    change(&mut domain)?;
+    shared::write(session, &DOMAIN, document::Kind::DomainName(domain), version).await
+}
+
+/// Domains are stored in lower case and without the final dot of DNS zone files.
+fn domain_name(text: &str) -> Result<String, String> {
+    if text.contains('/') {
+        return Err("expected a domain name such as api.example.com, without a scheme or path".to_owned());
+    }
+    Ok(text.trim_end_matches('.').to_ascii_lowercase())
+}

@@ -1,0 +1,127 @@
+//! Arguments and steps that the commands for domains, certificates and web ACLs share.
+
+use std::path::Path;
+
+use clap::Args;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use sluice_proto::model::document;
+use sluice_x509::CertificateInfo;
+
+use crate::{
+    args::{Confirmation, freshness::Freshness},
+    client::{
+        resource_kind::{ResourceKind, put},
+        session::{Session, ShowValue},
+    },
+    error::CliError,
+    input::files,
+    output::{Format, timestamp::utc},
+};
+
+/// The flag value that removes a setting.
+pub(super) const NONE: &str = "none";
+
+/// The arguments of a `get` command.
+#[derive(Debug, Args)]
+pub(crate) struct GetArgs {
+    /// Name or ID
+    pub(super) name: String,
+    #[command(flatten)]
+    pub(super) freshness: Freshness,
+}
+
+/// The arguments of a `delete` command.
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    /// Name or ID
+    pub(super) name: String,
+    #[command(flatten)]
+    pub(super) consent: Confirmation,
+}
+
+impl DeleteArgs {
+    /// Deletes a document whose name is its ID.
+    pub(super) async fn run(self, session: &Session, kind: &ResourceKind) -> Result<(), CliError> {
+        kind.delete(session, &[&self.name], &self.name, self.consent).await
+    }
+}
+
+/// Reads a document and its version.
+pub(super) async fn read<D: DeserializeOwned>(
+    session: &Session,
+    kind: &ResourceKind,
+    id: &str,
+) -> Result<(D, u64), CliError> {
+    let stored = session.get(kind, &[id], ShowValue::No).await.map_err(|error| match error.code.as_str() {
+        "not-found" => CliError { message: format!("{}; see `sluice {} list`", error.message, kind.word), ..error },
+        _ => error,
+    })?;
+    let document = serde_json::from_value(kind.json(&stored)).map_err(|error| CliError::failed(error.to_string()))?;
+    Ok((document, stored.version))
+}
+
+/// Like [`read`], but a missing document is the default one with version 0.
+pub(super) async fn read_or_default<D: DeserializeOwned + Default>(
+    session: &Session,
+    kind: &ResourceKind,
+    id: &str,
+) -> Result<(D, u64), CliError> {
+    match read(session, kind, id).await {
+        Err(error) if error.code == "not-found" => Ok((D::default(), 0)),
+        found => found,
+    }
+}
+
+/// Stores a document that was read at `version`, and prints it. Fails if another client has changed it since.
+pub(super) async fn write(
+    session: &Session,
+    kind: &ResourceKind,
+    document: document::Kind,
+    version: u64,
+) -> Result<(), CliError> {
+    let reply = session.change(vec![put(document, Some(version))]).await?;
+    kind.print_changed(session, if version == 0 { "created" } else { "changed" }, reply);
+    Ok(())
+}
+
+/// Reads a file as PEM, converting DER.
+pub(super) fn read_pem(path: &Path) -> Result<String, CliError> {
+    let bytes = files::read(path)?;
+    let problem = |text: &str| CliError::failed(format!("{}: {text}", path.display()));
+    match sluice_x509::der_to_pem(&bytes).or_else(|| Some(sluice_model::text::decode(&bytes).ok()?.into_owned())) {
+        Some(text) if text.trim().is_empty() => Err(problem("the file is empty")),
+        Some(text) => Ok(text),
+        None => Err(problem(
+            "expected PEM or DER; convert a PKCS #12 file (.p12, .pfx) with `openssl pkcs12 -in FILE -nodes -out FILE.pem`",
+        )),
+    }
+}
+
+/// Prints a document. A table shows the subject, issuer and expiry of its certificates instead of PEM and keys.
+pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
+    let is_table = session.output.format() == Format::Table;
+    if let Some(fields) = document.as_object_mut().filter(|_| is_table) {
+        fields.shift_remove("privateKey");
+        for (field, value) in fields.iter_mut() {
+            match (field.as_str(), &*value) {
+                ("notBefore" | "notAfter", Value::Number(seconds)) => {
+                    *value = utc(seconds.as_i64().unwrap_or(0)).into()
+                }
+                ("revocationLists", Value::String(pem)) => {
+                    *value = sluice_x509::revocation_lists(pem).unwrap_or_default().len().into();
+                }
+                ("certificate" | "certificateChain" | "certificates" | "pemEncodedCertificate", Value::String(pem)) => {
+                    *value = summary(pem);
+                }
+                _ => {}
+            }
+        }
+    }
+    session.show(&document);
+}
+
+fn summary(pem: &str) -> Value {
+    let summarize = |CertificateInfo { subject, issuer, serial, not_after, .. }| json!({"subject": subject, "issuer": issuer, "serial": serial, "expirationDate": not_after});
+    sluice_x509::describe(pem).unwrap_or_default().into_iter().map(summarize).collect()
+}
