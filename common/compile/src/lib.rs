@@ -15,7 +15,7 @@
 //! | `throttle` | rate limits and the IDs of their token buckets |
 //! | `expression` | mapping expressions, `$context`, stage variables and URI templates |
 //! | `schema` | JSON Schema validation of request bodies |
-//! | `integration` | HTTP, Lambda, AWS service and mock integrations, and their mappings |
+//! | `integration` | HTTP, Lambda, AWS service, aggregate and mock integrations, and their mappings |
 //! | `auth` | authorizers, user pools, IAM identities and resource policies |
 //! | `rest` | one deployment of an API: resources, methods, validators, gateway responses and CORS; routes, lowered to methods |
 //! | `stage` | a deployment combined with a stage's variables, limits, cache and log settings |
@@ -57,13 +57,14 @@ pub use expression::{
     selection::SelectionExpression,
     stage_variables::Variables,
     uri::{CompiledUri, Origin, Piece, Scheme},
-    value_source::{BodyPath, ValueSource},
+    value_source::{BodyPath, CallResult, CallResultPart, ValueSource},
 };
 pub use input::{
     entry::Entry,
     rows::{Changed, RowChange, Rows},
 };
 pub use integration::{
+    aggregate::{AGGREGATE_CHAIN, Aggregate, AggregatePlan, CallBackend, CallPlan},
     backend_path::backend_path,
     credential::{AccessKey, AccessKeySource, AssumedRole, CompiledCredential, Credentials, Signing},
     function::{
@@ -80,7 +81,11 @@ pub use integration::{
     payload::{ContentHandling, Payloads},
     service::{StagedService, subtype::ServiceAction},
     transfer::Transfer,
-    vpc_link::{CompiledVpcLink, VpcLinks, link_called},
+    vpc_link::{
+        CompiledVpcLink, VpcLinks,
+        cloud_map::{CloudMapAccess, CloudMapEndpoint},
+        link_called,
+    },
 };
 pub use rest::{
     api::{CompiledApi, Endpoint, Exposure},

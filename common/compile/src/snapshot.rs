@@ -2,6 +2,7 @@
 
 pub(crate) mod build;
 pub(crate) mod catch_panic;
+mod cloud_map;
 pub(crate) mod connection_access;
 pub(crate) mod map_rows;
 pub(crate) mod standalone;

@@ -18,7 +18,7 @@ use crate::{
     auth::authorizer::{CompiledAuthorizer, Judge},
     expression::stage_variables::Variables,
     hash::hash128,
-    integration::{function::Invocation, http_proxy::HttpProxy, mapping::Mapping, mock::Mock},
+    integration::{aggregate::Aggregate, function::Invocation, http_proxy::HttpProxy, mapping::Mapping, mock::Mock},
     rest::{
         api::CompiledApi,
         method::{CompiledMethod, MethodIntegration, integration_path},
@@ -127,6 +127,8 @@ pub enum CompiledIntegration {
     Mock(Arc<Mock>),
     /// A mock whose templates read the request.
     MappedMock(Arc<Mapping>),
+    /// Several backend calls whose results are merged.
+    Aggregate(Arc<Aggregate>),
     /// The integration cannot be resolved for this stage: requests fail with API_CONFIGURATION_ERROR. The text is for
     /// logs.
     Misconfigured(Arc<str>),
@@ -336,13 +338,7 @@ impl CompiledVariant {
             _ => problem,
         };
         for method in api.methods() {
-            let problem = match serve(method, &variables, callees) {
-                Ok(CompiledIntegration::Function(call) | CompiledIntegration::MappedFunction(_, call)) => {
-                    call.qualifier_warning(|| "uri".to_owned())
-                }
-                served => served.err(),
-            };
-            if let Some(mut problem) = problem {
+            for mut problem in integration_problems(method, &variables, callees) {
                 problem.at = integration_path(method, &problem.at);
                 problems.push(graded(problem));
             }
@@ -358,6 +354,22 @@ impl CompiledVariant {
         };
         authorizers.filter_map(problem).for_each(|problem| problems.push(graded(problem)));
     }
+}
+
+/// Returns the error or the warnings of a method's integration on a stage with these variables.
+fn integration_problems(method: &CompiledMethod, variables: &Variables, callees: &Callees) -> Vec<Diagnostic> {
+    let problem = match (serve(method, variables, callees), &method.integration) {
+        (Err(error), _) => Some(error),
+        (Ok(CompiledIntegration::Aggregate(aggregate)), _) => return aggregate.warnings(variables, &callees.links),
+        (Ok(CompiledIntegration::Function(call) | CompiledIntegration::MappedFunction(_, call)), _) => {
+            call.qualifier_warning(|| "uri".to_owned())
+        }
+        (Ok(_), MethodIntegration::StagedHttpProxy(staged) | MethodIntegration::StagedHttp(_, staged)) => {
+            staged.link_warning(variables, &callees.links)
+        }
+        (Ok(_), _) => None,
+    };
+    problem.into_iter().collect()
 }
 
 /// Resolves the integration of a method for a stage with these variables.
@@ -391,5 +403,8 @@ fn serve(method: &CompiledMethod, variables: &Variables, callees: &Callees) -> R
         }
         MethodIntegration::Mock(mock) => CompiledIntegration::Mock(mock.clone()),
         MethodIntegration::MappedMock(mapping) => CompiledIntegration::MappedMock(mapping.clone()),
+        MethodIntegration::Aggregate(plan) => CompiledIntegration::Aggregate(Arc::new(
+            plan.resolve(variables, (links, &callees.functions, &callees.credentials))?,
+        )),
     })
 }

@@ -115,14 +115,20 @@ pub(crate) const INTEGRATION: Object = Object {
         "`x-amazon-apigateway-integration`",
         "type httpMethod uri connectionType connectionId credentials requestParameters requestTemplates \
             passthroughBehavior contentHandling timeoutInMillis cacheNamespace cacheKeyParameters responses tlsConfig \
-            responseTransferMode integrationTarget webSocketPassthrough backendProtocol",
+            responseTransferMode integrationTarget webSocketPassthrough backendProtocol aggregation",
     )
 };
 pub(crate) const HTTP_INTEGRATION: Object = Object::of_both(
     "the integration of an HTTP API",
     "type integrationSubtype httpMethod uri description connectionType connectionId credentials payloadFormatVersion \
         timeoutInMillis requestParameters responseParameters tlsConfig responseTransferMode webSocketPassthrough \
-        backendProtocol cacheKeyParameters",
+        backendProtocol cacheKeyParameters aggregation",
+);
+pub(crate) const AGGREGATION: Object = Object::of_both("`aggregation`", "calls mode maxConcurrency responseTemplate");
+pub(crate) const AGGREGATE_CALL: Object = Object::of_both(
+    "a call of `aggregation`",
+    "name type httpMethod uri connectionType connectionId integrationTarget credentials requestParameters \
+        requestTemplate timeoutInMillis tlsConfig optional dependsOn responseFormat forwardStatusCodes maxResponseBytes",
 );
 pub(crate) const CORS_CONFIGURATION: Object = Object::of_both(
     "`x-amazon-apigateway-cors`",

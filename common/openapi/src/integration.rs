@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use sluice_proto::model::{Integration, IntegrationResponse, TlsConfig};
 
-use crate::{fields, node::Node};
+use crate::{aggregation, fields, node::Node};
 
 /// Where an operation has its integration.
 pub(crate) const FIELD: &str = "x-amazon-apigateway-integration";
-const TYPES: [&str; 5] = ["HTTP", "HTTP_PROXY", "AWS", "AWS_PROXY", "MOCK"];
+const TYPES: [&str; 6] = ["HTTP", "HTTP_PROXY", "AWS", "AWS_PROXY", "MOCK", "AGGREGATE"];
 
 /// The integration that the file gives this operation.
 pub(crate) fn read(operation: &Node<'_>) -> Option<Integration> {
@@ -38,7 +38,7 @@ pub(crate) fn read(operation: &Node<'_>) -> Option<Integration> {
         integration_target: node.non_empty_text("integrationTarget"),
         web_socket_passthrough: node.flag("webSocketPassthrough"),
         backend_protocol: node.keyword("backendProtocol"),
-        aggregation: None,
+        aggregation: aggregation::read(&node),
     })
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn kind(node: &Node<'_>) -> Option<String> {
         node.error(
             "integration-invalid",
             "the integration has no `type`",
-            "use http_proxy, mock, http, aws_proxy or aws",
+            "use http_proxy, mock, http, aws_proxy, aws or aggregate",
         );
         return None;
     };
@@ -81,7 +81,7 @@ pub(crate) fn kind(node: &Node<'_>) -> Option<String> {
     if TYPES.contains(&kind.as_str()) {
         return Some(kind);
     }
-    let message = format!("expected http_proxy, mock, http, aws_proxy or aws, found `{text}`");
+    let message = format!("expected http_proxy, mock, http, aws_proxy, aws or aggregate, found `{text}`");
     node.error("integration-invalid", message, "correct `type`");
     None
 }

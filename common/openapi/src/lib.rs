@@ -5,6 +5,7 @@
 //! all the same: deployment refuses it, import does not. What is written of an API and read again is the same API.
 //! Absent: ids (the caller assigns them), decompression, and reading of files.
 
+mod aggregation;
 mod authorizer;
 mod backend;
 mod base_path;

@@ -102,7 +102,7 @@ impl Health {
     /// Tells the leader what is known here; what it says, if it says anything. An earlier release does not know the call.
     async fn report(&self) -> Option<Told> {
         let leader = self.leader.borrow().clone()?;
-        let request = ReportRequest { targets: self.probing.report(), discovered: Vec::new() };
+        let request = ReportRequest { targets: self.probing.report(), discovered: self.probing.discovered() };
         let reply = timeout(ANSWER_MAX, HealthClient::new(leader).report(request)).await.ok()?;
         reply.ok()?.into_inner().told
     }

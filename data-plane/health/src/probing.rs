@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use prost::Message as _;
 use sluice_integrate::{Prober, Unhealthy};
 use sluice_model::{check::health_check::HealthCheck, target::Target};
-use sluice_proto::health::{Probed, TargetHealth};
+use sluice_proto::health::{DiscoveredTarget, Probed, TargetHealth};
 use sluice_telemetry::{Metrics, metric};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::task::AbortOnDropHandle;
@@ -15,8 +15,10 @@ use crate::target::{Shared, Watched};
 /// Probes at once, and of one link.
 const PROBES_MAX: usize = 1024;
 const LINK_PROBES_MAX: usize = 64;
+/// The part of a report that lists Cloud Map services.
+const DISCOVERED_BYTES_MAX: usize = 128 * 1024;
 /// Bytes of a report: what a control node reads of one, less its envelope.
-const REPORT_BYTES_MAX: usize = 1024 * 1024 - 1024;
+const REPORT_BYTES_MAX: usize = 1024 * 1024 - 1024 - DISCOVERED_BYTES_MAX;
 
 /// The targets that this node probes, by link and target.
 #[derive(Debug)]
@@ -81,6 +83,17 @@ impl Probing {
         let is_news = running.found.as_ref().map(states) != Some(states(&found));
         running.found = Some(found);
         is_news
+    }
+
+    /// Returns the Cloud Map services of this node's configuration, for the leader to assign.
+    pub(crate) fn discovered(&self) -> Vec<DiscoveredTarget> {
+        let targets = self.shared.prober.cloud_map_targets().into_iter();
+        let mut bytes = 0;
+        let fits = |target: &DiscoveredTarget| {
+            bytes += target.encoded_len() + 8;
+            bytes <= DISCOVERED_BYTES_MAX
+        };
+        targets.map(|(vpc_link_id, target)| DiscoveredTarget { vpc_link_id, target }).take_while(fits).collect()
     }
 
     /// What the leader is told: as much as it reads.

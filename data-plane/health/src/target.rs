@@ -61,7 +61,8 @@ impl Watched {
         sleep(first).await;
         loop {
             let next = Instant::now() + self.check.interval.mul_f64(rand::rng().random_range(0.9..1.1));
-            let resolved = timeout(self.check.timeout, self.shared.prober.addresses(&self.target)).await;
+            let resolved = self.shared.prober.link_addresses(&self.link_id, &self.target);
+            let resolved = timeout(self.check.timeout, resolved).await;
             let unresolved = match resolved.unwrap_or_else(|late| Err(late.into())) {
                 Ok(found) => {
                     let of = |address: SocketAddr| {

@@ -10,12 +10,14 @@
 //!
 //! Promise: bodies stream both ways with one read of them held; every wait is bounded; what of HTTP must not cross a
 //! gateway is decided in `fields`, what may be sent twice in `retry`, each with the section of the RFC it follows.
+//! `cloud_map` discovers the targets that are AWS Cloud Map services.
 //! `http2` calls HTTP/2 backends, and `streaming` has the timeouts of streamed responses and WebSocket tunnels.
 //! Absent: interim responses passed on, threads: everything here stays on its core.
 
 mod body;
 mod call;
 mod chunked;
+mod cloud_map;
 mod coding;
 mod conn;
 mod copied;
@@ -54,6 +56,7 @@ mod upstreams;
 
 pub use body::{Body, BoxedBody, Download};
 pub use call::{Answer, Call, Forwarded, Passed, Traceparent, Values};
+pub use cloud_map::CloudMap;
 pub use coding::Coding;
 pub use copied::Copied;
 pub use counters::Counters;

@@ -44,7 +44,7 @@ pub(crate) struct Place {
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) form: Arc<CompiledVpcLink>,
-    /// At least one, each address once.
+    /// Each address once. Empty only if Cloud Map lists no instance.
     members: Box<[(Place, Rc<Member>)]>,
     /// All are unhealthy: they are called as if none were, as AWS's load balancers do.
     fails_open: Cell<bool>,
@@ -97,7 +97,7 @@ pub(crate) struct Owed {
 }
 
 impl Link {
-    /// The link with backends at `places`, of which there is one at least; what `before` knows of them is kept.
+    /// The link with backends at `places`; what `before` knows of them is kept.
     pub(crate) fn new(form: Arc<CompiledVpcLink>, places: &[Place], before: Option<&Self>) -> Self {
         let known = |place: &Place| {
             let mut members = before?.members.iter().map(|(_, member)| member);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     fn of(places: &[Place]) -> Link {
-        let form = CompiledVpcLink { id: "abc123".into(), targets: [].into() };
+        let form = CompiledVpcLink::new("abc123".into(), [].into());
         Link::new(Arc::new(form), places, None)
     }
 

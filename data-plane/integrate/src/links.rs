@@ -14,11 +14,13 @@ use ahash::AHashMap;
 use futures_util::future::join_all;
 use sluice_compile::CompiledVpcLink;
 use sluice_model::target::Target;
+use sluice_model::target::cloud_map::CloudMapService;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::cloud_map::{CloudMap, Instances};
 use crate::counters::Counters;
-use crate::fault::Fault;
+use crate::fault::{Fault, FaultKind};
 use crate::link::{COST, Link, Member, Place, TargetCalls};
 use crate::resolve::{Names, timed_out};
 use crate::settings::UpstreamSettings;
@@ -26,7 +28,7 @@ use crate::srv::Record;
 use crate::unresolved::Unresolved;
 
 /// Backends of one link; further addresses of its names are left aside.
-const MEMBERS_MAX: usize = 256;
+pub(crate) const MEMBERS_MAX: usize = 256;
 /// How long a link that is not called is remembered.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 /// How long a link waits for an uncached name before it proceeds with its other addresses.
@@ -38,7 +40,9 @@ pub type Unhealthy = BTreeMap<Box<str>, BTreeSet<SocketAddr>>;
 /// The links of one core.
 #[derive(Debug)]
 pub(crate) struct Links {
+    /// By pool ID.
     known: RefCell<AHashMap<Arc<str>, Known>>,
+    cloud_map: RefCell<CloudMap>,
     /// All backends of these links, and those that have gone since their calls were told.
     members: RefCell<Vec<Rc<Member>>>,
     unresolved: Unresolved,
@@ -73,11 +77,13 @@ impl Links {
         settings: &UpstreamSettings,
         counters: &Rc<Counters>,
         unhealthy: watch::Receiver<Arc<Unhealthy>>,
+        cloud_map: CloudMap,
     ) -> Self {
         let UpstreamSettings { names_for, names_stale_for, .. } = *settings;
         let unresolved = Unresolved::new(counters);
         Self {
             known: RefCell::default(),
+            cloud_map: RefCell::new(cloud_map),
             members: RefCell::default(),
             unresolved,
             unhealthy,
@@ -86,22 +92,32 @@ impl Links {
         }
     }
 
+    pub(crate) fn set_cloud_map(&self, cloud_map: CloudMap) {
+        self.cloud_map.replace(cloud_map);
+    }
+
+    /// Resolves each target of a pool.
+    async fn resolve(&self, form: &CompiledVpcLink, names: &Names) -> (Vec<TargetResult>, Vec<Option<String>>) {
+        let cloud_map = self.cloud_map.borrow().clone();
+        join_all(form.targets.iter().map(|target| places(form, target, names, &cloud_map))).await.into_iter().unzip()
+    }
+
     /// The link of this form, with its backends.
     ///
     /// # Errors
     /// `Resolve` when none of its targets has an address.
     pub(crate) async fn link(&self, form: &Arc<CompiledVpcLink>, names: &Names) -> Result<Rc<Link>, Fault> {
-        if let Some(known) = self.known.borrow().get(&form.id).filter(|known| known.is_of(form)) {
+        if let Some(known) = self.known.borrow().get(&form.pool_id).filter(|known| known.is_of(form)) {
             known.used.set(Instant::now());
             return Ok(Rc::clone(&known.link));
         }
         let names_version = names.version();
-        let mut resolved = resolve(form, names).await;
+        let (mut resolved, mut reasons) = self.resolve(form, names).await;
         // Without any address the request has to wait. Its own deadline limits this loop.
         while resolved.iter().all(Result::is_err) && resolved.iter().any(is_pending) {
-            resolved = resolve(form, names).await;
+            (resolved, reasons) = self.resolve(form, names).await;
         }
-        self.unresolved.take(form, &reasons(form, &resolved, names));
+        self.unresolved.take(form, &reasons);
         let (mut found, mut unresolved) = (Vec::new(), None);
         for places in resolved {
             let places = places.unwrap_or_else(|(TargetError::Pending(fault) | TargetError::Failed(fault))| {
@@ -115,23 +131,25 @@ impl Links {
             return Err(fault);
         }
         let (now, mut known) = (Instant::now(), self.known.borrow_mut());
-        let before = known.get(&form.id).map(|known| &*known.link);
+        let before = known.get(&form.pool_id).map(|known| &*known.link);
         let link = Rc::new(Link::new(Arc::clone(form), &places, before));
         self.take_in(&link);
         let (used, asking) = (Cell::new(now), Cell::new(false));
         let fresh = Known { link: Rc::clone(&link), used, found, resolved: now, names_version, asking };
-        known.insert(Arc::clone(&form.id), fresh);
+        known.insert(Arc::clone(&form.pool_id), fresh);
         Ok(link)
     }
 
     /// Asks again for the addresses of a link that [`Self::sweep`] named.
     pub(crate) async fn refresh(&self, form: &Arc<CompiledVpcLink>, names: &Names) {
         let names_version = names.version();
-        let resolved = resolve(form, names).await;
+        let (resolved, reasons) = self.resolve(form, names).await;
         let (now, mut known) = (Instant::now(), self.known.borrow_mut());
         // It may have been forgotten meanwhile, or have other targets.
-        let Some(known) = known.get_mut(&form.id).filter(|known| known.is_of(form)) else { return };
-        self.unresolved.take(form, &reasons(form, &resolved, names));
+        let Some(known) = known.get_mut(&form.pool_id).filter(|known| known.is_of(form)) else { return };
+        self.unresolved.take(form, &reasons);
+        // Cloud Map can report that a service has no instances. Their former addresses may belong to others by now.
+        let is_complete = resolved.iter().all(Result::is_ok);
         for (found, places) in known.found.iter_mut().zip(resolved) {
             match places {
                 Ok(places) => *found = Found { places, at: now },
@@ -143,7 +161,7 @@ impl Links {
         known.resolved = now;
         known.names_version = names_version;
         let places = joined(&known.found);
-        if !places.is_empty() {
+        if is_complete || !places.is_empty() {
             known.link = Rc::new(Link::new(Arc::clone(form), &places, Some(&known.link)));
             self.take_in(&known.link);
         }
@@ -175,10 +193,12 @@ impl Links {
         let mut known = self.known.borrow_mut();
         known.retain(|_, known| now.saturating_duration_since(known.used.get()) <= REMEMBERED_FOR);
         let unhealthy = Arc::clone(&self.unhealthy.borrow());
-        known.iter().for_each(|(id, known)| known.link.mark(unhealthy.get(&**id)));
+        known.values().for_each(|known| known.link.mark(unhealthy.get(&*known.link.form.id)));
         let is_due = |known: &&Known| {
             let has_names = known.link.form.targets.iter().any(|target| !matches!(target, Target::Address(_)));
-            let is_old = now.saturating_duration_since(known.resolved) > self.names_for;
+            // The instances of a Cloud Map service are read from the node's memory.
+            let is_old = now.saturating_duration_since(known.resolved) > self.names_for
+                || known.link.form.cloud_map_services().next().is_some();
             has_names && (is_old || known.names_version != names_version) && !known.asking.replace(true)
         };
         known.values().filter(is_due).map(|known| Arc::clone(&known.link.form)).collect()
@@ -213,28 +233,41 @@ fn is_pending(result: &TargetResult) -> bool {
     matches!(result, Err(TargetError::Pending(_)))
 }
 
-/// The backends of each target.
-async fn resolve(form: &CompiledVpcLink, names: &Names) -> Vec<TargetResult> {
-    join_all(form.targets.iter().map(|target| places(target, names))).await
-}
-
-/// Why each target does not resolve now, also one whose former backends are still called.
-fn reasons(form: &CompiledVpcLink, resolved: &[TargetResult], names: &Names) -> Vec<Option<String>> {
-    let reason = |(target, places): (&Target, &TargetResult)| match places {
+/// Returns the backends of a target, and why its last lookup failed, even if its former backends are still called.
+async fn places(
+    form: &CompiledVpcLink,
+    target: &Target,
+    names: &Names,
+    cloud_map: &CloudMap,
+) -> (TargetResult, Option<String>) {
+    let result = match target {
+        Target::Address(address) => Ok(vec![equal(*address)]),
+        Target::Name { name, port } => {
+            host(name, *port, names).await.map(|addresses| addresses.into_iter().map(equal).collect())
+        }
+        Target::Service(name) => service(name, names).await,
+        Target::CloudMap(service) => return instances(service, cloud_map.instances(form, service, LOOKUP_GRACE).await),
+    };
+    let reason = match &result {
         Ok(_) => names.failure_of(target),
         Err(error) => Some(error.fault().detail.to_string()),
     };
-    form.targets.iter().zip(resolved).map(reason).collect()
+    (result, reason)
 }
 
-async fn places(target: &Target, names: &Names) -> TargetResult {
-    let equal = |address: SocketAddr| Place { address, tier: 0, cost: COST };
-    match target {
-        Target::Address(address) => Ok(vec![equal(*address)]),
-        Target::Name { name, port } => Ok(host(name, *port, names).await?.into_iter().map(equal).collect()),
-        Target::Service(name) => service(name, names).await,
-        Target::CloudMap(service) => Err(TargetError::Failed(timed_out(&service.to_string()))),
-    }
+fn equal(address: SocketAddr) -> Place {
+    Place { address, tier: 0, cost: COST }
+}
+
+fn instances(service: &CloudMapService, Instances { addresses, error }: Instances) -> (TargetResult, Option<String>) {
+    let fault =
+        |reason: &str| Fault::before_sending(FaultKind::Resolve, format!("cannot discover {service}: {reason}"));
+    let result = match (addresses, &error) {
+        (Some(addresses), _) => Ok(addresses.iter().copied().map(equal).collect()),
+        (None, Some(error)) => Err(TargetError::Failed(fault(error))),
+        (None, None) => Err(TargetError::Pending(fault("timed out waiting for Cloud Map"))),
+    };
+    (result, error.map(|error| error.to_string()))
 }
 
 async fn host(name: &str, port: u16, names: &Names) -> Result<Vec<SocketAddr>, TargetError> {

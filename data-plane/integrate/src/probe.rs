@@ -7,6 +7,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use rustls::ClientConfig;
@@ -18,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
+use crate::cloud_map::CloudMap;
 use crate::fault::Fault;
 use crate::io::Io;
 use crate::resolve;
@@ -27,11 +29,14 @@ use crate::tls::UpstreamTls;
 
 /// Bytes of an answer's head.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// How long a probe waits for the first lookup of a Cloud Map service.
+const DISCOVERY_WAIT: Duration = Duration::from_secs(2);
 
 /// What probes targets. Clones share its settings.
 #[derive(Debug, Clone)]
 pub struct Prober {
     tls: Arc<ClientConfig>,
+    cloud_map: Option<CloudMap>,
 }
 
 /// Why a probe has failed.
@@ -62,7 +67,36 @@ impl ProbeFailure {
 impl Prober {
     /// One that speaks TLS where checks want it.
     pub fn new(tls: &UpstreamTls) -> Self {
-        Self { tls: Arc::clone(&tls.unverified) }
+        Self { tls: Arc::clone(&tls.unverified), cloud_map: None }
+    }
+
+    /// Lets it probe the instances of Cloud Map services.
+    #[must_use]
+    pub fn with_cloud_map(self, cloud_map: CloudMap) -> Self {
+        Self { cloud_map: Some(cloud_map), ..self }
+    }
+
+    /// Returns the Cloud Map services of the node's configuration, as (link ID, target).
+    pub fn cloud_map_targets(&self) -> Vec<(String, String)> {
+        let pools = self.cloud_map.as_ref().map(CloudMap::pools).unwrap_or_default();
+        let services = pools.iter().flat_map(|pool| pool.cloud_map_services().map(move |service| (pool, service)));
+        services.map(|(pool, service)| (pool.id.to_string(), service.to_string())).collect()
+    }
+
+    /// Like [`Self::addresses`], for a target of the link `link_id`, which may be a Cloud Map service.
+    ///
+    /// # Errors
+    /// The target has never been resolved.
+    pub async fn link_addresses(&self, link_id: &str, target: &Target) -> io::Result<Vec<SocketAddr>> {
+        let (Target::CloudMap(service), Some(cloud_map)) = (target, &self.cloud_map) else {
+            return self.addresses(target).await;
+        };
+        let pools = cloud_map.pools();
+        let pool = pools.iter().find(|pool| *pool.id == *link_id);
+        let pool = pool.ok_or_else(|| io::Error::other("the VPC link has no credential for Cloud Map"))?;
+        let instances = cloud_map.instances(pool, service, DISCOVERY_WAIT).await;
+        let reason = instances.error.as_deref().unwrap_or("timed out waiting for Cloud Map");
+        instances.addresses.as_deref().map(<[_]>::to_vec).ok_or_else(|| io::Error::other(reason.to_owned()))
     }
 
     /// The addresses that a target stands for now, each once; those of SRV records too.
@@ -72,7 +106,9 @@ impl Prober {
     pub async fn addresses(&self, target: &Target) -> io::Result<Vec<SocketAddr>> {
         let hosts = match target {
             Target::Address(address) => return Ok(vec![*address]),
-            Target::CloudMap(_) => return Err(io::ErrorKind::Unsupported.into()),
+            Target::CloudMap(_) => {
+                return Err(io::Error::other("a Cloud Map service is resolved through its VPC link"));
+            }
             Target::Name { name, port } => vec![(name.to_string(), *port)],
             Target::Service(name) => {
                 let records = srv::lookup(name, &[]).await?;

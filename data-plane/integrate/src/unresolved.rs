@@ -17,7 +17,7 @@ use crate::counters::{Counters, add};
 /// What one core knows of them.
 #[derive(Debug)]
 pub(crate) struct Unresolved {
-    /// By the id of the link, which has one at least. Links are configured: there are no more than the cluster has had.
+    /// By the ID of the pool, which has one at least. Links are configured: there are no more than the cluster has had.
     known: RefCell<AHashMap<Arc<str>, Vec<Target>>>,
     counters: Rc<Counters>,
 }
@@ -42,24 +42,27 @@ impl Unresolved {
         let failing: Vec<Target> = failing.map(|(target, _)| target.clone()).collect();
         add(&self.counters.targets_unresolved, failing.len() as u64);
         let News { begun, ended } = self.news(form, failing);
-        for (target, reason) in form.targets.iter().zip(reasons).filter(|(target, _)| begun.contains(target)) {
+        // The node logs the lookups of Cloud Map services once, not for each core.
+        let is_dns = |target: &Target| !matches!(target, Target::CloudMap(_));
+        let targets = form.targets.iter().zip(reasons);
+        for (target, reason) in targets.filter(|(target, _)| is_dns(target) && begun.contains(target)) {
             let error = reason.as_deref().unwrap_or_default();
             warn!(vpc_link = %form.id, address = %target, error, "cannot resolve the DNS name of a VPC link target");
         }
-        for target in ended {
+        for target in ended.into_iter().filter(is_dns) {
             info!(vpc_link = %form.id, address = %target, "the DNS name of a VPC link target resolves again");
         }
     }
 
     fn news(&self, form: &CompiledVpcLink, failing: Vec<Target>) -> News {
         let mut known = self.known.borrow_mut();
-        let before = known.remove(&form.id).unwrap_or_default();
+        let before = known.remove(&form.pool_id).unwrap_or_default();
         let begun = failing.iter().filter(|target| !before.contains(target)).cloned().collect();
         // One that the link has no more has not come back.
         let is_back = |target: &Target| form.targets.contains(target) && !failing.contains(target);
         let ended = before.into_iter().filter(is_back).collect();
         if !failing.is_empty() {
-            known.insert(Arc::clone(&form.id), failing);
+            known.insert(Arc::clone(&form.pool_id), failing);
         }
         News { begun, ended }
     }
@@ -74,7 +77,7 @@ mod tests {
         let unresolved = Unresolved::new(&Rc::default());
         let parsed = |names: &[&str]| names.iter().map(|name| Target::parse(name).unwrap()).collect::<Vec<_>>();
         let news = |targets: &[&str], failing: &[&str]| {
-            let form = CompiledVpcLink { id: "abc123".into(), targets: parsed(targets).into() };
+            let form = CompiledVpcLink::new("abc123".into(), parsed(targets).into());
             let News { begun, ended } = unresolved.news(&form, parsed(failing));
             [begun, ended].map(|targets| targets.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
         };

@@ -27,6 +27,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
 use crate::body::{Beginning, Body};
 use crate::call::{Answer, Call};
+use crate::cloud_map::CloudMap;
 use crate::conn::{Conn, Failed};
 use crate::copied::Copied;
 use crate::counters::{Counters, add};
@@ -120,7 +121,7 @@ impl Upstreams {
         let core = Rc::new(Core {
             pool: Pool::new(settings.clone(), Rc::clone(&counters)),
             http2: Http2Pool::default(),
-            links: Links::new(&settings, &counters, unhealthy),
+            links: Links::new(&settings, &counters, unhealthy, CloudMap::new(Handle::current(), &tls)),
             dialer: Dialer::new(&settings, tls, hosts, &counters),
             remainders: Remainders::new(settings.clone(), Rc::clone(&counters)),
             settings,
@@ -146,6 +147,13 @@ impl Upstreams {
             }
         });
         Self(core)
+    }
+
+    /// Discovers Cloud Map services through the node's shared view instead of one of its own.
+    #[must_use]
+    pub fn with_cloud_map(self, cloud_map: CloudMap) -> Self {
+        self.0.links.set_cloud_map(cloud_map);
+        self
     }
 
     /// What this core's upstream side has done.

@@ -13,7 +13,7 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode as SpanStatus;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, SpanFlags, Status as Outcome};
-use sluice_pipeline::{Callee, SpanSink, TracedPhase, TracedRequest};
+use sluice_pipeline::{Callee, SpanSink, TracedCall, TracedPhase, TracedRequest};
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
@@ -66,7 +66,7 @@ pub(crate) struct SpansDoor(pub(crate) Door<Box<TracedRequest>>);
 
 impl SpanSink for SpansDoor {
     fn take(&self, request: Box<TracedRequest>) {
-        let spans = 1 + request.phases.len() as u64;
+        let spans = (1 + request.phases.len() + request.calls.len()) as u64;
         self.0.take(request, spans);
     }
 }
@@ -76,7 +76,25 @@ fn spans(request: &TracedRequest) -> impl Iterator<Item = Span> {
     let ends = request.phases.iter().skip(1).map(|next| next.began);
     let ends = ends.chain([request.answered.unwrap_or(request.lasted)]);
     let phases = request.phases.iter().zip(ends).map(|(phase, ended)| of_phase(request, phase, ended));
-    std::iter::once(of_request(request)).chain(phases)
+    let calls = request.calls.iter().filter_map(|call| of_call(request, call));
+    std::iter::once(of_request(request)).chain(phases).chain(calls)
+}
+
+/// The span of an aggregate's call, a child of the `integrate` span.
+fn of_call(request: &TracedRequest, call: &TracedCall) -> Option<Span> {
+    let (span_id, callee) = call.span.as_ref()?;
+    let parent = request.phases.iter().find(|phase| phase.name == "integrate")?;
+    let (mut attributes, _) = called(callee);
+    attributes.push(text("sluice.call", &*call.name));
+    attributes.extend(call.failure.map(|_| text("error.type", call.outcome())));
+    Some(Span {
+        span_id: span_id.get().to_be_bytes().to_vec(),
+        parent_span_id: parent.span_id.get().to_be_bytes().to_vec(),
+        flags: SAMPLED | SpanFlags::ContextHasIsRemoteMask as u32,
+        name: format!("call {}", call.name),
+        attributes,
+        ..span(request, (call.began, call.ended), (SpanKind::Client, call.failure.is_some()))
+    })
 }
 
 fn of_request(request: &TracedRequest) -> Span {

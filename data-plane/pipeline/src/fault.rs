@@ -171,7 +171,8 @@ pub(crate) enum FaultKind {
     IntegrationFailure,
     /// The backend did not respond in time.
     IntegrationTimeout,
-    /// A function is unreachable, has failed, or returned a malformed response.
+    /// A function is unreachable, has failed, or returned a malformed response; or the response to a call of an
+    /// aggregate is unusable.
     FunctionFailed,
     /// The Invoke API rejected the call, so the function did not run.
     FunctionRejected,

@@ -52,5 +52,5 @@ pub use telemetry::events::{Event, EventSink, Events, Series};
 pub use telemetry::failed_requests::{Stories, Story};
 pub use telemetry::log_buffer::{Batch, LineHead, LineSink, Log};
 pub use telemetry::resource_limit::{BOUNDS, Bound};
-pub use telemetry::spans::{Callee, SpanSink, TracedPhase, TracedRequest};
+pub use telemetry::spans::{CallFailure, Callee, SpanSink, TracedCall, TracedPhase, TracedRequest};
 pub use telemetry::step_recorder::{Step, Trace};

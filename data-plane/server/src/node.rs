@@ -4,6 +4,7 @@
 //! accepting for the drain delay, and requests in flight get the drain timeout to finish. Signals, the exit status and
 //! log output belong to the binary.
 
+mod cloud_map;
 mod drain;
 mod exporters;
 mod failed_requests;
@@ -22,7 +23,7 @@ use std::{
 
 use sluice_function::{Host, Logs};
 use sluice_health::Health;
-use sluice_integrate::{Prober, Room, Unhealthy, UpstreamSettings};
+use sluice_integrate::{CloudMap, Prober, Room, Unhealthy, UpstreamSettings};
 use sluice_peer::Peers;
 use sluice_pipeline::{
     AddressConnections, AddressRate, GatewaySettings, LocalFunctions, PrivateNetwork, SnapshotSource, Stories,
@@ -126,7 +127,9 @@ impl DataNode {
             Some(purses) => NodeLimits::Cluster { purses, seen: buckets },
             None => NodeLimits::Alone(buckets),
         };
-        let (health, unhealthy) = Health::new(configuration.leader(), Prober::new(&preflight.upstream_tls), &metrics);
+        let discovery = CloudMap::new(Handle::current(), &preflight.upstream_tls);
+        let prober = Prober::new(&preflight.upstream_tls).with_cloud_map(discovery.clone());
+        let (health, unhealthy) = Health::new(configuration.leader(), prober, &metrics);
         let (functions, host) = functions::of(&settings, &metrics)?.unzip();
         let functions = functions.map(|functions| Arc::new(functions) as Arc<dyn LocalFunctions>);
         let exporters = Exporters::start(&settings, &mut preflight, &configuration, &sockets, &metrics);
@@ -136,7 +139,7 @@ impl DataNode {
         let cache = NodeCache::of(peers.as_ref(), settings.limits_cache);
         let web_sockets = web_sockets::host(&settings, configuration.source(), peers.as_ref(), &metrics);
         let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
-        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer));
+        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone()));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
@@ -168,6 +171,7 @@ impl DataNode {
             tasks.spawn(reloader);
         }
         tasks.spawn(health.run(stop.clone()));
+        tasks.spawn(cloud_map::run(discovery, configuration.source(), stop.clone()));
         if let Some(host) = host {
             let (source, stop) = (configuration.source(), stop.clone());
             tasks.spawn_blocking(move || functions::run(host, source, stop));
@@ -275,6 +279,7 @@ fn shared(
     preflight: Preflight,
     (source, limits, cache, functions, unhealthy, sinks, web_sockets): Followed,
     balancer: Arc<Balancer>,
+    cloud_map: CloudMap,
 ) -> Shared {
     let cores = settings.core_count();
     let stories_bytes = usize::try_from(settings.limits_stories).expect("the range ends within 32 bits");
@@ -301,6 +306,7 @@ fn shared(
         address_rate: AddressRate::new(settings.limits_connection_rate, settings.limits_connection_burst),
         proxy_header: if settings.proxy_protocol { ProxyHeader::Required } else { ProxyHeader::Unknown },
         signer: preflight.upstream_tls.signer(Handle::current()),
+        cloud_map,
         tls: preflight.upstream_tls,
         upstreams: UpstreamSettings {
             idle_for: settings.timeouts_backend_idle,

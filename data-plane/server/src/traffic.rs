@@ -21,7 +21,7 @@ use std::{
 };
 
 use futures_util::FutureExt as _;
-use sluice_integrate::{Room, Signer, Unhealthy, UpstreamSettings, UpstreamTls, Upstreams};
+use sluice_integrate::{CloudMap, Room, Signer, Unhealthy, UpstreamSettings, UpstreamTls, Upstreams};
 use sluice_pipeline::{
     AddressConnections, AddressRate, Bound, EventSink, Gateway, GatewaySettings, LineSink, LocalFunctions, Parts,
     PrivateNetwork, SnapshotSource, SpanSink, Stories, tally::CoreTally,
@@ -106,6 +106,8 @@ pub(crate) struct Shared {
     pub(crate) web_sockets: Arc<WebSockets>,
     /// For calls of AWS's services.
     pub(crate) signer: Signer,
+    /// The instances of Cloud Map services.
+    pub(crate) cloud_map: CloudMap,
     /// VPC link targets that failed their health checks.
     pub(crate) unhealthy: watch::Receiver<Arc<Unhealthy>>,
     pub(crate) timeouts: ClientTimeouts,
@@ -202,7 +204,8 @@ impl TrafficCore {
             Arc::clone(&shared.room),
             shared.unhealthy.clone(),
             shared.signer.clone(),
-        );
+        )
+        .with_cloud_map(shared.cloud_map.clone());
         let gateway = Gateway::new(Parts {
             settings: shared.gateway.clone(),
             source: Arc::clone(&shared.source),

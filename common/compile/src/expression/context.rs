@@ -178,6 +178,8 @@ pub enum LogVariable {
     IntegrationCodeStatus,
     /// `integrationErrorMessage`
     IntegrationError,
+    /// `integration.calls`: the outcome and latency of each call of an aggregate.
+    IntegrationCalls,
     /// `xrayTraceId`: the id of the trace that the request is part of, on a stage with tracing.
     TraceId,
     /// `authenticate.status`, `authorize.status` and `authorizer.status`.
@@ -261,6 +263,7 @@ impl ContextVariable {
             "integrationLatency" | "integration.latency" => LogVariable::IntegrationLatency,
             "integrationStatus" | "integration.integrationStatus" => LogVariable::IntegrationStatus,
             "integration.status" => LogVariable::IntegrationCodeStatus,
+            "integration.calls" => LogVariable::IntegrationCalls,
             "xrayTraceId" => LogVariable::TraceId,
             "integrationErrorMessage" | "integration.error" => LogVariable::IntegrationError,
             "authenticate.status" => LogVariable::CheckStatus(Check::Signature),

@@ -5,7 +5,10 @@
 use std::fmt;
 
 use http::HeaderName;
-use sluice_model::Diagnostic;
+use sluice_model::{
+    Diagnostic,
+    check::integration::aggregation::{ResultPart, result_source},
+};
 use sluice_template::json_path::JsonPath;
 
 use crate::{
@@ -51,6 +54,30 @@ pub enum ValueSource {
     QueryString,
     /// Text with decoded values in it. Absent if it has no literal text and all values are absent.
     Interpolated(Box<[Piece]>),
+    /// A part of an earlier call's response; only in the calls of an aggregate, which replace it before they are sent.
+    CallResult(Box<CallResult>),
+}
+
+/// A part of the response to an earlier call of an aggregate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CallResult {
+    /// The expression as written, for error messages.
+    pub expression: Box<str>,
+    /// The call's name.
+    pub call: Box<str>,
+    /// The part of its response.
+    pub part: CallResultPart,
+}
+
+/// A part of a call's response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallResultPart {
+    /// The status code.
+    Status,
+    /// The last value of a header.
+    Header(HeaderName),
+    /// The whole body, or the value at a JSONPath in it.
+    Body(Option<BodyPath>),
 }
 
 /// A path into a body, such as `pets[0].name`.
@@ -59,6 +86,14 @@ pub struct BodyPath {
     text: Box<str>,
     /// The path.
     pub path: JsonPath,
+}
+
+impl BodyPath {
+    /// Parses a JSONPath without its leading `$`.
+    fn parse(text: &str) -> Result<Self, SourceError> {
+        let invalid = |_| SourceError::Invalid("expected a JSONPath after `body`, without the leading `$`");
+        Ok(Self { text: text.into(), path: JsonPath::parse(&format!("${text}")).map_err(invalid)? })
+    }
 }
 
 impl PartialEq for BodyPath {
@@ -90,6 +125,7 @@ impl fmt::Debug for ValueSource {
             Self::StagePath => return out.write_str("StagePath"),
             Self::QueryString => return out.write_str("QueryString"),
             Self::Interpolated(_) => return out.write_str("Interpolated(***)"),
+            Self::CallResult(result) => ("CallResult", &result.expression),
         };
         out.debug_tuple(name).field(value).finish()
     }
@@ -144,6 +180,21 @@ impl ValueSource {
         Err(SourceError::Invalid("expected method.request.*, context.*, stageVariables.* or a quoted string"))
     }
 
+    /// Like [`Self::parse`], for the parameter of a backend request. Document checks allow `calls.*` only in aggregates.
+    pub(crate) fn parse_request_mapping(text: &str, variables: &[Box<str>]) -> Result<Self, SourceError> {
+        let Some((call, part)) = result_source(text) else { return Self::parse(text, variables) };
+        let part = match part {
+            ResultPart::Status => CallResultPart::Status,
+            ResultPart::Header(name) => CallResultPart::Header(header_name(name)?),
+            ResultPart::Body(None) => CallResultPart::Body(None),
+            ResultPart::Body(Some(path)) => {
+                let dot = if path.starts_with('[') { "" } else { "." };
+                CallResultPart::Body(Some(BodyPath::parse(&format!("{dot}{path}"))?))
+            }
+        };
+        Ok(Self::CallResult(Box::new(CallResult { expression: text.into(), call: call.into(), part })))
+    }
+
     /// Reads the name after `context.`.
     pub(crate) fn of_context(name: &str) -> Option<Self> {
         match name.strip_prefix("authorizer.") {
@@ -155,11 +206,7 @@ impl ValueSource {
     fn of_request(text: &str, variables: &[Box<str>]) -> Result<Self, SourceError> {
         match text.strip_prefix("body") {
             Some("") => return Ok(Self::Body),
-            Some(path) if path.starts_with(['.', '[']) => {
-                let invalid = |_| SourceError::Invalid("expected a JSONPath after `body`, without the leading `$`");
-                let read = JsonPath::parse(&format!("${path}")).map_err(invalid)?;
-                return Ok(Self::BodyPath(Box::new(BodyPath { text: path.into(), path: read })));
-            }
+            Some(path) if path.starts_with(['.', '[']) => return Ok(Self::BodyPath(Box::new(BodyPath::parse(path)?))),
             _ => {}
         }
         let (place, name) =

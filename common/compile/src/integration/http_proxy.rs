@@ -18,7 +18,7 @@ use crate::{
     integration::{
         credential::Signing,
         transfer::is_streamed,
-        vpc_link::{CompiledVpcLink, VpcLinks, connection_id},
+        vpc_link::{CompiledVpcLink, Destination, VpcLinks, connection_id},
     },
     routing::verb::Verb,
 };
@@ -77,6 +77,8 @@ pub struct StagedHttpProxy {
     uri: Box<str>,
     /// The id of its VPC link.
     link: Option<Box<str>>,
+    /// The ARN of the load balancer, listener or Cloud Map service behind the link.
+    target_arn: Option<Box<str>>,
     form: ProxyForm,
 }
 
@@ -111,9 +113,14 @@ pub(crate) fn compile(
         return None;
     };
     let link = connection_id(integration, problems);
+    if link.is_none() && integration.integration_target.is_some() {
+        let message = "integrationTarget is ignored without a VPC link: requests go to the URI";
+        problems.push(Diagnostic::warning("field-ignored", "integrationTarget", message));
+    }
     let staged = || {
         let (uri, link) = (uri.into(), link.map(Into::into));
-        CompiledProxy::Staged(Box::new(StagedHttpProxy { uri, link, form: form.clone() }))
+        let target_arn = integration.integration_target.as_deref().map(Into::into);
+        CompiledProxy::Staged(Box::new(StagedHttpProxy { uri, link, target_arn, form: form.clone() }))
     };
     if uri.contains(STAGE_VARIABLE) {
         // Stage variables hold plain text, so an unmapped placeholder is an error in every stage.
@@ -156,9 +163,21 @@ impl StagedHttpProxy {
             let message = format!("with stage variables substituted, the URI {text:?} is invalid: {}", error.message);
             Diagnostic::error("invalid-uri", "uri", message).hint(error.hint)
         })?;
-        let Some(id) = &self.link else { return Ok(proxy) };
-        let link = links.find(&substitute(id, "connectionId", variables)?)?;
+        let Some(destination) = self.destination(variables)? else { return Ok(proxy) };
+        let link = links.select(&destination, proxy.uri.origin.port)?;
         Ok(HttpProxy { link: Some(link), ..proxy })
+    }
+
+    /// Returns a warning if the integration resolves, but not through the ARN that it names.
+    pub(crate) fn link_warning(&self, variables: &Variables, links: &VpcLinks) -> Option<Diagnostic> {
+        let destination = self.destination(variables).ok()?.filter(|found| found.target_arn.is_some())?;
+        links.fallback_warning(&destination, self.resolve(variables, links).ok()?.uri.origin.port)
+    }
+
+    fn destination(&self, variables: &Variables) -> Result<Option<Destination>, Diagnostic> {
+        let Some(id) = &self.link else { return Ok(None) };
+        let target_arn = self.target_arn.as_deref().map(|arn| substitute(arn, "uri", variables)).transpose()?;
+        Ok(Some(Destination { link_id: substitute(id, "connectionId", variables)?, target_arn }))
     }
 
     /// Whether it goes to a VPC link.
@@ -205,8 +224,8 @@ impl ProxyForm {
         query: &mut Vec<QueryMapping>,
     ) -> Result<(), Diagnostic> {
         let at = format!("requestParameters[{place:?}]");
-        let value =
-            ValueSource::parse(source, &self.variables).map_err(|error| source_diagnostic(&at, source, error))?;
+        let value = ValueSource::parse_request_mapping(source, &self.variables)
+            .map_err(|error| source_diagnostic(&at, source, error))?;
         let target = place.strip_prefix("integration.request.").and_then(|target| target.split_once('.'));
         match target {
             Some(("path", name)) => {

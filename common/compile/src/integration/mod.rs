@@ -1,6 +1,7 @@
 //! Integrations, their mappings, and the VPC links, functions and credentials that they refer to. This layer does not
 //! depend on the type of the API.
 
+pub(crate) mod aggregate;
 pub(crate) mod backend_path;
 pub(crate) mod credential;
 pub(crate) mod function;

@@ -51,6 +51,11 @@ enum Operation<'a> {
     Path(&'a str),
 }
 
+/// Returns the host at which AWS serves a service in a region.
+pub(crate) fn aws_host(service: &str, region: &str) -> String {
+    Service::new(service, region).host()
+}
+
 impl StagedService {
     /// Compiles an integration whose URI names a service; paths of diagnostics begin at the integration.
     pub(crate) fn compile(

@@ -2,59 +2,185 @@
 //!
 //! AWS, "Set up API Gateway private integrations": requests go to the link, but the `Host` header and the name expected
 //! in the backend's certificate come from the integration's URI. `sluice-integrate` chooses the target within a pool.
+//!
+//! A link that replaces an AWS load balancer or listener lists its ARN. Integrations and other links that name this ARN
+//! then use that link's pool, including its health check.
+
+pub(crate) mod cloud_map;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use prost::Message as _;
-use sluice_model::{Diagnostic, Diagnostics, target::Target};
-use sluice_proto::model::{Integration, Stage, VpcLink};
+use sluice_model::{
+    AwsAccount, Diagnostic, Diagnostics,
+    target::{
+        Target,
+        cloud_map::{CloudMapService, is_service},
+        load_balancer::{is_mappable, lookup_keys},
+    },
+};
+use sluice_proto::model::{CloudMapSettings, Integration, Stage, VpcLink};
 
-use crate::expression::stage_variables::{Variables, substitute};
+use self::cloud_map::{CloudMapAccess, credential_name};
+use crate::{
+    expression::stage_variables::{Variables, substitute},
+    integration::credential::Credentials,
+};
 
-/// A VPC link that can be called.
-#[derive(Debug, PartialEq, Eq)]
+const UNMAPPED: &str = "vpc-link-unmapped";
+const AT: &str = "connectionId";
+
+/// A pool of backends: the targets of a VPC link, or one Cloud Map service that an integration reaches through the link.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompiledVpcLink {
-    /// Its id.
+    /// The link's ID.
     pub id: Arc<str>,
+    /// Distinguishes the pools of one link. It equals `id` for the link's own targets.
+    pub pool_id: Arc<str>,
     /// Where its backends listen; at least one.
     pub targets: Box<[Target]>,
+    /// Set if the link's Cloud Map credential exists.
+    pub cloud_map: Option<Arc<CloudMapAccess>>,
 }
 
-/// All VPC links of a cluster, by id. Clones share them.
+/// All VPC links of a cluster. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct VpcLinks(Arc<BTreeMap<Arc<str>, Arc<CompiledVpcLink>>>);
+pub struct VpcLinks(Arc<Links>);
+
+#[derive(Debug, Clone, Default)]
+struct Links {
+    by_id: BTreeMap<Arc<str>, Link>,
+    /// Maps the ARN of a load balancer or listener to the ID of the link that replaces it.
+    mapped: BTreeMap<String, Arc<str>>,
+}
+
+#[derive(Debug, Clone)]
+struct Link {
+    pool: Arc<CompiledVpcLink>,
+    load_balancer_arns: Vec<String>,
+    cloud_map: CloudMapSettings,
+}
+
+/// The destination of a private integration, with stage variables substituted.
+#[derive(Debug)]
+pub(crate) struct Destination {
+    pub(crate) link_id: String,
+    /// The ARN of a load balancer, listener or Cloud Map service.
+    pub(crate) target_arn: Option<String>,
+}
+
+impl CompiledVpcLink {
+    /// Creates the pool of a link's own targets, without access to Cloud Map.
+    pub fn new(id: Arc<str>, targets: Box<[Target]>) -> Self {
+        Self { pool_id: Arc::clone(&id), id, targets, cloud_map: None }
+    }
+
+    /// Returns the targets that are Cloud Map services.
+    pub fn cloud_map_services(&self) -> impl Iterator<Item = &CloudMapService> {
+        self.targets
+            .iter()
+            .filter_map(|target| if let Target::CloudMap(service) = target { Some(&**service) } else { None })
+    }
+}
 
 impl VpcLinks {
     /// Reads encoded documents. One that cannot be read, or is of a later release, is left out: the methods that name it
     /// then answer with an error, and go nowhere else.
     pub fn of<'a>(documents: impl Iterator<Item = &'a [u8]>) -> Self {
-        let links = documents.filter_map(|bytes| {
-            let link = VpcLink::decode(bytes).ok().filter(|link| link.level <= sluice_model::LEVEL)?;
+        let mut links = Links::default();
+        for link in documents.filter_map(|bytes| VpcLink::decode(bytes).ok()) {
             let targets: Result<Box<[Target]>, _> = link.target_arns.iter().map(|text| Target::parse(text)).collect();
-            let targets = targets.ok()?;
+            let Some(targets) = targets.ok().filter(|_| link.level <= sluice_model::LEVEL) else { continue };
             let id: Arc<str> = link.id.into();
-            Some((Arc::clone(&id), Arc::new(CompiledVpcLink { id, targets })))
-        });
-        Self(Arc::new(links.collect()))
+            links.mapped.extend(link.mapped_arns.into_iter().map(|arn| (arn, Arc::clone(&id))));
+            let pool = Arc::new(CompiledVpcLink::new(Arc::clone(&id), targets));
+            let cloud_map = link.cloud_map.unwrap_or_default();
+            links.by_id.insert(id, Link { pool, load_balancer_arns: link.load_balancer_arns, cloud_map });
+        }
+        Self(Arc::new(links))
     }
 
-    /// The link that an integration names.
-    pub(crate) fn find(&self, id: &str) -> Result<Arc<CompiledVpcLink>, Diagnostic> {
-        let link = self.0.get(id).cloned().ok_or_else(|| {
-            let hint = "create it with this ID: `sluice vpc-link create NAME --id ID --target HOST:PORT`";
-            Diagnostic::error("vpc-link-missing", "connectionId", format!("the VPC link {id:?} does not exist"))
-                .hint(hint)
-        })?;
-        if link.targets.is_empty() {
-            let message = format!(
-                "the VPC link {id:?} has only the ARN of an AWS load balancer, and no backend addresses \
-                 to send requests to"
-            );
-            let hint = format!("add the backends: `sluice vpc-link set {id} --target HOST:PORT`");
-            return Err(Diagnostic::error("vpc-link-unmapped", "connectionId", message).hint(hint));
+    /// Gives each link the credential that signs its Cloud Map calls.
+    #[must_use]
+    pub fn with_cloud_map(mut self, credentials: &Credentials, account: &AwsAccount) -> Self {
+        for link in Arc::make_mut(&mut self.0).by_id.values_mut() {
+            let access = CloudMapAccess::new(&link.cloud_map, credentials, account);
+            Arc::make_mut(&mut link.pool).cloud_map = access.map(Arc::new);
         }
-        Ok(link)
+        self
     }
+
+    /// Returns the pools of the links that can call Cloud Map.
+    pub(crate) fn with_cloud_map_access(&self) -> impl Iterator<Item = &Arc<CompiledVpcLink>> {
+        self.0.by_id.values().map(|link| &link.pool).filter(|pool| pool.cloud_map.is_some())
+    }
+
+    /// Selects the pool for a request to `port`: that of the integration's own ARN, else the link's own targets, else the
+    /// pool of the link's load balancer.
+    pub(crate) fn select(&self, destination: &Destination, port: u16) -> Result<Arc<CompiledVpcLink>, Diagnostic> {
+        let (id, target_arn) = (&destination.link_id, destination.target_arn.as_deref());
+        let link = self.0.by_id.get(id.as_str()).ok_or_else(|| {
+            let hint = "create it with this ID: `sluice vpc-link create NAME --id ID --target HOST:PORT`";
+            Diagnostic::error("vpc-link-missing", AT, format!("the VPC link {id:?} does not exist")).hint(hint)
+        })?;
+        if let Some(arn) = target_arn.filter(|arn| is_service(arn)) {
+            let service = CloudMapService::parse(arn)
+                .map_err(|error| Diagnostic::error("invalid-uri", "uri", error.to_string()))?;
+            let (pool_id, targets) = (format!("{id}/{arn}").into(), [Target::CloudMap(Box::new(service))].into());
+            return link.usable(Arc::new(CompiledVpcLink { pool_id, targets, ..CompiledVpcLink::clone(&link.pool) }));
+        }
+        let selected = target_arn
+            .and_then(|arn| self.mapped(arn, port))
+            .or_else(|| Some(link).filter(|link| !link.pool.targets.is_empty()))
+            .or_else(|| link.load_balancer_arns.iter().find_map(|arn| self.mapped(arn, port)));
+        if let Some(selected) = selected {
+            return selected.usable(Arc::clone(&selected.pool));
+        }
+        // Logs show the message without its hint, so it names the command.
+        let arns = target_arn.into_iter().chain(link.load_balancer_arns.iter().map(String::as_str));
+        let message = match arns.into_iter().find(|arn| is_mappable(arn)) {
+            Some(arn) => format!("{arn} is not mapped to any backend; map it with {}", map_command(arn)),
+            None => format!(
+                "the VPC link {id:?} has no backends; add them with `sluice vpc-link set {id} --target HOST:PORT`"
+            ),
+        };
+        Err(Diagnostic::error(UNMAPPED, AT, message))
+    }
+
+    /// Returns a warning if the integration's ARN is unmapped, so that requests go to the pool of its link instead.
+    pub(crate) fn fallback_warning(&self, destination: &Destination, port: u16) -> Option<Diagnostic> {
+        let arn =
+            destination.target_arn.as_deref().filter(|arn| is_mappable(arn) && self.mapped(arn, port).is_none())?;
+        let id = &destination.link_id;
+        let message = format!("{arn} is not mapped, so its requests go to the backends of the VPC link {id:?}");
+        Some(
+            Diagnostic::warning(UNMAPPED, AT, message).hint(format!("to use other backends, run {}", map_command(arn))),
+        )
+    }
+
+    fn mapped(&self, arn: &str, port: u16) -> Option<&Link> {
+        let id = lookup_keys(arn, port).iter().find_map(|key| self.0.mapped.get(key))?;
+        self.0.by_id.get(id)
+    }
+}
+
+impl Link {
+    /// Rejects a pool of this link that needs Cloud Map but has no credential for it.
+    fn usable(&self, pool: Arc<CompiledVpcLink>) -> Result<Arc<CompiledVpcLink>, Diagnostic> {
+        if pool.cloud_map.is_some() || pool.cloud_map_services().next().is_none() {
+            return Ok(pool);
+        }
+        let (id, name) = (&pool.id, credential_name(&self.cloud_map));
+        let message = format!(
+            "the VPC link {id:?} needs the credential {name:?} to call Cloud Map; create it with `sluice credential \
+             create {name}`, or choose another with `sluice vpc-link set {id} --cloud-map-credential NAME`"
+        );
+        Err(Diagnostic::error("credential-missing", AT, message))
+    }
+}
+
+fn map_command(arn: &str) -> String {
+    format!("`sluice vpc-link map {arn} --target HOST:PORT`")
 }
 
 /// What an integration says of its link: an id, in which stage variables may stand.

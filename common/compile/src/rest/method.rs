@@ -8,6 +8,7 @@ use sluice_proto::model::{Integration, Method};
 use crate::{
     input::level::check_level,
     integration::{
+        aggregate::AggregatePlan,
         function::{self, StagedFunction},
         http_proxy::{self, CompiledProxy, HttpProxy, StagedHttpProxy},
         mapping::{self, Mapping},
@@ -112,6 +113,8 @@ pub enum MethodIntegration {
     Mock(Arc<Mock>),
     /// A mock whose templates read the request.
     MappedMock(Arc<Mapping>),
+    /// Several backend calls whose results are merged.
+    Aggregate(Arc<AggregatePlan>),
 }
 
 impl MethodIntegration {
@@ -120,6 +123,7 @@ impl MethodIntegration {
         match self {
             Self::StagedHttpProxy(staged) | Self::StagedHttp(_, staged) => staged.is_linked(),
             Self::Function(_) | Self::MappedFunction(..) | Self::Service(..) => true,
+            Self::Aggregate(plan) => plan.is_linked(),
             Self::HttpProxy(_) | Self::Http(..) | Self::Mock(_) | Self::MappedMock(_) => false,
         }
     }
@@ -221,6 +225,8 @@ fn implied_authorizer(method: &Method) -> Option<&str> {
 fn maps_body(integration: &Integration) -> bool {
     integration.request_parameters.values().any(|source| source.starts_with("method.request.body"))
         || CacheKey::reads_body(integration)
+        // Several calls may send it.
+        || integration.aggregation.is_some()
 }
 
 fn compile_integration(
@@ -228,8 +234,8 @@ fn compile_integration(
     resource: &CompiledResource,
     problems: &mut Diagnostics,
 ) -> Option<MethodIntegration> {
-    if integration.integration_target.is_some() {
-        let message = "integrationTarget is ignored: requests go to the targets of the VPC link, or else to the URI";
+    if integration.integration_target.is_some() && !integration.r#type.starts_with("HTTP") {
+        let message = "integrationTarget is ignored: only HTTP and HTTP_PROXY integrations use it";
         problems.push(Diagnostic::warning("field-ignored", "integrationTarget", message));
     }
     match integration.r#type.as_str() {
@@ -265,6 +271,10 @@ fn compile_integration(
             let staged = StagedService::compile(integration, &resource.variables, problems)?;
             Some(MethodIntegration::Service(mapping, Box::new(staged)))
         }
+        "AGGREGATE" => {
+            let plan = AggregatePlan::compile(integration, &resource.variables, problems)?;
+            Some(MethodIntegration::Aggregate(Arc::new(plan)))
+        }
         "AWS_PROXY" => {
             let message = "an AWS_PROXY integration requires the URI of a Lambda function";
             let hint = "to call another AWS service, use the type AWS with mapping templates";
@@ -272,8 +282,9 @@ fn compile_integration(
             None
         }
         other => {
-            let message =
-                format!("the integration type must be HTTP_PROXY, MOCK, HTTP, AWS or AWS_PROXY, found {other:?}");
+            let message = format!(
+                "the integration type must be HTTP_PROXY, MOCK, HTTP, AWS, AWS_PROXY or AGGREGATE, found {other:?}"
+            );
             problems.error("invalid-type", "type", message);
             None
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message as _;
-use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, CredentialKey, check::integration::aggregation::call_integration, ids::ACCOUNT_ID};
 use sluice_proto::{
     model::{Authorizer, Integration, Method, Stage},
     raft::Table,
@@ -45,11 +45,12 @@ impl Callees {
 
     pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
         let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
+        let credentials = Credentials::of(rows.rows(Table::Credential).map(|(_, row)| row), key);
         Self {
-            links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)),
+            links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)).with_cloud_map(&credentials, &account),
             functions: Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account),
             pools: UserPools::of(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
-            credentials: Credentials::of(rows.rows(Table::Credential).map(|(_, row)| row), key),
+            credentials,
             account,
         }
     }
@@ -65,7 +66,10 @@ pub fn callees_needed(entries: &[Entry], stage: &Stage) -> BTreeSet<(Table, Stri
     let methods = methods.filter_map(|entry| Method::decode(&*entry.bytes).ok());
     for method in methods.chain(lowered_routes(entries).into_iter().map(|(_, method)| method)) {
         authorizers.extend(authorizer_of(&method).map(str::to_owned));
-        needed.extend(method.method_integration.and_then(|integration| called_with(&variables, &integration)));
+        let Some(integration) = method.method_integration else { continue };
+        let calls = integration.aggregation.iter().flat_map(|aggregation| &aggregation.calls);
+        needed.extend(calls.filter_map(|call| called_with(&variables, &call_integration(call))));
+        needed.extend(called_with(&variables, &integration));
     }
     let named = entries.iter().filter(|entry| entry.table == Table::Authorizer);
     let named = named.filter(|entry| entry.key.last().is_some_and(|id| authorizers.contains(id)));

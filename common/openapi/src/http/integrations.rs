@@ -6,7 +6,7 @@ use serde_json::Value;
 use sluice_model::{Diagnostics, check, ids::is_integration_id};
 use sluice_proto::model::{ParameterMappings, RouteIntegration, TlsConfig};
 
-use crate::{LEVEL, fields, integration, node::Node};
+use crate::{LEVEL, aggregation, fields, integration, node::Node};
 
 /// Starts the placeholder ID of a component whose name is not a valid ID. No route key starts with it.
 pub(crate) const UNNAMED_PREFIX: char = '#';
@@ -63,10 +63,11 @@ impl Integrations {
 fn read(node: &Node<'_>) -> Option<RouteIntegration> {
     node.object()?;
     let integration_type = integration::kind(node)?;
-    if !integration_type.ends_with("_PROXY") {
+    if !integration_type.ends_with("_PROXY") && integration_type != "AGGREGATE" {
         let kind = integration_type.to_ascii_lowercase();
-        let message =
-            format!("an HTTP API supports only http_proxy and aws_proxy, found {kind}; the integration is skipped");
+        let message = format!(
+            "an HTTP API supports only http_proxy, aws_proxy and aggregate, found {kind}; the integration is skipped"
+        );
         node.warn("integration-unsupported", message, "change the type, or import a REST API");
         return None;
     }
@@ -93,6 +94,7 @@ fn read(node: &Node<'_>) -> Option<RouteIntegration> {
         web_socket_passthrough: node.flag("webSocketPassthrough"),
         backend_protocol: node.keyword("backendProtocol"),
         cache_key_parameters: node.texts("cacheKeyParameters"),
+        aggregation: aggregation::read(node),
         ..RouteIntegration::default()
     };
     let is_lambda = integration.integration_type == "AWS_PROXY" && integration.integration_subtype.is_none();

@@ -99,5 +99,6 @@ fn definition(integration: &RouteIntegration) -> Value {
         .with("webSocketPassthrough", integration.web_socket_passthrough)
         .with("backendProtocol", &integration.backend_protocol)
         .with("cacheKeyParameters", &integration.cache_key_parameters)
+        .with_even_empty("aggregation", &integration.aggregation)
         .into()
 }

@@ -134,6 +134,12 @@ pub(crate) fn named_so<T: Tables>(view: &View<T>, table: Table, name: &str) -> V
     view.by_name(table, name).into_iter().filter_map(|key| key.into_iter().next()).collect()
 }
 
+/// Returns all VPC links.
+pub(crate) fn vpc_links<T: Tables>(view: &View<T>) -> Vec<sluice_proto::model::VpcLink> {
+    let rows = view.list::<&str>(Table::VpcLink, &[], None, usize::MAX - 1).items;
+    rows.iter().filter_map(|(_, stored)| decode(Table::VpcLink, &stored.bytes)).collect()
+}
+
 /// The plans that a key is in.
 pub(crate) fn plans_of_key<T: Tables>(view: &View<T>, key_id: &str) -> Vec<String> {
     let row = view.get(Table::KeyView, &[key_id]);

@@ -16,6 +16,7 @@ mod route_definition;
 mod stages;
 mod unsupported;
 mod usage_plans;
+mod vpc_links;
 
 use clap::{Args, Subcommand};
 

@@ -79,8 +79,8 @@ impl<S: Source> HealthServer<S> {
 impl<S: Source> health_server::Health for HealthServer<S> {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
         let node_id = Peer::data_node(&request)?;
-        let targets = request.into_inner().targets;
-        let told = self.in_term(|term| term.report(Instant::now(), &node_id, targets)).flatten();
+        let request = request.into_inner();
+        let told = self.in_term(|term| term.report(Instant::now(), &node_id, request)).flatten();
         Ok(Response::new(ReportReply { told }))
     }
 }

@@ -5,15 +5,15 @@
 //! Absent: clocks, and whether this node still leads.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash, Hasher as _},
     time::Instant,
 };
 
-use sluice_model::Revision;
+use sluice_model::{Revision, limits::LINK_TARGETS_MAX};
 use sluice_proto::{
     admin::TargetHealthLine,
-    health::{AddressHealth, Probed, State, TargetHealth, Told, Unhealthy},
+    health::{AddressHealth, DiscoveredTarget, Probed, ReportRequest, State, TargetHealth, Told, Unhealthy},
     model::{HealthCheck, VpcLink},
 };
 
@@ -24,8 +24,8 @@ pub(super) struct Term {
     /// Whose links these are.
     pub(super) revision: Option<Revision>,
     links: BTreeMap<String, Link>,
-    /// Data nodes that can probe.
-    nodes: Attendance<()>,
+    /// Data nodes that can probe, each with the Cloud Map services of its configuration.
+    nodes: Attendance<Vec<DiscoveredTarget>>,
     /// Links or nodes have changed since targets were given to nodes.
     is_stale: bool,
 }
@@ -33,6 +33,9 @@ pub(super) struct Term {
 #[derive(Default)]
 struct Link {
     check: HealthCheck,
+    /// The targets in the link's document.
+    listed: Vec<String>,
+    /// Those, and the Cloud Map services that integrations reach through the link.
     targets: BTreeMap<String, Target>,
 }
 
@@ -53,21 +56,36 @@ impl Term {
     pub(super) fn links_are(&mut self, revision: Revision, links: Vec<VpcLink>) {
         let mut before = std::mem::take(&mut self.links);
         for VpcLink { id, target_arns, health_check, .. } in links {
-            let mut known = before.remove(&id).unwrap_or_default().targets;
-            let target = |text: String| {
-                let target = known.remove(&text).unwrap_or_default();
-                (text, target)
-            };
-            let targets = target_arns.into_iter().map(target).collect();
-            self.links.insert(id, Link { check: health_check.unwrap_or_default(), targets });
+            let targets = before.remove(&id).unwrap_or_default().targets;
+            self.links.insert(id, Link { check: health_check.unwrap_or_default(), listed: target_arns, targets });
         }
+        self.update_targets();
         self.revision = Some(revision);
         self.is_stale = true;
     }
 
+    /// Makes each link's targets those that it lists or that a data node reports. Known results are retained.
+    fn update_targets(&mut self) {
+        let mut discovered = BTreeMap::<&str, BTreeSet<&String>>::new();
+        for service in self.nodes.nodes().flat_map(|(_, services)| services) {
+            discovered.entry(&service.vpc_link_id).or_default().insert(&service.target);
+        }
+        for (id, link) in &mut self.links {
+            let services = discovered.remove(id.as_str()).unwrap_or_default().into_iter().take(LINK_TARGETS_MAX);
+            let texts: BTreeSet<&String> = link.listed.iter().chain(services).collect();
+            let mut known = std::mem::take(&mut link.targets);
+            link.targets =
+                texts.into_iter().map(|text| (text.clone(), known.remove(text).unwrap_or_default())).collect();
+        }
+    }
+
     /// Takes in what a data node has found; what to tell it, unless it is too early for that.
-    pub(super) fn report(&mut self, now: Instant, node_id: &str, found: Vec<TargetHealth>) -> Option<Told> {
-        self.is_stale |= self.nodes.hear(now, node_id, ());
+    pub(super) fn report(&mut self, now: Instant, node_id: &str, request: ReportRequest) -> Option<Told> {
+        let ReportRequest { targets: found, discovered } = request;
+        if self.nodes.hear(now, node_id, discovered) {
+            self.is_stale = true;
+            self.update_targets();
+        }
         let listens = self.nodes.listens(now);
         if self.is_stale && !listens {
             self.is_stale = false;
@@ -85,7 +103,7 @@ impl Term {
 
     /// Gives each target to a data node.
     fn share_out(&mut self) {
-        let nodes: Vec<_> = self.nodes.nodes().map(|(id, ())| (hash(id), id)).collect();
+        let nodes: Vec<_> = self.nodes.nodes().map(|(id, _)| (hash(id), id)).collect();
         for (id, link) in &mut self.links {
             for (text, target) in &mut link.targets {
                 let own = hash(&(id, text));
@@ -155,7 +173,7 @@ fn hash(of: &impl Hash) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeSet, time::Duration};
+    use std::time::Duration;
 
     use super::*;
     use crate::attendance::{LISTENS_FOR, SILENCE_MAX};
@@ -167,9 +185,10 @@ mod tests {
         VpcLink { id: "one".into(), target_arns, health_check: Some(HealthCheck::default()), ..VpcLink::default() }
     }
 
-    fn found(target: &str, state: State) -> TargetHealth {
+    fn found(target: &str, state: State) -> ReportRequest {
         let address = AddressHealth { address: target.into(), state: state.into(), ..AddressHealth::default() };
-        TargetHealth { vpc_link_id: "one".into(), target: target.into(), addresses: vec![address] }
+        let health = TargetHealth { vpc_link_id: "one".into(), target: target.into(), addresses: vec![address] };
+        ReportRequest { targets: vec![health], discovered: Vec::new() }
     }
 
     fn probed(told: &Told) -> BTreeSet<String> {
@@ -186,13 +205,13 @@ mod tests {
         let mut term = Term::begin(began);
         term.links_are(Revision::new("g", 1), links);
         for node in nodes {
-            assert_eq!(term.report(began, node, Vec::new()), None, "it listens first");
+            assert_eq!(term.report(began, node, ReportRequest::default()), None, "it listens first");
         }
         (term, began + LISTENS_FOR)
     }
 
     fn shares(term: &mut Term, now: Instant, nodes: &[&str]) -> Vec<BTreeSet<String>> {
-        nodes.iter().map(|node| probed(&term.report(now, node, Vec::new()).unwrap())).collect()
+        nodes.iter().map(|node| probed(&term.report(now, node, ReportRequest::default()).unwrap())).collect()
     }
 
     #[test]
@@ -216,7 +235,7 @@ mod tests {
         assert!(before[0].is_subset(&after[0]) && before[1].is_subset(&after[1]));
         assert_eq!(after[0].len() + after[1].len(), 30);
         assert_eq!(
-            term.report(later + SILENCE_MAX * 2, "c", Vec::new()),
+            term.report(later + SILENCE_MAX * 2, "c", ReportRequest::default()),
             None,
             "where all were silent it listens first"
         );
@@ -228,37 +247,51 @@ mod tests {
         let mine = shares(&mut term, now, &NODES);
         let prober = NODES[mine.iter().position(|own| !own.is_empty()).unwrap()];
         let others: Vec<_> = NODES.into_iter().filter(|node| *node != prober).collect();
-        let told = term.report(now, others[0], vec![found("10.0.0.1:80", State::Unhealthy)]).unwrap();
+        let told = term.report(now, others[0], found("10.0.0.1:80", State::Unhealthy)).unwrap();
         assert_eq!(
             (unhealthy(&told).len(), &*told.unknown),
             (0, &["one".to_owned()][..]),
             "it is another one's target"
         );
-        drop(term.report(now, prober, vec![found("10.0.0.1:80", State::Unhealthy)]));
-        let told = term.report(now, others[0], Vec::new()).unwrap();
+        drop(term.report(now, prober, found("10.0.0.1:80", State::Unhealthy)));
+        let told = term.report(now, others[0], ReportRequest::default()).unwrap();
         assert_eq!((unhealthy(&told), told.unknown.len()), (vec!["10.0.0.1:80".to_owned()], 0));
         let later = now + SILENCE_MAX * 2;
         for at in [now + SILENCE_MAX, later] {
-            others.iter().for_each(|node| drop(term.report(at, node, Vec::new())));
+            others.iter().for_each(|node| drop(term.report(at, node, ReportRequest::default())));
         }
-        let told = [others[1], others[0]].map(|node| (node, term.report(later, node, Vec::new()).unwrap()));
+        let told =
+            [others[1], others[0]].map(|node| (node, term.report(later, node, ReportRequest::default()).unwrap()));
         assert!(told.iter().all(|(_, told)| unhealthy(told).len() == 1), "until who took over knows better");
         let (heir, _) = told.iter().find(|(_, told)| !told.probed.is_empty()).unwrap();
-        let told = term.report(later, heir, vec![found("10.0.0.1:80", State::Healthy)]).unwrap();
+        let told = term.report(later, heir, found("10.0.0.1:80", State::Healthy)).unwrap();
         assert_eq!(unhealthy(&told).len(), 0);
+    }
+
+    #[test]
+    fn a_cloud_map_service_is_probed_while_a_node_reports_it() {
+        let (mut term, now) = settled(vec![link(0)], &["a"]);
+        let service = DiscoveredTarget { vpc_link_id: "one".into(), target: "cloudmap://shop/orders".into() };
+        let request = ReportRequest { targets: Vec::new(), discovered: vec![service.clone()] };
+        assert_eq!(probed(&term.report(now, "a", request).unwrap()), [service.target].into());
+        assert_eq!(term.report(now, "a", ReportRequest::default()), Some(Told::default()));
     }
 
     #[test]
     fn of_a_link_with_a_new_target_data_nodes_know_better_until_that_was_probed() {
         let (mut term, now) = settled(vec![link(1)], &["a"]);
-        let told = term.report(now, "a", vec![found("10.0.0.1:80", State::Unhealthy)]).unwrap();
+        let told = term.report(now, "a", found("10.0.0.1:80", State::Unhealthy)).unwrap();
         assert_eq!(unhealthy(&told).len(), 1);
         term.links_are(Revision::new("g", 2), vec![link(2)]);
-        let told = term.report(now, "a", Vec::new()).unwrap();
+        let told = term.report(now, "a", ReportRequest::default()).unwrap();
         assert_eq!((unhealthy(&told).len(), told.unknown.len(), probed(&told).len()), (0, 1, 2));
         let states = term.lines("one").into_iter().map(|line| line.state).collect::<Vec<_>>();
         assert_eq!(states, ["unhealthy", "initial"]);
         term.links_are(Revision::new("g", 3), Vec::new());
-        assert_eq!(term.report(now, "a", Vec::new()), Some(Told::default()), "nothing is checked any more");
+        assert_eq!(
+            term.report(now, "a", ReportRequest::default()),
+            Some(Told::default()),
+            "nothing is checked any more"
+        );
     }
 }

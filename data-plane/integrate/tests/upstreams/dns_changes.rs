@@ -61,7 +61,7 @@ impl Scenario {
 
     fn linked(&self, hosts: &[&str]) -> HttpProxy {
         let targets = hosts.iter().map(|host| Target::parse(&format!("{host}:{}", self.port)).unwrap()).collect();
-        HttpProxy { link: Some(Arc::new(CompiledVpcLink { id: "abc123".into(), targets })), ..self.direct("link.test") }
+        HttpProxy { link: Some(Arc::new(CompiledVpcLink::new("abc123".into(), targets))), ..self.direct("link.test") }
     }
 
     /// The backend that serves a request. The clock stands still, so a request that waits for a timer never finishes.

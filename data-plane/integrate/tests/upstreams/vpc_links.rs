@@ -20,7 +20,7 @@ const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi";
 /// An integration of `http://orders.example:8443/`, which is nowhere, behind a link with these targets.
 fn linked(targets: &[String]) -> HttpProxy {
     let targets = targets.iter().map(|target| Target::parse(target).unwrap()).collect();
-    let link = Some(Arc::new(CompiledVpcLink { id: "abc123".into(), targets }));
+    let link = Some(Arc::new(CompiledVpcLink::new("abc123".into(), targets)));
     HttpProxy { link, ..proxy_to(Scheme::Http, "orders.example", 8443) }
 }
 

@@ -2,9 +2,11 @@
 //!
 //! The phases record their results here. `reporting` reads them when the request ends.
 
+mod calls;
 mod endpoint;
 mod redaction;
 
+use std::cell::RefCell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -33,6 +35,7 @@ use crate::telemetry::events::{Event, MethodState, Reached};
 use crate::telemetry::log_buffer::{LineBuffer, LineOrigin};
 use crate::telemetry::phase_name;
 use crate::telemetry::resource_limit::Bound;
+use crate::telemetry::spans::TracedCall;
 use crate::telemetry::step_recorder::{Depth, Explanation, Trace, for_execution_log};
 
 /// The state of one request.
@@ -90,6 +93,8 @@ struct Extras {
     in_path: Vec<String>,
     /// The reason why the request or its response body failed; for logs only.
     fault: Option<Box<Fault>>,
+    /// The finished calls of an aggregate, if they are recorded.
+    calls: Option<RefCell<Vec<TracedCall>>>,
     /// The handler that takes over the connection after a 101 response.
     upgrade: Option<Upgrade>,
     /// Set only for the events of WebSocket APIs.

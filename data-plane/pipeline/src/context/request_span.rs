@@ -4,7 +4,7 @@
 //! trace ID decides, so all nodes agree. Spans contain no query string, no body, no header except `User-Agent`, and no
 //! mapped value of a backend URL. A [`SpanSink`] exports them.
 
-use std::num::NonZeroU128;
+use std::num::{NonZeroU64, NonZeroU128};
 use std::time::{Duration, SystemTime};
 
 use http::{HeaderMap, HeaderName, HeaderValue, header};
@@ -99,11 +99,17 @@ impl RequestSpan {
         }
     }
 
+    /// Derives the span ID of an aggregate's call. It differs from the IDs of the phases in its second byte.
+    pub(crate) fn call_span_id(&self, index: usize) -> NonZeroU64 {
+        NonZeroU64::new(self.span.span_id.get() ^ ((index as u64 + 1) << 8)).unwrap_or(self.span.span_id)
+    }
+
     /// Exports the spans of a finished request.
     pub(crate) fn finish(self, sink: &dyn SpanSink, exchange: &Exchange) {
         let Some(mut record) = self.record else { return };
         record.lasted = exchange.started().elapsed();
         record.status = exchange.status().copied();
+        record.calls = exchange.calls();
         if let Some(Callee::Backend { status, .. }) = &mut record.callee {
             *status = exchange.integration_status().map(|status| match status {
                 IntegrationStatus::Answer(status) | IntegrationStatus::Invocation(status) => status,
@@ -146,6 +152,20 @@ pub(crate) fn trace_id(core: &Core, sent: &HeaderMap, exchange: &Exchange, phase
     }
 }
 
+/// The `X-Amzn-Trace-Id` and `traceparent` of an aggregate's call. In a recorded trace, they name the call's own span.
+pub(crate) fn call_trace_headers(
+    sent: &HeaderMap,
+    exchange: &Exchange,
+    index: usize,
+) -> (HeaderValue, Option<Traceparent>) {
+    let Some(traced) = exchange.traced().filter(|traced| traced.is_recorded()) else {
+        let traceparent = exchange.traced().map(|traced| traced.traceparent.clone());
+        return (trace_id(exchange.core(), sent, exchange, phase_name::INTEGRATE), traceparent);
+    };
+    let span = SpanContext { span_id: traced.call_span_id(index), ..traced.span };
+    (span.trace_id_header(), Some(Traceparent { value: span.traceparent(), ..traced.traceparent }))
+}
+
 /// Samples by the last 56 bits of the trace ID, which are random (W3C, "Trace Context", level 2, "random trace id
 /// flag").
 fn is_sampled(trace_id: NonZeroU128, rate: f64) -> bool {
@@ -186,6 +206,7 @@ fn begun(
         // Tracing starts within the first phase, once the stage is known.
         phases: vec![span.phase(phase_name::ROUTE, Duration::ZERO)],
         callee: None,
+        calls: Vec::new(),
     })
 }
 

@@ -209,6 +209,11 @@ impl BufferedBody {
         &self.bytes
     }
 
+    /// Returns the body without copying it.
+    pub(crate) fn shared(&self) -> Bytes {
+        self.bytes.clone()
+    }
+
     pub(crate) fn text(&self) -> Cow<'_, str> {
         lossy(&self.bytes)
     }
@@ -244,6 +249,7 @@ impl<'a> RequestValues<'a> {
             }),
             ValueSource::QueryString => self.request.uri.query().map(Cow::Borrowed),
             ValueSource::Interpolated(pieces) => self.interpolate(pieces),
+            ValueSource::CallResult(_) => None,
         }
     }
 

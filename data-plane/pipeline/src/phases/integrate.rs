@@ -2,6 +2,7 @@
 //!
 //! Dropping the future closes the backend connection. The HTTP client is in `sluice-integrate`.
 
+mod aggregate;
 mod reverse_proxy;
 mod transfer;
 
@@ -94,6 +95,9 @@ impl<'v> Phase<'v> for Integrate {
                 } else {
                     Box::pin(transfer::call(&self.core.upstreams, proxy, call, settings)).await
                 }
+            }
+            &Target::Aggregate(calls) => {
+                return Box::pin(aggregate::integrate(calls, mapped, body.is_undone(), cached, exchange)).await;
             }
             Target::Prepared(prepared) => {
                 let call = call_with(values.request.headers, body, &mapped.routed, &values);

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use http::{HeaderValue, Method};
-use sluice_compile::{CompiledIntegration, HttpProxy, Invocation, Mock, Signing};
+use sluice_compile::{Aggregate, CompiledIntegration, HttpProxy, Invocation, Mock, Signing};
 use sluice_integrate::RequestBody;
 
 use crate::context::exchange::Exchange;
@@ -58,6 +58,8 @@ pub(crate) enum Target<'v> {
     Function(Box<Invoked<'v>>),
     /// A non-proxy integration of any kind, after its request mapping.
     Prepared(Box<Prepared<'v>>),
+    /// Several backends. Each call is mapped when it starts.
+    Aggregate(&'v Aggregate),
 }
 
 impl<'v> Phase<'v> for MapRequest {
@@ -110,6 +112,7 @@ impl<'v> Phase<'v> for MapRequest {
                 let prepared = Box::pin(mapping::map_request(&self.core, &mut routed, &caller, exchange, mapping));
                 Target::Prepared(Box::new(prepared.await?))
             }
+            CompiledIntegration::Aggregate(aggregate) => Target::Aggregate(aggregate),
             CompiledIntegration::Misconfigured(why) => {
                 return Err(Fault::new(FaultKind::ApiConfigurationError, why.to_string()).into());
             }
@@ -122,17 +125,17 @@ impl Target<'_> {
     /// Whether the integration is a function.
     pub(crate) fn is_function(&self) -> bool {
         match self {
-            Self::HttpProxy { .. } | Self::Mock(_) => false,
+            Self::HttpProxy { .. } | Self::Mock(_) | Self::Aggregate(_) => false,
             Self::Function(_) => true,
             Self::Prepared(prepared) => prepared.is_function(),
         }
     }
 
-    /// The backend or Invoke endpoint; `None` for a mock.
+    /// The backend or Invoke endpoint; `None` for a mock or an aggregate.
     fn backend(&self) -> Option<&HttpProxy> {
         match self {
             Self::HttpProxy { proxy, .. } => Some(proxy),
-            Self::Mock(_) => None,
+            Self::Mock(_) | Self::Aggregate(_) => None,
             Self::Function(invoked) => Some(&invoked.invocation.backend),
             Self::Prepared(prepared) => prepared.backend(),
         }
@@ -145,7 +148,10 @@ impl Target<'_> {
 
     /// The integration timeout; zero for a mock.
     pub(crate) fn timeout(&self) -> Duration {
-        self.backend().map_or(Duration::ZERO, |backend| backend.timeout)
+        match self {
+            Self::Aggregate(aggregate) => aggregate.plan.timeout,
+            _ => self.backend().map_or(Duration::ZERO, |backend| backend.timeout),
+        }
     }
 
     /// The function call, if the target is a function.
@@ -153,7 +159,7 @@ impl Target<'_> {
         match self {
             Self::Function(invoked) => Some(invoked.invocation),
             Self::Prepared(prepared) => prepared.invocation(),
-            Self::HttpProxy { .. } | Self::Mock(_) => None,
+            Self::HttpProxy { .. } | Self::Mock(_) | Self::Aggregate(_) => None,
         }
     }
 
@@ -169,7 +175,7 @@ impl Target<'_> {
 impl Mapped<'_> {
     /// Whether the response needs no mapping, conversion or compression.
     pub(crate) fn is_passthrough(&self) -> bool {
-        let is_mapped = matches!(self.target, Target::Prepared(_) | Target::Function(_));
+        let is_mapped = matches!(self.target, Target::Prepared(_) | Target::Function(_) | Target::Aggregate(_));
         let has_mappings = self.routed.route.method.http_route().is_some_and(|route| !route.responses.is_empty());
         !is_mapped && !has_mappings && self.routed.variant.api.payloads.is_none()
     }

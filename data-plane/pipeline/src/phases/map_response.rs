@@ -13,6 +13,7 @@ use crate::fault::Fault;
 use crate::phases::integrate::Integrated;
 use crate::phases::map_request::{Mapped, Target};
 use crate::phases::phase::{Flow, Halt, Phase, Reply};
+use crate::phases::shared::mapping::aggregate;
 use crate::phases::shared::payload::ResponseFormat;
 use crate::phases::shared::{content_coding, function, http_api, mapping, payload};
 use crate::telemetry::phase_name;
@@ -60,6 +61,7 @@ async fn finished(mapped: &Mapped<'_>, mut answer: Answer, exchange: &Exchange) 
         let reply = match &mapped.target {
             Target::Function(invoked) if relays_body => function::stream_reply(invoked, answer, Protocol::Http).await?,
             Target::Function(_) => function::http_reply(route.payload, &answer, exchange.upstreams())?,
+            Target::Aggregate(calls) => Box::pin(aggregate::reply(calls, answer, mapped, exchange)).await?,
             _ => http_api::response::pass_through(answer),
         };
         return http_api::response::apply_mappings(route, reply, mapped, exchange).await;
@@ -76,6 +78,7 @@ async fn finished(mapped: &Mapped<'_>, mut answer: Answer, exchange: &Exchange) 
             let form = ResponseFormat { payloads, handling: None, asked };
             function::reply(invoked, &answer, form, exchange.upstreams())?
         }
+        Target::Aggregate(calls) => Box::pin(aggregate::reply(calls, answer, mapped, exchange)).await?,
         Target::HttpProxy { .. } | Target::Mock(_) => {
             let form = ResponseFormat { payloads, handling: None, asked };
             if let Some(conversion) = form.conversion(&media_type(&answer.headers)) {

@@ -61,6 +61,61 @@ pub struct TracedRequest {
     pub phases: Vec<TracedPhase>,
     /// The backend or function that was called, if any.
     pub callee: Option<Callee>,
+    /// The calls of an AGGREGATE integration.
+    pub calls: Vec<TracedCall>,
+}
+
+/// A finished call of an AGGREGATE integration.
+#[derive(Debug, Clone)]
+pub struct TracedCall {
+    /// The call's name.
+    pub name: Box<str>,
+    /// Its span ID and its backend, if the request's trace is recorded.
+    pub span: Option<(NonZeroU64, Callee)>,
+    /// Its start, since the request's arrival.
+    pub began: Duration,
+    /// Its end, since the request's arrival.
+    pub ended: Duration,
+    /// The status of its response.
+    pub status: Option<StatusCode>,
+    /// Set if it has no result.
+    pub failure: Option<CallFailure>,
+}
+
+/// Why a call of an AGGREGATE integration has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallFailure {
+    /// The backend's status is not 2xx.
+    Status,
+    /// The response is too large or is not JSON.
+    InvalidResponse,
+    /// The call or the whole integration timed out.
+    Timeout,
+    /// The request could not be built or sent, or a function failed.
+    Error,
+    /// A call that it depends on failed.
+    Skipped,
+    /// A required call failed, or the client disconnected.
+    Cancelled,
+}
+
+impl TracedCall {
+    /// Returns the response's status code, or a word for any other failure.
+    pub fn outcome(&self) -> &str {
+        match self.failure {
+            None | Some(CallFailure::Status) => self.status.as_ref().map_or("error", StatusCode::as_str),
+            Some(CallFailure::InvalidResponse) => "invalid",
+            Some(CallFailure::Timeout) => "timeout",
+            Some(CallFailure::Error) => "error",
+            Some(CallFailure::Skipped) => "skipped",
+            Some(CallFailure::Cancelled) => "cancelled",
+        }
+    }
+
+    /// Returns how long it took.
+    pub fn latency(&self) -> Duration {
+        self.ended.saturating_sub(self.began)
+    }
 }
 
 /// The span of one phase.

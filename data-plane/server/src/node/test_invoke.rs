@@ -140,7 +140,8 @@ async fn sent(shared: &Shared, test: Test) -> Result<TestMethodReply, Vec<Diagno
             Arc::clone(&shared.room),
             shared.unhealthy.clone(),
             shared.signer.clone(),
-        ),
+        )
+        .with_cloud_map(shared.cloud_map.clone()),
         answers: request.as_client.then(|| shared.cache.answers()),
         tally: Arc::default(),
         stories: Arc::default(),

@@ -65,6 +65,8 @@ pub(super) fn lower(source: RouteSource<'_>) -> Method {
             response_transfer_mode: integration.response_transfer_mode.clone(),
             web_socket_passthrough: integration.web_socket_passthrough,
             backend_protocol: integration.backend_protocol.clone(),
+            integration_target: integration.integration_uri.clone().filter(|_| is_private_arn(integration)),
+            aggregation: integration.aggregation.clone(),
             ..common
         }
     }))
@@ -102,6 +104,7 @@ pub(super) fn compile(
         problems.error("invalid-combination", "methodIntegration.responseParameters", message);
     }
     let cache_key = cache_key.map(|key| Some(Box::new(key)));
+    let maps_body = maps_body || method.maps_body;
     Some((CompiledMethod { cache_key, maps_body, ..method }, RouteKind::Http(route)))
 }
 
@@ -148,14 +151,15 @@ fn path_variables(key: &str) -> Result<Arc<[Box<str>]>, String> {
 
 fn check_type(integration: &RouteIntegration, problems: &mut Diagnostics) -> bool {
     let kind = integration.integration_type.as_str();
-    if !matches!(kind, "HTTP_PROXY" | "AWS_PROXY") {
-        let message = format!("an HTTP API supports the integration types HTTP_PROXY and AWS_PROXY, found {kind:?}");
+    if !matches!(kind, "HTTP_PROXY" | "AWS_PROXY" | "AGGREGATE") {
+        let message =
+            format!("an HTTP API supports the integration types HTTP_PROXY, AWS_PROXY and AGGREGATE, found {kind:?}");
         problems.error("invalid-type", "type", message);
     }
     !problems.has_errors()
 }
 
-/// Whether the URI names a load balancer's listener or a Cloud Map service. The VPC link's targets take their place.
+/// Whether the URI names a load balancer's listener or a Cloud Map service, which selects the backends.
 fn is_private_arn(integration: &RouteIntegration) -> bool {
     integration.integration_type == "HTTP_PROXY"
         && integration.connection_type.as_deref() == Some("VPC_LINK")

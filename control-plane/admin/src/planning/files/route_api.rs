@@ -91,7 +91,7 @@ fn read_integration(spec: &mut Spec<'_>, id: String, protocol: Protocol) -> Opti
         Some("HTTP_PROXY") if protocol == Protocol::Http => {
             fields.entry("integrationMethod").or_insert(json!("ANY"));
         }
-        Some("AWS_PROXY") if protocol == Protocol::Http && !fields.contains_key("integrationSubtype") => {
+        Some("AWS_PROXY" | "AGGREGATE") if protocol == Protocol::Http && !fields.contains_key("integrationSubtype") => {
             fields.entry("payloadFormatVersion").or_insert(json!("2.0"));
         }
         _ => {}

@@ -8,12 +8,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use sluice_model::{
-    check::expression::Source,
+    check::{
+        expression::Source,
+        integration::aggregation::{all_parameters, all_parameters_mut, parameter_path},
+    },
     credential::{is_credential, is_secret_mapping},
 };
 use sluice_proto::{
     admin::Object,
-    model::{Alarm, Credential, Diagnostic, Function, IamAccessKey, Method},
+    model::{Aggregation, Alarm, Credential, Diagnostic, Function, IamAccessKey, Method},
 };
 use sluice_state::Tables;
 
@@ -92,18 +95,20 @@ pub(super) fn replace_in_methods(wanted: &mut Contents, present: Option<&Content
     let mut warnings = Vec::new();
     for method in &mut wanted.methods {
         let stored = stored.get(&method.key()).and_then(|stored| stored.method_integration.as_ref());
-        let parameters = method.method_integration.iter_mut().flat_map(|one| &mut one.request_parameters);
-        for (name, value) in parameters.filter(|(name, value)| is_secret(name, value)) {
-            let stored = stored.and_then(|stored| stored.request_parameters.get(name));
+        let parameters = method.method_integration.iter_mut();
+        let parameters =
+            parameters.flat_map(|one| all_parameters_mut(&mut one.request_parameters, one.aggregation.as_mut()));
+        for (call, name, value) in parameters.filter(|(_, name, value)| is_secret(name, value)) {
+            let stored =
+                stored.and_then(|one| parameter(&one.request_parameters, one.aggregation.as_ref(), call, name));
             if stored == Some(&*value) {
                 continue;
             }
             *value = stored.filter(|stored| is_secret(name, stored)).cloned().unwrap_or(format!("'{PLACEHOLDER}'"));
             let resource = wanted.resources.iter().find(|resource| resource.id == method.resource_id);
             let (path, verb) = (resource.map_or("", |resource| &resource.path), &method.http_method);
-            warnings.push(not_compared(format!(
-                "spec.resources[{path:?}].methods.{verb}.methodIntegration.requestParameters[{name:?}]"
-            )));
+            let field = parameter_path(call, name);
+            warnings.push(not_compared(format!("spec.resources[{path:?}].methods.{verb}.methodIntegration.{field}")));
         }
     }
     warnings
@@ -111,25 +116,38 @@ pub(super) fn replace_in_methods(wanted: &mut Contents, present: Option<&Content
 
 /// Like [`replace_in_methods`], for the integrations of an HTTP or WebSocket API.
 pub(super) fn replace_in_integrations(wanted: &mut Contents, present: Option<&Contents>) -> Vec<Diagnostic> {
-    let stored: BTreeMap<&String, _> = present
-        .iter()
-        .flat_map(|present| &present.integrations)
-        .map(|one| (&one.id, &one.request_parameters))
-        .collect();
+    let stored: BTreeMap<&String, _> =
+        present.iter().flat_map(|present| &present.integrations).map(|one| (&one.id, one)).collect();
     let mut warnings = Vec::new();
     for integration in &mut wanted.integrations {
-        let secrets = integration.request_parameters.iter_mut().filter(|(name, value)| is_secret_mapping(name, value));
-        for (name, value) in secrets {
-            let stored = stored.get(&integration.id).and_then(|parameters| parameters.get(name));
+        let parameters = all_parameters_mut(&mut integration.request_parameters, integration.aggregation.as_mut());
+        for (call, name, value) in parameters.filter(|(_, name, value)| is_secret_mapping(name, value)) {
+            let stored = stored.get(&integration.id);
+            let stored =
+                stored.and_then(|one| parameter(&one.request_parameters, one.aggregation.as_ref(), call, name));
             if stored == Some(&*value) {
                 continue;
             }
             let stored = stored.filter(|stored| is_secret_mapping(name, stored));
             *value = stored.cloned().unwrap_or(format!("'{PLACEHOLDER}'"));
-            warnings.push(not_compared(format!("spec.integrations[{:?}].requestParameters[{name:?}]", integration.id)));
+            warnings.push(not_compared(format!(
+                "spec.integrations[{:?}].{}",
+                integration.id,
+                parameter_path(call, name)
+            )));
         }
     }
     warnings
+}
+
+/// Returns the source of a request parameter of an integration, or of the call of its aggregate at this index.
+fn parameter<'a>(
+    own: &'a BTreeMap<String, String>,
+    aggregation: Option<&'a Aggregation>,
+    call: Option<usize>,
+    name: &str,
+) -> Option<&'a String> {
+    all_parameters(own, aggregation).find(|(index, key, _)| *index == call && *key == name).map(|(_, _, source)| source)
 }
 
 fn is_secret(parameter: &str, value: &str) -> bool {

@@ -40,11 +40,12 @@ pub(super) fn callees<T: Tables>(view: &View<T>, key: &CredentialKey) -> Callees
     let (links, functions, credentials) = (rows(Table::VpcLink), rows(Table::Function), rows(Table::Credential));
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
     let aws_account = AwsAccount::from_row(account.as_deref());
+    let credentials = Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key);
     Callees {
-        links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)),
+        links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)).with_cloud_map(&credentials, &aws_account),
         functions: Functions::open(functions.iter().map(|(_, stored)| &*stored.bytes), key, &aws_account),
         pools: UserPools::of(account.as_deref()),
         account: aws_account,
-        credentials: Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key),
+        credentials,
     }
 }

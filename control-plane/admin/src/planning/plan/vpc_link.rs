@@ -17,7 +17,21 @@ impl<T: Tables> Planner<'_, T> {
         self.leveled(&mut link)?;
         let (_, expected) = self.present(&link, expected)?;
         let warnings = checked(&link)?;
+        self.check_mapped_once(&link)?;
         let rows = vec![self.row(&link, Vec::new(), expected)?];
         Ok(Planned { warnings, ..planned(link, rows) })
+    }
+
+    /// Rejects an ARN that another link already maps.
+    fn check_mapped_once(&self, link: &VpcLink) -> Result<(), Refused> {
+        let others = if link.mapped_arns.is_empty() { Vec::new() } else { read::vpc_links(&self.view) };
+        for (index, arn) in link.mapped_arns.iter().enumerate() {
+            if let Some(other) = others.iter().find(|other| other.id != link.id && other.mapped_arns.contains(arn)) {
+                let message = format!("{arn} is already mapped to the VPC link {} ({})", other.id, other.name);
+                let hint = format!("remove that mapping first: `sluice vpc-link unmap {arn}`");
+                return Err(Refused::invalid(format!("mappedArns[{index}]"), message, hint));
+            }
+        }
+        Ok(())
     }
 }

@@ -35,7 +35,8 @@ pub(crate) fn check_integration(integration: &RouteIntegration, protocol: Protoc
             let message = "a Lambda integration of an HTTP API requires a payload format version";
             errors.push(fault("required", "payloadFormatVersion", message, "use 2.0 or 1.0"));
         }
-        Some("2.0") if !has_versions => {
+        // It is the format of an aggregate's AWS_PROXY calls.
+        Some("2.0") if !has_versions && integration.aggregation.is_none() => {
             let message = "only Lambda integrations of HTTP APIs support the payload format 2.0";
             errors.push(fault("invalid-combination", "payloadFormatVersion", message, "use 1.0"));
         }
@@ -54,8 +55,8 @@ fn check_http(integration: &RouteIntegration) -> Vec<Diagnostic> {
     ];
     let mut errors = unsupported(Protocol::Http, &fields);
     let kind = &integration.integration_type;
-    if !kind.ends_with("_PROXY") {
-        let message = format!("an HTTP API requires the type AWS_PROXY or HTTP_PROXY, found {kind}");
+    if !kind.ends_with("_PROXY") && kind != "AGGREGATE" {
+        let message = format!("an HTTP API requires the type AWS_PROXY, HTTP_PROXY or AGGREGATE, found {kind}");
         errors.push(fault("wrong-protocol", "integrationType", message, ""));
     }
     if let Some(subtype) = &integration.integration_subtype {
@@ -122,6 +123,7 @@ fn check_web_socket(integration: &RouteIntegration) -> Vec<Diagnostic> {
         ("webSocketPassthrough", integration.web_socket_passthrough == Some(true)),
         ("backendProtocol", integration.backend_protocol.is_some()),
         ("cacheKeyParameters", !integration.cache_key_parameters.is_empty()),
+        ("aggregation", integration.aggregation.is_some()),
     ];
     let mut errors = unsupported(Protocol::WebSocket, &fields);
     for key in integration.request_parameters.keys().filter(|key| target(key, "integration.request").is_none()) {

@@ -100,7 +100,8 @@ pub(super) fn route_lines(entries: &[Entry]) -> Vec<RouteLine> {
             http_method: method.to_owned(),
             resource_id: String::new(),
             integration_type: integration.integration_type.clone(),
-            uri: integration.integration_uri.clone().or(integration.integration_subtype.clone()).unwrap_or_default(),
+            uri: (integration.integration_uri.clone().or(integration.integration_subtype.clone()))
+                .unwrap_or_else(|| call_names(integration.aggregation.as_ref())),
             api_key_required: route.api_key_required(),
             authorization_type: route.authorization_type.clone().unwrap_or_else(|| "NONE".to_owned()),
             operation_name: route.operation_name().to_owned(),
@@ -113,6 +114,12 @@ pub(super) fn route_lines(entries: &[Entry]) -> Vec<RouteLine> {
     of_table(Table::Route).filter_map(|entry| read::decode(entry.table, &entry.bytes)).map(line).collect()
 }
 
+/// Returns what lists show instead of the URI of an aggregate; empty for any other integration.
+fn call_names(aggregation: Option<&sluice_proto::model::Aggregation>) -> String {
+    let calls = aggregation.into_iter().flat_map(|aggregation| &aggregation.calls);
+    calls.map(|call| call.name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
 /// A method as lists show it.
 pub(super) fn line(path: &str, method: Method) -> RouteLine {
     let integration = method.method_integration.unwrap_or_default();
@@ -123,7 +130,7 @@ pub(super) fn line(path: &str, method: Method) -> RouteLine {
         http_method: method.http_method,
         resource_id: method.resource_id,
         integration_type: integration.r#type,
-        uri: integration.uri.unwrap_or_default(),
+        uri: integration.uri.unwrap_or_else(|| call_names(integration.aggregation.as_ref())),
         api_key_required: method.api_key_required.unwrap_or(false),
         authorization_type: method.authorization_type.unwrap_or_else(|| default_type.to_owned()),
         operation_name: method.operation_name.unwrap_or_default(),

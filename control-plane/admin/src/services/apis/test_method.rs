@@ -9,10 +9,17 @@ use std::{collections::BTreeSet, time::Instant};
 use prost::Message;
 use sluice_compile::{Entry, callees_needed, models_needed};
 use sluice_identity::has_cause;
-use sluice_model::{Digest, credential, ids::ACCOUNT_ID, level, part::join_key, protocol::Protocol};
+use sluice_model::{
+    Digest, credential,
+    ids::ACCOUNT_ID,
+    level,
+    part::join_key,
+    protocol::Protocol,
+    target::cloud_map::{DEFAULT_CREDENTIAL, is_service},
+};
 use sluice_proto::{
     admin::{MatchRouteRequest, RouteLine, TestMethodReply, TestMethodRequest},
-    model::{Kind, Method, RestApi, Route, Stage},
+    model::{Kind, Method, RestApi, Route, Stage, VpcLink},
     raft::{Table, TestRequest},
     sync::{Row, Test, TestEntry, Tested},
 };
@@ -243,12 +250,33 @@ fn opened(entry: &Entry) -> Entry {
 }
 
 /// What of the cluster the method calls, and what opens the credentials of backends.
-fn rows<T: Tables>(view: &View<T>, called: BTreeSet<(Table, String)>) -> Vec<Row> {
-    let row = |(table, key): (Table, String)| {
-        let value = view.get(table, &[&*key])?.bytes;
-        Some(Row { table: table.into(), key: join_key(&[&*key]).into(), number: 0, value })
-    };
-    called.into_iter().chain([(Table::Setting, credential::KEY_ROW.to_owned())]).filter_map(row).collect()
+fn rows<T: Tables>(view: &View<T>, mut called: BTreeSet<(Table, String)>) -> Vec<Row> {
+    let row =
+        |table: Table, key: &str, value| Row { table: table.into(), key: join_key(&[key]).into(), number: 0, value };
+    let mut rows = Vec::new();
+    for link in usable_links(view, &called) {
+        let name = link.cloud_map.as_ref().and_then(|settings| settings.credential.as_deref());
+        called.insert((Table::Credential, name.unwrap_or(DEFAULT_CREDENTIAL).to_owned()));
+        rows.push(row(Table::VpcLink, &link.id, link.encode_to_vec().into()));
+    }
+    called.retain(|(table, _)| *table != Table::VpcLink);
+    called.insert((Table::Setting, credential::KEY_ROW.to_owned()));
+    rows.extend(called.iter().filter_map(|(table, key)| Some(row(*table, key, view.get(*table, &[&**key])?.bytes))));
+    rows
+}
+
+/// Returns the VPC links that a method names, and all links with mapped ARNs if it names any.
+fn usable_links<T: Tables>(view: &View<T>, called: &BTreeSet<(Table, String)>) -> Vec<VpcLink> {
+    if called.iter().all(|(table, _)| *table != Table::VpcLink) {
+        return Vec::new();
+    }
+    let (mut links, account) = (read::vpc_links(view), read::aws_account(view));
+    links.retain(|link| !link.mapped_arns.is_empty() || called.contains(&(Table::VpcLink, link.id.clone())));
+    // A test has no account document, which holds the default region.
+    for link in links.iter_mut().filter(|link| link.target_arns.iter().any(|target| is_service(target))) {
+        link.cloud_map.get_or_insert_default().region.get_or_insert_with(|| account.region().to_owned());
+    }
+    links
 }
 
 /// Has a data node run a test: one that streams from this node, else one of another control node.

@@ -1,5 +1,6 @@
 //! `route`: creates, lists, updates and deletes the methods of a REST API and the routes of the other API types.
 
+mod aggregate;
 mod create;
 mod delete;
 mod keyed;

@@ -5,7 +5,12 @@ use std::collections::BTreeSet;
 use sluice_openapi::ImportedApi;
 use sluice_proto::model::{Kind, RestApi, Stage};
 
-use super::{migration::Target, report::Item, route_definition::RouteDefinition};
+use super::{
+    migration::Migration,
+    report::Item,
+    route_definition::RouteDefinition,
+    vpc_links::{self, Destination},
+};
 use crate::error::CliError;
 
 const VPC_LINK: &str = "VPC_LINK";
@@ -15,7 +20,8 @@ pub(super) struct Dependencies<'a> {
     settings: &'a RestApi,
     /// The URIs of the authorizers and of the integrations that are not private.
     uris: Vec<&'a str>,
-    vpc_links: Vec<&'a str>,
+    /// The link ID of each private integration, with the ARN that it names, if any.
+    vpc_links: Vec<(&'a str, &'a str)>,
     has_service_subtype: bool,
     uses_iam: bool,
 }
@@ -28,7 +34,7 @@ impl<'a> Dependencies<'a> {
         Self {
             settings: &api.rest_api,
             uris: public.into_iter().map(|one| one.uri()).chain(authorizers).collect(),
-            vpc_links: private.into_iter().map(|one| one.connection_id()).collect(),
+            vpc_links: private.into_iter().map(|one| (one.connection_id(), one.integration_target())).collect(),
             has_service_subtype: false,
             uses_iam: api.methods.iter().any(|method| method.authorization_type() == "AWS_IAM"),
         }
@@ -41,15 +47,21 @@ impl<'a> Dependencies<'a> {
         Self {
             settings: &api.api,
             uris: public.into_iter().map(|one| one.integration_uri()).chain(authorizers).collect(),
-            vpc_links: private.into_iter().map(|one| one.connection_id()).collect(),
+            vpc_links: private.into_iter().map(|one| (one.connection_id(), one.integration_uri())).collect(),
             has_service_subtype: api.integrations.iter().any(|one| one.integration_subtype.is_some()),
             uses_iam: api.routes.iter().any(|route| route.authorization_type() == "AWS_IAM"),
         }
     }
 
-    pub(super) async fn report(&self, target: &Target, stage: &Stage, item: &mut Item) -> Result<(), CliError> {
+    pub(super) async fn report(
+        &self,
+        migration: &Migration<'_>,
+        stage: &Stage,
+        item: &mut Item,
+    ) -> Result<(), CliError> {
+        let target = migration.target;
         let uris: BTreeSet<_> = self.uris.iter().map(|uri| substituted(uri, stage)).collect();
-        let links: BTreeSet<_> = self.vpc_links.iter().map(|id| substituted(id, stage)).collect();
+        let links: BTreeSet<_> = self.vpc_links.iter().map(|(id, _)| substituted(id, stage)).collect();
         for name in uris.iter().chain(&links).filter_map(|text| unset_variable(text)) {
             let message = format!("stage variable {name} is not set, so requests that need it fail");
             item.warn("stage-variable-missing", message, "set it on AWS, then migrate again");
@@ -61,13 +73,11 @@ impl<'a> Dependencies<'a> {
                 item.warn("function-missing", message, format!("create it with `sluice function create {name}`"));
             }
         }
-        for id in links.iter().filter(|id| unset_variable(id).is_none()) {
-            if target.find(Kind::VpcLink, &[id]).await?.is_none() {
-                let message = format!("VPC link {id} is not copied; requests that need it fail until it exists here");
-                let hint = format!("create it with `sluice vpc-link create NAME --id {id} --target HOST:PORT`");
-                item.warn("vpc-link-missing", message, hint);
-            }
-        }
+        let destination =
+            |(id, arn): &(&str, &str)| Destination { link_id: substituted(id, stage), arn: substituted(arn, stage) };
+        let destinations = self.vpc_links.iter().map(destination);
+        let destinations = destinations.filter(|found| unset_variable(&found.link_id).is_none()).collect();
+        vpc_links::report(&destinations, migration, item).await?;
         if self.has_service_subtype || uris.iter().any(|uri| uri.starts_with("arn:") && function_name(uri).is_none()) {
             let message = "the API calls AWS services, and the IAM roles for those calls are not copied";
             item.warn("role-not-copied", message, "provide access keys with `sluice credential create`");

@@ -79,7 +79,7 @@ async fn copy_stage(
     };
     stages::check_settings(&stage, item)?;
     let definition = Definition::read(migration.aws, api, &stage, item).await?;
-    Dependencies::from_rest_api(&definition.api).report(target, &stage, item).await?;
+    Dependencies::from_rest_api(&definition.api).report(migration, &stage, item).await?;
 
     let deployment = stages::deployment(&api.id, definition.deployment_id(), &stage);
     let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());

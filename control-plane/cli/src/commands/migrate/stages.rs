@@ -19,7 +19,7 @@ use crate::error::{CliError, Exit};
 pub(super) type CopiedStages = BTreeSet<(String, String)>;
 
 /// The cluster's warnings that `dependencies` reports itself, in dry runs and reruns too.
-const DEPENDENCY_WARNINGS: [&str; 2] = ["function-missing", "vpc-link-missing"];
+const DEPENDENCY_WARNINGS: [&str; 3] = ["function-missing", "vpc-link-missing", "vpc-link-unmapped"];
 
 /// An API in the cluster before its stages are copied.
 pub(super) struct LocalApi {

@@ -42,6 +42,7 @@ pub(crate) fn ending(exchange: &Exchange, variable: LogVariable) -> Option<Cow<'
             let fault = exchange.fault().filter(|fault| of_integration.contains(&fault.kind));
             fault.map(|fault| (&*fault.detail).into())
         }
+        LogVariable::IntegrationCalls => exchange.call_summary().map(Cow::Owned),
         LogVariable::TraceId => exchange.traced().map(|traced| traced.xray_id().into()),
         LogVariable::CheckStatus(check) => match refusal(exchange, check) {
             Some(fault) => status(fault.kind.default_response().status),

@@ -180,9 +180,14 @@ impl CacheContext {
 
     /// Releases the waiting requests to call the integration themselves. After a timeout they have timed out too.
     pub(crate) fn failed(&mut self, fault: &sluice_integrate::Fault, exchange: &Exchange) {
-        if fault.kind != sluice_integrate::FaultKind::Timeout
-            && let Some(fetching) = self.fetching.take()
-        {
+        if fault.kind != sluice_integrate::FaultKind::Timeout {
+            self.release(exchange);
+        }
+    }
+
+    /// Releases the waiting requests, because the integration has failed.
+    pub(crate) fn release(&mut self, exchange: &Exchange) {
+        if let Some(fetching) = self.fetching.take() {
             fetching.pass((Unkept::One, "the integration failed"), (exchange, LOOKUP_PHASE));
         }
     }

@@ -43,7 +43,7 @@ pub(crate) use event::{request_event, token_event};
 pub(crate) use http_event::http_authorizer_event;
 pub(crate) use http_response::http_reply;
 pub(crate) use permission::{check_authorizer, check_integration};
-pub(crate) use response::{error_of, held, reply, said};
+pub(crate) use response::{check_invocation, error_of, held, reply, said};
 pub(crate) use stream::stream_reply;
 
 /// The header by which the Invoke API reports a function error.
@@ -70,21 +70,28 @@ pub(crate) async fn prepare<'v>(
     let held = core.upstreams.hold(&mut body, BUFFERED_BODY_BYTES_MAX).await.map_err(call_fault)?;
     exchange.note_body("map_request", &held);
     let trace_id = trace_id(core, &routed.received.parts.headers, exchange, "integrate");
-    let sent = Sent {
-        body: &held,
-        is_binary: payload::is_binary(routed),
-        is_undone: body.is_undone(),
-        trace_id: &trace_id,
-        connection: routed.received.connection,
-    };
+    let event = proxy_event(routed, caller, exchange, (&held, body.is_undone()), &trace_id)?;
+    routed.received.body = RequestBody::full(event);
+    let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, JSON), (TRACE_ID, trace_id)]);
+    Ok(Invoked { invocation, headers })
+}
+
+/// Builds the proxy event of a request from its buffered body, which the gateway may have decompressed.
+pub(crate) fn proxy_event(
+    routed: &Routed<'_>,
+    caller: &Caller<'_>,
+    exchange: &Exchange,
+    (body, is_undone): (&[u8], bool),
+    trace_id: &HeaderValue,
+) -> Result<Bytes, Fault> {
+    let is_binary = payload::is_binary(routed);
+    let sent = Sent { body, is_binary, is_undone, trace_id, connection: routed.received.connection };
     let event = match routed.route.method.http_route() {
         Some(route) => http_event::event(route, &routed.values(caller, exchange), &sent),
         None => event::event(&routed.values(caller, exchange), &sent),
     };
     exchange.note("map_request", "event", || beginning(&event, TEXT_BYTES_MAX).to_owned());
-    routed.received.body = RequestBody::full(core.upstreams.keep(event.into()).map_err(call_fault)?);
-    let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, JSON), (TRACE_ID, trace_id)]);
-    Ok(Invoked { invocation, headers })
+    exchange.upstreams().keep(event.into()).map_err(call_fault)
 }
 
 /// Invokes the function with `event`.

@@ -4,6 +4,7 @@
 //! or parameter reads it; otherwise it streams. A failed template is a 500, logged at debug level with line and column.
 //! The mappings of proxies are applied when the request head is written.
 
+pub(crate) mod aggregate;
 mod context;
 mod overrides;
 mod request;

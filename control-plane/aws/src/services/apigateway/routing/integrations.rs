@@ -191,7 +191,7 @@ fn apply(patch: &Patch, integration: &mut Integration) -> Result<(), AwsError> {
 
 fn check_backend(integration: &Integration) -> Result<(), AwsError> {
     let problem = match integration.r#type.as_str() {
-        "MOCK" => None,
+        "MOCK" | "AGGREGATE" => None,
         _ if integration.http_method.is_none() => Some("Enumeration value for HttpMethod must be non-empty"),
         "HTTP" | "HTTP_PROXY" => {
             http_uri(integration.uri()).has_errors().then_some("Invalid HTTP endpoint specified for URI")

@@ -2,7 +2,10 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_model::{check::vpc_link::is_arn, target::Target};
+use sluice_model::{
+    check::vpc_link::is_arn,
+    target::{Target, cloud_map::is_service},
+};
 use sluice_proto::model::VpcLink;
 
 use super::{
@@ -42,12 +45,12 @@ fn required_name(name: Option<String>) -> Result<String> {
     Ok(non_empty(name).ok_or_else(|| bad_request("Name cannot be empty"))?)
 }
 
-/// A target is the ARN of a load balancer, as on AWS, or the address of a backend.
+/// A target is the ARN of a load balancer, as on AWS, the address of a backend, or a Cloud Map service.
 async fn create(call: Call) -> Result<Value> {
     let input: CreateInput = call.input.members()?;
     let name = required_name(input.name)?;
     let (load_balancer_arns, target_arns): (Vec<_>, Vec<_>) =
-        input.target_arns.unwrap_or_default().into_iter().partition(|target| is_arn(target));
+        input.target_arns.unwrap_or_default().into_iter().partition(|target| is_arn(target) && !is_service(target));
     if let Some(invalid) = target_arns.iter().find(|target| Target::parse(target).is_err()) {
         return Err(bad_request(format!("Invalid ARN. ARN is not well formed {invalid}")).into());
     }
@@ -94,10 +97,9 @@ async fn delete(call: Call) -> Result<()> {
 }
 
 fn render(link: VpcLink) -> Value {
-    let status_message = if link.target_arns.is_empty() {
-        format!("The link has no backends yet. Add them with `sluice vpc-link set {} --target HOST:PORT`", link.id)
-    } else {
-        "Your vpc link is ready for use".to_owned()
+    let status_message = match link.load_balancer_arns.first().filter(|_| link.target_arns.is_empty()) {
+        Some(arn) => format!("Requests go to the backends set with `sluice vpc-link map {arn} --target HOST:PORT`"),
+        None => "Your vpc link is ready for use".to_owned(),
     };
     json!({
         "id": link.id,

@@ -74,7 +74,7 @@ async fn delete(call: Call) -> Result<Value> {
 fn render(link: &VpcLink) -> Value {
     let network = link.network.clone().unwrap_or_default();
     let status_message = if link.target_arns.is_empty() {
-        format!("The link has no backends yet. Add them with `sluice vpc-link set {} --target HOST:PORT`", link.id)
+        "Requests to a listener go to the backends set with `sluice vpc-link map ARN --target HOST:PORT`".to_owned()
     } else {
         "VPC link is ready to route traffic".to_owned()
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::{ArgGroup, Args};
 use ring::digest::{SHA256, digest};
 use sluice_model::{
+    AwsAccount,
     ids::{SHORT_ID_CHARS, id_from_random},
     protocol::{CONNECT, DISCONNECT, Protocol},
 };
@@ -17,6 +18,7 @@ use sluice_proto::{
 };
 
 use super::{
+    aggregate::AggregateFlags,
     keyed::{self, KeyedRoute, Target},
     note_undeployed, resource_at,
     route_key::{RouteArgument, RouteKey},
@@ -37,7 +39,7 @@ const AUTHORIZER: ResourceKind =
 
 #[derive(Debug, Args)]
 #[command(
-    group(ArgGroup::new("target").required(true).args(["backend", "url", "function", "mock", "integration"])),
+    group(ArgGroup::new("target").required(true).args(["backend", "url", "function", "mock", "integration", "calls"])),
     after_help = "\
 A route is public unless you pass --authorizer, --iam or --api-key-required. Change other settings with
 `sluice route set`.
@@ -47,6 +49,7 @@ Examples:
   sluice route create pets 'ANY /old/{proxy+}' --url 'http://10.0.0.6:9000/v1/{proxy}' --iam
   sluice route create pets 'POST /pets' --function add-pet --api-key-required
   sluice route create pets 'GET /health' --mock '{\"healthy\": true}'
+  sluice route create pets 'GET /page/{id}' --call 'pet=http://10.0.0.5/pets/{id}' --call 'owner=http://10.0.0.6/{pet.owner}'
   sluice route create shop '$default' --function shop
   sluice route create chat sendMessage --function chat --route-response"
 )]
@@ -71,6 +74,8 @@ pub(crate) struct Create {
     /// Use this existing integration of an HTTP or WebSocket API; `sluice route list -o json` shows its ID
     #[arg(long, value_name = "ID")]
     integration: Option<String>,
+    #[command(flatten)]
+    aggregate: AggregateFlags,
     /// Send the integration's response to the client; only for WebSocket APIs, where --mock implies it
     #[arg(long)]
     route_response: bool,
@@ -98,6 +103,7 @@ impl Create {
         for (flag, is_unsupported) in [
             ("--integration", self.integration.is_some() && protocol == Protocol::Rest),
             ("--mock", self.mock.is_some() && protocol == Protocol::Http),
+            ("--call", self.aggregate.is_set() && protocol == Protocol::WebSocket),
             ("--route-response", self.route_response && protocol != Protocol::WebSocket),
         ] {
             if is_unsupported {
@@ -179,13 +185,14 @@ impl Create {
             _ => (if is_http { "ANY" } else { "POST" }, ""),
         };
         let proxy = self.integration(session, &RouteKey { method: method.to_owned(), path: path.to_owned() }).await?;
-        let version = if is_http && self.function.is_some() { "2.0" } else { "1.0" };
+        let version = if is_http && (self.function.is_some() || self.aggregate.is_set()) { "2.0" } else { "1.0" };
         Ok(Target::New(Box::new(RouteIntegration {
             integration_type: proxy.r#type,
             integration_method: proxy.http_method,
             integration_uri: proxy.uri,
             connection_type: proxy.connection_type,
             connection_id: proxy.connection_id,
+            aggregation: proxy.aggregation,
             payload_format_version: Some(version.to_owned()),
             ..RouteIntegration::default()
         })))
@@ -198,15 +205,19 @@ impl Create {
         if let Some(function) = &self.function {
             return function_proxy(session, function).await;
         }
+        let connection_id = match &self.vpc_link {
+            Some(link) => Some(session.id_of(&VPC_LINK, link).await?),
+            None => None,
+        };
+        if self.aggregate.is_set() {
+            let (account, names) = (aws_account(session).await?, parameters(route).collect::<Vec<_>>());
+            return self.aggregate.integration(&names, connection_id.as_deref(), |name| function_uri(&account, name));
+        }
         let uri = match &self.backend {
             Some(base) => format!("{}{}", base.trim_end_matches('/'), route.path.replace("+}", "}")),
             None => self.url.clone().unwrap_or_default(),
         };
         check_placeholders(&uri, route)?;
-        let connection_id = match &self.vpc_link {
-            Some(link) => Some(session.id_of(&VPC_LINK, link).await?),
-            None => None,
-        };
         let used = parameters(route).filter(|name| uri.contains(&format!("{{{name}}}")));
         let mappings =
             used.map(|name| (format!("integration.request.path.{name}"), format!("method.request.path.{name}")));
@@ -253,18 +264,21 @@ fn mock(body: &str) -> Integration {
     }
 }
 
-async fn function_proxy(session: &Session, function: &str) -> Result<Integration, CliError> {
-    let account = aws_account(session).await?;
+fn function_uri(account: &AwsAccount, function: &str) -> String {
     let (partition, region) = (account.partition(), account.region());
     let arn = if function.starts_with("arn:") {
         function.to_owned()
     } else {
         format!("arn:{partition}:lambda:{region}:{}:function:{function}", account.id())
     };
+    format!("arn:{partition}:apigateway:{region}:lambda:path/2015-03-31/functions/{arn}/invocations")
+}
+
+async fn function_proxy(session: &Session, function: &str) -> Result<Integration, CliError> {
     Ok(Integration {
         r#type: "AWS_PROXY".to_owned(),
         http_method: Some("POST".to_owned()),
-        uri: Some(format!("arn:{partition}:apigateway:{region}:lambda:path/2015-03-31/functions/{arn}/invocations")),
+        uri: Some(function_uri(&aws_account(session).await?, function)),
         ..Integration::default()
     })
 }

@@ -6,6 +6,7 @@ use sluice_integrate::media_type;
 
 use super::key::varied;
 use crate::phases::shared::function::FUNCTION_ERROR;
+use crate::phases::shared::mapping::aggregate::FAILED_CALLS;
 
 /// Returns the reason if the status or the headers make a response uncacheable.
 pub(super) fn of_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (Unkept, &'static str)> {
@@ -13,6 +14,8 @@ pub(super) fn of_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (Un
         Err((Unkept::One, "the status code is not cacheable"))
     } else if headers.contains_key(&FUNCTION_ERROR) {
         Err((Unkept::One, "the function failed"))
+    } else if headers.contains_key(FAILED_CALLS) {
+        Err((Unkept::One, "an optional call failed"))
     } else if varied(headers).any(|name| name == "*") {
         Err((Unkept::One, "the response has Vary: *"))
     } else if media_type(headers) == "text/event-stream" {

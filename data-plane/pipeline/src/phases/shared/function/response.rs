@@ -76,7 +76,7 @@ pub(crate) fn reply(
 }
 
 /// Fails if the function did not run or ended with an error.
-pub(super) fn check_invocation(answer: &Answer) -> Result<(), Fault> {
+pub(crate) fn check_invocation(answer: &Answer) -> Result<(), Fault> {
     if answer.status != StatusCode::OK || answer.headers.contains_key(&FUNCTION_ERROR) {
         let said = error_of(answer)?.unwrap_or_else(|| format!("status {}", answer.status.as_u16()));
         return Err(failed(format!("the function failed: {said}")));

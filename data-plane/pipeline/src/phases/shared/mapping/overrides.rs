@@ -6,11 +6,15 @@
 use std::borrow::Cow;
 
 use http::{HeaderName, HeaderValue};
-use sluice_compile::{HeaderMapping, HttpProxy, Mapping, Piece, QueryMapping, ValueSource};
+use sluice_compile::{HeaderMapping, HttpProxy, Piece, QueryMapping, ValueSource};
 use sluice_template::RequestOverride;
 
 /// Returns the integration with the template's overrides applied.
-pub(super) fn overridden<'v>(proxy: &'v HttpProxy, mapping: &Mapping, set: &RequestOverride) -> Cow<'v, HttpProxy> {
+pub(super) fn overridden<'v>(
+    proxy: &'v HttpProxy,
+    path_names: &[Box<str>],
+    set: &RequestOverride,
+) -> Cow<'v, HttpProxy> {
     if set.header.is_empty() && set.path.is_empty() && set.querystring.is_empty() {
         return Cow::Borrowed(proxy);
     }
@@ -33,7 +37,7 @@ pub(super) fn overridden<'v>(proxy: &'v HttpProxy, mapping: &Mapping, set: &Requ
 
     let pieces = own.uri.path.iter_mut().chain(&mut own.uri.query);
     let variables = pieces.filter(|piece| matches!(piece, Piece::Value(_)));
-    for (piece, name) in variables.zip(&mapping.path_names) {
+    for (piece, name) in variables.zip(path_names) {
         if let Some((_, value)) = set.path.iter().find(|(new, _)| **new == **name) {
             *piece = Piece::Value(fixed(value));
         }

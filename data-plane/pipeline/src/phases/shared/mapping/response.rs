@@ -241,7 +241,7 @@ fn valid(text: &str) -> Option<HeaderValue> {
 }
 
 /// Applies `$context.responseOverride` and returns the final status.
-fn override_head(set: &ResponseOverride, status: StatusCode, headers: &mut HeaderMap) -> StatusCode {
+pub(super) fn override_head(set: &ResponseOverride, status: StatusCode, headers: &mut HeaderMap) -> StatusCode {
     for (name, value) in &set.header {
         let name = HeaderName::from_bytes(name.as_bytes()).ok().and_then(|name| answered_as(&name));
         if let (Some(name), Some(value)) = (name, valid(value)) {

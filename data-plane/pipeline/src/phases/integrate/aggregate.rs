@@ -1,0 +1,123 @@
+//! Runs the calls of an AGGREGATE integration and merges their results.
+//!
+//! All calls are futures of the request's own task. Dropping them, because a required call failed or the client
+//! disconnected, closes their backend connections.
+
+mod call;
+mod report;
+mod request;
+mod results;
+
+use std::time::Instant;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use sluice_compile::{AGGREGATE_CHAIN, Aggregate};
+use sluice_integrate::{Answer, Body};
+
+use self::call::CallError;
+use self::results::Results;
+use super::{Integrated, note_response};
+use crate::context::exchange::{Exchange, IntegrationStatus};
+use crate::fault::integration::response_fault;
+use crate::fault::{Fault, FaultKind, Origin};
+use crate::phases::map_request::Mapped;
+use crate::phases::phase::Flow;
+use crate::phases::shared::cache::CacheContext;
+use crate::phases::shared::mapping::aggregate::FAILED_CALLS;
+
+/// An aggregate may call an aggregate, which may not call a third. This also ends a route that calls itself.
+const NESTING_MAX: usize = 2;
+
+/// The state that the calls of one request share.
+struct AggregateRequest<'a> {
+    aggregate: &'a Aggregate,
+    mapped: &'a Mapped<'a>,
+    exchange: &'a Exchange,
+    /// Whether the gateway has decompressed the client's body.
+    is_decompressed: bool,
+    /// The end of the integration timeout.
+    deadline: Instant,
+    results: Results<'a>,
+}
+
+/// Produces the integration response of an aggregate, and offers it to the stage cache.
+pub(super) async fn integrate<'v>(
+    aggregate: &Aggregate,
+    mapped: Mapped<'v>,
+    is_decompressed: bool,
+    mut cached: Option<Box<CacheContext>>,
+    exchange: &mut Exchange,
+) -> Flow<Integrated<'v>> {
+    exchange.record_calls();
+    let began = Instant::now();
+    let outcome = {
+        let (deadline, results) = (began + aggregate.plan.timeout, Results::new(&aggregate.plan.calls));
+        let exchange = &*exchange;
+        AggregateRequest { aggregate, mapped: &mapped, exchange, is_decompressed, deadline, results }.run().await
+    };
+    exchange.integrated(began.elapsed());
+    if let (Err(_), Some(cached)) = (&outcome, &mut cached) {
+        cached.release(exchange);
+    }
+    let mut response = outcome?;
+    exchange.integration_answered(IntegrationStatus::Answer(response.status));
+    note_response(exchange, &response, &mapped);
+    if let Some(cached) = &mut cached {
+        response = cached.take(response, &mapped, exchange).await?;
+    }
+    Ok(Integrated { answer: response, mapped: Some(Box::new(mapped)), cached })
+}
+
+impl AggregateRequest<'_> {
+    /// Starts each call, in order, once its dependencies have finished and the concurrency limit allows it.
+    async fn run(&self) -> Result<Answer, Fault> {
+        self.check_nesting()?;
+        let plan = &self.aggregate.plan;
+        let mut waiting: Vec<usize> = (0..plan.calls.len()).collect();
+        let mut in_flight = FuturesUnordered::new();
+        loop {
+            while in_flight.len() < plan.concurrency
+                && let Some(position) = waiting.iter().position(|index| self.results.is_ready_for(*index))
+            {
+                let index = waiting.remove(position);
+                in_flight.push(async move { (index, call::run(self, index).await) });
+            }
+            let Some((index, outcome)) = in_flight.next().await else { return self.merged() };
+            let call = &plan.calls[index];
+            match outcome {
+                Ok(result) => self.results.set(index, Some(result)),
+                Err(_) if call.is_optional => self.results.set(index, None),
+                Err(CallError::Forwarded(response)) => return Ok(*response),
+                Err(CallError::Failed(_, fault)) => {
+                    let detail = format!("the call {} failed: {}", call.name, fault.detail).into();
+                    return Err(Fault { detail, ..fault });
+                }
+            }
+        }
+    }
+
+    fn check_nesting(&self) -> Result<(), Fault> {
+        let chains = self.mapped.routed.received.parts.headers.get_all(AGGREGATE_CHAIN).into_iter();
+        let ids = chains.flat_map(|chain| chain.as_bytes().split(|byte| *byte == b' ')).filter(|id| !id.is_empty());
+        if ids.count() < NESTING_MAX {
+            return Ok(());
+        }
+        let detail = format!(
+            "AGGREGATE integrations are nested more than {NESTING_MAX} deep; check whether a route calls itself"
+        );
+        // A client can send the header, and must not be able to flood the log with warnings.
+        Err(Fault { origin: Origin::Client, ..Fault::new(FaultKind::ApiConfigurationError, detail) })
+    }
+
+    fn merged(&self) -> Result<Answer, Fault> {
+        let body = self.exchange.upstreams().keep(self.results.to_object(|_| true)?.into()).map_err(response_fault)?;
+        let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        let failed = self.results.failed_names().collect::<Vec<_>>().join(", ");
+        if let Some(names) = HeaderValue::try_from(failed).ok().filter(|names| !names.is_empty()) {
+            headers.insert(FAILED_CALLS, names);
+        }
+        Ok(Answer { status: StatusCode::OK, headers, body: Body::of(body) })
+    }
+}

@@ -1,0 +1,159 @@
+//! Sends one call of an aggregate and validates its response.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode, header};
+use sluice_compile::{CallBackend, CallPlan, HttpProxy, PayloadFormat};
+use sluice_integrate::{Answer, Body, Call, Passed, RequestBody, media_type};
+
+use super::AggregateRequest;
+use super::report::CallReport;
+use super::results::{CallResponse, json_string, json_value};
+use crate::context::request_span::call_trace_headers;
+use crate::context::values::BufferedBody;
+use crate::fault::integration::response_fault;
+use crate::fault::{Fault, FaultKind};
+use crate::phases::integrate::note_call;
+use crate::phases::shared::function;
+use crate::phases::shared::mapping::call_with;
+use crate::redact::RedactionReason;
+use crate::telemetry::spans::CallFailure;
+use crate::telemetry::step_recorder::Depth;
+
+/// Why a call has no result.
+pub(super) enum CallError {
+    /// Its status is one of `forwardStatusCodes`. The client gets this response.
+    Forwarded(Box<Answer>),
+    /// If the call is required, the client gets this fault.
+    Failed(CallFailure, Fault),
+}
+
+/// A buffered response. The body is `None` if it exceeds the call's limit.
+type Buffered = (StatusCode, HeaderMap, Option<Bytes>);
+
+impl From<Fault> for CallError {
+    fn from(fault: Fault) -> Self {
+        let is_timeout = fault.kind == FaultKind::IntegrationTimeout;
+        Self::Failed(if is_timeout { CallFailure::Timeout } else { CallFailure::Error }, fault)
+    }
+}
+
+/// The client gets the same response as for a function that fails or returns malformed output.
+fn unusable(failure: CallFailure, detail: String) -> CallError {
+    CallError::Failed(failure, Fault::new(FaultKind::FunctionFailed, detail))
+}
+
+/// Runs a call whose dependencies have finished.
+pub(super) async fn run(request: &AggregateRequest<'_>, index: usize) -> Result<CallResponse, CallError> {
+    let mut report = CallReport::start(request, index);
+    let outcome = async {
+        if let Some(name) = request.results.failed_dependency(index) {
+            return Err(unusable(CallFailure::Skipped, format!("it depends on the failed call {name}")));
+        }
+        let response = send(request, index).await?;
+        report.responded(response.0, &response.1, response.2.as_ref());
+        validate(request, &request.aggregate.plan.calls[index], response)
+    };
+    let outcome = outcome.await;
+    report.finish(outcome.as_ref().err());
+    outcome
+}
+
+async fn send(request: &AggregateRequest<'_>, index: usize) -> Result<Buffered, Fault> {
+    let AggregateRequest { aggregate, mapped, exchange, deadline, .. } = *request;
+    let (routed, backend) = (&mapped.routed, &aggregate.backends[index]);
+    let now = Instant::now();
+    if now >= deadline {
+        return Err(Fault::new(FaultKind::IntegrationTimeout, "the integration timed out before the call started"));
+    }
+    if let Some(invocation) = backend.invocation() {
+        function::check_integration(invocation, routed, exchange)?;
+    }
+    let (trace_id, traceparent) = call_trace_headers(&routed.received.parts.headers, exchange, index);
+    let (proxy, body) = request.build(index, &trace_id)?;
+    // The backend client times a call from `began`. Moving it back makes a late call end with the integration.
+    let began = deadline.checked_sub(proxy.timeout).map_or(now, |latest| latest.min(now));
+    let (values, no_headers) = (mapped.values(exchange), HeaderMap::new());
+    let headers = if backend.invocation().is_some() { &no_headers } else { values.request.headers };
+    let mut call = Call {
+        passed: Passed::ContentType,
+        trace_id: Some(&trace_id),
+        traceparent: traceparent.as_ref(),
+        began,
+        ..call_with(headers, RequestBody::full(body), routed, &values)
+    };
+    let response = match backend.invocation() {
+        None => {
+            note_call(exchange, &proxy, &mut call);
+            exchange.upstreams().call(&proxy, call).await.map_err(response_fault)
+        }
+        Some(invocation) => {
+            function::note(exchange, invocation, &proxy, &mut call);
+            Box::pin(function::invoke(exchange.core(), invocation, &proxy, call)).await.map_err(function::fault)
+        }
+    };
+    hide_session_token(request, &proxy).await;
+    let Answer { status, headers, body } = function_output(request, backend, response?)?;
+    let (bytes_max, left) =
+        (aggregate.plan.calls[index].response_bytes_max, proxy.timeout.saturating_sub(began.elapsed()));
+    let body = exchange.upstreams().whole(body, bytes_max, left).await.map_err(response_fault)?;
+    Ok((status, headers, body))
+}
+
+/// Redacts the session token that signed the call, because the backend may echo it.
+async fn hide_session_token(request: &AggregateRequest<'_>, proxy: &HttpProxy) {
+    if let Some(signing) = proxy.signing.as_deref().filter(|_| request.exchange.shows(Depth::Data))
+        && let Some(token) = request.exchange.upstreams().session_token(signing).await
+    {
+        request.exchange.hide(&token, RedactionReason::Credential);
+    }
+}
+
+/// Rejects the error of a function, and unwraps the response in a proxy function's output.
+fn function_output(request: &AggregateRequest<'_>, backend: &CallBackend, response: Answer) -> Result<Answer, Fault> {
+    match backend {
+        CallBackend::Http(_) => Ok(response),
+        // An asynchronous invocation has the status 202.
+        CallBackend::Function(_) if response.status == StatusCode::ACCEPTED => Ok(response),
+        CallBackend::Function(_) => function::check_invocation(&response).map(|()| response),
+        CallBackend::ProxyFunction(_) => {
+            let format =
+                request.mapped.routed.route.method.http_route().map_or(PayloadFormat::V1, |route| route.payload);
+            let (head, body) = function::http_reply(format, &response, request.exchange.upstreams())?.into_parts();
+            Ok(Answer { status: head.status, headers: head.headers, body })
+        }
+    }
+}
+
+fn validate(
+    request: &AggregateRequest<'_>,
+    call: &CallPlan,
+    (status, headers, body): Buffered,
+) -> Result<CallResponse, CallError> {
+    let is_forwarded = call.forwarded_statuses.contains(&status);
+    if !status.is_success() && !is_forwarded {
+        return Err(unusable(CallFailure::Status, format!("the backend responded with status {}", status.as_u16())));
+    }
+    let Some(body) = body else {
+        let detail = format!("the response body exceeds {} bytes; raise maxResponseBytes", call.response_bytes_max);
+        return Err(unusable(CallFailure::InvalidResponse, detail));
+    };
+    if is_forwarded {
+        let names = [header::CONTENT_TYPE, header::CONTENT_ENCODING, header::RETRY_AFTER].into_iter();
+        let headers = names.filter_map(|name| headers.get(&name).cloned().map(|value| (name, value))).collect();
+        return Err(CallError::Forwarded(Box::new(Answer { status, headers, body: Body::of(body) })));
+    }
+    let json = if call.is_text {
+        request.exchange.upstreams().keep(json_string(&body)).map_err(response_fault)?
+    } else {
+        json_value(&body).map_err(|reason| {
+            let detail = format!(
+                "the response body ({}) is not JSON: {reason}; set responseFormat to TEXT to merge it as a string",
+                media_type(&headers)
+            );
+            unusable(CallFailure::InvalidResponse, detail)
+        })?
+    };
+    Ok(CallResponse { status, headers, body: BufferedBody::new(body), json })
+}

@@ -1,0 +1,96 @@
+//! Reports one call of an aggregate to `route test`, the logs and the trace.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
+
+use super::AggregateRequest;
+use super::call::CallError;
+use crate::telemetry::phase_name::INTEGRATE;
+use crate::telemetry::spans::{CallFailure, Callee, TracedCall};
+use crate::telemetry::step_recorder::{Explanation, message, texts};
+
+/// The report of a call in flight. It is written when it is dropped, so that a cancelled call is reported too.
+pub(super) struct CallReport<'r> {
+    request: &'r AggregateRequest<'r>,
+    index: usize,
+    /// The time since the client's request arrived.
+    began: Duration,
+    status: Option<StatusCode>,
+    failure: Option<CallFailure>,
+    /// The description of the failure, if steps are recorded.
+    detail: Option<String>,
+}
+
+impl<'r> CallReport<'r> {
+    pub(super) fn start(request: &'r AggregateRequest<'r>, index: usize) -> Self {
+        let (began, failure) = (request.exchange.started().elapsed(), Some(CallFailure::Cancelled));
+        let report = Self { request, index, began, status: None, failure, detail: None };
+        let name = report.name();
+        request.exchange.explain(INTEGRATE, "call started", || Explanation::new(name).with("call", name));
+        report
+    }
+
+    fn name(&self) -> &'r str {
+        &self.request.aggregate.plan.calls[self.index].name
+    }
+
+    /// Records the response, after registering its secrets: later calls and templates can copy them.
+    pub(super) fn responded(&mut self, status: StatusCode, headers: &HeaderMap, body: Option<&Bytes>) {
+        self.status = Some(status);
+        let (exchange, body) = (self.request.exchange, body.cloned().unwrap_or_default());
+        exchange.hide_by_name(texts(headers));
+        exchange.hide_fields(&body);
+        exchange.note(INTEGRATE, "call response", || {
+            message(&format!("{}: {}", self.name(), status.as_str()), headers, &body)
+        });
+    }
+
+    pub(super) fn finish(mut self, error: Option<&CallError>) {
+        self.failure = error.map(|error| match error {
+            CallError::Forwarded(_) => CallFailure::Status,
+            CallError::Failed(failure, _) => *failure,
+        });
+        if let (Some(CallError::Failed(_, fault)), Some(_)) = (error, self.request.exchange.trace()) {
+            self.detail = Some(fault.detail.to_string());
+        }
+    }
+
+    fn callee(&self) -> Callee {
+        let backend = &self.request.aggregate.backends[self.index];
+        if let Some(function) = backend.invocation().and_then(|invocation| invocation.local.as_ref()) {
+            return Callee::Function(function.document.function_name.clone());
+        }
+        let mut callee = Callee::backend(backend.proxy(), &self.request.mapped.routed.received.parts.method);
+        if let Callee::Backend { status, .. } = &mut callee {
+            *status = self.status;
+        }
+        callee
+    }
+}
+
+impl Drop for CallReport<'_> {
+    fn drop(&mut self) {
+        let exchange = self.request.exchange;
+        if !exchange.records_calls() {
+            return;
+        }
+        let traced = exchange.traced().filter(|traced| traced.is_recorded());
+        let call = TracedCall {
+            name: self.name().into(),
+            span: traced.map(|traced| (traced.call_span_id(self.index), self.callee())),
+            began: self.began,
+            ended: exchange.started().elapsed(),
+            status: self.status,
+            failure: self.failure,
+        };
+        exchange.explain(INTEGRATE, "call finished", || {
+            let (name, outcome, latency) = (&call.name, call.outcome(), call.latency().as_millis());
+            let detail = self.detail.as_ref().map(|detail| format!(": {detail}")).unwrap_or_default();
+            let text = format!("{name}: {outcome} after {latency} ms{detail}");
+            Explanation::new(text).with("call", name).with("outcome", outcome).with("latencyMs", latency)
+        });
+        exchange.add_call(call);
+    }
+}

@@ -1,0 +1,77 @@
+//! The templates and integration responses of an AGGREGATE integration.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Response, StatusCode};
+use sluice_compile::{Aggregate, HttpProxy, MappingTemplate};
+use sluice_integrate::{Answer, Body};
+use sluice_template::Template;
+
+use super::overrides::overridden;
+use super::response::{map_response, override_head};
+use super::{Next, Prepared, TemplateState};
+use crate::context::exchange::Exchange;
+use crate::context::request_span::trace_id;
+use crate::fault::Fault;
+use crate::fault::integration::response_fault;
+use crate::phases::map_request::Mapped;
+use crate::phases::phase::Reply;
+use crate::phases::shared::function::held;
+use crate::telemetry::phase_name::{INTEGRATE, MAP_RESPONSE};
+
+/// The response header that names the optional calls that failed.
+pub(crate) const FAILED_CALLS: HeaderName = HeaderName::from_static("x-sluice-failed-calls");
+
+/// Renders the request template of a call. Returns its request with the template's overrides, and its body.
+pub(crate) fn render_request<'p>(
+    template: &Template,
+    input: &[u8],
+    (proxy, path_names): (&'p HttpProxy, &[Box<str>]),
+    trace_id: &HeaderValue,
+    mapped: &Mapped<'_>,
+    exchange: &Exchange,
+) -> Result<(Cow<'p, HttpProxy>, Bytes), Fault> {
+    let (mut state, values) = (TemplateState::new(trace_id.clone()), mapped.values(exchange));
+    let text = state.render(template, input, (&values, mapped.routed.received.connection), (exchange, INTEGRATE))?;
+    let body = exchange.upstreams().keep(text.into()).map_err(response_fault)?;
+    Ok((overridden(proxy, path_names, &state.overrides.request), body))
+}
+
+/// Applies the response template to the merged results, and then the integration responses, if there are any.
+///
+/// This runs after the stage cache, so a template may use values of the caller.
+pub(crate) async fn reply(
+    aggregate: &Aggregate,
+    mut response: Answer,
+    mapped: &Mapped<'_>,
+    exchange: &Exchange,
+) -> Result<Reply, Fault> {
+    let received = &mapped.routed.received;
+    let new_state = || TemplateState::new(trace_id(exchange.core(), &received.parts.headers, exchange, INTEGRATE));
+    // Any other status is a backend's forwarded error.
+    match aggregate.plan.response_template.as_ref().filter(|_| response.status == StatusCode::OK) {
+        None => {}
+        Some(MappingTemplate::Static(text)) => response.body = Body::of(text.clone()),
+        Some(MappingTemplate::Rendered(template)) => {
+            let (mut state, values) = (new_state(), mapped.values(exchange));
+            let text =
+                state.render(template, held(&response), (&values, received.connection), (exchange, MAP_RESPONSE))?;
+            response.body = Body::of(exchange.upstreams().keep(text.into()).map_err(response_fault)?);
+            response.status = override_head(&state.overrides.response, response.status, &mut response.headers);
+        }
+    }
+    let Some(mapping) = &aggregate.plan.responses else {
+        let mut reply = Response::new(response.body);
+        *reply.status_mut() = response.status;
+        *reply.headers_mut() = response.headers;
+        return Ok(reply);
+    };
+    let failed_calls = response.headers.get(FAILED_CALLS).cloned();
+    let prepared = Prepared { mapping, next: Next::Status(response.status), state: new_state() };
+    let mut reply = map_response(mapped, &prepared, response, exchange).await?;
+    if let Some(names) = failed_calls {
+        reply.headers_mut().insert(FAILED_CALLS, names);
+    }
+    Ok(reply)
+}
