@@ -96,9 +96,9 @@ impl Resolve {
         exchange: &mut Exchange,
     ) -> Result<(&'v Arc<CompiledStage>, usize), Fault> {
         let unknown = |detail: &'static str| Fault::new(FaultKind::UnknownApi, detail);
-        // Only a disconnect event has a domain at this point: that of its handshake.
+        // Only an event of a WebSocket connection has a domain at this point: that of its handshake.
         if exchange.domain().is_some() {
-            return Ok((domain::stage_of_disconnect(view, exchange)?, received.parts.uri.path().len()));
+            return Ok((domain::stage_of_event(view, received, exchange)?, received.parts.uri.path().len()));
         }
         let domains = &view.snapshot.domains;
         let domain = if domains.is_empty() { None } else { domains.find(received.host()) };

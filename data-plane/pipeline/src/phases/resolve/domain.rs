@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sluice_compile::{CompiledDomain, CompiledStage, Domains};
+use sluice_compile::{CompiledDomain, CompiledStage, Domains, EventType};
 use sluice_model::protocol::Protocol;
 
 use crate::context::domain::DomainRequest;
@@ -28,14 +28,21 @@ pub(super) fn route<'v>(
     Ok(address::from_domain(target, parts.uri.path()))
 }
 
-/// Returns the stage of a WebSocket connection that has closed. Its `$disconnect` route must run even if the mapping
-/// was deleted or the client's certificate was revoked.
+/// Returns the stage that the handshake of a WebSocket connection selected. Its events lack the headers that routing
+/// rules match, and a changed mapping must not move an open connection.
 #[cold]
-pub(super) fn stage_of_disconnect<'v>(
+pub(super) fn stage_of_event<'v>(
     view: &'v SnapshotView,
+    received: &Received<'_>,
     exchange: &mut Exchange,
 ) -> Result<&'v Arc<CompiledStage>, Fault> {
     exchange.set_protocol(Protocol::WebSocket);
+    // `$disconnect` must run even if the domain was deleted or the client's certificate was revoked.
+    if exchange.web_socket().is_none_or(|event| event.event_type != EventType::Disconnect) {
+        let (domains, host) = (&view.snapshot.domains, received.host());
+        let domain = domains.find(host).ok_or_else(|| Fault::new(FaultKind::UnknownApi, "the domain was deleted"))?;
+        tls::admit((domain, domains), host, received.connection.transport())?;
+    }
     let name = exchange.web_socket().map(|event| &event.connection.stage);
     let stage = name.and_then(|(api_id, stage)| view.snapshot.stage(api_id, stage)?.serving.as_ref());
     stage.ok_or_else(|| Fault::new(FaultKind::UnknownApi, "no such API or stage"))

@@ -102,7 +102,7 @@ impl Session {
         let mut completion = CompletionGuard(Exchange::new(id, started, self.details.source_ip, Rc::clone(core)));
         let exchange = &mut completion.0;
         let (mut parts, body) = self.request(&event.message);
-        if let Some(domain) = self.domain.as_deref().filter(|_| event.event_type == EventType::Disconnect) {
+        if let Some(domain) = self.domain.as_deref() {
             exchange.set_domain(domain.clone());
         }
         exchange.set_web_socket(event);
