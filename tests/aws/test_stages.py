@@ -177,7 +177,7 @@ def test_a_rejected_patch_changes_nothing(apigateway, ids, update):
         (patch("replace", "/deploymentId", "absent"), "Deployment id does not exist"),
         (patch("replace", "/canarySettings/deploymentId", "absent"), "Deployment id does not exist"),
         (patch("replace", "/accessLogSettings/format", "$context.status"), "accessLogSettings.format"),
-        (patch("replace", "/clientCertificateId", "abc123"), 'stages["prod"].clientCertificateId'),
+        (patch("replace", "/clientCertificateId", "abc123"), "clientCertificateId: client certificate"),
         (copy("/deploymentId", "/canarySettings/deploymentId"), "Promotion not available. Canary does not exist."),
         (copy("/canarySettings/deploymentId", "/deploymentId"), "Invalid copy operation with path: /canarySettings/"),
     ]:
