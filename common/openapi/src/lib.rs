@@ -25,6 +25,7 @@ mod patch;
 mod path;
 mod paths;
 mod problems;
+pub mod public;
 mod request_validator;
 mod response;
 mod rest_api;

@@ -1,0 +1,167 @@
+//! The description of an API for its consumers: standard OpenAPI 3.0 that reveals nothing about the backends.
+//!
+//! Every field is copied from an export by an allow-list. Integrations, authorizer settings, policies, gateway responses,
+//! resource tags, unused models and references to other files are therefore absent.
+
+mod schemas;
+mod security;
+#[cfg(test)]
+mod tests;
+
+use serde_json::{Map, Value, json};
+
+use self::{schemas::Schemas, security::Schemes};
+use crate::{Extensions, Format, ImportedApi, ImportedHttpApi, documentation::Documentation, write, write_http};
+
+/// Marks a path parameter that matches the rest of the path, slashes included. AWS writes it as `{name+}`.
+pub const GREEDY: &str = "x-sluice-greedy";
+
+const ANY_METHOD: &str = "x-amazon-apigateway-any-method";
+/// The methods, and whether an `ANY` method is described as each.
+const METHODS: [(&str, bool); 7] = [
+    ("get", true),
+    ("post", true),
+    ("put", true),
+    ("patch", true),
+    ("delete", true),
+    ("head", false),
+    ("options", false),
+];
+
+/// Returns the public description of a REST API, without `servers`.
+pub fn rest_api(api: ImportedApi, documentation: &Documentation) -> Value {
+    describe(write(api, Format::OpenApi3, &extensions()).description, documentation)
+}
+
+/// Returns the public description of an HTTP API, without `servers`.
+pub fn http_api(api: ImportedHttpApi, documentation: &Documentation) -> Value {
+    describe(write_http(api, &extensions()).description, documentation)
+}
+
+/// The extensions from which [`Schemes`] learns where a credential is sent.
+fn extensions() -> Extensions {
+    Extensions::Only(vec!["authorizer", "authtype"])
+}
+
+fn describe(mut export: Value, documentation: &Documentation) -> Value {
+    documentation.annotate(&mut export);
+    let mut describer = Describer { schemas: Schemas::new(&export), schemes: Schemes::new(&export) };
+    let mut paths = Map::new();
+    // The default route comes last, so that an explicit `/{proxy+}` takes precedence.
+    let (default, explicit): (Vec<_>, Vec<_>) = members(&export["paths"]).partition(|(path, _)| *path == "/$default");
+    for (path, item) in explicit.into_iter().chain(default) {
+        let path = if path == "/$default" { "/{proxy+}" } else { path.as_str() };
+        let item = describer.path_item(path, item);
+        if !item.is_empty() {
+            paths.entry(path.replace("+}", "}")).or_insert(item.into());
+        }
+    }
+    let mut info = copy(&export["info"], &["title", "description", "version", "termsOfService"]);
+    for (field, names) in [("contact", &["name", "url", "email"][..]), ("license", &["name", "url"][..])] {
+        set(&mut info, field, copy(&export["info"][field], names).into());
+    }
+    let mut components = Map::new();
+    set(&mut components, "schemas", describer.schemas.into_used().into());
+    set(&mut components, "securitySchemes", describer.schemes.into_used().into());
+    json!({"openapi": "3.0.1", "info": info, "paths": paths, "components": components})
+}
+
+struct Describer<'a> {
+    schemas: Schemas<'a>,
+    schemes: Schemes<'a>,
+}
+
+impl Describer<'_> {
+    fn path_item(&mut self, path: &str, item: &Value) -> Map<String, Value> {
+        let mut public = Map::new();
+        for (method, is_part_of_any) in METHODS {
+            let any = item.get(ANY_METHOD).filter(|_| is_part_of_any);
+            let Some(source) = item.get(method).or(any) else { continue };
+            let mut operation = self.operation(path, source);
+            if item.get(method).is_none() {
+                if let Some(Value::String(id)) = operation.get_mut("operationId") {
+                    *id = format!("{id}_{method}");
+                }
+                if matches!(method, "get" | "delete") {
+                    operation.shift_remove("requestBody");
+                }
+            }
+            public.insert(method.to_owned(), operation.into());
+        }
+        public
+    }
+
+    fn operation(&mut self, path: &str, source: &Value) -> Map<String, Value> {
+        let mut operation = copy(source, &["operationId", "summary", "description", "deprecated"]);
+        set(&mut operation, "tags", items(&source["tags"]).filter(|tag| tag.is_string()).cloned().collect());
+        set(&mut operation, "externalDocs", copy(&source["externalDocs"], &["url", "description"]).into());
+        set(&mut operation, "parameters", parameters(path, source).into());
+        set(&mut operation, "requestBody", self.message(&source["requestBody"]).into());
+        let responses = members(&source["responses"])
+            .map(|(status, response)| (status.clone(), Value::from(self.message(response))));
+        operation.insert("responses".to_owned(), Value::Object(responses.collect()));
+        set(&mut operation, "security", items(&source["security"]).map(|all| self.schemes.requirement(all)).collect());
+        operation
+    }
+
+    /// Describes a request body or a response.
+    fn message(&mut self, source: &Value) -> Map<String, Value> {
+        let mut message = copy(source, &["description", "required"]);
+        let headers = members(&source["headers"]).map(|(name, header)| {
+            (name.clone(), Value::from(string_typed(copy(header, &["description", "required"]))))
+        });
+        set(&mut message, "headers", Value::Object(headers.collect()));
+        let content = members(&source["content"])
+            .map(|(media_type, media)| (media_type.clone(), json!({"schema": self.schemas.copy(&media["schema"])})));
+        set(&mut message, "content", Value::Object(content.collect()));
+        message
+    }
+}
+
+/// Lists every variable of the path, declared or not, and then the other parameters.
+fn parameters(path: &str, operation: &Value) -> Vec<Value> {
+    let declared = || items(&operation["parameters"]);
+    let variables = path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+    let in_path = variables.map(|variable| {
+        let name = variable.trim_end_matches('+');
+        let mut parameter = Map::from_iter([("name".to_owned(), json!(name)), ("in".to_owned(), json!("path"))]);
+        let source = declared().find(|parameter| parameter["in"] == "path" && parameter["name"] == name);
+        parameter.extend(copy(source.unwrap_or(&Value::Null), &["description"]));
+        parameter.insert("required".to_owned(), true.into());
+        parameter.extend(variable.ends_with('+').then(|| (GREEDY.to_owned(), Value::Bool(true))));
+        parameter
+    });
+    let others = declared().filter(|parameter| parameter["in"] != "path");
+    let others = others.map(|parameter| copy(parameter, &["name", "in", "description", "required"]));
+    in_path.chain(others).map(|parameter| string_typed(parameter).into()).collect()
+}
+
+fn string_typed(mut parameter: Map<String, Value>) -> Map<String, Value> {
+    parameter.insert("schema".to_owned(), json!({"type": "string"}));
+    parameter
+}
+
+/// Copies the named fields that are strings or booleans. Documentation parts can put any JSON into them.
+fn copy(source: &Value, fields: &[&str]) -> Map<String, Value> {
+    let field = |name: &&str| {
+        let is_flag = matches!(*name, "required" | "deprecated");
+        let value = source.get(*name).filter(|value| if is_flag { value.is_boolean() } else { value.is_string() })?;
+        Some(((*name).to_owned(), value.clone()))
+    };
+    fields.iter().filter_map(field).collect()
+}
+
+/// Sets a field unless its value is an empty list or object.
+fn set(object: &mut Map<String, Value>, field: &str, value: Value) {
+    if items(&value).next().is_some() || members(&value).next().is_some() {
+        object.insert(field.to_owned(), value);
+    }
+}
+
+fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}

@@ -1,0 +1,84 @@
+//! Copies the standard keywords of the schemas that operations use.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value};
+
+use super::members;
+
+const PREFIX: &str = "#/components/schemas/";
+
+/// The keywords whose values are copied as they are.
+const PLAIN: &str = "type format title description default example examples enum const required nullable readOnly \
+    writeOnly deprecated discriminator minimum maximum exclusiveMinimum exclusiveMaximum multipleOf minLength maxLength \
+    pattern minItems maxItems uniqueItems minProperties maxProperties dependentRequired";
+/// The keywords whose value is a schema or a list of schemas.
+const NESTED: &str = "items prefixItems additionalItems contains additionalProperties propertyNames allOf anyOf oneOf \
+    not if then else unevaluatedItems unevaluatedProperties";
+/// The keywords whose value maps names to schemas.
+const NAMED: &str = "properties patternProperties definitions $defs dependentSchemas";
+
+pub(super) struct Schemas<'a> {
+    definitions: &'a Value,
+    used: BTreeSet<String>,
+    /// Used, but not copied yet.
+    pending: Vec<String>,
+}
+
+impl<'a> Schemas<'a> {
+    pub(super) fn new(export: &'a Value) -> Self {
+        Self { definitions: &export["components"]["schemas"], used: BTreeSet::new(), pending: Vec::new() }
+    }
+
+    /// Copies a schema of an operation.
+    pub(super) fn copy(&mut self, schema: &Value) -> Value {
+        self.copy_within(schema, None)
+    }
+
+    /// Returns every model that the copied schemas refer to, directly or not.
+    pub(super) fn into_used(mut self) -> Map<String, Value> {
+        let (definitions, mut models) = (self.definitions, BTreeMap::new());
+        while let Some(name) = self.pending.pop() {
+            let model = self.copy_within(&definitions[&name], Some(&name));
+            models.insert(name, model);
+        }
+        models.into_iter().collect()
+    }
+
+    fn copy_within(&mut self, schema: &Value, model: Option<&str>) -> Value {
+        let keywords = match schema {
+            Value::Object(keywords) => keywords,
+            Value::Array(schemas) => return schemas.iter().map(|schema| self.copy_within(schema, model)).collect(),
+            Value::Bool(_) => return schema.clone(),
+            _ => return Map::new().into(),
+        };
+        let mut copied = Map::new();
+        for (keyword, value) in keywords {
+            let is_in = |list: &str| list.split(' ').any(|known| known == keyword);
+            let value = if keyword == "$ref" {
+                value.as_str().and_then(|reference| self.reference(reference, model)).map(Value::from)
+            } else if is_in(NESTED) {
+                Some(self.copy_within(value, model))
+            } else if is_in(NAMED) {
+                let named = members(value).map(|(name, schema)| (name.clone(), self.copy_within(schema, model)));
+                Some(Value::Object(named.collect()))
+            } else {
+                is_in(PLAIN).then(|| value.clone())
+            };
+            copied.extend(value.map(|value| (keyword.clone(), value)));
+        }
+        copied.into()
+    }
+
+    /// Returns a reference relative to the description's root, or `None` if it leads elsewhere.
+    fn reference(&mut self, reference: &str, model: Option<&str>) -> Option<String> {
+        let Some(rest) = reference.strip_prefix(PREFIX) else {
+            return Some(format!("{PREFIX}{}{}", model?, reference.strip_prefix('#')?));
+        };
+        let name = rest.split('/').next().filter(|name| self.definitions.get(*name).is_some())?;
+        if self.used.insert(name.to_owned()) {
+            self.pending.push(name.to_owned());
+        }
+        Some(reference.to_owned())
+    }
+}
