@@ -105,6 +105,18 @@ impl RelyingParty {
         Self { providers: Providers::new(http) }
     }
 
+    /// Creates a relying party that trusts the system's CA certificates, or those in `SSL_CERT_FILE`.
+    pub fn with_system_roots() -> Self {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let tls = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .expect("ring supports the default TLS versions")
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        Self::new(HttpClient::new(tls.into()))
+    }
+
     /// Starts a sign-in. Returns the URL to which the browser must be redirected.
     ///
     /// # Errors

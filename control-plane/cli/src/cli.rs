@@ -7,7 +7,7 @@ use clap::{Arg, ArgMatches, FromArgMatches as _, Parser, Subcommand, parser::Val
 use crate::{
     args::Global,
     commands::{
-        access::{account, iam, key, plan, usage},
+        access::{account, iam, key, plan, portal, usage},
         admin::{audit, cluster, node, operator},
         apis::{api, deployment, route, stage},
         apply,
@@ -99,6 +99,9 @@ pub(crate) enum Command {
     /// Manage usage plans: which API keys may call which stages, and their rate limits and quotas
     #[command(subcommand)]
     Plan(plan::Command),
+    /// Manage developer portals, where API consumers read references, subscribe to usage plans and get API keys
+    #[command(subcommand)]
+    Portal(Box<portal::Command>),
     /// Manage custom domains and the APIs that they serve
     #[command(subcommand)]
     Domain(Box<domain::Command>),

@@ -98,6 +98,7 @@ impl Command {
             Self::Stage(command) => command.run(session).await?,
             Self::Key(command) => command.run(session).await?,
             Self::Plan(command) => command.run(session).await?,
+            Self::Portal(command) => command.run(session).await?,
             Self::Domain(command) => command.run(session).await?,
             Self::Certificate(command) => command.run(session).await?,
             Self::TrustStore(command) => command.run(session).await?,

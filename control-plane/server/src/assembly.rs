@@ -93,6 +93,7 @@ pub(crate) async fn assemble(
     wiring.keep_house(this, fleet.clone());
     wiring.obey(fleet.clone());
     wiring.keep_keys(services.clone());
+    wiring.publish_references(services.clone());
     if let Some(renewal) = renewal {
         let meters = certificates::Meters::new(&renewal, &metrics);
         wiring.keep_certificate(renewal, ByLeader::new(services.clone(), &identity, meters));

@@ -191,6 +191,15 @@ impl Wiring {
         });
     }
 
+    /// Publishes the API references of developer portals.
+    pub(crate) fn publish_references(&mut self, services: Services) {
+        let publishing = self.stops.all_but_peers.clone().run_until_cancelled_owned(services.publish_references());
+        self.start("the portal reference task", async {
+            publishing.await;
+            Ok(())
+        });
+    }
+
     /// The cluster keys that the cluster has.
     pub(crate) fn keep_keys(&mut self, services: Services) {
         let keeping = self.stops.all_but_peers.clone().run_until_cancelled_owned(services.keep_keys());

@@ -13,6 +13,7 @@ use sluice_rpc::{
         iam_server::IamServer, keys_server::KeysServer, operators_server::OperatorsServer, usage_server::UsageServer,
         vpc_links_server::VpcLinksServer,
     },
+    portal::developers_server::DevelopersServer,
     raft::peer_server::PeerServer,
 };
 use sluice_telemetry::Metrics;
@@ -142,6 +143,12 @@ impl Services {
         tokio::join!(Box::pin(key_rotation::run(self.admin.clone())), Box::pin(sealing::run(self.admin)), collect);
     }
 
+    /// Publishes the API references of developer portals while this node is the leader. May be dropped at any time.
+    pub async fn publish_references(self) {
+        let revisions = self.admin.replica.revisions();
+        Box::pin(crate::services::portal::references::run(self.admin, revisions)).await;
+    }
+
     /// Wipes the configuration on behalf of the client at `address`, which is not authenticated. Only for `sluice dev`.
     ///
     /// # Errors
@@ -171,8 +178,21 @@ pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: Adm
     let about = Arc::new(About { node_id: settings.node_id, certificate_lifetime: settings.certificate_lifetime });
     let (tools, imports, tasks) = (Arc::new(tools), Imports::default(), TaskTracker::new());
     let (rotation, strangers, turns) = (Arc::default(), Strangers::default(), Turns::default());
-    let api_locks = Arc::default();
-    Admin { replica, tools, sessions, alarm_progress, imports, tasks, about, rotation, strangers, turns, api_locks }
+    let (api_locks, portals) = (Arc::default(), Arc::default());
+    Admin {
+        replica,
+        tools,
+        sessions,
+        alarm_progress,
+        imports,
+        tasks,
+        about,
+        rotation,
+        strangers,
+        turns,
+        api_locks,
+        portals,
+    }
 }
 
 /// The services over any replica.
@@ -197,6 +217,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
         .add_service(FunctionsServer::new(admin.clone()))
         .add_service(IamServer::new(admin.clone()))
         .add_service(AlarmsServer::new(admin.clone()))
+        .add_service(DevelopersServer::new(admin.clone()))
         .add_service(reflection().build_v1().expect("our own descriptors are complete"))
         .add_service(reflection().build_v1alpha().expect("our own descriptors are complete"));
     routes.routes().prepare()

@@ -14,7 +14,9 @@ use crate::{
     node::{replica::Replica, sessions::Sessions},
     planning::plan::Tools,
     proposal::{apply_lock::Turns, keyed_locks::KeyedLocks},
-    services::{alarms::AlarmProgress, cluster::Strangers, import_limit::Imports, key_rotation::Progress},
+    services::{
+        alarms::AlarmProgress, cluster::Strangers, import_limit::Imports, key_rotation::Progress, portal::PortalState,
+    },
 };
 
 /// The shared state of one node's services. It implements every service trait.
@@ -33,6 +35,7 @@ pub(crate) struct Admin<R> {
     pub(crate) turns: Turns,
     /// Queues the changes of each API, by its ID.
     pub(crate) api_locks: Arc<KeyedLocks>,
+    pub(crate) portals: Arc<PortalState>,
 }
 
 /// The settings of this node.

@@ -15,6 +15,7 @@ pub(crate) mod key_rotation;
 pub(crate) mod keys;
 pub(crate) mod operators;
 pub(crate) mod pagination;
+pub(crate) mod portal;
 #[cfg(test)]
 mod stale_tests;
 pub(crate) mod usage;

@@ -5,5 +5,6 @@ mod enforcement;
 pub(crate) mod iam;
 pub(crate) mod key;
 pub(crate) mod plan;
+pub(crate) mod portal;
 mod related;
 pub(crate) mod usage;

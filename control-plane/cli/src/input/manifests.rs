@@ -35,7 +35,7 @@ const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 /// The fields of a document.
 const KEYS: [&str; 3] = ["kind", "name", "spec"];
 /// The fields of a spec that hold a secret, with the Protobuf spellings.
-const SECRET_FIELDS: [&str; 8] = [
+const SECRET_FIELDS: [&str; 9] = [
     "value",
     "privateKey",
     "secretAccessKey",
@@ -44,6 +44,7 @@ const SECRET_FIELDS: [&str; 8] = [
     "session_token",
     "signingSecret",
     "signing_secret",
+    "signIn.clientSecret",
 ];
 
 /// The text of the files to apply.
@@ -269,7 +270,9 @@ impl Reader<'_> {
         let is_unresolved =
             |text: &str| text.contains("{{resolve:") || text.contains("${AWS::") || text.starts_with("${");
         for field in SECRET_FIELDS {
-            if spec.get(field).and_then(Value::as_str).is_some_and(is_unresolved) {
+            let value =
+                field.split_once('.').map_or_else(|| spec.get(field), |(outer, inner)| spec.get(outer)?.get(inner));
+            if value.and_then(Value::as_str).is_some_and(is_unresolved) {
                 let message = "the secret contains an unresolved `{{resolve:...}}` or `${...}` reference";
                 let error = Diagnostic::error("variable-unresolved", format!("{source}.spec.{field}"), message);
                 self.problems

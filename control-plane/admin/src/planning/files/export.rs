@@ -19,14 +19,17 @@ use super::{edge, iam, names::protocol_of_kind, route_api};
 use crate::{
     document::read,
     planning::{
-        contents::Contents, function_code::with_inline_code, plan::without_secrets, protocol::DEFAULT_SETTINGS,
+        contents::Contents,
+        function_code::with_inline_code,
+        plan::{is_developer_key, without_secrets},
+        protocol::DEFAULT_SETTINGS,
     },
 };
 
 /// The kinds that files hold, in the order in which they are applied: functions refer to credentials, APIs to both and to VPC links,
 /// plans to stages and keys, users and roles to policies, access keys to users, and alarms to APIs. Stages refer to web
-/// ACLs and client certificates, and domains to stages, certificates and trust stores.
-pub(crate) const EXPORTED_KINDS: [(&str, Table); 22] = [
+/// ACLs and client certificates, and domains to stages, certificates and trust stores. Portals refer to domains, stages and plans.
+pub(crate) const EXPORTED_KINDS: [(&str, Table); 23] = [
     ("Account", Table::Account),
     ("VpcLink", Table::VpcLink),
     ("Credential", Table::Credential),
@@ -44,6 +47,7 @@ pub(crate) const EXPORTED_KINDS: [(&str, Table); 22] = [
     ("DomainName", Table::DomainName),
     ("ApiKey", Table::ApiKey),
     ("UsagePlan", Table::Plan),
+    ("Portal", Table::Portal),
     ("IamPolicy", Table::IamPolicy),
     ("IamUser", Table::IamUser),
     ("IamRole", Table::IamRole),
@@ -76,6 +80,7 @@ pub(crate) fn exported<T: Tables>(view: &View<T>, variables: &VariableReader, ki
             (id.to_owned(), function_spec(&with_inline_code(view, function)))
         }
         "Alarm" => (id.to_owned(), alarm_spec(view, &read::find::<Alarm, _>(view, &key)?.document)),
+        "Portal" => (id.to_owned(), super::portal::exported(view, id)?),
         "Credential" => (id.to_owned(), credential_spec(&read::find::<Credential, _>(view, &key)?.document)),
         "RestApi" | "HttpApi" | "WebSocketApi" => {
             let protocol = protocol_of_kind(kind).filter(|protocol| *protocol == read::protocol(view, id))?;
@@ -96,14 +101,16 @@ pub(crate) fn exported<T: Tables>(view: &View<T>, variables: &VariableReader, ki
             (contents.rest_api.name, spec)
         }
         "ApiKey" => {
-            let found = read::find::<ApiKey, _>(view, &key)?;
+            let found = read::find::<ApiKey, _>(view, &key).filter(|found| !is_developer_key(&found.document))?;
             let spec = key_spec(&found.document);
             (found.document.name, spec)
         }
         _ => {
             let found = read::find::<UsagePlan, _>(view, &key)?;
-            let keys: Vec<String> = read::keys_of_plan(view, id).take(KEYS_MAX + 1).collect();
-            let spec = plan_spec(view, &found.document, (keys.len() <= KEYS_MAX).then_some(keys));
+            let mut keys: Vec<String> = read::keys_of_plan(view, id).take(KEYS_MAX + 1).collect();
+            let is_complete = keys.len() <= KEYS_MAX;
+            keys.retain(|key| is_managed_by_files(view, key));
+            let spec = plan_spec(view, &found.document, is_complete.then_some(keys));
             (found.document.name, spec)
         }
     };
@@ -255,6 +262,11 @@ pub(super) fn plan_spec<T: Tables>(view: &View<T>, plan: &UsagePlan, keys: Optio
         set(&mut spec, "keys", keys.iter().map(|id| json!(name_of_key(view, id))).collect());
     }
     spec
+}
+
+/// Returns false for a key that a developer created in a portal.
+pub(super) fn is_managed_by_files<T: Tables>(view: &View<T>, key_id: &str) -> bool {
+    !read::by_id::<ApiKey, _>(view, key_id).is_some_and(|key| is_developer_key(&key))
 }
 
 /// What files call a key; the id of one that is gone.

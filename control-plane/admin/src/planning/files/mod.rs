@@ -15,6 +15,7 @@ mod function;
 mod iam;
 mod names;
 mod owner;
+mod portal;
 mod rest_api;
 mod route_api;
 mod secrets;
@@ -243,6 +244,7 @@ fn plan_by_kind<T: Tables>(
         "Credential" => credential::plan(planner, object),
         "ApiKey" => api_key::plan(planner, object),
         "Alarm" => alarm::plan(planner, object, names),
+        "Portal" => portal::plan(planner, object),
         _ => usage_plan::plan(planner, object, names),
     }
 }

@@ -16,7 +16,7 @@ use sluice_model::{
 };
 use sluice_proto::{
     admin::Object,
-    model::{Aggregation, Alarm, Credential, Diagnostic, Function, IamAccessKey, Method},
+    model::{Aggregation, Alarm, Credential, Diagnostic, Function, IamAccessKey, Method, Portal},
 };
 use sluice_state::Tables;
 
@@ -59,6 +59,11 @@ pub(super) fn replace_in_object<T: Tables>(planner: &Planner<'_, T>, object: &mu
         "IamAccessKey" => {
             let stored = stored::<IamAccessKey, _>(planner, object).secret_access_key;
             replace("secretAccessKey".into(), spec.get_mut("secretAccessKey"), stored);
+        }
+        "Portal" => {
+            let stored = stored::<Portal, _>(planner, object).sign_in.and_then(|sign_in| sign_in.client_secret);
+            let secret = spec.get_mut("signIn").and_then(|sign_in| sign_in.get_mut("clientSecret"));
+            replace("signIn.clientSecret".into(), secret, stored);
         }
         "Alarm" => {
             let stored = stored::<Alarm, _>(planner, object).signing_secret;

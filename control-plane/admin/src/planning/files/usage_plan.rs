@@ -23,7 +23,7 @@ use crate::{
     planning::{
         files::{
             Effect, ObjectPlan, diff, duplicates,
-            export::{name_of_key, plan_spec},
+            export::{is_managed_by_files, name_of_key, plan_spec},
             names,
             names::Names,
             spec::Spec,
@@ -142,7 +142,7 @@ fn membership<T: Tables>(
     let present: BTreeSet<String> = read::keys_of_plan(&planner.view, plan_id).collect();
     let mut differences = Vec::new();
     let mut rows = Vec::new();
-    for key in present.difference(wanted) {
+    for key in present.difference(wanted).filter(|key| is_managed_by_files(&planner.view, key)) {
         rows.push(removal(row(Table::PlanKey, vec![plan_id.to_owned(), key.clone()]), None));
         differences.push(format!("keys: \"{}\" -> (none)", name_of_key(&planner.view, key)));
     }

@@ -57,6 +57,7 @@ pub(crate) use deploy::deploy_planned;
 pub(crate) use dry_run::Rehearsal;
 pub(crate) use edge::{WafTarget, visit_waf_references};
 pub(crate) use iam::ACCESS_KEY;
+pub(crate) use portal::developer::{Developer, is_developer_key, printable};
 pub(crate) use row::{level_fits, put_row, removal};
 pub(crate) use served::Served;
 pub(crate) use stage::{canary_as_stage, no_canary, stage_row, stage_stamped, unserved_settings};

@@ -1,5 +1,7 @@
 //! Developer portals and their subscriptions.
 
+pub(super) mod developer;
+
 use sluice_model::{
     Diagnostic, Diagnostics,
     portal::{APPROVED, subscription_id},
@@ -117,11 +119,7 @@ impl<T: Tables> Planner<'_, T> {
         Ok(planned(subscription, rows))
     }
 
-    pub(super) fn subscription_row(
-        &self,
-        subscription: &PortalSubscription,
-        expected: Option<u64>,
-    ) -> Result<RowChange, Refused> {
+    fn subscription_row(&self, subscription: &PortalSubscription, expected: Option<u64>) -> Result<RowChange, Refused> {
         self.row(subscription, vec![row(Table::Portal, vec![subscription.portal_name.clone()])], expected)
     }
 

@@ -42,6 +42,7 @@ pub(super) async fn list<R: Replica>(
         let expected = match (layout.parent_len, layout.table) {
             (0, _) => "nothing",
             (_, Table::PlanKey) => "a usage plan ID",
+            (_, Table::PortalSubscription) => "a portal name",
             _ => "an API ID",
         };
         let message = format!("expected {expected}, found [{}]", message.parent.join(", "));
@@ -75,6 +76,7 @@ fn parent_exists<T: Tables>(view: &View<T>, parent: &[String], layout: KindLayou
     let Some(id) = parent.first() else { return Ok(()) };
     let (there, kind, noun) = match layout.table {
         Table::PlanKey => (read::plan(view, id).is_some(), Kind::UsagePlan, "usage plan"),
+        Table::PortalSubscription => (read::exists(view, Table::Portal, parent), Kind::Portal, "portal"),
         _ => (read::api_exists(view, id), Kind::RestApi, "api"),
     };
     if there { Ok(()) } else { Err(Refused::not_found(format!("{noun} {id} does not exist")).about(kind, parent)) }

@@ -1,0 +1,105 @@
+//! `Developers.GetAccount`: one developer's subscriptions, keys and usage.
+
+use std::collections::BTreeSet;
+
+use sluice_model::{
+    day::{self, day_of_ms, quota_on},
+    portal::{CANCELLED, ENTRIES_MAX, developer_id, max_keys},
+};
+use sluice_proto::{
+    model::{ApiKey, Portal, PortalSubscription},
+    portal::{DailyUsage, DeveloperAccount, GetAccountRequest, Key, Subscription},
+    raft::{Quota, Table},
+};
+use sluice_state::{Processes, Tables, View};
+
+use super::session::SignInPortal;
+use crate::{
+    access::call::Call,
+    document::read,
+    error::Refused,
+    node::{blocking::run_blocking, clock::now_ms, replica::Replica},
+    planning::plan::Developer,
+    proposal::view::fresh_view,
+    services::admin::Admin,
+};
+
+const USAGE_DAYS: u32 = 30;
+
+pub(super) async fn get<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    request: GetAccountRequest,
+) -> Result<DeveloperAccount, Refused> {
+    let view = fresh_view(&admin.replica, call, false).await?;
+    let site = SignInPortal::read(&view, &request.portal_name)?;
+    let developer = site.authenticate(&admin.tools.secrets, &request.sealed_session)?;
+    let reachable = admin.sessions.here();
+    run_blocking(move || AccountReader::new(&view, reachable).account(&site.portal, &developer)).await
+}
+
+struct AccountReader<'a, T: Tables> {
+    view: &'a View<T>,
+    today: u32,
+    /// The reachable data node processes, whose unused credits count as remaining.
+    processes: Processes,
+}
+
+impl<'a, T: Tables> AccountReader<'a, T> {
+    fn new(view: &'a View<T>, reachable: Option<BTreeSet<String>>) -> Self {
+        let processes = match reachable {
+            Some(nodes) => view.usage_processes().split(&nodes).0,
+            None => view.usage_processes(),
+        };
+        Self { view, today: day_of_ms(now_ms(view.stamp())), processes }
+    }
+
+    fn account(&self, portal: &Portal, developer: &Developer) -> DeveloperAccount {
+        let start = [portal.name.clone(), developer_id(&developer.issuer, &developer.subject)];
+        let page = self.view.list(Table::PortalSubscription, &start[..1], Some(&start[..]), 2 * ENTRIES_MAX);
+        let own = page.items.into_iter().take_while(|(key, _)| key[1].starts_with(&start[1]));
+        let subscriptions = own
+            .filter_map(|(_, row)| read::decode::<PortalSubscription>(Table::PortalSubscription, &row.bytes))
+            .filter(|subscription| subscription.status != CANCELLED)
+            .filter_map(|subscription| self.subscription(portal, subscription));
+        let display_name = developer.name.clone().or_else(|| developer.email.clone());
+        DeveloperAccount {
+            display_name: display_name.unwrap_or_else(|| developer.label()),
+            subscriptions: subscriptions.collect(),
+        }
+    }
+
+    /// Returns `None` if the plan has been deleted.
+    fn subscription(&self, portal: &Portal, stored: PortalSubscription) -> Option<Subscription> {
+        let plan = read::plan(self.view, &stored.plan_id)?;
+        let quota = plan.document.quota.as_ref().and_then(|quota| quota_on(quota, self.today, plan.version));
+        Some(Subscription {
+            keys: stored.key_ids.iter().map(|id| self.key(&stored.plan_id, id, quota.as_ref())).collect(),
+            max_keys: portal.plans.iter().find(|offer| offer.plan_id == stored.plan_id).map_or(0, max_keys),
+            plan_id: stored.plan_id,
+            plan_name: plan.document.name,
+            status: stored.status,
+            status_message: stored.status_message.unwrap_or_default(),
+        })
+    }
+
+    fn key(&self, plan_id: &str, id: &str, quota: Option<&Quota>) -> Key {
+        let key = read::by_id::<ApiKey, _>(self.view, id);
+        let status = match &key {
+            None => "REVOKED",
+            Some(key) if key.enabled == Some(false) => "DISABLED",
+            Some(_) => "ACTIVE",
+        };
+        let usage = (self.today.saturating_sub(USAGE_DAYS - 1)..=self.today).map(|day| DailyUsage {
+            day: day::text(day),
+            requests: self.view.used_by(plan_id, id, day, &self.processes).map_or(0, |used| used.used),
+        });
+        Key {
+            id: id.to_owned(),
+            status: status.to_owned(),
+            updated_date: key.and_then(|key| key.last_updated_date).unwrap_or_default(),
+            usage: usage.collect(),
+            remaining: quota.map(|quota| self.view.left(plan_id, id, quota, &self.processes)),
+        }
+    }
+}

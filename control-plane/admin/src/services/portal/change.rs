@@ -1,0 +1,106 @@
+//! `Developers.Change`: commits a developer's action, under the developer's name in the audit trail.
+
+use std::{
+    collections::HashMap,
+    net::IpAddr,
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use sluice_model::{limits::ACTOR_BYTES_MAX, portal::developer_id};
+use sluice_proto::{
+    portal::{ChangeReply, ChangeRequest},
+    raft::Stamp,
+};
+use sluice_state::View;
+
+use super::session::SignInPortal;
+use crate::{
+    access::{call::Call, origin::Origin},
+    document::ids::Ids,
+    error::{Reason, Refused},
+    node::replica::Replica,
+    planning::plan::Planner,
+    proposal::{
+        commit::{Done, How, Intent, Place, Weight, commit},
+        uploads::Uploads,
+        view::fresh_view,
+    },
+    services::admin::Admin,
+};
+
+/// The changes that one developer may attempt per window. Each is a Raft entry, and each new key value has a full burst.
+const CHANGES_MAX: u32 = 30;
+const WINDOW: Duration = Duration::from_secs(600);
+/// The developers that may make changes in one window.
+const DEVELOPERS_MAX: usize = 100_000;
+
+/// Counts each developer's changes on the leader.
+#[derive(Debug, Default)]
+pub(super) struct ChangeLimit(Mutex<Option<(Instant, HashMap<String, u32>)>>);
+
+impl ChangeLimit {
+    fn admit(&self, developer_id: String, now: Instant) -> bool {
+        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        window.take_if(|(start, _)| now >= *start + WINDOW);
+        let (_, counts) = window.get_or_insert_with(|| (now, HashMap::new()));
+        if counts.len() >= DEVELOPERS_MAX && !counts.contains_key(&developer_id) {
+            return false;
+        }
+        let count = counts.entry(developer_id).or_default();
+        *count = count.saturating_add(1);
+        *count <= CHANGES_MAX
+    }
+}
+
+pub(super) async fn change<R: Replica>(
+    admin: &Admin<R>,
+    call: Call,
+    message: ChangeRequest,
+) -> Result<ChangeReply, Refused> {
+    let site = SignInPortal::read(&fresh_view(&admin.replica, &call, false).await?, &message.portal_name)?;
+    let developer = site.authenticate(&admin.tools.secrets, &message.sealed_session)?;
+    if !admin.portals.change_limit.admit(developer_id(&developer.issuer, &developer.subject), Instant::now()) {
+        return Err(Refused::new(Reason::Denied, "you have made too many changes; try again in 10 minutes"));
+    }
+    let call = on_behalf_of(call, format!("developer:{}:{}", site.portal.name, developer.label()), &message);
+    let request = admin.request_id(&call, &[], &message)?;
+    let (tools, ids) = (admin.tools.clone(), Ids::of_request(&call.actor, &request.id));
+    let (portal_name, action) = (message.portal_name, message.action.unwrap_or_default());
+    let plan = move |view: View<R::Tables>, stamp: &Stamp, _: u32| -> Result<Intent<ChangeReply>, Refused> {
+        let portal = SignInPortal::read(&view, &portal_name)?.portal;
+        let mut ids = ids.clone();
+        let mut planner = Planner { view: View(&view.0), tools: &tools, ids: &mut ids, now_ms: stamp.time_ms };
+        let (rows, reply) = planner.developer_action(&portal, &developer, &action)?;
+        Ok(Intent { uploads: Uploads::default(), rows, told: reply })
+    };
+    let how = How { place: Place::Here, weight: Weight::Light };
+    Ok(match commit(&admin.replica, &call, request, how, plan, &|_, _| {}).await? {
+        Done::Committed(reply, _) | Done::Nothing(reply) => reply,
+        // The value of a key is lost with the first response. The developer sees the key and can rotate it.
+        Done::Replayed(_) => ChangeReply::default(),
+    })
+}
+
+/// Makes the developer the actor of a data node's call, and adds the browser's address to its origin.
+fn on_behalf_of(mut call: Call, mut actor: String, message: &ChangeRequest) -> Call {
+    while actor.len() > ACTOR_BYTES_MAX {
+        actor.pop();
+    }
+    let node = std::mem::replace(&mut call.actor, actor);
+    let (Some(audit), Ok(client)) = (call.audited(), message.client_address.parse::<IpAddr>()) else { return call };
+    call.with_origin(Origin { address: format!("{client} via {node}"), taken_by: audit.taken_by, method: audit.method })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_is_per_developer_and_per_window() {
+        let (limit, start) = (ChangeLimit::default(), Instant::now());
+        assert!((0..CHANGES_MAX).all(|_| limit.admit("a".into(), start)));
+        assert!(!limit.admit("a".into(), start) && limit.admit("b".into(), start));
+        assert!(limit.admit("a".into(), start + WINDOW));
+    }
+}

@@ -1,0 +1,155 @@
+//! Publishes the public description of every stage that a portal shows.
+//!
+//! After each revision the leader compares the stored references with the stages' deployments and documentation versions.
+//! This covers every way in which a stage can change, including a restore and a change of leader.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::Write as _,
+    time::{Duration, Instant},
+};
+
+use flate2::{Compression, write::GzEncoder};
+use prost::Message as _;
+use sluice_model::{ids::documentation_version_id, limits::DOCUMENT_BYTES_MAX, protocol::Protocol};
+use sluice_openapi::{documentation::Documentation, public};
+use sluice_proto::{
+    model::{DocumentationVersion, Portal, Stage},
+    portal::Reference,
+    raft::{PutRow, RowChange, Stamp, Table},
+};
+use sluice_state::{Tables, View};
+use tokio::sync::watch;
+use tracing::{debug, warn};
+
+use crate::{
+    document::{read, resource_kind::row},
+    error::Refused,
+    node::{
+        blocking::run_blocking,
+        clock::now_ms,
+        replica::{Leader, Replica},
+    },
+    planning::{
+        compiler::Compiler,
+        contents::Contents,
+        plan::{printable, put_row, removal},
+    },
+    proposal::propose,
+    services::admin::Admin,
+};
+
+/// The longest time between two comparisons. It covers failed proposals and elections.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The shortest time between two comparisons.
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+const ROWS_MAX: usize = 100_000;
+const SUMMARY_CHARS_MAX: usize = 400;
+
+/// Runs until it is dropped, which is safe at any time. `revisions` changes with the configuration.
+pub(crate) async fn run<R: Replica>(admin: Admin<R>, mut revisions: watch::Receiver<u64>) {
+    loop {
+        if admin.replica.leader() == Leader::This
+            && let Err(error) = publish(&admin).await
+        {
+            debug!(reason = error.message, "cannot publish a portal's API reference; will retry");
+        }
+        tokio::time::sleep(MIN_INTERVAL).await;
+        if let Ok(Err(_)) = tokio::time::timeout(RETRY_INTERVAL, revisions.changed()).await {
+            return;
+        }
+    }
+}
+
+/// Proposes each change separately, because a reference can fill a log entry. One failure does not block the others.
+async fn publish<R: Replica>(admin: &Admin<R>) -> Result<(), Refused> {
+    let (view, tools) = (admin.replica.view(), admin.tools.clone());
+    let mut result = Ok(());
+    for change in run_blocking(move || changes(&view, &tools.compiler)).await? {
+        let (actor, time_ms) = (format!("node:{}", admin.about.node_id), now_ms(admin.replica.view().stamp()));
+        let command = propose::change(Stamp { actor, time_ms, ..Stamp::default() }, vec![change]);
+        result = result.and(propose::here(&admin.replica, command, Instant::now() + PROPOSAL_TIMEOUT).await.map(drop));
+    }
+    result
+}
+
+fn changes<T: Tables>(view: &View<T>, compiler: &Compiler) -> Vec<RowChange> {
+    let rows = |table| view.list::<&str>(table, &[], None, ROWS_MAX).items.into_iter();
+    let portals = rows(Table::Portal).filter_map(|(_, row)| read::decode::<Portal>(Table::Portal, &row.bytes));
+    let published: BTreeSet<Vec<String>> =
+        portals.flat_map(|portal| portal.stages).map(|stage| vec![stage.api_id, stage.stage]).collect();
+    let mut stored: BTreeMap<Vec<String>, Reference> = rows(Table::PortalReference)
+        .map(|(key, row)| (key, read::decode(Table::PortalReference, &row.bytes).unwrap_or_default()))
+        .collect();
+    let mut changes = Vec::new();
+    for key in published {
+        let Some(source) = Source::read(view, &key) else { continue };
+        if stored.remove(&key).is_some_and(|reference| reference.source_digest == source.digest) {
+            continue;
+        }
+        changes.extend(source.reference(view, compiler).map(|reference| {
+            let (row, document) = (Some(row(Table::PortalReference, key)), reference.encode_to_vec().into());
+            put_row(PutRow { row, document, ..PutRow::default() })
+        }));
+    }
+    changes.extend(stored.into_keys().map(|key| removal(row(Table::PortalReference, key), None)));
+    changes
+}
+
+/// The inputs of a stage's reference.
+struct Source {
+    stage: Stage,
+    /// The stage's documentation version. Without one, the deployment's own documentation parts apply.
+    documentation: Option<DocumentationVersion>,
+    digest: Vec<u8>,
+}
+
+impl Source {
+    /// Returns `None` for a stage without a deployment.
+    fn read<T: Tables>(view: &View<T>, key: &[String]) -> Option<Self> {
+        let stage = read::find::<Stage, _>(view, key)?.document;
+        let (_, deployment) = view.deployment(&stage.api_id, &stage.deployment_id)?;
+        let version = stage.documentation_version.as_deref().map(documentation_version_id);
+        let version = version.and_then(|id| read::find::<DocumentationVersion, _>(view, &[stage.api_id.clone(), id]));
+        let documentation = version.map(|found| found.document);
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(env!("CARGO_PKG_VERSION").as_bytes()).update(&deployment.parts.concat());
+        hasher.update(&documentation.as_ref().map(DocumentationVersion::encode_to_vec).unwrap_or_default());
+        Some(Self { stage, documentation, digest: hasher.finalize().as_bytes().to_vec() })
+    }
+
+    fn reference<T: Tables>(self, view: &View<T>, compiler: &Compiler) -> Option<Reference> {
+        let Stage { api_id, stage_name, deployment_id, .. } = &self.stage;
+        let contents = Contents::of_entries(&compiler.entries_of_deployment(view, api_id, deployment_id))?;
+        let parts =
+            self.documentation.map_or_else(|| contents.rest_api.documentation.clone(), |version| version.documentation);
+        let documentation = Documentation::parse(parts.as_deref());
+        let file = match Protocol::from_api(&contents.rest_api) {
+            Protocol::Rest => public::rest_api(contents.into(), &documentation),
+            Protocol::Http => public::http_api(contents.into(), &documentation),
+            Protocol::WebSocket => return None,
+        };
+        let info = |field: &str| file["info"][field].as_str().unwrap_or_default();
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(file.to_string().as_bytes()).ok()?;
+        let mut reference = Reference {
+            source_digest: self.digest,
+            title: printable(info("title"), SUMMARY_CHARS_MAX),
+            description: printable(info("description").split("\n\n").next().unwrap_or_default(), SUMMARY_CHARS_MAX),
+            version: printable(info("version"), SUMMARY_CHARS_MAX),
+            openapi_gzip: encoder.finish().ok()?,
+        };
+        if reference.encoded_len() > DOCUMENT_BYTES_MAX {
+            let bytes = std::mem::take(&mut reference.openapi_gzip).len();
+            warn!(
+                api_id,
+                stage = stage_name,
+                bytes,
+                limit = DOCUMENT_BYTES_MAX,
+                "the compressed API reference is too large for a portal"
+            );
+        }
+        Some(reference)
+    }
+}

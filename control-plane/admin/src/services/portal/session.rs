@@ -1,0 +1,157 @@
+//! Signs developers in. The attempt and the session are sealed into cookies, so no node stores either.
+
+use prost::Message as _;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use sluice_identity::Sealer;
+use sluice_model::portal::{BaseUrl, SESSION_MINUTES_DEFAULT};
+use sluice_oidc::{Attempt, Client, Identity, OidcError};
+use sluice_proto::{
+    model::{Portal, PortalSignIn},
+    portal::{BeginSignInReply, BeginSignInRequest, FinishSignInReply, FinishSignInRequest},
+};
+use sluice_state::{Tables, View};
+use tracing::{info, warn};
+
+use crate::{
+    document::{read, secrets::Secrets},
+    error::{Reason, Refused},
+    node::{clock::now_ms, replica::Replica},
+    planning::plan::{Developer, printable},
+    services::admin::Admin,
+};
+
+const ATTEMPT: &str = "attempt";
+const SESSION: &str = "session";
+/// OpenID Connect limits a subject to 255 characters.
+const SUBJECT_BYTES_MAX: usize = 255;
+/// Keeps the session cookie below the 4,096 bytes that browsers accept.
+const CLAIM_CHARS_MAX: usize = 128;
+
+#[derive(Serialize, Deserialize)]
+struct PendingSignIn {
+    attempt: Attempt,
+    return_path: String,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Session {
+    developer: Developer,
+    expires_ms: u64,
+}
+
+/// A portal at which developers can sign in.
+pub(super) struct SignInPortal {
+    pub(super) portal: Portal,
+    settings: PortalSignIn,
+}
+
+impl SignInPortal {
+    pub(super) fn read<T: Tables>(view: &View<T>, name: &str) -> Result<Self, Refused> {
+        let found = read::by_id::<Portal, _>(view, name);
+        let found = found.and_then(|portal| Some(Self { settings: portal.sign_in.clone()?, portal }));
+        found.ok_or_else(|| Refused::new(Reason::Denied, "this portal has no sign-in"))
+    }
+
+    /// Returns the developer of a sealed session.
+    pub(super) fn authenticate(&self, secrets: &Secrets, sealed: &str) -> Result<Developer, Refused> {
+        let session = self.open::<Session>(secrets, SESSION, sealed).filter(|session| session.expires_ms > now_ms(0));
+        let expired = || Refused::new(Reason::Expired, "your session has expired; sign in again");
+        session.map(|session| session.developer).ok_or_else(expired)
+    }
+
+    /// Binds a sealed value to its purpose, the portal and the sign-in settings. Changing these ends every session.
+    fn context(&self, purpose: &str) -> String {
+        let settings = blake3::hash(&self.settings.encode_to_vec());
+        format!("portal-{purpose}/{}/{}/{settings}", self.portal.name, self.portal.created_date())
+    }
+
+    fn seal<R: Replica>(&self, admin: &Admin<R>, purpose: &str, value: &impl Serialize) -> Result<String, Refused> {
+        let bytes = serde_json::to_vec(value).expect("sessions have a JSON form");
+        let sealer = Sealer::under(admin.tools.secrets.keys(), &admin.replica.view().sealing_key());
+        let sealed = sealer.and_then(|sealer| sealer.seal(&self.context(purpose), &bytes));
+        sealed.map_err(|error| Refused::new(Reason::Unavailable, error.to_string()))
+    }
+
+    fn open<V: DeserializeOwned>(&self, secrets: &Secrets, purpose: &str, sealed: &str) -> Option<V> {
+        serde_json::from_slice(secrets.keys().open(&self.context(purpose), sealed).ok()?.expose()).ok()
+    }
+
+    fn client<R: Replica>(&self, admin: &Admin<R>) -> Result<Client, Refused> {
+        let opened = admin.tools.secrets.credentials(&admin.replica.view())?.open_sign_in(self.settings.clone());
+        let PortalSignIn { issuer, client_id, client_secret, scopes, .. } = opened.ok_or_else(|| {
+            let message = format!("cannot decrypt the client secret of portal {}; set it again", self.portal.name);
+            Refused::new(Reason::Unavailable, message)
+        })?;
+        let scopes = if scopes.is_empty() { vec!["email".to_owned(), "profile".to_owned()] } else { scopes };
+        Ok(Client { issuer, client_id, client_secret, scopes })
+    }
+
+    fn admits(&self, identity: &Identity) -> bool {
+        let email = identity.email.as_deref().filter(|_| identity.email_verified);
+        let domain = email.and_then(|email| email.rsplit_once('@')).map_or("", |(_, domain)| domain);
+        let domains = &self.settings.allowed_email_domains;
+        (domains.is_empty() || domains.iter().any(|allowed| allowed.eq_ignore_ascii_case(domain)))
+            && self.settings.required_claims.iter().all(|(name, value)| identity.has_claim(name, value))
+            && identity.subject.len() <= SUBJECT_BYTES_MAX
+    }
+
+    /// Logs a failed sign-in. The details of a provider failure may name internal addresses, so the developer gets none.
+    fn failed(&self, error: &OidcError) -> Refused {
+        warn!(portal = self.portal.name, %error, "developer sign-in failed");
+        match error {
+            OidcError::Provider(_) => {
+                Refused::new(Reason::Denied, "the identity provider is unavailable; try again later")
+            }
+            _ => Refused::new(Reason::Denied, error.to_string()),
+        }
+    }
+}
+
+pub(super) async fn begin<R: Replica>(
+    admin: &Admin<R>,
+    request: BeginSignInRequest,
+) -> Result<BeginSignInReply, Refused> {
+    let site = SignInPortal::read(&admin.replica.view(), &request.portal_name)?;
+    let origin = site.portal.url.as_deref().unwrap_or(&request.origin);
+    let is_own = |url: BaseUrl<'_>| url.host == site.portal.domain_name && url.path.is_empty() && url.is_secure();
+    if !BaseUrl::parse(origin).is_some_and(is_own) {
+        return Err(Refused::new(Reason::Denied, format!("sign in at https://{}", site.portal.domain_name)));
+    }
+    let (client, redirect_uri) = (site.client(admin)?, format!("{origin}/auth/callback"));
+    let begun = admin.portals.relying_party().begin(&client, &redirect_uri).await;
+    let (authorization_url, attempt) = begun.map_err(|error| site.failed(&error))?;
+    let sealed_attempt = site.seal(admin, ATTEMPT, &PendingSignIn { attempt, return_path: request.return_path })?;
+    Ok(BeginSignInReply { authorization_url, sealed_attempt })
+}
+
+pub(super) async fn finish<R: Replica>(
+    admin: &Admin<R>,
+    request: FinishSignInRequest,
+) -> Result<FinishSignInReply, Refused> {
+    let site = SignInPortal::read(&admin.replica.view(), &request.portal_name)?;
+    let pending = site.open::<PendingSignIn>(&admin.tools.secrets, ATTEMPT, &request.sealed_attempt);
+    let pending = pending.ok_or_else(|| Refused::new(Reason::Denied, OidcError::Attempt.to_string()))?;
+    let client = site.client(admin)?;
+    let identity = admin.portals.relying_party().finish(&client, &pending.attempt, &request.query).await;
+    let identity = identity.map_err(|error| site.failed(&error))?;
+    let is_admitted = site.admits(&identity);
+    let shortened = |claim: Option<String>| claim.map(|text| printable(&text, CLAIM_CHARS_MAX));
+    // A shortened address is not the one that the provider verified.
+    let email = shortened(identity.email.clone());
+    let developer = Developer {
+        issuer: identity.issuer,
+        subject: identity.subject,
+        email_verified: identity.email_verified && email == identity.email,
+        email,
+        name: shortened(identity.name),
+    };
+    info!(portal = site.portal.name, developer = developer.label(), admitted = is_admitted, "developer authenticated");
+    if !is_admitted {
+        return Err(Refused::new(Reason::Denied, "your account has no access to this portal"));
+    }
+    let minutes = site.settings.session_minutes.unwrap_or(SESSION_MINUTES_DEFAULT);
+    let lifetime_seconds = u64::from(minutes.unsigned_abs()) * 60;
+    let session = Session { developer, expires_ms: now_ms(0) + lifetime_seconds * 1_000 };
+    let sealed_session = site.seal(admin, SESSION, &session)?;
+    Ok(FinishSignInReply { sealed_session, lifetime_seconds, return_path: pending.return_path })
+}

@@ -1,0 +1,75 @@
+//! The flags that `portal create` and `portal set` share.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use sluice_proto::model::Portal;
+
+use crate::{args::patch, error::CliError, input::files};
+
+/// The value that clears an optional setting or a list.
+const NONE: &str = "none";
+
+#[derive(Debug, Args)]
+pub(crate) struct Settings {
+    /// Heading of every page [default: the portal's name]
+    #[arg(long, value_name = "TEXT")]
+    title: Option<String>,
+    /// Text for the home page
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Scheme, domain and port at which browsers reach the portal; `none` restores the default, which is https with the
+    /// port of each request
+    #[arg(long, value_name = "URL")]
+    url: Option<String>,
+    /// Issuer URL of the OpenID Connect provider at which developers sign in; `none` turns sign-in off. Register the
+    /// redirect URI https://DOMAIN/auth/callback at the provider
+    #[arg(long, value_name = "URL")]
+    issuer: Option<String>,
+    /// Client ID that the provider issued for the portal
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+    /// File with the client secret; - reads stdin
+    #[arg(long, value_name = "FILE")]
+    client_secret_file: Option<PathBuf>,
+    /// Scopes to request in addition to openid; `none` restores the default [default: email,profile]
+    #[arg(long, value_delimiter = ',', value_name = "SCOPE[,SCOPE...]")]
+    scope: Vec<String>,
+    /// Admit only developers with a verified email address in one of these domains; `none` removes the restriction
+    #[arg(long, value_delimiter = ',', value_name = "DOMAIN[,DOMAIN...]")]
+    allow_email_domain: Vec<String>,
+    /// Admit only developers whose ID token has this claim; a value of `none` removes the requirement; may be repeated
+    #[arg(long, value_parser = patch::variable, value_name = "CLAIM=VALUE")]
+    require_claim: Vec<(String, String)>,
+    /// Minutes until a developer must sign in again, 5 to 10080 [default: 480]
+    #[arg(long, value_name = "N")]
+    session_minutes: Option<i32>,
+}
+
+impl Settings {
+    pub(super) fn apply(self, portal: &mut Portal) -> Result<(), CliError> {
+        portal.title = self.title.or(portal.title.take());
+        portal.description = self.description.or(portal.description.take());
+        portal.url = self.url.or(portal.url.take()).filter(|url| url != NONE);
+        let mut sign_in = portal.sign_in.take().unwrap_or_default();
+        if self.issuer.as_deref() == Some(NONE) {
+            return Ok(());
+        }
+        sign_in.issuer = self.issuer.unwrap_or(sign_in.issuer);
+        sign_in.client_id = self.client_id.unwrap_or(sign_in.client_id);
+        sign_in.client_secret = self.client_secret_file.map(files::token).transpose()?.or(sign_in.client_secret);
+        sign_in.session_minutes = self.session_minutes.or(sign_in.session_minutes);
+        for (new, list) in
+            [(self.scope, &mut sign_in.scopes), (self.allow_email_domain, &mut sign_in.allowed_email_domains)]
+        {
+            if !new.is_empty() {
+                *list = new.into_iter().filter(|item| item != NONE).collect();
+            }
+        }
+        sign_in.required_claims.extend(self.require_claim);
+        sign_in.required_claims.retain(|_, value| value != NONE);
+        // Any sign-in flag creates the settings, so that the cluster reports a missing issuer.
+        portal.sign_in = (sign_in != Default::default()).then_some(sign_in);
+        Ok(())
+    }
+}
