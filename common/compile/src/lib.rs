@@ -20,6 +20,7 @@
 //! | `rest` | one deployment of an API: resources, methods, validators, gateway responses and CORS; routes, lowered to methods |
 //! | `stage` | a deployment combined with a stage's variables, limits, cache and log settings |
 //! | `domain` | custom domains, their mappings and routing rules; certificates and trust stores |
+//! | `portal` | developer portals and the public descriptions of their stages |
 //! | `usage` | API keys and usage plans |
 //! | `snapshot` | all stages, keys and plans at one revision |
 
@@ -29,6 +30,7 @@ mod expression;
 mod hash;
 mod input;
 mod integration;
+mod portal;
 mod rest;
 mod routing;
 mod schema;
@@ -87,6 +89,7 @@ pub use integration::{
         link_called,
     },
 };
+pub use portal::{CompiledPortal, Portals, PublishedStage, StageDomain};
 pub use rest::{
     api::{CompiledApi, Endpoint, Exposure},
     cache_key::{CacheKey, CacheKeyParameter},

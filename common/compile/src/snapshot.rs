@@ -16,6 +16,7 @@ use crate::{
     auth::iam::Identities,
     domain::Domains,
     integration::function::version::LocalFunction,
+    portal::Portals,
     stage::{CompiledStage, callees::Callees, redacted_names::RedactedNames},
     throttle::{Throttle, ThrottleId},
     usage::{
@@ -32,6 +33,8 @@ pub struct Snapshot {
     pub(crate) apis: AHashMap<Arc<str>, Arc<ApiUnit>>,
     /// The custom domains, certificates and trust stores.
     pub domains: Domains,
+    /// The developer portals.
+    pub portals: Portals,
     pub(crate) keys: KeyTable,
     pub(crate) plans: AHashMap<Arc<str>, Arc<CompiledPlan>>,
     /// The cluster-wide resources that the stages were compiled with.
@@ -67,6 +70,7 @@ impl Snapshot {
             revision,
             apis: AHashMap::new(),
             domains: Domains::default(),
+            portals: Portals::default(),
             keys: KeyTable::default(),
             plans: AHashMap::new(),
             callees: Callees::default(),

@@ -3,6 +3,7 @@
 //! Every request gets a response. A panic becomes a 500, and is counted and logged. The server owns sockets and HTTP
 //! framing.
 
+pub(crate) mod portal;
 pub(crate) mod response_body;
 
 use std::cell::OnceCell;

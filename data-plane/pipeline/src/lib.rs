@@ -37,6 +37,7 @@ pub use context::upgrade::{ClientIo, Upgrade, Upgraded};
 pub use context::web_socket::{
     ConnectionDetails, ConnectionRoutes, ManagementRequest, WebSocketHost, WebSocketMessage, connection_id_in_path,
 };
+pub use gateway::portal::PortalVisit;
 pub use gateway::response_body::AnswerBody;
 pub use gateway::{Gateway, Parts};
 pub use limits::address_connections::{AddressConnections, AddressSeat};

@@ -1,1 +1,112 @@
 //! Serves developer portals.
+//!
+//! | path | content | needs the control plane |
+//! |---|---|---|
+//! | `/`, `/apis/...`, `/plans`, `/account`, `/assets/...` | the front end | no |
+//! | `/api/catalog` | the published stages and offered plans | no |
+//! | `/downloads/API/STAGE/FILE` | OpenAPI, a Postman collection, SDKs | no |
+//! | `/try/API/STAGE/PATH` | a request to a published stage | no |
+//! | `/auth/login`, `/auth/callback`, `/api/account`, `/api/actions` | sign-in, subscriptions, keys and usage | yes |
+//!
+//! Session cookies are opaque here: only control nodes can seal and open them. Every request that has an effect needs a
+//! custom header, which a page of another origin cannot send, because no response grants CORS access.
+
+mod account;
+mod address;
+mod catalog;
+mod control;
+mod cookies;
+mod downloads;
+mod pages;
+mod response;
+mod try_it;
+
+use http::{Method, Response, StatusCode, request};
+use hyper::body::Incoming;
+use sluice_integrate::Guard;
+use sluice_pipeline::{AnswerBody, Connection, Gateway, PortalVisit};
+
+pub use crate::control::ControlPlane;
+use crate::{
+    downloads::Downloads,
+    response::{PortalError, PortalResult},
+};
+
+/// The header with which the front end marks its requests.
+const MARKER: &str = "x-portal-request";
+
+/// The state that a node's portals share.
+#[derive(Debug)]
+pub struct PortalServer {
+    control: ControlPlane,
+    downloads: Downloads,
+}
+
+impl PortalServer {
+    /// Creates the server of one node.
+    pub fn new(control: ControlPlane) -> Self {
+        Self { control, downloads: Downloads::default() }
+    }
+
+    /// Serves a request to a portal. `receiving` is dropped when the body is no longer needed.
+    pub async fn serve(
+        &self,
+        (gateway, connection): (&Gateway, &Connection),
+        visit: &PortalVisit,
+        parts: &mut request::Parts,
+        (body, receiving): (Incoming, Option<Guard>),
+    ) -> Response<AnswerBody> {
+        let is_head = parts.method == Method::HEAD;
+        let result = if parts.uri.path().starts_with(try_it::PREFIX) {
+            match require_own_page(parts).and_then(|()| try_it::readdress(visit, parts)) {
+                Ok(()) => return try_it::isolate(gateway.serve(parts, body, connection, receiving).await),
+                Err(error) => Err(error),
+            }
+        } else {
+            self.route(visit, parts, (body, receiving)).await
+        };
+        let mut response = result.unwrap_or_else(PortalError::into_response);
+        response::protect(response.headers_mut());
+        if response.status() != StatusCode::NOT_MODIFIED {
+            let length = response.body().len();
+            response.headers_mut().insert(http::header::CONTENT_LENGTH, length.into());
+        }
+        response.map(|body| AnswerBody::from(if is_head { bytes::Bytes::new() } else { body }))
+    }
+
+    async fn route(
+        &self,
+        visit: &PortalVisit,
+        parts: &request::Parts,
+        body: (Incoming, Option<Guard>),
+    ) -> PortalResult {
+        let path = parts.uri.path();
+        if parts.method == Method::POST && matches!(path, "/api/actions" | "/auth/logout") {
+            require_own_page(parts)?;
+            return match path {
+                "/api/actions" => account::act(&self.control, visit, parts, body).await,
+                _ => Ok(account::sign_out(visit)),
+            };
+        }
+        if parts.method != Method::GET && parts.method != Method::HEAD {
+            return Err(PortalError::new(StatusCode::METHOD_NOT_ALLOWED, "this path accepts only GET and HEAD"));
+        }
+        match path {
+            "/api/catalog" => Ok(response::message(&catalog::catalog(visit))),
+            "/api/account" => account::get(&self.control, visit, parts).await,
+            "/auth/login" => Ok(account::begin_sign_in(&self.control, visit, parts).await),
+            "/auth/callback" => Ok(account::finish_sign_in(&self.control, visit, parts).await),
+            _ if path.starts_with(downloads::PREFIX) => self.downloads.serve(visit, parts).await,
+            _ => pages::serve(parts),
+        }
+    }
+}
+
+/// Rejects navigations, forms and scripts of other sites.
+fn require_own_page(parts: &request::Parts) -> Result<(), PortalError> {
+    let is_same_origin = parts.headers.get("sec-fetch-site").is_none_or(|site| site == "same-origin");
+    if is_same_origin && parts.headers.contains_key(MARKER) {
+        return Ok(());
+    }
+    Err(PortalError::new(StatusCode::FORBIDDEN, "only the portal's own pages can send this request"))
+}

@@ -25,6 +25,7 @@ use std::{
     future::{Future, poll_fn},
     pin::{Pin, pin},
     rc::Rc,
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -41,6 +42,7 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use sluice_integrate::Guard;
 use sluice_pipeline::{AnswerBody, Bound, Connection, Gateway, Upgrade};
+use sluice_portal::PortalServer;
 use tracing::debug;
 
 pub(crate) use self::{socket::WatchedSocket, stream::ClientStream};
@@ -77,6 +79,7 @@ pub(crate) enum HttpVersion {
 pub(crate) struct Engine {
     builders: Rc<Builders>,
     gateway: Rc<Gateway>,
+    portals: Arc<PortalServer>,
     draining: Rc<Cell<bool>>,
     pacer: Rc<DrainPacer>,
     requests_max: u32,
@@ -109,6 +112,7 @@ impl Engine {
     /// `draining` says whether connections should end after their next response.
     pub(crate) fn new(
         gateway: Rc<Gateway>,
+        portals: Arc<PortalServer>,
         bounds: ConnectionLimits,
         draining: Rc<Cell<bool>>,
         drain_timeout: Duration,
@@ -127,7 +131,15 @@ impl Engine {
             .initial_connection_window_size(bounds.connection_window_bytes);
         let ConnectionLimits { requests_max, flood_limits, .. } = bounds;
         let pacer = Rc::new(DrainPacer::new(drain_timeout));
-        Self { builders: Rc::new(Builders { http1, http2 }), gateway, draining, pacer, requests_max, flood_limits }
+        Self {
+            builders: Rc::new(Builders { http1, http2 }),
+            gateway,
+            portals,
+            draining,
+            pacer,
+            requests_max,
+            flood_limits,
+        }
     }
 
     /// Serves a connection until it ends, or until its watch orders so.
@@ -145,10 +157,18 @@ impl Engine {
             },
             agreed => agreed,
         };
-        let Self { builders, gateway, draining, pacer, requests_max, flood_limits } = self;
+        let Self { builders, gateway, portals, draining, pacer, requests_max, flood_limits } = self;
         watch.flood_guard.allow(flood_limits);
-        let session =
-            Rc::new(Session { gateway, draining, pacer, requests_max, client, watch, upgrade: Cell::new(None) });
+        let session = Rc::new(Session {
+            gateway,
+            portals,
+            draining,
+            pacer,
+            requests_max,
+            client,
+            watch,
+            upgrade: Cell::new(None),
+        });
         let ended = match version {
             HttpVersion::Http2 => Box::pin(serve_http2(&builders.http2, stream, &session)).await,
             HttpVersion::Http1 | HttpVersion::AsItBegins => keep_alive::serve(&builders.http1, stream, &session).await,
@@ -202,6 +222,7 @@ async fn serve_http2(
 /// What the requests of one connection share.
 struct Session {
     gateway: Rc<Gateway>,
+    portals: Arc<PortalServer>,
     draining: Rc<Cell<bool>>,
     pacer: Rc<DrainPacer>,
     requests_max: u32,
@@ -225,7 +246,13 @@ async fn answer(
     }
     let receiving = (!request.body().is_end_stream()).then(|| Box::new(session.watch.receive()) as Guard);
     let (mut parts, body) = request.into_parts();
-    let mut response = session.gateway.serve(&mut parts, body, &session.client, receiving).await;
+    let mut response = match session.gateway.portal_visit(&parts, &session.client) {
+        None => session.gateway.serve(&mut parts, body, &session.client, receiving).await,
+        Some(visit) => {
+            let client = (&*session.gateway, &session.client);
+            Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
+        }
+    };
     if let Some(spelling) = spelling {
         spelling.recycle(parts.extensions);
     }

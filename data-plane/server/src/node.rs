@@ -139,7 +139,8 @@ impl DataNode {
         let cache = NodeCache::of(peers.as_ref(), settings.limits_cache);
         let web_sockets = web_sockets::host(&settings, configuration.source(), peers.as_ref(), &metrics);
         let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
-        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone()));
+        let portals = configuration.portals(&settings);
+        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone(), portals));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
@@ -280,6 +281,7 @@ fn shared(
     (source, limits, cache, functions, unhealthy, sinks, web_sockets): Followed,
     balancer: Arc<Balancer>,
     cloud_map: CloudMap,
+    portals: Arc<sluice_portal::PortalServer>,
 ) -> Shared {
     let cores = settings.core_count();
     let stories_bytes = usize::try_from(settings.limits_stories).expect("the range ends within 32 bits");
@@ -317,6 +319,7 @@ fn shared(
         cache,
         functions,
         web_sockets,
+        portals,
         unhealthy,
         timeouts: ClientTimeouts {
             handshake: settings.timeouts_handshake,

@@ -104,6 +104,7 @@ pub(crate) struct Shared {
     /// The function host; `None` if functions are disabled.
     pub(crate) functions: Option<Arc<dyn LocalFunctions>>,
     pub(crate) web_sockets: Arc<WebSockets>,
+    pub(crate) portals: Arc<sluice_portal::PortalServer>,
     /// For calls of AWS's services.
     pub(crate) signer: Signer,
     /// The instances of Cloud Map services.
@@ -224,7 +225,13 @@ impl TrafficCore {
         let draining = Rc::new(Cell::new(false));
         Rc::new(Self {
             index,
-            engine: Engine::new(Rc::clone(&gateway), shared.connection, Rc::clone(&draining), shared.drain_timeout),
+            engine: Engine::new(
+                Rc::clone(&gateway),
+                Arc::clone(&shared.portals),
+                shared.connection,
+                Rc::clone(&draining),
+                shared.drain_timeout,
+            ),
             connections: Rc::new(Connections::new(shared.timeouts, Arc::clone(&tally))),
             gateway,
             upstreams,

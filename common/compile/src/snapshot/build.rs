@@ -21,6 +21,7 @@ use crate::{
     auth::iam::Identities,
     domain::Domains,
     input::rows::{Changed, RowChange, Rows},
+    portal::Portals,
     rest::{
         api::CompiledApi,
         invalid_integration::OnInvalidIntegration,
@@ -84,6 +85,7 @@ fn compile_all(
         revision,
         apis: compiled.collect(),
         domains: Domains::from_rows(rows, credentials),
+        portals: Portals::from_rows(rows),
         keys,
         plans: rows.rows(Table::Plan).filter_map(|(key, row)| plan(key, row)).collect(),
         callees,
@@ -139,7 +141,8 @@ fn compile_changes(
     };
     let (account, redacted_names) = account(rows);
     let domains = previous.domains.with_changes(rows, changes, credentials);
-    Snapshot { revision, apis, domains, keys, plans, callees, identities, account, redacted_names }
+    let portals = previous.portals.with_changes(rows, changes);
+    Snapshot { revision, apis, domains, portals, keys, plans, callees, identities, account, redacted_names }
 }
 
 fn is_of_callee(change: &RowChange) -> bool {

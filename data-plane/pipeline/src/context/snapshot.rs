@@ -124,13 +124,25 @@ impl SnapshotPin {
 
     /// Returns the newest view and releases the previous one.
     pub(crate) fn view(&self) -> Option<Rc<SnapshotView>> {
+        self.refresh();
+        self.view.borrow().clone()
+    }
+
+    /// Returns whether the newest view has a developer portal.
+    #[inline]
+    pub(crate) fn has_portals(&self) -> bool {
+        self.refresh();
+        self.view.borrow().as_ref().is_some_and(|view| !view.snapshot.portals.is_empty())
+    }
+
+    #[inline]
+    fn refresh(&self) {
         // The version is read first: if the snapshot changes in between, the next request looks again.
         let version = self.source.version();
         if self.version.get() != Some(version) {
             *self.view.borrow_mut() = self.source.load().map(|served| Rc::new(SnapshotView::new(served)));
             self.version.set(Some(version));
         }
-        self.view.borrow().clone()
     }
 }
 

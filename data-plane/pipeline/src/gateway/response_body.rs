@@ -42,6 +42,13 @@ impl AnswerBody {
     }
 }
 
+/// The body of a response that is not counted or logged as an API request.
+impl From<Bytes> for AnswerBody {
+    fn from(bytes: Bytes) -> Self {
+        Self { body: if bytes.is_empty() { Body::Empty } else { Body::Full(bytes) }, completion: None }
+    }
+}
+
 #[cold]
 fn interrupted(CompletionGuard(exchange): &mut CompletionGuard, fault: &Fault) {
     exchange.failed(|| response_fault(fault.clone()));

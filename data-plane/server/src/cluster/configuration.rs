@@ -188,6 +188,12 @@ impl Configuration {
         Some(Arc::new(ClusterCodeSource { nodes: self.control_nodes()?, configured }))
     }
 
+    /// Creates the server of developer portals, which calls the control nodes on behalf of developers.
+    pub(crate) fn portals(&self, settings: &Settings) -> Arc<sluice_portal::PortalServer> {
+        let configured = settings.follow.iter().chain(&settings.join).cloned().collect();
+        Arc::new(sluice_portal::PortalServer::new(sluice_portal::ControlPlane::new(self.control_nodes(), configured)))
+    }
+
     /// What the cluster wants of the node, and where the node says how it stands; none for one that follows no cluster.
     pub(crate) fn orders(&self) -> Option<(watch::Receiver<Order>, watch::Sender<Standing>)> {
         self.follower.as_ref().map(|follower| (follower.orders(), follower.standing()))

@@ -1,0 +1,58 @@
+//! The public content of a portal. Only the fields that are copied here reach visitors.
+
+use sluice_compile::PublishedStage;
+use sluice_model::{portal::max_keys, protocol::Protocol};
+use sluice_pipeline::PortalVisit;
+use sluice_proto::{
+    model::{ApiStage, PortalPlan},
+    portal::{Catalog, CatalogApi, CatalogPlan},
+};
+
+use crate::{address::StageAddress, downloads};
+
+/// Lists the stages that are deployed and have a reference, and the offered plans.
+pub(crate) fn catalog(visit: &PortalVisit) -> Catalog {
+    let settings = &visit.portal.settings;
+    Catalog {
+        title: settings.title.clone().unwrap_or_else(|| settings.name.clone()),
+        description: settings.description().to_owned(),
+        has_sign_in: settings.sign_in.is_some(),
+        apis: visit.portal.stages.iter().filter_map(|stage| api(visit, stage)).collect(),
+        plans: settings.plans.iter().filter_map(|offer| plan(visit, offer)).collect(),
+    }
+}
+
+fn api(visit: &PortalVisit, stage: &PublishedStage) -> Option<CatalogApi> {
+    let (address, reference) = (StageAddress::new(visit, stage)?, visit.snapshot.portals.reference(&stage.settings)?);
+    Some(CatalogApi {
+        api_id: stage.settings.api_id.clone(),
+        stage: stage.settings.stage.clone(),
+        title: reference.title.clone(),
+        description: reference.description.clone(),
+        version: reference.version.clone(),
+        protocol: if address.compiled.main.api.protocol == Protocol::Rest { "REST" } else { "HTTP" }.to_owned(),
+        url: address.url(),
+        try_it_unavailable: address.try_it_unavailable().unwrap_or_default().to_owned(),
+        downloads: if reference.openapi_gzip.is_empty() { Vec::new() } else { downloads::list(&stage.settings) },
+    })
+}
+
+fn plan(visit: &PortalVisit, offer: &PortalPlan) -> Option<CatalogPlan> {
+    let plan = visit.snapshot.portals.plan(&offer.plan_id)?;
+    let published = &visit.portal.settings.stages;
+    let is_published =
+        |stage: &&ApiStage| published.iter().any(|one| one.api_id == stage.api_id && one.stage == stage.stage);
+    let stages = plan.api_stages.iter().filter(is_published);
+    Some(CatalogPlan {
+        id: plan.id.clone(),
+        name: plan.name.clone(),
+        description: plan.description().to_owned(),
+        approval_required: offer.approval_required(),
+        max_keys: max_keys(offer),
+        rate_limit: plan.throttle.as_ref().and_then(|throttle| throttle.rate_limit),
+        burst_limit: plan.throttle.as_ref().and_then(|throttle| throttle.burst_limit),
+        quota_limit: plan.quota.as_ref().map(|quota| quota.limit()),
+        quota_period: plan.quota.as_ref().map(|quota| quota.period().to_owned()).unwrap_or_default(),
+        stages: stages.map(|stage| format!("{}/{}", stage.api_id, stage.stage)).collect(),
+    })
+}

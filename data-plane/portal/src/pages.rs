@@ -1,0 +1,24 @@
+//! Serves the embedded front end.
+
+use http::{StatusCode, header, request};
+
+use crate::response::{self, PortalError, PortalResult};
+
+static ASSETS: sluice_web::Assets = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
+
+/// Returns an asset, or the page, which renders the view for its own URL.
+pub(crate) fn serve(parts: &request::Parts) -> PortalResult {
+    let path = parts.uri.path();
+    let name = path.strip_prefix('/').filter(|name| name.starts_with("assets/"));
+    let asset = ASSETS.get(name.unwrap_or("index.html")).ok_or_else(PortalError::not_found)?;
+    let (body, encoding) = asset.encoded(response::header_text(parts, header::ACCEPT_ENCODING));
+    let mut response = response::content(asset.content_type, body);
+    if let Some(encoding) = encoding {
+        response::append(&mut response, header::CONTENT_ENCODING, encoding);
+    }
+    if name.is_some() || matches!(path, "/" | "/plans" | "/account" | "/sign-in-failed") || path.starts_with("/apis/") {
+        return Ok(response::cacheable(response, parts, asset.etag, asset.cache_control()));
+    }
+    *response.status_mut() = StatusCode::NOT_FOUND;
+    Ok(response)
+}

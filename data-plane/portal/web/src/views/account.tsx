@@ -1,0 +1,154 @@
+// A developer's subscriptions and keys.
+import { useEffect, useState } from "preact/hooks";
+import { Action_Type, type CatalogPlan, type Key, type Subscription } from "@gen/portal/v1/portal_pb";
+import { signInUrl } from "../client";
+import { Link } from "../router";
+import { useAction, usePortal } from "../state";
+import { Badge, CopyField, Dialog, Heading, Loading, Problem, Prose } from "../widgets";
+import { quotaText, SubscriptionStatus } from "./plans";
+import { Usage } from "./usage";
+
+const REFRESH_MS = 15_000;
+
+export function AccountView() {
+  const { account } = usePortal();
+  const { reload } = account;
+  useEffect(() => {
+    void reload();
+    const timer = setInterval(() => document.hidden || reload(), REFRESH_MS);
+    return () => clearInterval(timer);
+  }, [reload]);
+  return (
+    <>
+      <div class="intro">
+        <Heading>My keys</Heading>
+        <p class="prose">
+          Send a key in the <code>x-api-key</code> header of each request.
+        </p>
+      </div>
+      <Problem message={account.error} retry={reload} />
+      {account.value === undefined && !account.error && <Loading />}
+      {account.value === null && (
+        <div class="empty">
+          <p>Sign in to manage your subscriptions and API keys.</p>
+          <a class="button primary" href={signInUrl()}>
+            Sign in to continue
+          </a>
+        </div>
+      )}
+      {account.value?.subscriptions.length === 0 && (
+        <div class="empty">
+          <p>You have no subscriptions yet.</p>
+          <Link to="/plans" class="button primary">
+            Choose a plan
+          </Link>
+        </div>
+      )}
+      {account.value?.subscriptions.map((subscription) => (
+        <SubscriptionCard key={subscription.planId} subscription={subscription} />
+      ))}
+    </>
+  );
+}
+
+interface Confirmation {
+  type: Action_Type;
+  keyId?: string;
+  label: string;
+  consequence: string;
+}
+
+const CANCEL = { type: Action_Type.CANCEL, label: "Cancel subscription", consequence: "All keys of this subscription stop working." };
+const ROTATE = { type: Action_Type.ROTATE_KEY, label: "Rotate key", consequence: "The key gets a new value, and the old value stops working at once. Its usage still counts." };
+const REVOKE = { type: Action_Type.REVOKE_KEY, label: "Revoke key", consequence: "The key stops working at once. Its usage counts against the key that replaces it." };
+
+function SubscriptionCard({ subscription }: { subscription: Subscription }) {
+  const { catalog, keyValues } = usePortal();
+  const action = useAction();
+  const [confirmation, setConfirmation] = useState<Confirmation>();
+  const [newValue, setNewValue] = useState<string>();
+  const { planId, status, keys, maxKeys } = subscription;
+  const plan = catalog.plans.find((candidate) => candidate.id === planId);
+  const hasFreeSlot = keys.slice(0, maxKeys).filter((key) => key.status !== "REVOKED").length < maxKeys;
+  async function run(type: Action_Type, keyId?: string) {
+    setConfirmation(undefined);
+    const reply = await action.run({ type, planId, keyId });
+    if (reply && keyId && type === Action_Type.REVOKE_KEY) keyValues.delete(keyId);
+    setNewValue(reply?.keyValue || undefined);
+  }
+  return (
+    <section class="card wide" aria-label={subscription.planName}>
+      <div class="row">
+        <h2>{subscription.planName}</h2>
+        <SubscriptionStatus status={status} />
+        <span class="muted grow">{plan ? quotaText(plan) : "This plan is closed to new keys"}</span>
+        {status === "APPROVED" && hasFreeSlot && (
+          <button class="primary" disabled={action.busy} onClick={() => run(Action_Type.CREATE_KEY)}>
+            Create key
+          </button>
+        )}
+        {status !== "REJECTED" && (
+          <button disabled={action.busy} onClick={() => setConfirmation(CANCEL)}>
+            Unsubscribe
+          </button>
+        )}
+      </div>
+      <Problem message={action.error} />
+      <Prose text={subscription.statusMessage} />
+      {status === "PENDING" && <p class="muted">You can create a key after the provider has approved your request.</p>}
+      {status === "APPROVED" && keys.length === 0 && <p class="muted">This subscription has no key yet.</p>}
+      {status === "APPROVED" && keys.map((key) => <KeyRow key={key.id} apiKey={key} plan={plan} busy={action.busy} confirm={setConfirmation} />)}
+      {confirmation && (
+        <Dialog title={`${confirmation.label}?`} onClose={() => setConfirmation(undefined)}>
+          <p>{confirmation.consequence}</p>
+          <div class="row end">
+            <button onClick={() => setConfirmation(undefined)}>Go back</button>
+            <button class="danger" onClick={() => run(confirmation.type, confirmation.keyId)}>
+              {confirmation.label}
+            </button>
+          </div>
+        </Dialog>
+      )}
+      {newValue && (
+        <Dialog title="Your API key" onClose={() => setNewValue(undefined)}>
+          <p>Copy the key now and store it safely. The portal cannot show it again.</p>
+          <CopyField text={newValue} label="the API key" />
+          <div class="row end">
+            <button class="primary" onClick={() => setNewValue(undefined)}>
+              Done
+            </button>
+          </div>
+        </Dialog>
+      )}
+    </section>
+  );
+}
+
+function KeyRow(props: { apiKey: Key; plan: CatalogPlan | undefined; busy: boolean; confirm: (confirmation: Confirmation) => void }) {
+  const { apiKey, busy, confirm } = props;
+  const updated = new Date(Number(apiKey.updatedDate) * 1000).toLocaleDateString("en-US", { dateStyle: "medium" });
+  return (
+    <div class="key">
+      <div class="row">
+        <h3>
+          Key <code>{apiKey.id}</code>
+        </h3>
+        {apiKey.status === "ACTIVE" && <Badge tone="success">Active</Badge>}
+        {apiKey.status === "DISABLED" && <Badge tone="danger">Disabled by the provider</Badge>}
+        {apiKey.status === "REVOKED" && <Badge>Revoked</Badge>}
+        <span class="muted grow">{apiKey.status !== "REVOKED" && `Updated ${updated}`}</span>
+        {apiKey.status === "ACTIVE" && (
+          <>
+            <button class="small" disabled={busy} onClick={() => confirm({ ...ROTATE, keyId: apiKey.id })}>
+              Rotate
+            </button>
+            <button class="small" disabled={busy} onClick={() => confirm({ ...REVOKE, keyId: apiKey.id })}>
+              Revoke
+            </button>
+          </>
+        )}
+      </div>
+      <Usage apiKey={apiKey} plan={props.plan} />
+    </div>
+  );
+}

@@ -1,0 +1,112 @@
+// Small components that several views use. All text is rendered as text, never as markup.
+import type { ComponentChildren } from "preact";
+import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { usePortal } from "./state";
+
+/** The heading of a view. It sets the window's title, and takes the focus after navigation. */
+export function Heading({ children }: { children: string }) {
+  const { title } = usePortal().catalog;
+  const element = useRef<HTMLHeadingElement>(null);
+  useEffect(() => {
+    if (document.title !== "Developer portal") element.current?.focus({ preventScroll: true });
+    document.title = children === title ? title : `${children} · ${title}`;
+  }, [children, title]);
+  return (
+    <h1 ref={element} tabIndex={-1}>
+      {children}
+    </h1>
+  );
+}
+
+/** A description, with its line breaks and `code spans`. */
+export function Prose({ text }: { text: string | undefined }) {
+  if (typeof text !== "string" || !text) return null;
+  return <p class="prose">{text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 ? <code>{part}</code> : part))}</p>;
+}
+
+export type Tone = "neutral" | "success" | "warning" | "danger";
+
+export function Badge({ tone = "neutral", children }: { tone?: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+export function Method({ name }: { name: string }) {
+  return <span class={`method ${name}`}>{name.toUpperCase()}</span>;
+}
+
+export function Problem({ message, retry }: { message: string | undefined; retry?: () => void }) {
+  if (!message) return null;
+  return (
+    <div class="notice danger" role="alert">
+      <span>{message}</span>
+      {retry && <button onClick={retry}>Try again</button>}
+    </div>
+  );
+}
+
+export function Loading() {
+  return (
+    <p class="empty" role="status">
+      Loading…
+    </p>
+  );
+}
+
+export function CopyButton({ text, label }: { text: string; label: string }) {
+  const [result, setResult] = useState("");
+  useEffect(() => setResult(""), [text]);
+  async function copy() {
+    try {
+      await navigator.clipboard.writeText(text);
+      setResult("Copied");
+    } catch {
+      setResult("Cannot copy");
+    }
+  }
+  return (
+    <button type="button" class="small" aria-label={result || `Copy ${label}`} aria-live="polite" onClick={copy}>
+      {result || "Copy"}
+    </button>
+  );
+}
+
+export function CopyField({ text, label }: { text: string; label: string }) {
+  return (
+    <div class="copy-field">
+      <code>{text}</code>
+      <CopyButton text={text} label={label} />
+    </div>
+  );
+}
+
+export function CodeBlock({ text, label }: { text: string; label: string }) {
+  return (
+    <pre class="code" tabIndex={0} role="group" aria-label={label}>
+      {text}
+    </pre>
+  );
+}
+
+export function Dialog(props: { title: string; onClose: () => void; children: ComponentChildren }) {
+  const element = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
+  useLayoutEffect(() => {
+    const dialog = element.current;
+    dialog?.showModal();
+    return () => dialog?.close();
+  }, []);
+  return (
+    <dialog ref={element} aria-labelledby={titleId} onCancel={props.onClose}>
+      <h2 id={titleId}>{props.title}</h2>
+      {props.children}
+    </dialog>
+  );
+}
+
+export function formatCount(count: number | bigint): string {
+  return count.toLocaleString("en-US");
+}
+
+export function counted(count: number | bigint, noun: string): string {
+  return `${formatCount(count)} ${noun}${Number(count) === 1 ? "" : "s"}`;
+}
