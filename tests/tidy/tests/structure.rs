@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs};
 use sluice_tidy::{Metadata, files};
 
 /// No tokio, tonic, clock, randomness, file system or environment.
-const PURE: [&str; 9] = [
+const PURE: [&str; 10] = [
     "common/proto",
     "common/model",
     "common/openapi",
@@ -13,6 +13,7 @@ const PURE: [&str; 9] = [
     "common/policy",
     "common/compile",
     "common/limit",
+    "common/waf",
     "control-plane/state",
     "control-plane/backup",
 ];

@@ -1,0 +1,156 @@
+//! Detects SQL injection and cross-site scripting with `libinjectionrs`, a port of libinjection.
+//!
+//! A panic in the library counts as a match. This module also works around two of its gaps: the HTML tokenizer takes the
+//! byte 0xFF for the end of the input, and the keyword INTO is recognized only in upper case.
+
+use std::{
+    panic::{UnwindSafe, catch_unwind},
+    sync::LazyLock,
+};
+
+use libinjectionrs::{SqliFlags, SqliState, detect_xss};
+use memchr::{memchr, memchr3_iter};
+use regex::bytes::Regex;
+
+/// The attributes that the library inspects, besides event handlers and namespaces.
+const ATTRIBUTES: [&[u8]; 19] = [
+    b"action",
+    b"attributename",
+    b"background",
+    b"by",
+    b"dataformatas",
+    b"datasrc",
+    b"dynsrc",
+    b"filter",
+    b"folder",
+    b"formaction",
+    b"from",
+    b"handler",
+    b"href",
+    b"lowsrc",
+    b"poster",
+    b"src",
+    b"style",
+    b"to",
+    b"values",
+];
+
+/// SQL that libinjection misses, mostly because it examines only the first five tokens. `~` stands for white space or a
+/// comment.
+const EXTENDED_SQL: [&str; 10] = [
+    r"\bunion(?:~+(?:all|distinct))?(?:~|\()+select\b",
+    r"\b(?:pg_sleep|sleep)\(~*[0-9.]+~*\)~*(?:--|#|\)|'|and\b|or\b)|\bpg_sleep~*\(|\bbenchmark\(~*[0-9]+~*,",
+    r"\bwaitfor~+(?:delay|time)~+'",
+    r"\b(?:load_file|extractvalue|updatexml|pg_read_file|utl_http\.request|dbms_pipe\.receive_message)~*\(",
+    r"\b(?:xp_cmdshell|sp_executesql|sp_oacreate)\b",
+    r"\binto~+(?:out|dump)file~*'",
+    r"\bfrom~+(?:information_schema\.|pg_catalog\.|mysql\.user\b|sqlite_master\b|sysobjects\b)",
+    r"['0-9)]~*;~*(?:(?:drop|truncate|alter)~+(?:table|database)|delete~+from|insert~+into|declare~+@)",
+    r"'[ )]*~*\b(?:or|and)~*(?:[0-9]+~*=~*[0-9]+|'[^']{0,8}'~*=~*')",
+    r"@@(?:version|datadir|hostname)\b",
+];
+
+static EXTENDED: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = EXTENDED_SQL.join("|").replace('~', r"(?:\s|/\*[^*]*\*/)");
+    Regex::new(&format!("(?i-u){pattern}")).expect("the built-in pattern is valid")
+});
+
+fn fail_closed(detect: impl FnOnce() -> bool + UnwindSafe) -> bool {
+    catch_unwind(detect).unwrap_or(true)
+}
+
+/// AWS's sensitivity level LOW.
+pub(crate) fn is_sqli(text: &[u8]) -> bool {
+    // A single word or number is one token, and every fingerprint has at least two.
+    if text.first().is_none_or(|first| !first.is_ascii_digit()) && text.iter().all(is_word_byte)
+        || text.iter().all(u8::is_ascii_digit)
+    {
+        return false;
+    }
+    let detect = |text: &[u8]| fail_closed(|| SqliState::new(text, SqliFlags::FLAG_NONE).detect());
+    detect(text) || text.windows(4).any(|word| word.eq_ignore_ascii_case(b"into")) && detect(&text.to_ascii_uppercase())
+}
+
+/// The patterns that AWS's sensitivity level HIGH adds.
+pub(crate) fn is_extended_sqli(text: &[u8]) -> bool {
+    EXTENDED.is_match(text)
+}
+
+pub(crate) fn is_word_byte(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || *byte == b'_'
+}
+
+pub(crate) fn is_xss(text: &[u8]) -> bool {
+    if !may_contain_xss(text) {
+        return false;
+    }
+    let detect = |text: &[u8]| fail_closed(|| detect_xss(text).is_injection());
+    match memchr(0xff, text) {
+        None => detect(text),
+        Some(_) => detect(&text.iter().map(|byte| (*byte).min(0xfe)).collect::<Vec<_>>()),
+    }
+}
+
+/// A prefilter: the library only reports markup, or a value of an attribute that it knows. It ignores NUL in names.
+pub(crate) fn may_contain_xss(text: &[u8]) -> bool {
+    memchr3_iter(b'<', b'=', 0, text).any(|at| text[at] != b'=' || ends_with_attribute(&text[..at]))
+}
+
+fn ends_with_attribute(text: &[u8]) -> bool {
+    let is_space = |byte: &u8| matches!(byte, b' ' | b'\t'..=b'\r');
+    let text = &text[..text.iter().rposition(|byte| !is_space(byte)).map_or(0, |last| last + 1)];
+    // A name starts after a delimiter, or after the quote that ends the previous value.
+    for (at, byte) in text.iter().enumerate().rev() {
+        match byte {
+            b'"' | b'\'' | b'`' if is_attribute(&text[at + 1..]) => return true,
+            b' ' | b'\t'..=b'\r' | b'/' | b'=' | b'>' => return is_attribute(&text[at + 1..]),
+            _ => {}
+        }
+    }
+    is_attribute(text)
+}
+
+fn is_attribute(name: &[u8]) -> bool {
+    let starts_with = |prefix: &[u8]| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
+    starts_with(b"on")
+        || starts_with(b"xmlns")
+        || starts_with(b"xlink")
+        || ATTRIBUTES.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{prelude::*, sample::select};
+
+    use super::*;
+
+    #[test]
+    fn the_gaps_of_the_library_are_closed() {
+        let markup = b"<img \xff onerror=alert(1)>";
+        assert!(!detect_xss(markup).is_injection() && is_xss(markup));
+        let sql = b"1 into outfile 'a'";
+        assert!(!SqliState::new(sql, SqliFlags::FLAG_NONE).detect() && is_sqli(sql));
+        assert!(fail_closed(|| panic!("a defect in the library")));
+    }
+
+    fn text(pieces: &'static [&'static str]) -> impl Strategy<Value = String> {
+        proptest::collection::vec(select(pieces), 0..8).prop_map(|pieces| pieces.concat())
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(5_000))]
+
+        #[test]
+        fn the_xss_prefilter_hides_no_match(text in text(&[
+            "=", "=", " ", "\x0b", "/", ">", "\"", "'", "`", "a", "onload", "STYLE", "xmlns", "xlink:href", "href",
+            "javascript:", "to", "filter", "attributename", "=x", "\0",
+        ])) {
+            prop_assert_eq!(is_xss(text.as_bytes()), detect_xss(text.as_bytes()).is_injection());
+        }
+
+        #[test]
+        fn the_sql_prefilter_hides_no_match(text in text(&["1", "e", "x", "0", "or", "union", "select", "_", "n", "b"])) {
+            prop_assert_eq!(is_sqli(text.as_bytes()), SqliState::new(text.as_bytes(), SqliFlags::FLAG_NONE).detect());
+        }
+    }
+}

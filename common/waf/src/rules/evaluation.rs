@@ -1,0 +1,173 @@
+//! Evaluates a web ACL for one request.
+//!
+//! Evaluation pauses at the first statement that needs the body. A request that an earlier rule decides is never read.
+
+use std::{borrow::Cow, sync::Arc, time::Instant};
+
+use http::{HeaderName, HeaderValue};
+
+use super::{
+    ALL_REQUESTS, Action, ActionKind, CompiledWebAcl, CustomResponse, DEFAULT_ACTION, Effect, Rule, statement::Truth,
+};
+use crate::{
+    geo::GeoDatabases,
+    managed::ContentCache,
+    rate::counters::RateCounters,
+    request::{InspectedBody, RequestHead},
+};
+
+/// The state of a data node that rules use.
+#[derive(Debug, Clone, Copy)]
+pub struct Services<'a> {
+    /// Must include those that the web ACL needs; see [`CompiledWebAcl::missing_database`].
+    pub databases: &'a GeoDatabases,
+    /// The counters of rate-based rules.
+    pub rates: &'a RateCounters,
+    /// The arrival time of the request.
+    pub now: Instant,
+}
+
+/// An evaluation in progress.
+#[derive(Debug)]
+pub struct Evaluation<'a> {
+    acl: &'a CompiledWebAcl,
+    context: Context<'a>,
+    position: usize,
+    matches: Vec<RuleMatch>,
+    headers: Vec<&'a (HeaderName, HeaderValue)>,
+}
+
+/// The inputs of statements.
+#[derive(Debug)]
+pub(super) struct Context<'a> {
+    pub(super) head: RequestHead<'a>,
+    pub(super) body: Option<InspectedBody>,
+    pub(super) services: Services<'a>,
+    pub(super) labels: Vec<Cow<'a, str>>,
+    pub(super) cache: ContentCache,
+}
+
+/// The result of [`Evaluation::run`].
+#[derive(Debug)]
+pub enum Progress<'a> {
+    /// Call [`Evaluation::set_body`] and run again.
+    NeedsBody,
+    /// The evaluation is complete.
+    Done(Outcome<'a>),
+}
+
+/// A rule that matched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RuleMatch {
+    /// An index into [`CompiledWebAcl::names`].
+    pub name: usize,
+    /// The action, after overrides.
+    pub action: ActionKind,
+}
+
+/// The decision on a request.
+#[derive(Debug)]
+pub struct Outcome<'a> {
+    /// The rule that allowed or blocked the request, or the default action.
+    pub decision: RuleMatch,
+    /// All other matches. If a rule group decided, the last is the rule that refers to it.
+    pub matches: Vec<RuleMatch>,
+    /// The labels of the request.
+    pub labels: Vec<Cow<'a, str>>,
+    /// The headers to insert into an allowed request. A later one replaces an earlier one with the same name.
+    pub headers: Vec<&'a (HeaderName, HeaderValue)>,
+    /// The custom response to a blocked request.
+    pub response: Option<&'a Arc<CustomResponse>>,
+}
+
+impl<'a> Evaluation<'a> {
+    /// Starts an evaluation.
+    pub fn new(acl: &'a CompiledWebAcl, head: RequestHead<'a>, services: Services<'a>) -> Self {
+        let head = RequestHead { client: head.client.to_canonical(), ..head };
+        let context = Context { head, body: None, services, labels: Vec::new(), cache: ContentCache::default() };
+        Self { acl, context, position: 0, matches: Vec::new(), headers: Vec::new() }
+    }
+
+    /// Supplies the body, which is empty if the request has none.
+    pub fn set_body(&mut self, body: InspectedBody) {
+        self.context.body = Some(body);
+    }
+
+    /// Evaluates rules until one decides or needs the body.
+    pub fn run(&mut self) -> Progress<'a> {
+        let acl = self.acl;
+        while let Some(step) = acl.steps.get(self.position) {
+            let is_match = match step.statement.evaluate(&mut self.context) {
+                Truth::NeedsBody => return Progress::NeedsBody,
+                truth => truth == Truth::Match,
+            };
+            self.position += 1;
+            match &step.effect {
+                Effect::ScopeDown { group_end } if !is_match => self.position = *group_end,
+                Effect::Rule(rule) if is_match => {
+                    if self.apply(rule) {
+                        return self.finish(rule.name, &rule.action);
+                    }
+                }
+                Effect::ScopeDown { .. } | Effect::Rule(_) => {}
+            }
+        }
+        self.finish(DEFAULT_ACTION, &acl.default_action)
+    }
+
+    /// Records a match, and returns whether it ends the evaluation.
+    fn apply(&mut self, rule: &'a Rule) -> bool {
+        rule.labels.iter().for_each(|label| self.context.add_label(label.into()));
+        let count = |name| RuleMatch { name, action: ActionKind::Count };
+        if rule.action.kind == ActionKind::Count {
+            self.matches.push(count(rule.name));
+            self.headers.extend(&rule.action.headers);
+            return false;
+        }
+        let Some(group) = &rule.group else { return true };
+        let Some(action) = &group.count else {
+            self.matches.push(RuleMatch { name: group.name, action: rule.action.kind });
+            return true;
+        };
+        self.matches.extend([count(rule.name), count(group.name)]);
+        self.headers.extend(&action.headers);
+        self.position = group.end;
+        false
+    }
+
+    fn finish(&mut self, name: usize, action: &'a Action) -> Progress<'a> {
+        self.headers.extend(&action.headers);
+        Progress::Done(Outcome {
+            decision: RuleMatch { name, action: action.kind },
+            matches: std::mem::take(&mut self.matches),
+            labels: std::mem::take(&mut self.context.labels),
+            headers: std::mem::take(&mut self.headers),
+            response: action.response.as_ref(),
+        })
+    }
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn add_label(&mut self, label: Cow<'a, str>) {
+        if !self.labels.contains(&label) {
+            self.labels.push(label);
+        }
+    }
+}
+
+impl Outcome<'_> {
+    /// Returns the matches whose action is Count.
+    pub fn counted(&self) -> impl Iterator<Item = RuleMatch> {
+        self.matches.iter().copied().filter(|found| found.action == ActionKind::Count)
+    }
+
+    /// Calls `count` for each metric that the request increments.
+    pub fn for_each_metric(&self, mut count: impl FnMut(RuleMatch)) {
+        count(RuleMatch { name: ALL_REQUESTS, action: self.decision.action });
+        count(self.decision);
+        self.matches.iter().copied().for_each(&mut count);
+        if self.counted().next().is_some() {
+            count(RuleMatch { name: ALL_REQUESTS, action: ActionKind::Count });
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Rate-based statements: derives a request's aggregation key, and counts it.
+
+use std::net::IpAddr;
+
+use http::HeaderName;
+
+use super::{
+    evaluation::Context,
+    field::is_named,
+    statement::{AddressSource, LabelPattern, Statement, Truth},
+};
+use crate::{
+    rate::CounterId,
+    request::arguments,
+    transform::{Transformation, apply_all},
+};
+
+/// The key of all requests with an invalid forwarded address, if the fallback behavior is MATCH.
+const INVALID_ADDRESS: [u8; 16] = [0xff; 16];
+
+#[derive(Debug)]
+pub(crate) struct RateRule {
+    /// The same on all data nodes. Changing the rate settings changes it, which resets the counts, as on AWS.
+    pub(crate) id: u64,
+    pub(crate) limit: u32,
+    pub(crate) window_s: u32,
+    pub(crate) scope_down: Option<Statement>,
+    /// Empty if all requests are counted together.
+    pub(crate) keys: Vec<RateKey>,
+}
+
+#[derive(Debug)]
+pub(crate) enum RateKey {
+    Address(AddressSource),
+    Asn(AddressSource),
+    Labels(LabelPattern),
+    Text(TextKey, Vec<Transformation>),
+}
+
+/// A repeated header or argument contributes its last value, which is the one that the gateway maps.
+#[derive(Debug)]
+pub(crate) enum TextKey {
+    Method,
+    Path,
+    Query,
+    Header(HeaderName),
+    Cookie(Vec<u8>),
+    Argument(Vec<u8>),
+}
+
+impl RateRule {
+    /// A request that lacks a part of the key is neither counted nor limited.
+    pub(super) fn evaluate(&self, context: &mut Context<'_>) -> Truth {
+        match self.scope_down.as_ref().map_or(Truth::Match, |statement| statement.evaluate(context)) {
+            Truth::Match => {}
+            other => return other,
+        }
+        let Some(key) = self.key(context) else { return Truth::NoMatch };
+        let id = CounterId { rule: self.id, window_s: self.window_s, key };
+        context.services.rates.exceeds(id, self.limit, context.services.now).into()
+    }
+
+    fn key(&self, context: &Context<'_>) -> Option<[u8; 16]> {
+        match &self.keys[..] {
+            [] => Some([0; 16]),
+            [RateKey::Address(source)] => Some(address(source, context)?.map_or(INVALID_ADDRESS, octets)),
+            keys => {
+                let mut hasher = blake3::Hasher::new();
+                for key in keys {
+                    key.write(context, &mut |part| {
+                        hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+                    })?;
+                }
+                hasher.finalize().as_bytes().first_chunk().copied()
+            }
+        }
+    }
+}
+
+/// Returns `Some(None)` for an invalid address that the fallback behavior counts.
+fn address(source: &AddressSource, context: &Context<'_>) -> Option<Option<IpAddr>> {
+    let mut found = None;
+    let truth = source.evaluate(&context.head, &mut |address| {
+        found = Some(address);
+        true
+    });
+    (truth == Truth::Match).then_some(found)
+}
+
+fn octets(address: IpAddr) -> [u8; 16] {
+    match address {
+        IpAddr::V4(address) => address.to_ipv6_mapped().octets(),
+        IpAddr::V6(address) => address.octets(),
+    }
+}
+
+impl RateKey {
+    fn write(&self, context: &Context<'_>, write: &mut dyn FnMut(&[u8])) -> Option<()> {
+        let head = &context.head;
+        match self {
+            Self::Address(source) => write(&address(source, context)?.map_or(INVALID_ADDRESS, octets)),
+            Self::Asn(source) => {
+                let asn = address(source, context)?.map_or(0, |address| context.services.databases.asn(address));
+                write(&asn.to_le_bytes());
+            }
+            Self::Labels(pattern) => {
+                let mut labels: Vec<&str> = context.labels.iter().map(|label| &**label).collect();
+                labels.retain(|label| pattern.matches(label));
+                labels.sort_unstable();
+                write((!labels.is_empty()).then(|| labels.join(" "))?.as_bytes());
+            }
+            Self::Text(key, transformations) => {
+                let text = match key {
+                    TextKey::Method => head.method.as_bytes(),
+                    TextKey::Path => head.path.as_bytes(),
+                    TextKey::Query => Some(head.query.as_bytes()).filter(|query| !query.is_empty())?,
+                    TextKey::Header(name) => head.header(name).next_back()?,
+                    TextKey::Cookie(name) => head.cookies().find(|(found, _)| found == name)?.1,
+                    TextKey::Argument(name) => {
+                        arguments(head.query.as_bytes()).filter(|(found, _)| is_named(found, name)).last()?.1
+                    }
+                };
+                write(&apply_all(transformations, text));
+            }
+        }
+        Some(())
+    }
+}

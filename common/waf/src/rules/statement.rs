@@ -1,0 +1,227 @@
+//! Compiled statements.
+//!
+//! A statement that needs the body is evaluated again once the body is there, so it has no effect that must not be repeated.
+
+use std::{cmp::Ordering, net::IpAddr, sync::Arc};
+
+use http::HeaderName;
+use memchr::memmem::Finder;
+
+use super::{evaluation::Context, field::Field, rate_rule::RateRule};
+use crate::{
+    injection::{is_extended_sqli, is_sqli, is_word_byte, is_xss},
+    managed::Check,
+    request::{InspectedBody, RequestHead},
+    sets::{CompiledIpSet, CompiledRegexSet},
+    transform::{Transformation, apply_all},
+};
+
+/// With the position ANY, AWS inspects only the last addresses of a header.
+const FORWARDED_ADDRESSES_MAX: usize = 10;
+
+static NO_BODY: InspectedBody = InspectedBody { bytes: bytes::Bytes::new(), is_truncated: false };
+
+/// The result of a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Truth {
+    Match,
+    NoMatch,
+    /// The request lacks the header with the forwarded address. As on AWS, negation does not turn this into a match.
+    NotApplicable,
+    NeedsBody,
+}
+
+#[derive(Debug)]
+pub(crate) enum Statement {
+    Managed(Check),
+    Content(Box<ContentMatch>),
+    Address(AddressSource, AddressTest),
+    Label(LabelPattern),
+    Rate(Box<RateRule>),
+    And(Vec<Statement>),
+    Or(Vec<Statement>),
+    Not(Box<Statement>),
+}
+
+#[derive(Debug)]
+pub(crate) struct ContentMatch {
+    pub(crate) field: Field,
+    pub(crate) transformations: Vec<Transformation>,
+    pub(crate) test: TextTest,
+}
+
+#[derive(Debug)]
+pub(crate) enum TextTest {
+    Bytes(Position, Box<Finder<'static>>),
+    Regex(Arc<CompiledRegexSet>),
+    /// Matches if the size compares to the number in one of these ways.
+    Size(&'static [Ordering], u64),
+    Sqli(Sensitivity),
+    Xss,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Position {
+    Exactly,
+    StartsWith,
+    EndsWith,
+    Contains,
+    ContainsWord,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sensitivity {
+    Low,
+    High,
+}
+
+#[derive(Debug)]
+pub(crate) enum AddressSource {
+    Client,
+    Header { name: HeaderName, position: ForwardedPosition, fallback: Truth },
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ForwardedPosition {
+    First,
+    Last,
+    Any,
+}
+
+#[derive(Debug)]
+pub(crate) enum AddressTest {
+    Set(Arc<CompiledIpSet>),
+    Countries(Vec<String>),
+    Asns(Vec<u32>),
+}
+
+/// The key of a label match statement.
+#[derive(Debug)]
+pub(crate) struct LabelPattern {
+    /// The label prefix of the statement's web ACL or rule group; empty if the key is fully qualified.
+    pub(crate) context: String,
+    /// A namespace ends with a colon.
+    pub(crate) key: String,
+}
+
+impl From<bool> for Truth {
+    fn from(is_match: bool) -> Self {
+        if is_match { Self::Match } else { Self::NoMatch }
+    }
+}
+
+impl Statement {
+    #[inline]
+    pub(super) fn evaluate(&self, context: &mut Context<'_>) -> Truth {
+        let Self::Managed(check) = self else { return self.evaluate_custom(context) };
+        let body = match &context.body {
+            Some(body) => body,
+            None if check.reads_body() => return Truth::NeedsBody,
+            None => &NO_BODY,
+        };
+        check.matches((&context.head, body), &mut context.cache, &mut context.labels).into()
+    }
+
+    fn evaluate_custom(&self, context: &mut Context<'_>) -> Truth {
+        match self {
+            Self::Managed(_) => self.evaluate(context),
+            Self::Content(content) => content.evaluate(&context.head, context.body.as_ref()),
+            Self::Address(source, test) => {
+                let head = context.head;
+                source.evaluate(&head, &mut |address| test.matches(address, source, context))
+            }
+            Self::Label(pattern) => context.labels.iter().any(|label| pattern.matches(label)).into(),
+            Self::Rate(rule) => rule.evaluate(context),
+            Self::And(statements) => combine(statements, Truth::NoMatch, Truth::Match, context),
+            Self::Or(statements) => combine(statements, Truth::Match, Truth::NoMatch, context),
+            Self::Not(statement) => match statement.evaluate(context) {
+                Truth::Match => Truth::NoMatch,
+                Truth::NoMatch => Truth::Match,
+                other => other,
+            },
+        }
+    }
+}
+
+/// Returns `decisive` if any statement does, even if another needs the body; `neutral` if all do.
+fn combine(statements: &[Statement], decisive: Truth, neutral: Truth, context: &mut Context<'_>) -> Truth {
+    let mut result = neutral;
+    for statement in statements {
+        match statement.evaluate(context) {
+            truth if truth == decisive => return truth,
+            truth if truth != neutral && result != Truth::NeedsBody => result = truth,
+            _ => {}
+        }
+    }
+    result
+}
+
+impl ContentMatch {
+    fn evaluate(&self, head: &RequestHead<'_>, body: Option<&InspectedBody>) -> Truth {
+        // A truncated body has at least one more byte.
+        let unseen = u64::from(matches!(self.field, Field::Body(_)) && body.is_some_and(|body| body.is_truncated));
+        self.field.any(head, body, &mut |text| self.test.matches(&apply_all(&self.transformations, text), unseen))
+    }
+}
+
+impl TextTest {
+    fn matches(&self, text: &[u8], unseen_bytes: u64) -> bool {
+        match self {
+            Self::Bytes(Position::Exactly, finder) => text == finder.needle(),
+            Self::Bytes(Position::StartsWith, finder) => text.starts_with(finder.needle()),
+            Self::Bytes(Position::EndsWith, finder) => text.ends_with(finder.needle()),
+            Self::Bytes(Position::Contains, finder) => finder.find(text).is_some(),
+            Self::Bytes(Position::ContainsWord, finder) => finder.find_iter(text).any(|start| {
+                let neighbors = [text[..start].last(), text.get(start + finder.needle().len())];
+                !neighbors.into_iter().flatten().any(is_word_byte)
+            }),
+            Self::Regex(set) => set.is_match(text),
+            Self::Size(orderings, size) => orderings.contains(&(text.len() as u64 + unseen_bytes).cmp(size)),
+            Self::Sqli(level) => is_sqli(text) || *level == Sensitivity::High && is_extended_sqli(text),
+            Self::Xss => is_xss(text),
+        }
+    }
+}
+
+impl AddressSource {
+    pub(super) fn evaluate(&self, head: &RequestHead<'_>, test: &mut dyn FnMut(IpAddr) -> bool) -> Truth {
+        let Self::Header { name, position, fallback } = self else { return test(head.client).into() };
+        let mut entries = head.forwarded(name);
+        let mut test = |entry: Option<IpAddr>| entry.map_or(*fallback == Truth::Match, &mut *test);
+        let is_match = match position {
+            ForwardedPosition::First => entries.next().map(test),
+            ForwardedPosition::Last => entries.next_back().map(test),
+            ForwardedPosition::Any => entries.rev().take(FORWARDED_ADDRESSES_MAX).map(&mut test).max(),
+        };
+        is_match.map_or(Truth::NotApplicable, Truth::from)
+    }
+}
+
+impl AddressTest {
+    fn matches(&self, address: IpAddr, source: &AddressSource, context: &mut Context<'_>) -> bool {
+        let databases = context.services.databases;
+        match self {
+            Self::Set(set) => set.contains(address),
+            Self::Asns(numbers) => numbers.contains(&databases.asn(address)),
+            Self::Countries(codes) => {
+                let (country, region) = databases.location(address);
+                let origin = if matches!(source, AddressSource::Client) { "clientip" } else { "forwardedip" };
+                context.add_label(["awswaf:", origin, ":geo:country:", country].concat().into());
+                context.add_label(["awswaf:", origin, ":geo:region:", country, "-", region].concat().into());
+                codes.iter().any(|code| code == country)
+            }
+        }
+    }
+}
+
+impl LabelPattern {
+    pub(crate) fn matches(&self, label: &str) -> bool {
+        let is_namespace = self.key.ends_with(':');
+        if self.context.is_empty() {
+            return if is_namespace { label.starts_with(&self.key) } else { label == self.key };
+        }
+        let mut starts = label.match_indices(':').map(|(colon, _)| &label[colon + 1..]);
+        label.starts_with(&self.context)
+            && starts.any(|rest| if is_namespace { rest.starts_with(&self.key) } else { rest == self.key })
+    }
+}

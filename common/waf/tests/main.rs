@@ -1,0 +1,1 @@
+//! Tests of web ACLs through the crate's public interface.
