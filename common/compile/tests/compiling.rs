@@ -44,6 +44,7 @@ fn served(snapshot: &Snapshot, stage: &str, verb: Verb, path: &str) -> Option<St
         CompiledIntegration::Http(_, proxy) => format!("mapped {:?}", proxy.uri.path),
         CompiledIntegration::MappedMock(_) => "mapped mock".into(),
         CompiledIntegration::Function(_) | CompiledIntegration::MappedFunction(..) => "function".into(),
+        CompiledIntegration::Aggregate(_) => "aggregate".into(),
         CompiledIntegration::Misconfigured(why) => format!("misconfigured: {why}"),
     })
 }
