@@ -22,6 +22,7 @@ READS = [
     ("iam", "list_roles", "iam:ListRoles"),
     ("logs", "describe_log_groups", "logs:DescribeLogGroups"),
     ("cloudwatch", "describe_alarms", "cloudwatch:DescribeAlarms"),
+    ("acm", "list_certificates", "acm:ListCertificates"),
 ]
 
 

@@ -10,8 +10,8 @@ from botocore.exceptions import ClientError
 from harness import request, start_cluster
 
 UNSUPPORTED = "Sluice does not support this operation"
-# The API Gateway operations for custom domains, client certificates and SDK generation.
-NOT_SERVED = re.compile("DomainName|BasePathMapping|ClientCertificate|Sdk")
+# The API Gateway operations for VPC endpoints' access to private domains, and for SDK generation.
+NOT_SERVED = re.compile("DomainNameAccessAssociation|Sdk")
 # The operations of other services that Terraform, `aws logs tail` and the metric commands need.
 REQUIRED = {
     "sts": "GetCallerIdentity AssumeRole",
@@ -23,6 +23,11 @@ REQUIRED = {
         PublishVersion TagResource UntagResource Invoke ListFunctions""",
     "logs": "CreateLogGroup DeleteLogGroup DescribeLogGroups PutRetentionPolicy ListTagsForResource TagResource UntagResource FilterLogEvents",
     "cloudwatch": "PutMetricAlarm DescribeAlarms DeleteAlarms ListTagsForResource TagResource UntagResource ListMetrics GetMetricStatistics",
+    "acm": """ImportCertificate RequestCertificate DescribeCertificate GetCertificate ListCertificates DeleteCertificate
+        ListTagsForCertificate AddTagsToCertificate RemoveTagsFromCertificate""",
+    "wafv2": """CreateWebACL GetWebACL UpdateWebACL DeleteWebACL ListWebACLs CreateIPSet GetIPSet UpdateIPSet DeleteIPSet ListIPSets
+        AssociateWebACL DisassociateWebACL GetWebACLForResource PutLoggingConfiguration GetLoggingConfiguration
+        DeleteLoggingConfiguration ListTagsForResource TagResource UntagResource""",
 }
 
 
@@ -57,7 +62,7 @@ def served_operations(client):
     return {name for name in client.meta.service_model.operation_names if is_served(client, name)}
 
 
-def test_api_gateway_serves_all_but_domains_certificates_and_sdks(cluster):
+def test_api_gateway_serves_all_but_the_listed_operations(cluster):
     client = retrying_client(cluster, "apigateway")
     expected = {name for name in client.meta.service_model.operation_names if not NOT_SERVED.search(name)}
     assert served_operations(client) == expected
@@ -65,9 +70,9 @@ def test_api_gateway_serves_all_but_domains_certificates_and_sdks(cluster):
     assert handled_operations(cluster, "apigateway") == expected
 
 
-def test_version_2_serves_all_but_domains_and_portals(cluster):
+def test_version_2_serves_all_but_portals(cluster):
     client = retrying_client(cluster, "apigatewayv2")
-    not_served = re.compile("DomainName|ApiMapping|RoutingRule|Portal|Product")
+    not_served = re.compile("Portal|Product")
     assert served_operations(client) == {name for name in client.meta.service_model.operation_names if not not_served.search(name)}
 
 

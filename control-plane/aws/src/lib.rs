@@ -10,10 +10,12 @@
 //! | `protocol` | AWS's wire formats: finds the operation, decodes its input and encodes its output |
 //! | `operation` | the types that describe a service and its operations |
 //! | `client` | typed access to the admin entry point |
+//! | `format` | converts the documents whose JSON differs from AWS's |
 //! | `error` | AWS's errors |
 
 mod client;
 mod error;
+pub mod format;
 mod operation;
 mod port;
 mod protocol;

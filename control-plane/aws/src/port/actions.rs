@@ -66,6 +66,8 @@ impl ActionSource<'_> {
             }
             "logs" => self.named("logs", self.log_groups(&self.members()?)),
             "monitoring" => self.named("cloudwatch", self.alarms(&self.members()?)),
+            "acm" => self.named("acm", self.certificates(&self.members()?)),
+            "wafv2" => self.wafv2(&self.members()?),
             _ => Vec::new(),
         })
     }
@@ -82,6 +84,7 @@ impl ActionSource<'_> {
         let segments = pattern.split('?').next().unwrap_or_default().split('/').map(|segment| {
             match segment.strip_prefix('{').and_then(|label| label.strip_suffix('}')) {
                 Some("stage") if self.input.label("stage") == DEFAULT => DEFAULT.to_owned(),
+                Some("domain") => self.input.label("domain").to_ascii_lowercase().replace('/', "%2F"),
                 Some(label) => utf8_percent_encode(self.input.label(label), RESERVED).to_string(),
                 None => segment.to_owned(),
             }
@@ -182,6 +185,52 @@ impl ActionSource<'_> {
             _ => Vec::new(),
         };
         names.into_iter().map(|name| self.arn("cloudwatch", &format!("alarm:{name}"))).collect()
+    }
+
+    fn certificates(&self, members: &Value) -> Vec<String> {
+        if matches!(self.operation.name, "ListCertificates" | "RequestCertificate") {
+            return Vec::new();
+        }
+        let arn = |given: &str| self.arn("acm", &format!("certificate/{}", last_segment(given)));
+        // Without `CertificateArn`, an import creates a certificate, whatever other members name.
+        let names: &[&str] = if self.operation.name == "ImportCertificate" {
+            &["CertificateArn"]
+        } else {
+            &["CertificateArn", "ResourceArn"]
+        };
+        texts(members, names).map(arn).collect()
+    }
+
+    fn wafv2(&self, members: &Value) -> Vec<IamAction> {
+        let operation = self.operation.name;
+        let text = |member: &Value| member.as_str().unwrap_or_default().to_owned();
+        // The account and region in an ARN do not affect which resource it selects.
+        let resource_of = |member: &Value| text(member).splitn(6, ':').nth(5).unwrap_or_default().to_owned();
+        let kind = ["WebACL", "RuleGroup", "IPSet", "RegexPatternSet"]
+            .into_iter()
+            .find(|kind| matches!(operation.strip_suffix(kind), Some("Create" | "Get" | "Update" | "Delete")));
+        let resource = match (operation, kind) {
+            (_, Some(_)) if operation.starts_with("Get") && !text(&members["ARN"]).is_empty() => {
+                Some(resource_of(&members["ARN"]))
+            }
+            (_, Some(kind)) => {
+                let id = if operation.starts_with("Create") { "*".to_owned() } else { text(&members["Id"]) };
+                Some(format!("regional/{}/{}/{id}", kind.to_ascii_lowercase(), text(&members["Name"])))
+            }
+            ("AssociateWebACL" | "ListResourcesForWebACL", _) => Some(resource_of(&members["WebACLArn"])),
+            ("DisassociateWebACL" | "GetWebACLForResource", _) => Some("regional/webacl/*/*".to_owned()),
+            ("GetLoggingConfiguration" | "DeleteLoggingConfiguration", _) => Some(resource_of(&members["ResourceArn"])),
+            ("PutLoggingConfiguration", _) => Some(resource_of(&members["LoggingConfiguration"]["ResourceArn"])),
+            ("ListTagsForResource" | "TagResource" | "UntagResource", _) => Some(resource_of(&members["ResourceARN"])),
+            _ => None,
+        };
+        let mut actions = self.named("wafv2", resource.iter().map(|resource| self.arn("wafv2", resource)).collect());
+        if matches!(operation, "AssociateWebACL" | "DisassociateWebACL") {
+            let (partition, region) = (self.account.partition(), self.account.region());
+            let resource = format!("arn:{partition}:apigateway:{region}::{}", resource_of(&members["ResourceArn"]));
+            actions.push(IamAction { action: "apigateway:SetWebACL".to_owned(), resource });
+        }
+        actions
     }
 
     /// Returns the action that is named after the operation for each resource, or for `*` if there is none.

@@ -7,7 +7,12 @@ use crate::services;
 /// The API versions of the services that use the query protocol.
 const QUERY_VERSIONS: [(&str, &str); 3] = [("2010-05-08", "iam"), ("2011-06-15", "sts"), ("2010-08-01", "monitoring")];
 /// The names of services in `X-Amz-Target` and in the paths of the CBOR protocol.
-const TARGET_PREFIXES: [(&str, &str); 2] = [("Logs_20140328", "logs"), ("GraniteServiceVersion20100801", "monitoring")];
+const TARGET_PREFIXES: [(&str, &str); 4] = [
+    ("Logs_20140328", "logs"),
+    ("GraniteServiceVersion20100801", "monitoring"),
+    ("CertificateManager", "acm"),
+    ("AWSWAF_20190729", "wafv2"),
+];
 
 /// The service that a request names. Nothing in it is verified.
 #[derive(Debug, Default)]

@@ -1,5 +1,6 @@
 //! The AWS services that Sluice implements.
 
+mod acm;
 mod apigateway;
 mod cloudwatch;
 mod iam;
@@ -7,6 +8,8 @@ mod lambda;
 mod listing;
 mod logs;
 mod sts;
+mod tag_list;
+mod wafv2;
 
 use crate::{
     error::Result,
@@ -15,12 +18,14 @@ use crate::{
 
 pub(crate) const SERVICES: &[&Service] = &[
     // One line each.
+    &acm::SERVICE,
     &apigateway::SERVICE,
     &cloudwatch::SERVICE,
     &iam::SERVICE,
     &lambda::SERVICE,
     &logs::SERVICE,
     &sts::SERVICE,
+    &wafv2::SERVICE,
 ];
 
 /// Returns the service with this name in a credential scope.

@@ -15,12 +15,12 @@ use crate::{
 const ATTEMPTS_MAX: usize = 128;
 
 /// Commits `operations` and waits for the data nodes. AWS's responses have no member for warnings, so they are logged.
-pub(super) async fn commit(admin: &AdminClient, operations: Vec<Operation>) -> Result<ChangeReply> {
+pub(in crate::services) async fn commit(admin: &AdminClient, operations: Vec<Operation>) -> Result<ChangeReply> {
     Ok(finish(admin, admin.change(operations).await?).await)
 }
 
 /// Logs the warnings of a committed change and waits for the data nodes.
-pub(super) async fn finish(admin: &AdminClient, reply: ChangeReply) -> ChangeReply {
+pub(in crate::services) async fn finish(admin: &AdminClient, reply: ChangeReply) -> ChangeReply {
     let target = reply.results.last().and_then(|stored| stored.r#ref.as_ref());
     let resource = target.map(|target| format!("{:?} {}", target.kind(), target.ids.join("/"))).unwrap_or_default();
     for Diagnostic { code, at, message, hint, .. } in &reply.diagnostics {
@@ -60,7 +60,7 @@ pub(super) async fn modify<D: Document>(
 }
 
 /// Returns the document that the first operation of a change stored.
-pub(super) fn first_document<D: Document>(reply: ChangeReply) -> Result<D> {
+pub(in crate::services) fn first_document<D: Document>(reply: ChangeReply) -> Result<D> {
     Ok(Versioned::from_stored(reply.results.into_iter().next())?.document)
 }
 

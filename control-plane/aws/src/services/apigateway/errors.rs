@@ -31,14 +31,16 @@ pub(super) fn from_admin(error: AdminError) -> AwsError {
     match error.code {
         Code::NotFound => not_found(missing(&error).unwrap_or(error.message)),
         Code::AlreadyExists | Code::Aborted => conflict(error.message),
-        Code::InvalidArgument | Code::FailedPrecondition => {
-            // The message has only the first problem, and no hint.
-            let problems = error.details.diagnostics.iter().filter(|problem| problem.severity != "warning");
-            let problems: Vec<_> = problems.map(describe).collect();
-            bad_request(if problems.is_empty() { error.message } else { problems.join("\n") })
-        }
+        Code::InvalidArgument | Code::FailedPrecondition => bad_request(rejection_message(error)),
         _ => error.into_common(),
     }
+}
+
+/// Returns all problems of a rejected change. The error's own message has only the first, and no hint.
+pub(in crate::services) fn rejection_message(error: AdminError) -> String {
+    let problems = error.details.diagnostics.iter().filter(|problem| problem.severity != "warning");
+    let problems: Vec<_> = problems.map(describe).collect();
+    if problems.is_empty() { error.message } else { problems.join("\n") }
 }
 
 /// Returns a diagnostic as one line: the field, the problem and the fix.
@@ -72,6 +74,8 @@ fn missing(error: &AdminError) -> Option<String> {
         Kind::ApiKey => "API Key",
         Kind::UsagePlanKey => "Usage Plan Key",
         Kind::VpcLink => "Vpc Link",
+        Kind::DomainName => "domain name",
+        Kind::ClientCertificate => "Client Certificate",
         _ => return None,
     };
     Some(format!("Invalid {noun} identifier specified"))

@@ -1,8 +1,9 @@
 //! `apigateway`: REST APIs, API keys and usage plans. `apigatewayv2` signs with the same name, so it is part of this service.
 
 mod api;
-mod commit;
+pub(super) mod commit;
 mod dispatch;
+mod domains;
 mod errors;
 mod members;
 mod pagination;
@@ -11,7 +12,7 @@ mod routing;
 mod runtime;
 mod v2;
 
-pub(super) use self::dispatch::run;
+pub(super) use self::{dispatch::run, errors::rejection_message};
 use crate::operation::Service;
 
 pub(super) const SERVICE: Service = Service {
@@ -56,6 +57,13 @@ pub(super) const SERVICE: Service = Service {
         v2::deployments::OPERATIONS,
         v2::stages::OPERATIONS,
         v2::vpc_links::OPERATIONS,
+        // Custom domains and client certificates.
+        domains::names_v1::OPERATIONS,
+        domains::names_v2::OPERATIONS,
+        domains::base_paths::OPERATIONS,
+        domains::api_mappings::OPERATIONS,
+        domains::routing_rules::OPERATIONS,
+        domains::client_certificates::OPERATIONS,
     ],
     admin_error: errors::from_admin,
 };

@@ -1,10 +1,10 @@
-//! The tags of APIs, stages, API keys, usage plans and VPC links, in both versions of the API.
+//! The tags of APIs, stages, API keys, usage plans, VPC links, domains and client certificates, in both versions of the API.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_proto::model::{ApiKey, RestApi, Stage, UsagePlan, VpcLink};
+use sluice_proto::model::{ApiKey, ClientCertificate, DomainName, RestApi, Stage, UsagePlan, VpcLink};
 
 use crate::{
     client::{AdminClient, Document},
@@ -78,6 +78,12 @@ async fn run(call: &Call, version: Version, action: TagAction<'_>) -> Result<Tag
         (_, &["", "vpclinks", id]) => {
             dispatch::require::<VpcLink>(admin, id, version).await?;
             run_on(admin, &[id], action, |link: &mut VpcLink| &mut link.tags).await
+        }
+        (_, &["", "domainnames", name]) => {
+            run_on(admin, &[name], action, |domain: &mut DomainName| &mut domain.tags).await
+        }
+        (Version::V1, &["", "clientcertificates", id]) => {
+            run_on(admin, &[id], action, |certificate: &mut ClientCertificate| &mut certificate.tags).await
         }
         _ => Err(bad_request("Invalid ARN specified in the request").into()),
     }

@@ -19,7 +19,6 @@ use super::{
 use crate::{
     error::{AwsError, OperationError, Result},
     operation::{Call, Operation, operations},
-    services::apigateway::errors::not_found,
 };
 
 pub(in crate::services::apigateway) const OPERATIONS: &[Operation] = operations! {
@@ -44,9 +43,6 @@ struct TestInput {
 
 fn read_request(call: &Call) -> Result<TestMethodRequest, AwsError> {
     let input: TestInput = call.input.members()?;
-    if input.client_certificate_id.is_some_and(|id| !id.is_empty()) {
-        return Err(not_found("Invalid Client Certificate identifier specified"));
-    }
     let mut headers = input.multi_value_headers.unwrap_or_default();
     for (name, value) in input.headers.unwrap_or_default() {
         let values = headers.entry(name).or_default();
@@ -65,6 +61,7 @@ fn read_request(call: &Call) -> Result<TestMethodRequest, AwsError> {
         body: input.body.unwrap_or_default().into_bytes(),
         stage_variables: input.stage_variables.unwrap_or_default(),
         additional_context: input.additional_context.unwrap_or_default(),
+        client_certificate_id: input.client_certificate_id.filter(|id| !id.is_empty()),
         ..TestMethodRequest::default()
     })
 }

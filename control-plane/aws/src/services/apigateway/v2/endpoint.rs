@@ -14,7 +14,7 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 
 /// How clients reach the data nodes.
 #[derive(Debug)]
-pub(super) enum Gateway {
+pub(in crate::services::apigateway) enum Gateway {
     /// The account's `executeApiUrl`.
     Domain(String),
     /// The address of one data node. The API ID is in the path, which needs no DNS record.
@@ -22,7 +22,7 @@ pub(super) enum Gateway {
 }
 
 impl Gateway {
-    pub(super) async fn find(admin: &AdminClient) -> Result<Self> {
+    pub(in crate::services::apigateway) async fn find(admin: &AdminClient) -> Result<Self> {
         if let Some(url) = admin.find::<Account>(&[ACCOUNT_ID]).await?.and_then(|account| account.execute_api_url) {
             return Ok(Self::Domain(url));
         }
@@ -33,6 +33,17 @@ impl Gateway {
         let nodes = nodes.into_iter().filter(|node| !node.address.is_empty());
         let first = nodes.map(|node| (node.state == "gone", node.address)).min();
         Ok(Self::Node(first.map_or_else(|| DEFAULT_ADDRESS.to_owned(), |(_, address)| address)))
+    }
+
+    /// Returns the host to which the DNS record of a custom domain must point.
+    pub(in crate::services::apigateway) fn dns_target(&self) -> String {
+        let url = match self {
+            // The wildcard record for API IDs covers this name.
+            Self::Domain(url) => url.replacen("://", "://domains.", 1),
+            Self::Node(address) => format!("http://{address}"),
+        };
+        let uri = url.parse::<http::Uri>().unwrap_or_default();
+        uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned()
     }
 
     /// Returns the URL to which clients append the stage name, if any, and the path.

@@ -10,13 +10,14 @@ pub(super) use crate::services::apigateway::errors::{bad_request, conflict, not_
 pub(in crate::services::apigateway) fn missing(kind: Kind, id: &str) -> AwsError {
     match kind {
         Kind::Stage => not_found("Invalid stage identifier specified"),
+        Kind::DomainName => not_found("Invalid domain name identifier specified"),
         Kind::RestApi => invalid_identifier("API", id),
         Kind::RouteIntegration => invalid_identifier("Integration", id),
         other => invalid_identifier(&format!("{other:?}"), id),
     }
 }
 
-pub(super) fn invalid_identifier(noun: &str, id: &str) -> AwsError {
+pub(in crate::services::apigateway) fn invalid_identifier(noun: &str, id: &str) -> AwsError {
     not_found(format!("Invalid {noun} identifier specified {id}"))
 }
 

@@ -19,7 +19,7 @@ pub(super) struct Constraints {
 pub(super) type ConstraintMap = BTreeMap<String, Constraints>;
 
 /// Replaces a field if the request has the member.
-pub(super) fn replace<T>(field: &mut T, member: Option<T>) {
+pub(in crate::services::apigateway) fn replace<T>(field: &mut T, member: Option<T>) {
     if let Some(value) = member {
         *field = value;
     }
@@ -31,7 +31,7 @@ pub(super) fn set<T>(field: &mut Option<T>, member: Option<T>) {
 }
 
 /// Like [`set`], but an empty string clears the field.
-pub(super) fn set_text(field: &mut Option<String>, member: Option<String>) {
+pub(in crate::services::apigateway) fn set_text(field: &mut Option<String>, member: Option<String>) {
     replace(field, member.map(|text| non_empty(Some(text))));
 }
 
@@ -61,11 +61,11 @@ pub(super) fn list_unless_empty(items: &[String]) -> Option<&[String]> {
 }
 
 /// Formats Unix seconds as ISO 8601.
-pub(super) fn timestamp(seconds: Option<i64>) -> Option<String> {
+pub(in crate::services::apigateway) fn timestamp(seconds: Option<i64>) -> Option<String> {
     seconds.map(|seconds| Timestamp::from_seconds(seconds).to_rfc3339())
 }
 
 /// Fails if a required member is absent or empty.
-pub(super) fn require(value: &str, member: &str) -> Result<(), AwsError> {
+pub(in crate::services::apigateway) fn require(value: &str, member: &str) -> Result<(), AwsError> {
     if value.is_empty() { Err(bad_request(format!("{member} must not be empty"))) } else { Ok(()) }
 }

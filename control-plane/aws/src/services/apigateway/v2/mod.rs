@@ -6,14 +6,14 @@
 pub(super) mod apis;
 pub(super) mod authorizers;
 pub(super) mod deployments;
-mod endpoint;
+pub(super) mod endpoint;
 pub(super) mod errors;
 pub(super) mod integration_responses;
 pub(super) mod integrations;
-mod members;
+pub(super) mod members;
 pub(super) mod models;
 pub(super) mod openapi;
-mod pagination;
+pub(super) mod pagination;
 mod quick_create;
 pub(super) mod route_responses;
 pub(super) mod routes;

@@ -18,14 +18,14 @@ use crate::{
     },
 };
 
-fn page_size(input: &Input) -> Result<u32, AwsError> {
+pub(in crate::services::apigateway) fn page_size(input: &Input) -> Result<u32, AwsError> {
     let Some(text) = input.query("maxResults").filter(|text| !text.is_empty()) else { return Ok(PAGE_SIZE_MAX) };
     let size = text.parse::<u32>().ok().filter(|size| *size > 0);
     let size = size.ok_or_else(|| bad_request(format!("maxResults must be a positive integer, found {text}")))?;
     Ok(size.min(PAGE_SIZE_MAX))
 }
 
-fn token(input: &Input) -> Option<&str> {
+pub(in crate::services::apigateway) fn token(input: &Input) -> Option<&str> {
     input.query("nextToken").filter(|token| !token.is_empty())
 }
 
@@ -41,13 +41,17 @@ pub(super) async fn top_level<D: VersionBound>(call: &Call, id: fn(&D) -> &str) 
 }
 
 /// Returns the requested page of items that are stored inside a document, by ID.
-pub(super) fn nested<T>(input: &Input, items: &BTreeMap<String, T>, render: fn(&str, &T) -> Value) -> Result<Value> {
+pub(in crate::services::apigateway) fn nested<T>(
+    input: &Input,
+    items: &BTreeMap<String, T>,
+    render: fn(&str, &T) -> Value,
+) -> Result<Value> {
     let rendered = items.iter().map(|(id, item)| (id.clone(), render(id, item))).collect();
     let (items, next_token) = listing::page(rendered, Order::Ascending, page_size(input)? as usize, token(input))
         .ok_or_else(|| bad_request("Invalid NextToken specified"))?;
     Ok(json!({"items": items, "nextToken": next_token}))
 }
 
-pub(super) fn respond<T>(page: &Page<T>, render: impl Fn(&T) -> Value) -> Value {
+pub(in crate::services::apigateway) fn respond<T>(page: &Page<T>, render: impl Fn(&T) -> Value) -> Value {
     json!({"items": page.items.iter().map(render).collect::<Vec<_>>(), "nextToken": page.next_token})
 }

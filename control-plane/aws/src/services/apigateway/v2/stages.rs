@@ -214,6 +214,8 @@ fn render(stage: &Stage, protocol: Protocol) -> Value {
         "lastDeploymentStatusMessage": stage.last_deployment_status_message,
         "apiGatewayManaged": stage.api_gateway_managed,
         "clientCertificateId": stage.client_certificate_id,
+        // Not in AWS's model, so SDKs ignore it. A migration from this cluster must see that the stage is protected.
+        "webAclArn": stage.web_acl_arn,
         "stageVariables": stage.variables,
         "accessLogSettings": access_log.map(|log| json!({"format": log.format, "destinationArn": log.destination_arn})),
         "defaultRouteSettings": render_settings(&defaults),

@@ -1,0 +1,165 @@
+//! Reads and writes domains, and derives the members that both versions of the API return.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use sluice_model::{AwsAccount, certificate, ids::SHORT_ID_CHARS};
+use sluice_proto::model::{ApiMapping, Certificate, DomainName, MutualTlsAuthentication};
+use tonic::Code;
+
+use crate::{
+    client::{self, Warnings},
+    error::{AwsError, Result},
+    operation::Call,
+    services::apigateway::{
+        api::support::{random_id, replace_error},
+        commit::{commit, finish, first_document},
+        errors::{bad_request, conflict},
+        members::non_empty,
+        v2::endpoint::Gateway,
+    },
+};
+
+pub(super) const REGIONAL: &str = "REGIONAL";
+pub(super) const EDGE: &str = "EDGE";
+/// Starts the ID of a certificate that was uploaded with its domain. On AWS, such a certificate has no ARN.
+pub(super) const UPLOADED_PREFIX: &str = "uploaded-";
+
+/// AWS's `MutualTlsAuthenticationInput`.
+#[derive(Clone, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct MutualTlsInput {
+    pub(super) truststore_uri: Option<String>,
+    pub(super) truststore_version: Option<String>,
+}
+
+impl MutualTlsInput {
+    /// Changes the members that are present. An empty URI turns mutual TLS off.
+    pub(super) fn apply(self, domain: &mut DomainName) -> Result<(), AwsError> {
+        let current = domain.mutual_tls_authentication.take().unwrap_or_default();
+        let (clears_uri, version) = (self.truststore_uri.as_deref() == Some(""), self.truststore_version);
+        let truststore_uri = self.truststore_uri.unwrap_or(current.truststore_uri);
+        let truststore_version = non_empty(version.or(current.truststore_version));
+        if !truststore_uri.is_empty() {
+            domain.mutual_tls_authentication = Some(MutualTlsAuthentication { truststore_uri, truststore_version });
+        } else if truststore_version.is_some() && !clears_uri {
+            return Err(bad_request("truststoreVersion requires truststoreUri"));
+        }
+        Ok(())
+    }
+}
+
+/// The cluster's settings that responses depend on.
+pub(super) struct RenderContext {
+    account: AwsAccount,
+    gateway: Gateway,
+}
+
+impl RenderContext {
+    pub(super) async fn read(call: &Call) -> Result<Self> {
+        Ok(Self { account: call.admin.account().await?, gateway: Gateway::find(&call.admin).await? })
+    }
+
+    pub(super) fn domain_arn(&self, domain: &DomainName) -> String {
+        let (partition, region) = (self.account.partition(), self.account.region());
+        format!("arn:{partition}:apigateway:{region}::/domainnames/{}", domain.domain_name)
+    }
+
+    pub(super) fn certificate_arn(&self, domain: &DomainName) -> Option<String> {
+        let reference = domain.certificate_id.as_deref().filter(|id| !id.starts_with(UPLOADED_PREFIX))?;
+        Some(if reference.starts_with("arn:") {
+            reference.to_owned()
+        } else {
+            certificate::arn(&self.account, reference)
+        })
+    }
+
+    /// Returns the host to which the domain's DNS record must point.
+    pub(super) fn dns_target(&self) -> String {
+        self.gateway.dns_target()
+    }
+}
+
+pub(super) fn endpoint_type(domain: &DomainName) -> &str {
+    domain.endpoint_type.as_deref().unwrap_or(REGIONAL)
+}
+
+pub(super) fn security_policy(domain: &DomainName) -> &str {
+    domain.security_policy.as_deref().unwrap_or("TLS_1_2")
+}
+
+pub(super) fn ip_address_type(domain: &DomainName) -> &str {
+    domain.ip_address_type.as_deref().unwrap_or("ipv4")
+}
+
+pub(super) fn routing_mode(domain: &DomainName) -> &str {
+    domain.routing_mode.as_deref().unwrap_or("API_MAPPING_ONLY")
+}
+
+/// Terraform reports a permanent difference if this is an empty object instead of absent.
+pub(super) fn render_mutual_tls(domain: &DomainName) -> Option<Value> {
+    let settings = domain.mutual_tls_authentication.as_ref()?;
+    Some(json!({"truststoreUri": settings.truststore_uri, "truststoreVersion": settings.truststore_version}))
+}
+
+fn name(call: &Call) -> String {
+    call.input.label("domain").to_ascii_lowercase()
+}
+
+/// Returns the domain that the request's path names.
+pub(super) async fn get(call: &Call) -> Result<DomainName> {
+    call.admin.get(&[&name(call)]).await
+}
+
+/// Stores a new domain, together with the certificate that the request uploads.
+pub(super) async fn create(call: &Call, domain: DomainName, uploaded: Option<Certificate>) -> Result<DomainName> {
+    if domain.domain_name.is_empty() {
+        return Err(bad_request("No Domain Name specified").into());
+    }
+    let mut operations: Vec<_> = uploaded.into_iter().map(|one| client::put(one, Some(0))).collect();
+    operations.push(client::put(domain, Some(0)));
+    let exists = replace_error(Code::AlreadyExists, conflict("The domain name you provided already exists."));
+    let mut reply = commit(&call.admin, operations).await.map_err(exists)?;
+    reply.results.reverse();
+    first_document(reply)
+}
+
+/// Edits the domain that the request's path names, and returns it as stored.
+pub(super) async fn update(call: &Call, edit: impl FnMut(&mut DomainName) -> Result<()> + Send) -> Result<DomainName> {
+    let reply = call.admin.commit_update(&[&name(call)], Warnings::Ignore, edit).await?;
+    first_document(finish(&call.admin, reply).await)
+}
+
+pub(super) async fn delete(call: Call) -> Result<()> {
+    let domain = get(&call).await?;
+    commit(&call.admin, vec![client::delete::<DomainName>(&[&domain.domain_name])]).await?;
+    if let Some(id) = domain.certificate_id.filter(|id| id.starts_with(UPLOADED_PREFIX)) {
+        // This fails if another domain uses the certificate, which must then remain.
+        let _ = call.admin.delete::<Certificate>(&[&id]).await;
+    }
+    Ok(())
+}
+
+/// Returns the ID for a new mapping or routing rule.
+pub(super) fn new_id() -> String {
+    random_id(SHORT_ID_CHARS)
+}
+
+/// Adds a mapping, or replaces the one with the same ID.
+pub(super) fn put_mapping(domain: &mut DomainName, mut mapping: ApiMapping) -> Result<(), AwsError> {
+    mapping.base_path = stored_base_path(&mapping.base_path).to_owned();
+    if domain.mappings.iter().any(|other| other.id != mapping.id && other.base_path == mapping.base_path) {
+        return Err(conflict("Base path already exists for this domain name"));
+    }
+    match domain.mappings.iter_mut().find(|other| other.id == mapping.id) {
+        Some(existing) => *existing = mapping,
+        None => domain.mappings.push(mapping),
+    }
+    Ok(())
+}
+
+/// Version 1's name for the empty base path.
+pub(super) const ROOT_PATH: &str = "(none)";
+
+pub(super) fn stored_base_path(path: &str) -> &str {
+    if path == ROOT_PATH { "" } else { path.trim_matches('/') }
+}
