@@ -1,12 +1,13 @@
 """A loopback proxy that makes a second Sluice behave like a busy AWS: small pages, throttling and signature checks."""
 
 import contextlib
+import hashlib
 import json
 import threading
 import urllib.parse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from botocore.auth import SigV4Auth
+from botocore.auth import S3SigV4Auth, SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from harness import request
@@ -15,27 +16,51 @@ from harness import request
 TOKEN_PREFIX = "a+b/c="
 
 
-def verified_scope(handler):
+def verified_scope(handler, expected_service, body=b""):
     """Returns the access key and region of a request whose signature botocore reproduces. Secrets equal their key IDs."""
     fields = dict(field.strip().split("=", 1) for field in handler.headers["Authorization"].split(" ", 1)[1].split(","))
     key, _, region, service, _ = fields["Credential"].split("/")
     headers = {name: handler.headers[name] for name in fields["SignedHeaders"].split(";")}
-    signed = AWSRequest("GET", f"http://{handler.headers['Host']}{handler.path}", headers)
+    signed = AWSRequest(handler.command, f"http://{handler.headers['Host']}{handler.path}", headers, body)
     signed.context["timestamp"] = handler.headers["X-Amz-Date"]
-    auth = SigV4Auth(Credentials(key, key), service, region)
+    auth = (S3SigV4Auth if service == "s3" else SigV4Auth)(Credentials(key, key), service, region)
     signature = auth.signature(auth.string_to_sign(signed, auth.canonical_request(signed)), signed)
-    return (key, region) if signature == fields["Signature"] and service == "apigateway" else None
+    is_valid = signature == fields["Signature"] and headers["x-amz-content-sha256"] == hashlib.sha256(body).hexdigest()
+    return (key, region) if is_valid and service == expected_service else None
 
 
 @contextlib.contextmanager
 def aws_proxy(upstream):
-    """Serves only GET. `edits` maps a path to a function that changes its response, or to an error status."""
+    """Serves only reads.
+
+    `edits` maps a path or an operation's name to a function that changes its response, or to an error status. `objects` maps
+    the path and query of an S3 object to its text.
+    """
 
     class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            prefix, _, operation = self.headers["X-Amz-Target"].partition(".")
+            content, edit = self.rfile.read(int(self.headers["Content-Length"])), server.edits.get(operation)
+            is_read = operation.startswith(("Get", "List", "Describe"))
+            server.scopes.add(verified_scope(self, "acm" if prefix == "CertificateManager" else "wafv2", content) if is_read else None)
+            if isinstance(edit, int):
+                return self.respond(400, {"__type": "AccessDeniedException", "message": "not authorized"})
+            if server.throttled.get(operation):
+                server.throttled[operation] -= 1
+                return self.respond(400, {"__type": "ThrottlingException", "message": "Rate exceeded"})
+            response = request(upstream + "/", "POST", content, self.forwarded("X-Amz-Target", "Content-Type"))
+            body = response.json()
+            if edit:
+                edit(body)
+            return self.respond(response.status, body)
+
         def do_GET(self):
+            if "/s3/aws4_request" in self.headers["Authorization"]:
+                server.scopes.add(verified_scope(self, "s3"))
+                return self.respond(200 if self.path in server.objects else 403, server.objects.get(self.path, "<Error/>"))
             path, _, query = self.path.partition("?")
             query = dict(urllib.parse.parse_qsl(query))
-            scope, edit = verified_scope(self), server.edits.get(path)
+            scope, edit = verified_scope(self, "apigateway"), server.edits.get(path)
             server.scopes.add(scope)
             if scope is None or isinstance(edit, int):
                 return self.respond(edit or 403, {"message": "not authorized"})
@@ -45,6 +70,7 @@ def aws_proxy(upstream):
             if path in server.lists:
                 return self.respond(200, server.lists[path])
             items, size, token = ("items", "maxResults", "nextToken") if path.startswith("/v2/") else ("item", "limit", "position")
+            items = "routingRules" if path.endswith("/routingrules") else items
             start = int(query.pop(token, "0").removeprefix(TOKEN_PREFIX))
             response = request(f"{upstream}{path}?{urllib.parse.urlencode(query)}", headers=self.forwarded())
             body = response.json()
@@ -56,11 +82,11 @@ def aws_proxy(upstream):
                 body[items] = body[items][start : start + 1]
             return self.respond(response.status, body)
 
-        def forwarded(self):
-            return {name: self.headers[name] for name in ("Accept", "Authorization", "X-Amz-Date")}
+        def forwarded(self, *others):
+            return {name: self.headers[name] for name in ("Accept", "Authorization", "X-Amz-Date", *others)}
 
         def respond(self, status, body):
-            content = json.dumps(body).encode()
+            content = (body if isinstance(body, str) else json.dumps(body)).encode()
             self.send_response(status)
             self.send_header("Content-Length", str(len(content)))
             self.end_headers()
@@ -72,7 +98,7 @@ def aws_proxy(upstream):
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.url = f"http://127.0.0.1:{server.server_port}"
         server.edits, server.throttled, server.methods, server.scopes = {}, {}, set(), set()
-        server.lists = {"/domainnames": {"item": []}}
+        server.lists, server.objects = {}, {}
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield server

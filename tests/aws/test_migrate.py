@@ -2,9 +2,7 @@
 
 import json
 import os
-import socket
 import subprocess
-import sys
 import uuid
 
 import boto3
@@ -12,6 +10,7 @@ import pytest
 from aws_proxy import aws_proxy
 from deployed import add_route, backend, function_uri, members, patch
 from harness import REGION, SLUICE, error_of, eventually, start_cluster
+from migrate_support import migrate, run, start_moto
 from secure_cluster import start_control_nodes
 
 
@@ -42,21 +41,7 @@ def aws(source):
 def proxy(source):
     with aws_proxy(source.endpoint) as server:
         yield server
-        assert server.methods <= {"GET"} and None not in server.scopes
-
-
-def run(cluster, *arguments, env=None):
-    command = [SLUICE, "--control", cluster.ready["admin"][0], "migrate", "aws", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, env=os.environ | (env or {}))
-
-
-def migrate(cluster, url, *arguments, status=0):
-    """Returns the effects by ID, and the diagnostics as (ID, code)."""
-    done = run(cluster, "--endpoint-url", url, "-o", "json", *arguments)
-    assert done.returncode == status, done.stdout + done.stderr
-    report = json.loads(done.stdout)
-    effects = {item["id"]: item["effect"] for item in report["items"]}
-    return effects, {(found["at"].split()[1], found["code"]) for found in report["diagnostics"]}
+        assert server.methods <= {"GET", "POST"} and None not in server.scopes
 
 
 def revision(cluster):
@@ -220,7 +205,7 @@ def test_reports_what_it_does_not_copy(cluster, aws, proxy):
     aws.create_deployment(restApiId=api["id"], stageName="prod", canarySettings={"percentTraffic": 5})
     proxy.edits[f"/restapis/{api['id']}/stages"] = lambda page: page["item"][0].update(clientCertificateId="c1", novel=1)
     proxy.edits["/apikeys"] = 403
-    proxy.lists["/domainnames"] = {"item": [{"domainName": "api.example.com"}]}
+    proxy.edits["/domainnames"] = 403
     effects, problems = migrate(cluster, proxy.url, status=1)
     stage = f"{api['id']}/prod"
     assert problems >= {
@@ -228,7 +213,7 @@ def test_reports_what_it_does_not_copy(cluster, aws, proxy):
         (stage, "client-certificate-not-copied"),
         (stage, "setting-not-copied"),
         (draft["id"], "not-deployed"),
-        ("api.example.com", "domain-not-copied"),
+        ("c1", "aws-not-found"),
         ("*", "aws-denied"),
     }
     assert [effects[one] for one in (stage, plan["id"], draft["id"])] == ["created", "created", "skipped"]
@@ -445,21 +430,8 @@ def test_copies_a_websocket_api_with_its_models_and_plan(cluster, apigateway, so
 
 @pytest.fixture
 def moto():
-    pytest.importorskip("moto.server")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-
-    def is_listening():
-        with socket.socket() as probe:
-            assert probe.connect_ex(("127.0.0.1", port)) == 0
-
-    command = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        try:
-            eventually(is_listening, timeout=120)
-            yield f"http://127.0.0.1:{port}"
-        finally:
-            process.terminate()
+    with start_moto() as url:
+        yield url
 
 
 @pytest.mark.slow

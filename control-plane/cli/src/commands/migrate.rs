@@ -1,12 +1,15 @@
 //! `migrate aws`: copies the deployed configuration of an AWS account into the cluster.
 //!
 //! Each kind of AWS resource has a module that reads it, compares it with the cluster and adds to the report.
-//! `unsupported` lists the kinds without one. Objects retain their AWS IDs, which is how a later run finds them.
+//! Objects retain their AWS IDs, which is how a later run finds them. Certificates and WAF resources are copied only if a
+//! stage or domain uses them, because an account also has those of other services.
 //! A stage is not copied if that would serve it with less protection than it has on AWS.
 
 mod aws;
+mod certificates;
 mod definition;
 mod dependencies;
+mod domains;
 mod members;
 mod migration;
 mod report;
@@ -14,9 +17,12 @@ mod rest_apis;
 mod route_apis;
 mod route_definition;
 mod stages;
-mod unsupported;
+mod trust_stores;
 mod usage_plans;
 mod vpc_links;
+mod web_acls;
+
+use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 
@@ -32,15 +38,16 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Copy deployed REST, HTTP and WebSocket APIs, their stages and authorizers, usage plans and API keys from an AWS
-    /// account, and report what could not be copied
+    /// Copy deployed REST, HTTP and WebSocket APIs, their stages and authorizers, usage plans, API keys, custom domains
+    /// and web ACLs from an AWS account, and report what could not be copied
     Aws(FromAws),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command only reads from AWS; it needs the IAM permission apigateway:GET. It finds credentials as the AWS CLI
-does. APIs, usage plans and keys retain their IDs, and keys their values. Run it again to copy later changes.
+The command only reads from AWS; it needs the IAM permission apigateway:GET, and read access to the web ACLs,
+certificates and trust stores in use. It finds credentials as the AWS CLI does.
+APIs, usage plans and keys retain their IDs, and keys their values. Run it again to copy later changes.
 
 The exit status is 1 if something failed to copy. Everything else is still copied.
 
@@ -50,7 +57,7 @@ Examples:
 pub(crate) struct FromAws {
     #[command(flatten)]
     source: SourceFlags,
-    /// Copy only the API with this ID, its usage plans and their keys; may be repeated [default: all APIs]
+    /// Copy only the API with this ID, its domains, its usage plans and their keys; may be repeated [default: all APIs]
     #[arg(long = "api", value_name = "ID")]
     apis: Vec<String>,
     /// Show what would be copied without changing anything
@@ -59,21 +66,31 @@ pub(crate) struct FromAws {
     /// Replace the definition of an API even if it has changes in this cluster that were never deployed
     #[arg(long)]
     overwrite: bool,
+    /// Use the web ACL that has this ID in this cluster instead of copying it from AWS; may be repeated
+    #[arg(long = "local-web-acl", value_name = "ID")]
+    local_web_acls: Vec<String>,
 }
 
 impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
-        let Self::Aws(FromAws { source, apis, dry_run, overwrite }) = self;
+        let Self::Aws(FromAws { source, apis, dry_run, overwrite, local_web_acls }) = self;
         let target = Target::new(session, dry_run);
         let aws = AwsClient::connect(source, target.generation().await?).await?;
         session.output.note(&format!("reading region {} from {}", aws.region, aws.endpoint));
-        let mut migration =
-            Migration { aws: &aws, target: &target, selected_apis: &apis, overwrite, report: Report::default() };
+        let mut migration = Migration {
+            aws: &aws,
+            target: &target,
+            selected_apis: &apis,
+            overwrite,
+            local_web_acls: &local_web_acls,
+            available: BTreeMap::new(),
+            report: Report::default(),
+        };
         let (rest, routed) = migration.read_apis().await?;
         let mut stages = rest_apis::copy(&mut migration, rest).await?;
         stages.extend(route_apis::copy(&mut migration, routed).await?);
         usage_plans::copy(&mut migration, &stages).await?;
-        unsupported::list(&mut migration).await;
+        domains::copy(&mut migration, &stages).await?;
         migration.report.print(session.output, dry_run);
         Ok(if migration.report.has_errors() { Exit::Failed } else { Exit::Done })
     }

@@ -1,13 +1,20 @@
-//! A read-only client of AWS's API Gateway management API. It can send only signed GET requests.
+//! A read-only client of AWS. It sends GET requests to API Gateway and S3, and the [`Read`] operations to other services.
 
-use std::{collections::HashSet, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashSet},
+    path::PathBuf,
+    process::Stdio,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use clap::Args;
-use http::{Request, Response, StatusCode, Uri, header};
+use http::{Method, Request, Response, StatusCode, Uri, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqsign_aws_v4::{Credential, DefaultCredentialProvider, EMPTY_STRING_SHA256, RequestSigner, SharedConfig};
+use reqsign_aws_v4::{Credential, DefaultCredentialProvider, PercentEncodingMode, RequestSigner, SharedConfig};
 use reqsign_core::{CommandExecute, CommandOutput, Signer};
+use ring::digest::{SHA256, digest};
 use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
 use serde_json::Value;
 use sluice_http_client::HttpClient;
@@ -17,7 +24,7 @@ use tokio::time::{sleep, timeout};
 use crate::error::{CliError, Exit};
 
 /// The error code of a request that AWS rejected for lack of permission.
-pub(super) const DENIED: &str = "aws-denied";
+const DENIED: &str = "aws-denied";
 pub(super) const NOT_FOUND: &str = "aws-not-found";
 pub(super) const OTHER_ERROR: &str = "aws-error";
 /// Carries the generation of the target cluster. If the endpoint is that cluster, it responds with [`SOURCE_IS_TARGET`].
@@ -31,7 +38,51 @@ const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(20);
 /// AWS's largest page.
 const PAGE_SIZE: &str = "500";
+const RULES_PAGE_SIZE: &str = "100";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The services other than API Gateway, by signing name, with the variable that sets the endpoint of each.
+const ENDPOINT_VARIABLES: [(&str, &str); 3] =
+    [("acm", "AWS_ENDPOINT_URL_ACM"), ("s3", "AWS_ENDPOINT_URL_S3"), ("wafv2", "AWS_ENDPOINT_URL_WAFV2")];
+
+/// An operation of a service that uses AWS's JSON protocol, in which reads are POST requests too.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Read {
+    Certificate,
+    CertificateTags,
+    /// `Get` followed by this name, such as `WebACL`.
+    Waf(&'static str),
+    WafTags,
+}
+
+impl Read {
+    /// Returns the signing name and the value of `X-Amz-Target`.
+    fn target(self) -> (&'static str, String) {
+        match self {
+            Self::Certificate => ("acm", "CertificateManager.DescribeCertificate".to_owned()),
+            Self::CertificateTags => ("acm", "CertificateManager.ListTagsForCertificate".to_owned()),
+            Self::Waf(name) => ("wafv2", format!("AWSWAF_20190729.Get{name}")),
+            Self::WafTags => ("wafv2", "AWSWAF_20190729.ListTagsForResource".to_owned()),
+        }
+    }
+}
+
+/// A request before it is signed.
+struct Unsigned<'a> {
+    service: &'static str,
+    region: &'a str,
+    url: String,
+    /// The value of `X-Amz-Target` and the body of a POST request.
+    operation: Option<(String, Bytes)>,
+    /// Names the request in errors.
+    label: String,
+}
+
+impl Unsigned<'_> {
+    fn error(&self, code: &str, problem: &str) -> CliError {
+        read_error(&self.label, code, problem)
+    }
+}
 
 /// Selects the AWS account and region to read.
 #[derive(Debug, Args)]
@@ -42,7 +93,7 @@ pub(super) struct SourceFlags {
     /// AWS region to copy from [default: AWS_REGION, or the profile's region]
     #[arg(long)]
     region: Option<String>,
-    /// Read from this URL instead of AWS's endpoint for the region [default: AWS_ENDPOINT_URL, if set]
+    /// Read from this URL instead of AWS's endpoints for the region [default: AWS_ENDPOINT_URL, if set]
     #[arg(long, value_name = "URL")]
     endpoint_url: Option<String>,
 }
@@ -50,6 +101,8 @@ pub(super) struct SourceFlags {
 pub(super) struct AwsClient {
     pub(super) endpoint: String,
     pub(super) region: String,
+    /// The configured endpoints of the other services, by signing name.
+    endpoints: BTreeMap<&'static str, String>,
     target_generation: String,
     http: HttpClient,
     signer: Signer<Credential>,
@@ -71,14 +124,19 @@ impl AwsClient {
         let non_empty = |text: &String| !text.is_empty();
         let region = flags.region.or_else(|| profile.region().map(str::to_owned)).filter(non_empty);
         let region = region.ok_or_else(|| CliError::usage("no AWS region is set; pass --region or set AWS_REGION"))?;
-        if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        if !is_region(&region) {
             return Err(CliError::usage(format!("expected an AWS region such as eu-west-1, found `{region}`")));
         }
-        let configured = || {
-            let of_service = context.env_var("AWS_ENDPOINT_URL_API_GATEWAY").filter(non_empty);
-            of_service.or_else(|| profile.endpoint_url().map(str::to_owned)).filter(non_empty)
+        let configured = |variable: &str| {
+            let url = flags.endpoint_url.clone().or_else(|| context.env_var(variable).filter(non_empty));
+            url.or_else(|| profile.endpoint_url().map(str::to_owned).filter(non_empty)).map(checked_url).transpose()
         };
-        let endpoint = endpoint(flags.endpoint_url.or_else(configured), &region)?;
+        let endpoint =
+            configured("AWS_ENDPOINT_URL_API_GATEWAY")?.unwrap_or_else(|| aws_endpoint("apigateway", &region));
+        let mut endpoints = BTreeMap::new();
+        for (service, variable) in ENDPOINT_VARIABLES {
+            endpoints.extend(configured(variable)?.map(|url| (service, url)));
+        }
         let signer = Signer::new(context, provider.build(), RequestSigner::new("apigateway", &region));
         let problem = match timeout(REQUEST_TIMEOUT, signer.credential_for(None)).await {
             Ok(Ok(_)) => None,
@@ -92,12 +150,13 @@ impl AwsClient {
                 profile.name()
             )));
         }
-        Ok(Self { endpoint, region, target_generation, http: HttpClient::new(tls), signer })
+        Ok(Self { endpoint, region, endpoints, target_generation, http: HttpClient::new(tls), signer })
     }
 
     /// Returns the items of all pages of a collection.
     pub(super) async fn list(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Vec<Value>, CliError> {
         let [items_member, size_name, token_name] = match path {
+            ["v2", .., "routingrules"] => ["routingRules", "maxResults", "nextToken"],
             ["v2", ..] => ["items", "maxResults", "nextToken"],
             _ => ["item", "limit", "position"],
         };
@@ -105,7 +164,7 @@ impl AwsClient {
         let mut token: Option<String> = None;
         loop {
             let mut query = query.to_vec();
-            query.push((size_name, PAGE_SIZE));
+            query.push((size_name, if items_member == "routingRules" { RULES_PAGE_SIZE } else { PAGE_SIZE }));
             query.extend(token.as_deref().map(|token| (token_name, token)));
             let mut page = self.get(path, &query).await?;
             if let Some(Value::Array(found)) = page.get_mut(items_member) {
@@ -113,87 +172,149 @@ impl AwsClient {
             }
             let Some(next) = page[token_name].as_str().filter(|next| !next.is_empty()) else { return Ok(items) };
             if !seen.insert(next.to_owned()) {
-                return Err(self.error(path, OTHER_ERROR, "the same page was returned twice"));
+                let label = format!("{}/{}", self.endpoint, path.join("/"));
+                return Err(read_error(&label, OTHER_ERROR, "the same page was returned twice"));
             }
             token = Some(next.to_owned());
         }
     }
 
-    /// Reads one JSON object. Retries with exponential backoff when throttled, and after transient errors.
+    /// Reads one JSON object from API Gateway.
     pub(super) async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value, CliError> {
-        let segments: Vec<_> = path.iter().map(|segment| escaped(segment)).collect();
-        let pairs: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();
-        let separator = if pairs.is_empty() { "" } else { "?" };
-        let url = format!("{}/{}{separator}{}", self.endpoint, segments.join("/"), pairs.join("&"));
+        let (url, label) = (url(&self.endpoint, path, query), format!("{}/{}", self.endpoint, path.join("/")));
+        self.fetch_object(&Unsigned { service: "apigateway", region: &self.region, url, operation: None, label }).await
+    }
+
+    /// Calls an operation on the resource `arn`, in its region. The certificate of an edge-optimized domain is in us-east-1.
+    pub(super) async fn read(&self, read: Read, arn: &str, input: &Value) -> Result<Value, CliError> {
+        let (service, target) = read.target();
+        let region = arn.split(':').nth(3).filter(|region| is_region(region)).unwrap_or(&self.region);
+        let (url, operation) = (format!("{}/", self.endpoint_of(service, region)), (target, input.to_string().into()));
+        self.fetch_object(&Unsigned { service, region, url, operation: Some(operation), label: arn.to_owned() }).await
+    }
+
+    /// Downloads an object, given as `s3://BUCKET/KEY`, from a bucket in the region.
+    pub(super) async fn download(&self, uri: &str, version: Option<&str>) -> Result<Bytes, CliError> {
+        let path = uri.strip_prefix("s3://").ok_or_else(|| read_error(uri, OTHER_ERROR, "it is not an s3:// URI"))?;
+        let query = Vec::from_iter(version.map(|version| ("versionId", version)));
+        let url = url(&self.endpoint_of("s3", &self.region), &path.split('/').collect::<Vec<_>>(), &query);
+        self.fetch(&Unsigned { service: "s3", region: &self.region, url, operation: None, label: uri.to_owned() }).await
+    }
+
+    fn endpoint_of(&self, service: &str, region: &str) -> String {
+        self.endpoints.get(service).cloned().unwrap_or_else(|| aws_endpoint(service, region))
+    }
+
+    /// Errors never quote the body of a successful response, which may contain API keys.
+    async fn fetch_object(&self, request: &Unsigned<'_>) -> Result<Value, CliError> {
+        let object = serde_json::from_slice(&self.fetch(request).await?).ok().filter(Value::is_object);
+        object.ok_or_else(|| request.error(OTHER_ERROR, "the response is not a JSON object"))
+    }
+
+    /// Returns the body of a successful response. Retries with exponential backoff when throttled, and after transient errors.
+    async fn fetch(&self, request: &Unsigned<'_>) -> Result<Bytes, CliError> {
         let mut attempt = 1;
         loop {
-            let result = timeout(REQUEST_TIMEOUT, self.send(&url)).await;
+            let result = timeout(REQUEST_TIMEOUT, self.send(request)).await;
             let result = result.unwrap_or_else(|_| Err("the request timed out".to_owned()));
-            let attempts_max = match result.as_ref().map(|response| response.status().as_u16()) {
+            let attempts_max = match result.as_ref().map(effective_status) {
                 Ok(429) => THROTTLED_ATTEMPTS_MAX,
                 Ok(500 | 502..=504) | Err(_) => FAILED_ATTEMPTS_MAX,
                 Ok(_) => 1,
             };
             if attempt >= attempts_max {
-                let response = result.map_err(|problem| self.error(path, "aws-unreachable", &problem))?;
-                return self.parse(path, &response);
+                let response = result.map_err(|problem| request.error("aws-unreachable", &problem))?;
+                return if response.status().is_success() {
+                    Ok(response.into_body())
+                } else {
+                    Err(self.error(request, &response))
+                };
             }
             sleep(backoff(attempt, result.as_ref().ok())).await;
             attempt += 1;
         }
     }
 
-    async fn send(&self, url: &str) -> Result<Response<Bytes>, String> {
-        // Without `Accept`, AWS responds in HAL.
-        let request = Request::get(url).header(header::ACCEPT, "application/json");
+    async fn send(&self, unsigned: &Unsigned<'_>) -> Result<Response<Bytes>, String> {
+        // Without `Accept`, API Gateway responds in HAL.
+        let request = Request::get(&unsigned.url).header(header::ACCEPT, "application/json");
         let request = request.header(TARGET_HEADER, &self.target_generation);
-        let request = request.header("x-amz-content-sha256", EMPTY_STRING_SHA256).body(Bytes::new());
+        let (request, body) = match &unsigned.operation {
+            None => (request, Bytes::new()),
+            Some((target, body)) => {
+                let request = request.method(Method::POST).header("x-amz-target", target);
+                (request.header(header::CONTENT_TYPE, "application/x-amz-json-1.1"), body.clone())
+            }
+        };
+        let hash: Vec<_> = digest(&SHA256, &body).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let request = request.header("x-amz-content-sha256", hash.concat()).body(body);
         let (mut head, body) = request.map_err(|error| error.to_string())?.into_parts();
-        self.signer.sign(&mut head, None).await.map_err(|error| format!("cannot sign the request: {error}"))?;
+        // Every service except S3 signs the path with its escapes escaped again.
+        let mode = if unsigned.service == "s3" { PercentEncodingMode::Single } else { PercentEncodingMode::Double };
+        let scope = RequestSigner::new(unsigned.service, unsigned.region).with_percent_encoding_mode(mode);
+        let signer = self.signer.clone().with_request_signer(scope);
+        signer.sign(&mut head, None).await.map_err(|error| format!("cannot sign the request: {error}"))?;
         self.http.fetch(Request::from_parts(head, body), IMPORT_BYTES_MAX).await.map_err(|error| error.to_string())
     }
 
-    /// Errors never quote the body of a successful response, which may contain API keys.
-    fn parse(&self, path: &[&str], response: &Response<Bytes>) -> Result<Value, CliError> {
-        let status = response.status();
-        let body = serde_json::from_slice::<Value>(response.body()).ok().filter(Value::is_object);
-        if status.is_success() {
-            return body.ok_or_else(|| self.error(path, OTHER_ERROR, "the response is not a JSON object"));
-        }
+    fn error(&self, request: &Unsigned<'_>, response: &Response<Bytes>) -> CliError {
         if response.headers().get("x-amzn-errortype").is_some_and(|kind| kind == SOURCE_IS_TARGET) {
             let message = format!(
                 "{} is the cluster that the migration writes to; to read from AWS, unset AWS_ENDPOINT_URL, \
                  AWS_ENDPOINT_URL_API_GATEWAY and the profile's endpoint_url, or pass another --endpoint-url",
                 self.endpoint
             );
-            return Err(CliError::new(Exit::Usage, "source-is-target", message));
+            return CliError::new(Exit::Usage, "source-is-target", message);
         }
-        let body = body.unwrap_or_default();
+        let body = serde_json::from_slice::<Value>(response.body()).unwrap_or_default();
         let message = body["message"].as_str().or(body["Message"].as_str()).unwrap_or("no details");
         // The explanation of a signature mismatch repeats the request's session token after the first line.
         let message = message.lines().next().unwrap_or_default();
-        let code = match status {
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => DENIED,
-            StatusCode::NOT_FOUND => NOT_FOUND,
+        let code = match effective_status(response) {
+            401 | 403 => DENIED,
+            404 => NOT_FOUND,
             _ => OTHER_ERROR,
         };
-        Err(self.error(path, code, &format!("status {}: {message}", status.as_u16())))
-    }
-
-    fn error(&self, path: &[&str], code: &str, problem: &str) -> CliError {
-        CliError::new(Exit::Failed, code, format!("cannot read {}/{}: {problem}", self.endpoint, path.join("/")))
+        request.error(code, &format!("status {}: {message}", response.status().as_u16()))
     }
 }
 
-fn escaped(text: &str) -> String {
-    utf8_percent_encode(text, ESCAPED).to_string()
+fn read_error(label: &str, code: &str, problem: &str) -> CliError {
+    CliError::new(Exit::Failed, code, format!("cannot read {label}: {problem}"))
 }
 
-fn endpoint(configured: Option<String>, region: &str) -> Result<String, CliError> {
-    let Some(url) = configured else {
-        let suffix = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-        return Ok(format!("https://apigateway.{region}.{suffix}"));
-    };
+/// Returns the status that a REST service would use. In the JSON protocol, every client error has status 400.
+fn effective_status(response: &Response<Bytes>) -> u16 {
+    if response.status() != StatusCode::BAD_REQUEST {
+        return response.status().as_u16();
+    }
+    let body = serde_json::from_slice::<Value>(response.body()).unwrap_or_default();
+    match body["__type"].as_str().and_then(|kind| kind.rsplit('#').next()) {
+        Some("ThrottlingException") => 429,
+        Some("AccessDeniedException") => 403,
+        Some("ResourceNotFoundException" | "WAFNonexistentItemException") => 404,
+        _ => 400,
+    }
+}
+
+fn url(endpoint: &str, path: &[&str], query: &[(&str, &str)]) -> String {
+    let escaped = |text: &str| utf8_percent_encode(text, ESCAPED).to_string();
+    let segments: Vec<_> = path.iter().map(|segment| escaped(segment)).collect();
+    let pairs: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();
+    let separator = if pairs.is_empty() { "" } else { "?" };
+    format!("{endpoint}/{}{separator}{}", segments.join("/"), pairs.join("&"))
+}
+
+fn is_region(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+fn aws_endpoint(service: &str, region: &str) -> String {
+    let suffix = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+    format!("https://{service}.{region}.{suffix}")
+}
+
+fn checked_url(url: String) -> Result<String, CliError> {
     match url.parse::<Uri>() {
         Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none() => {
             Ok(url.trim_end_matches('/').to_owned())

@@ -106,10 +106,6 @@ fn report_access(settings: &RestApi, item: &mut Item) {
         let message = "the API is private, and its VPC endpoints are not copied";
         item.warn("private-api", message, "see Private APIs on the manual's routing page");
     }
-    if settings.disable_execute_api_endpoint() {
-        let message = "the API's default endpoint is disabled and custom domains are not copied, so it is unreachable";
-        item.warn("endpoint-disabled", message, "");
-    }
 }
 
 fn substituted(text: &str, stage: &Stage) -> String {

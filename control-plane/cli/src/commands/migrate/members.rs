@@ -1,5 +1,7 @@
 //! Converts AWS's JSON objects to documents, whose fields have the same names.
 
+use std::collections::BTreeMap;
+
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
@@ -28,6 +30,11 @@ pub(super) fn text<'a>(object: &'a Value, member: &str) -> &'a str {
     object[member].as_str().unwrap_or_default()
 }
 
+/// Returns a string member, unless it is absent or empty.
+pub(super) fn optional_text(object: &Value, member: &str) -> Option<String> {
+    Some(text(object, member)).filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
 /// Removes a member, and returns its value or null.
 pub(super) fn take(object: &mut Value, member: &str) -> Value {
     object.as_object_mut().and_then(|members| members.shift_remove(member)).unwrap_or_default()
@@ -46,6 +53,14 @@ pub(super) fn rename(object: &mut Value, names: &[(&str, &str)]) {
 /// Returns the values of an object's member that is a map.
 pub(super) fn values_mut<'a>(object: &'a mut Value, member: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     object.get_mut(member).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut)
+}
+
+/// Returns the tags in a map or in a list of `Key` and `Value`, without those that AWS reserves.
+pub(super) fn tags(source: &Value) -> BTreeMap<String, String> {
+    let listed = source.as_array().into_iter().flatten().map(|tag| (text(tag, "Key"), text(tag, "Value")));
+    let mapped = source.as_object().into_iter().flat_map(Map::keys).map(|key| (key.as_str(), text(source, key)));
+    let own = listed.chain(mapped).filter(|(key, _)| !key.starts_with("aws:"));
+    own.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// Converts `object`. An unknown member is a warning at the top level, and an error below it.

@@ -15,11 +15,14 @@ use sluice_proto::{
 
 use super::{
     aws::{AwsClient, NOT_FOUND},
-    report::{Item, Report},
+    report::{Effect, Item, Report},
 };
 use crate::{
     args::request_id::RequestIds,
-    client::session::{Session, config},
+    client::{
+        resource_kind::put,
+        session::{Session, config},
+    },
     commands::apis::{api::import_bytes, deployment::diff::changes_since},
     error::CliError,
     output::{Format, Output},
@@ -32,12 +35,33 @@ pub(super) struct Migration<'a> {
     pub(super) selected_apis: &'a [String],
     /// Whether undeployed changes in the cluster may be replaced.
     pub(super) overwrite: bool,
+    /// The IDs given with `--local-web-acl`.
+    pub(super) local_web_acls: &'a [String],
+    /// For each shared object that has been handled, by kind and key: whether other objects can refer to it.
+    pub(super) available: BTreeMap<(Kind, String), bool>,
     pub(super) report: Report,
 }
 
 impl Migration<'_> {
     pub(super) fn includes(&self, api_id: &str) -> bool {
         self.selected_apis.is_empty() || self.selected_apis.iter().any(|selected| selected == api_id)
+    }
+
+    /// Returns whether a shared object is available, or `None` if it has not been handled yet.
+    pub(super) fn is_available(&self, kind: Kind, key: &str) -> Option<bool> {
+        self.available.get(&(kind, key.to_owned())).copied()
+    }
+
+    /// Records the outcome for a shared object, and returns whether it is available.
+    pub(super) fn record_shared(
+        &mut self,
+        (kind, key): (Kind, &str),
+        item: Item,
+        result: Result<Effect, CliError>,
+    ) -> Result<bool, CliError> {
+        let is_available = !matches!(self.report.record(item, result)?, Effect::Failed | Effect::Skipped);
+        self.available.insert((kind, key.to_owned()), is_available);
+        Ok(is_available)
     }
 
     /// Reads the selected APIs. Returns the REST APIs, and the HTTP and WebSocket APIs.
@@ -127,6 +151,19 @@ impl Target {
             return Ok(Vec::new());
         }
         Ok(self.writer().change(operations).await?.diagnostics)
+    }
+
+    /// Stores a document unless `effect` is `Unchanged`, and reports the cluster's warnings.
+    pub(super) async fn store(
+        &self,
+        document: document::Kind,
+        effect: Effect,
+        item: &mut Item,
+    ) -> Result<Effect, CliError> {
+        if effect != Effect::Unchanged {
+            item.extend(self.change(vec![put(document, None)]).await?);
+        }
+        Ok(effect)
     }
 
     pub(super) async fn delete(&self, kind: Kind, ids: &[&str]) -> Result<(), CliError> {

@@ -19,7 +19,7 @@ pub(super) enum Effect {
     Created,
     Changed,
     Unchanged,
-    /// Not copied, because migration does not cover such objects.
+    /// Not copied, because there is nothing to copy or AWS does not export it.
     Skipped,
     Failed,
 }
@@ -75,6 +75,16 @@ impl Item {
             }
         }
     }
+}
+
+/// Fails if a local check of a document has errors, so that a dry run finds them too.
+pub(super) fn require_valid(found: impl IntoIterator<Item = impl Into<Diagnostic>>) -> Result<(), CliError> {
+    let errors = found.into_iter().map(Into::into).filter(Diagnostic::is_error);
+    let diagnostics: Vec<sluice_proto::model::Diagnostic> = errors.map(Into::into).collect();
+    if diagnostics.is_empty() {
+        return Ok(());
+    }
+    Err(CliError { diagnostics, ..CliError::new(Exit::Failed, "invalid", "the copy is not valid") })
 }
 
 #[derive(Debug, Default)]

@@ -42,6 +42,7 @@ async fn copy_api(
     for stage in stages {
         let name = text(&stage, "stageName").to_owned();
         let mut stage_item = Item::new("Stage", &format!("{}/{name}", api.id), &format!("{}/{name}", api.name));
+        stages::copy_referenced(migration, &stage).await?;
         let result = copy_stage(migration, &api, &local, stage, &mut stage_item).await;
         if result.is_err() {
             stages::report_outdated(migration.target, &api.id, &name, &mut stage_item).await;
@@ -72,12 +73,12 @@ async fn copy_stage(
     item: &mut Item,
 ) -> Result<Effect, CliError> {
     let target = migration.target;
-    let stage: Stage = to_document(object, item)?;
+    let mut stage: Stage = to_document(object, item)?;
     let existing = match target.find(Kind::Stage, &[&api.id, &stage.stage_name]).await? {
         Some(document::Kind::Stage(existing)) => Some(existing),
         _ => None,
     };
-    stages::check_settings(&stage, item)?;
+    stages::check_settings(migration, &mut stage, item)?;
     let definition = Definition::read(migration.aws, api, &stage, item).await?;
     Dependencies::from_rest_api(&definition.api).report(migration, &stage, item).await?;
 

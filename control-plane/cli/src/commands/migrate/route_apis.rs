@@ -52,6 +52,7 @@ async fn copy_api(
                 "copying this stage would also deploy to a stage that failed and has autoDeploy only here",
             ))
         } else {
+            stages::copy_referenced(migration, &stage).await?;
             copy_stage(migration, &current, &local, stage, &mut stage_item).await
         };
         if result.is_err() {
@@ -83,8 +84,8 @@ async fn copy_stage(
     item: &mut Item,
 ) -> Result<Effect, CliError> {
     let (target, api_id) = (migration.target, current.api.id.as_str());
-    let stage = convert_stage(object, item)?;
-    stages::check_settings(&stage, item)?;
+    let mut stage = convert_stage(object, item)?;
+    stages::check_settings(migration, &mut stage, item)?;
     let mut others = stages::local_stages(target, api_id).await?;
     let existing =
         others.iter().position(|other| other.stage_name == stage.stage_name).map(|index| others.remove(index));

@@ -7,11 +7,14 @@ use sluice_proto::{
     admin::operation,
     model::{AccessLogSettings, Deployment, Kind, Stage, document},
 };
+use sluice_waf::id_from_arn;
 
 use super::{
-    members::text,
+    certificates,
+    members::{optional_text, text},
     migration::{Migration, Target},
     report::{Effect, Item},
+    web_acls,
 };
 use crate::error::{CliError, Exit};
 
@@ -118,20 +121,35 @@ pub(super) fn reject_encrypted<'a>(
     Err(CliError::new(Exit::Failed, "credential-encrypted", message))
 }
 
-/// Reports the settings that are not copied, and rejects a stage that would lose protection.
-pub(super) fn check_settings(stage: &Stage, item: &mut Item) -> Result<(), CliError> {
-    if !stage.web_acl_arn().is_empty() {
-        let message = format!(
-            "the stage is protected by the web ACL {}, which cannot be copied, so the stage is not copied either",
-            stage.web_acl_arn()
-        );
-        return Err(CliError::new(Exit::Failed, "web-acl-not-copied", message));
+/// Copies the web ACL and the client certificate of a stage, given as AWS's object.
+pub(super) async fn copy_referenced(migration: &mut Migration<'_>, stage: &Value) -> Result<(), CliError> {
+    if let Some(arn) = optional_text(stage, "webAclArn") {
+        web_acls::copy(migration, &arn).await?;
     }
-    if !stage.client_certificate_id().is_empty() {
-        let message = format!(
-            "client certificate {} is not copied, so backends that require it will reject requests",
-            stage.client_certificate_id()
-        );
+    if let Some(id) = optional_text(stage, "clientCertificateId") {
+        certificates::copy_client_certificate(migration, &id).await?;
+    }
+    Ok(())
+}
+
+/// Reports and removes the settings that are not copied, and rejects a stage that would lose protection.
+pub(super) fn check_settings(migration: &Migration<'_>, stage: &mut Stage, item: &mut Item) -> Result<(), CliError> {
+    stage.web_acl_arn.take_if(|arn| arn.is_empty());
+    stage.client_certificate_id.take_if(|id| id.is_empty());
+    if let Some(arn) = &stage.web_acl_arn {
+        let id = id_from_arn(arn);
+        if migration.is_available(Kind::WebAcl, id) != Some(true) {
+            let message = format!(
+                "the stage is not copied, because its web ACL {arn} is not; change the web ACL on AWS, or create one with \
+                 the ID {id} in this cluster and pass --local-web-acl {id}"
+            );
+            return Err(CliError::new(Exit::Failed, "web-acl-not-copied", message));
+        }
+    }
+    let is_missing = |id: &mut String| migration.is_available(Kind::ClientCertificate, id) != Some(true);
+    if let Some(id) = stage.client_certificate_id.take_if(is_missing) {
+        let message =
+            format!("client certificate {id} is not copied, so backends that require it will reject requests");
         item.warn("client-certificate-not-copied", message, "");
     }
     if let Some(canary) = &stage.canary_settings {
@@ -153,7 +171,12 @@ pub(super) fn check_settings(stage: &Stage, item: &mut Item) -> Result<(), CliEr
 /// Combines the settings from AWS with those that exist only in Sluice.
 pub(super) fn desired_stage(source: Stage, deployment: &Deployment, existing: Stage) -> Stage {
     let escape_formulas = existing.access_log_settings.as_ref().and_then(|settings| settings.escape_formulas);
+    // A migration never removes a web ACL. The cluster may store the same one under an ARN of its own account.
+    let local_acl = id_from_arn(existing.web_acl_arn());
+    let web_acl_arn = source.web_acl_arn.filter(|arn| id_from_arn(arn) != local_acl).or(existing.web_acl_arn.clone());
     Stage {
+        web_acl_arn,
+        client_certificate_id: source.client_certificate_id.or(existing.client_certificate_id.clone()),
         api_id: deployment.api_id.clone(),
         stage_name: source.stage_name,
         deployment_id: deployment.id.clone(),

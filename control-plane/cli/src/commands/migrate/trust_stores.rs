@@ -1,0 +1,89 @@
+//! Copies the trust stores of domains with mutual TLS from S3.
+
+use sluice_model::domain::trust_store_matches;
+use sluice_proto::model::{Kind, MutualTlsAuthentication, TrustStore, document};
+
+use super::{
+    migration::Migration,
+    report::{Effect, Item},
+};
+use crate::error::{CliError, Exit};
+
+const NAME_CHARS_MAX: usize = 253;
+
+/// Copies the trust store that `settings` name, and changes them to refer to the copy if its URI cannot.
+///
+/// A URI identifies one trust store here. If domains use different versions of it, each version is copied under its own name.
+pub(super) async fn copy(
+    migration: &mut Migration<'_>,
+    settings: &mut MutualTlsAuthentication,
+    all: &[MutualTlsAuthentication],
+) -> Result<(), CliError> {
+    let source = settings.clone();
+    if all.iter().any(|other| other.truststore_uri == source.truststore_uri && *other != source) {
+        settings.truststore_uri = name_for(&format!("{}-{}", source.truststore_uri, source.truststore_version()));
+    }
+    let reference = settings.truststore_uri.as_str();
+    let is_available = match migration.is_available(Kind::TrustStore, reference) {
+        Some(is_available) => is_available,
+        None => {
+            let mut item = Item::new("TrustStore", &name_for(reference), &source.truststore_uri);
+            let result = download(migration, &source, reference, &mut item).await;
+            migration.record_shared((Kind::TrustStore, reference), item, result)?
+        }
+    };
+    if is_available {
+        return Ok(());
+    }
+    let uri_flag = if reference.contains("://") { format!(" --uri {reference}") } else { String::new() };
+    let message = format!(
+        "the domain is not copied, because its trust store is not; run `sluice trust-store create {} --certificates \
+         FILE{uri_flag}` with the contents of {}, then migrate again",
+        name_for(reference),
+        source.truststore_uri
+    );
+    Err(CliError::new(Exit::Failed, "trust-store-not-copied", message))
+}
+
+async fn download(
+    migration: &Migration<'_>,
+    source: &MutualTlsAuthentication,
+    reference: &str,
+    item: &mut Item,
+) -> Result<Effect, CliError> {
+    let stores = migration.target.list(Kind::TrustStore, &[]).await?.into_iter();
+    let stores: Vec<_> = stores
+        .filter_map(|found| if let document::Kind::TrustStore(store) = found { Some(store) } else { None })
+        .collect();
+    let existing = stores.iter().find(|store| trust_store_matches(store, reference));
+    let pem = match migration.aws.download(&source.truststore_uri, source.truststore_version.as_deref()).await {
+        Ok(pem) => String::from_utf8_lossy(&pem).into_owned(),
+        Err(error) if existing.is_some() => {
+            let message = format!("{}; this cluster's trust store is used instead", error.message);
+            item.warn("trust-store-local", message, "check that it has the same certificates");
+            return Ok(Effect::Unchanged);
+        }
+        Err(error) => return Err(error),
+    };
+    let mut desired = existing.cloned().unwrap_or_else(|| TrustStore {
+        name: name_for(reference),
+        uri: reference.contains("://").then(|| reference.to_owned()),
+        ..TrustStore::default()
+    });
+    if existing.is_none() && stores.iter().any(|store| store.name == desired.name) {
+        return Err(CliError::failed(format!("another trust store already has the name {}", desired.name)));
+    }
+    // The cluster stores the PEM without comments and with its own line breaks.
+    let parsed = sluice_x509::certificates(&pem).map_err(|error| CliError::failed(error.to_string()))?;
+    if sluice_x509::certificates(&desired.certificates).ok() != Some(parsed) {
+        desired.certificates = pem;
+    }
+    let effect = Effect::between(existing, &desired);
+    migration.target.store(document::Kind::TrustStore(desired), effect, item).await
+}
+
+/// Derives a valid name from a URI.
+fn name_for(uri: &str) -> String {
+    let valid = |one: char| if one.is_ascii_alphanumeric() || "._".contains(one) { one } else { '-' };
+    uri.trim_start_matches("s3://").chars().map(valid).take(NAME_CHARS_MAX).collect()
+}

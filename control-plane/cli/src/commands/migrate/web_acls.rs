@@ -1,0 +1,183 @@
+//! Copies a web ACL with the rule groups and sets that it refers to. It is copied with all of its rules or not at all.
+
+use std::collections::BTreeMap;
+
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Map, Value, json};
+use sluice_aws::format::waf::{self, TOKEN_MEMBERS};
+use sluice_model::waf_arn::WafKind;
+use sluice_proto::model::{IpSet, Kind, RegexPatternSet, RuleGroup, WafRule, WebAcl, document};
+use sluice_waf::id_from_arn;
+
+use super::{
+    aws::{NOT_FOUND, Read},
+    members::{self, take},
+    migration::Migration,
+    report::{Effect, Item, require_valid},
+};
+use crate::error::{CliError, Exit};
+
+/// Members that are state, or that affect only load balancers and AWS's console.
+const IGNORED_MEMBERS: [&str; 10] = [
+    "Id",
+    "ARN",
+    "LabelNamespace",
+    "AvailableLabels",
+    "ConsumedLabels",
+    "ManagedByFirewallManager",
+    "RetrofittedByFirewallManager",
+    "OnSourceDDoSProtectionConfig",
+    "ApplicationConfig",
+    "AnalyticsConfig",
+];
+
+/// Returns the name and ID in an ARN.
+fn name_and_id(arn: &str) -> (&str, &str) {
+    (arn.rsplit('/').nth(1).unwrap_or(arn), id_from_arn(arn))
+}
+
+pub(super) async fn copy(migration: &mut Migration<'_>, arn: &str) -> Result<(), CliError> {
+    let (name, id) = name_and_id(arn);
+    if migration.is_available(Kind::WebAcl, id).is_none() {
+        let mut item = Item::new("WebAcl", id, name);
+        let result = copy_web_acl(migration, arn, &mut item).await;
+        migration.record_shared((Kind::WebAcl, id), item, result)?;
+    }
+    Ok(())
+}
+
+async fn copy_web_acl(migration: &mut Migration<'_>, arn: &str, item: &mut Item) -> Result<Effect, CliError> {
+    let id = id_from_arn(arn);
+    let existing = migration.target.find(Kind::WebAcl, &[id]).await?;
+    if migration.local_web_acls.iter().any(|local| local == id) {
+        item.warn("web-acl-local", "this cluster's web ACL is used; its rules are not compared with those on AWS", "");
+        let missing = || CliError::failed(format!("--local-web-acl names {id}, but this cluster has no such web ACL"));
+        return existing.map(|_| Effect::Unchanged).ok_or_else(missing);
+    }
+    if WafKind::WebAcl.id_from_reference(arn).is_none() {
+        return Err(CliError::failed(format!("{arn} is not a web ACL of wafv2; WAF Classic is not supported")));
+    }
+    let mut acl: WebAcl = read(migration, "WebACL", arn).await?;
+    require_valid(sluice_waf::check_web_acl(&acl, &[]))?;
+    (acl.id, acl.tags) = (id.to_owned(), read_tags(migration, arn).await?);
+    acl.logging_configuration =
+        match migration.aws.read(Read::Waf("LoggingConfiguration"), arn, &json!({"ResourceArn": arn})).await {
+            Err(error) if error.code == NOT_FOUND => None,
+            response => {
+                let mut configuration = take(&mut response?, "LoggingConfiguration");
+                take(&mut configuration, "ResourceArn");
+                take(&mut configuration, "ManagedByFirewallManager");
+                Some(members::to_document(configuration, item)?)
+            }
+        };
+    copy_references(migration, &acl.rules).await?;
+    let existing = if let Some(document::Kind::WebAcl(acl)) = existing { Some(comparable(&acl)) } else { None };
+    let effect = Effect::between(existing.as_ref(), &comparable(&acl));
+    migration.target.store(document::Kind::WebAcl(acl), effect, item).await
+}
+
+/// Copies the sets and rule groups that `rules` refer to, and fails unless all of them are available.
+async fn copy_references(migration: &mut Migration<'_>, rules: &[WafRule]) -> Result<(), CliError> {
+    let mut arns = Vec::new();
+    visit_arns(&mut json!(rules), &mut |arn| arns.push(arn.clone()));
+    for arn in &arns {
+        let (kind, label) = match arn.rsplit('/').nth(2) {
+            Some("ipset") => (Kind::IpSet, "IpSet"),
+            Some("regexpatternset") => (Kind::RegexPatternSet, "RegexPatternSet"),
+            _ => (Kind::RuleGroup, "RuleGroup"),
+        };
+        let (name, id) = name_and_id(arn);
+        let is_available = match migration.is_available(kind, id) {
+            Some(is_available) => is_available,
+            None => {
+                let mut item = Item::new(label, id, name);
+                let result = Box::pin(copy_referenced(migration, kind, arn, &mut item)).await;
+                migration.record_shared((kind, id), item, result)?
+            }
+        };
+        if !is_available {
+            let message = format!("a rule refers to {arn}, which is not copied");
+            return Err(CliError::new(Exit::Failed, "reference-not-copied", message));
+        }
+    }
+    Ok(())
+}
+
+async fn copy_referenced(
+    migration: &mut Migration<'_>,
+    kind: Kind,
+    arn: &str,
+    item: &mut Item,
+) -> Result<Effect, CliError> {
+    let id = id_from_arn(arn).to_owned();
+    let existing = migration.target.find(kind, &[&id]).await?.and_then(|found| match found {
+        document::Kind::IpSet(set) => Some(comparable(&set)),
+        document::Kind::RegexPatternSet(set) => Some(comparable(&set)),
+        document::Kind::RuleGroup(group) => Some(comparable(&group)),
+        _ => None,
+    });
+    let tags = read_tags(migration, arn).await?;
+    let (desired, document) = match kind {
+        Kind::IpSet => {
+            let set = IpSet { id, tags, ..read(migration, "IPSet", arn).await? };
+            require_valid(sluice_waf::check_ip_set(&set))?;
+            (comparable(&set), document::Kind::IpSet(set))
+        }
+        Kind::RegexPatternSet => {
+            let set = RegexPatternSet { id, tags, ..read(migration, "RegexPatternSet", arn).await? };
+            require_valid(sluice_waf::check_regex_pattern_set(&set))?;
+            (comparable(&set), document::Kind::RegexPatternSet(set))
+        }
+        _ => {
+            let group = RuleGroup { id, tags, ..read(migration, "RuleGroup", arn).await? };
+            // This also rejects a group that refers to a group, so the recursion ends.
+            require_valid(sluice_waf::check_rule_group(&group))?;
+            copy_references(migration, &group.rules).await?;
+            (comparable(&group), document::Kind::RuleGroup(group))
+        }
+    };
+    migration.target.store(document, Effect::between(existing.as_ref(), &desired), item).await
+}
+
+/// Reads the settings of a resource. `shape` is AWS's name for its kind.
+async fn read<D: DeserializeOwned>(migration: &Migration<'_>, shape: &'static str, arn: &str) -> Result<D, CliError> {
+    let (name, id) = name_and_id(arn);
+    // Only an ARN can name a rule group that another account shares.
+    let input =
+        if shape == "RuleGroup" { json!({"ARN": arn}) } else { json!({"Name": name, "Id": id, "Scope": "REGIONAL"}) };
+    let Value::Object(mut members) = take(&mut migration.aws.read(Read::Waf(shape), arn, &input).await?, shape) else {
+        return Err(CliError::failed(format!("AWS returned no {shape} for {arn}")));
+    };
+    // A web ACL's capacity is derived from its rules.
+    members.retain(|name, _| !(IGNORED_MEMBERS.contains(&name.as_str()) || (name == "Capacity" && shape == "WebACL")));
+    // These have no effect without the actions Captcha and Challenge, which are rejected.
+    let remove_token_members =
+        |members: &mut Map<_, _>| members.retain(|name: &String, _| !TOKEN_MEMBERS.contains(&name.as_str()));
+    remove_token_members(&mut members);
+    let rules = members.get_mut("Rules").and_then(Value::as_array_mut).into_iter().flatten();
+    rules.filter_map(Value::as_object_mut).for_each(remove_token_members);
+    waf::from_aws(members).map_err(|problem| CliError::new(Exit::Failed, "unsupported", problem))
+}
+
+async fn read_tags(migration: &Migration<'_>, arn: &str) -> Result<BTreeMap<String, String>, CliError> {
+    let response = migration.aws.read(Read::WafTags, arn, &json!({"ResourceARN": arn})).await?;
+    Ok(members::tags(&response["TagInfoForResource"]["TagList"]))
+}
+
+/// Returns a document's settings with IDs in place of ARNs, because the cluster may store ARNs of its own account.
+fn comparable(document: &impl Serialize) -> Value {
+    let mut settings = json!(document);
+    visit_arns(&mut settings, &mut |arn| *arn = id_from_arn(arn).to_owned());
+    settings
+}
+
+fn visit_arns(value: &mut Value, visit: &mut impl FnMut(&mut String)) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| visit_arns(item, visit)),
+        Value::Object(members) => members.iter_mut().for_each(|(name, member)| match member {
+            Value::String(arn) if name == "ARN" => visit(arn),
+            other => visit_arns(other, visit),
+        }),
+        _ => {}
+    }
+}
