@@ -14,7 +14,7 @@ from websockets.sync.client import connect
 
 pytestmark = pytest.mark.slow
 
-UNSUPPORTED_TYPES = {"aws_apigatewayv2_api_mapping", "aws_apigatewayv2_domain_name", "aws_apigatewayv2_routing_rule"}
+DOMAIN_TYPES = {"aws_apigatewayv2_api_mapping", "aws_apigatewayv2_domain_name", "aws_apigatewayv2_routing_rule"}
 NODE_PACKAGES = ("@aws-sdk/client-apigatewaymanagementapi", "playwright-core")
 AUTHORIZED = {"Authorization": "Bearer example"}
 TIMEOUT = 120
@@ -111,7 +111,7 @@ def test_the_chat_is_applied_used_and_destroyed(provider_version, tmp_path):
         (stack.directory / "function.zip").write_bytes(archive(files))
         outputs = stack.apply()
         missing = stack.provider_resource_types() - stack.resource_types()
-        assert {name for name in missing if name.startswith("aws_apigatewayv2_")} <= UNSUPPORTED_TYPES
+        assert {name for name in missing if name.startswith("aws_apigatewayv2_")} <= DOMAIN_TYPES
         cluster.cli("vpc-link", "set", "chat-archive", "--target", archive_backend.address)
         stack.assert_empty_plan()
 

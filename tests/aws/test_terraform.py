@@ -10,7 +10,8 @@ from terraform_stack import EXAMPLES, PROVIDER_VERSIONS, Stack, find_tofu
 
 pytestmark = pytest.mark.slow
 
-UNSUPPORTED_TYPES = {
+# test_edge_terraform.py covers these, except the access association, which Sluice does not support.
+OTHER_TYPES = {
     "aws_api_gateway_base_path_mapping",
     "aws_api_gateway_client_certificate",
     "aws_api_gateway_domain_name",
@@ -82,7 +83,7 @@ def test_the_example_is_applied_updated_and_destroyed(provider_version, tmp_path
         stack = example(tofu, tmp_path, cluster.ready["management"][-1])
         outputs = stack.apply()
         missing = stack.provider_resource_types() - stack.resource_types()
-        assert {name for name in missing if name.startswith("aws_api_gateway_")} == UNSUPPORTED_TYPES
+        assert {name for name in missing if name.startswith("aws_api_gateway_")} == OTHER_TYPES
         cluster.cli("vpc-link", "set", "orders", "--target", orders.address)
         eventually(lambda: check_created(cluster, outputs))
         eventually(lambda: check_logged(cluster))

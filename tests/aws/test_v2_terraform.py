@@ -1,4 +1,4 @@
-"""OpenTofu and the AWS provider manage every supported apigatewayv2 resource."""
+"""OpenTofu and the AWS provider manage the apigatewayv2 resources of APIs."""
 
 import pytest
 from deployed import backend
@@ -7,7 +7,8 @@ from terraform_stack import OVERRIDES, PROVIDER_VERSIONS, Stack, find_tofu
 
 pytestmark = pytest.mark.slow
 
-UNSUPPORTED = ("api_mapping", "domain_name", "routing_rule", "portal", "product")
+# test_edge_terraform.py covers domains.
+OMITTED = ("api_mapping", "domain_name", "routing_rule", "portal", "product")
 
 
 @pytest.mark.parametrize("provider_version", PROVIDER_VERSIONS)
@@ -18,7 +19,7 @@ def test_each_apply_leaves_an_empty_plan(provider_version, tmp_path):
         stack = Stack(tofu, OVERRIDES / "v2", tmp_path / "stack", endpoint, TF_VAR_backend=f"http://{pets.address}")
         outputs = stack.apply()
         missing = {name for name in stack.provider_resource_types() - stack.resource_types() if "apigatewayv2" in name}
-        assert all(any(word in name for word in UNSUPPORTED) for name in missing), missing
+        assert all(any(word in name for word in OMITTED) for name in missing), missing
         assert request(outputs["quick"] + "/a").json() == {"pets": []}
         assert request(outputs["http"] + "/pets").status == 202
         # The provider sends 0 for the limits that the settings of this route omit.
