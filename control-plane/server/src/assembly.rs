@@ -87,7 +87,8 @@ pub(crate) async fn assemble(
     wiring.keep_telemetry(observer);
     wiring.watch_alarms(watch);
     wiring.keep_audit(&services);
-    wiring.serve_http(listeners.http, report.clone(), Management::new(&settings, &services, &entry_point, &metrics));
+    let management = Management::new(&settings, &identity.cluster_id, &services, &entry_point, &metrics)?;
+    wiring.serve_http(listeners.http, report.clone(), management);
     wiring.watch_raft();
     wiring.watch_removal(&identity.node_id, data.root());
     wiring.keep_house(this, fleet.clone());
@@ -246,6 +247,7 @@ fn timed(settings: &Settings, raft: RaftSettings) -> RaftSettings {
 pub(crate) fn check(settings: &Settings, data: &DataDir, ports: &Ports) -> Result<(), StartFailure> {
     // Who the node is matters to none of it.
     timed(settings, RaftSettings::new(data.root().to_owned(), 1, String::new(), String::new())).check()?;
+    settings.console.resolve(settings.development)?;
     if begins_in_plaintext(settings, data)? {
         ports.allow_plaintext(settings)?;
     }

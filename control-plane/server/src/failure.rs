@@ -22,6 +22,7 @@ impl StartFailure {
     fn is_of_settings(&self) -> bool {
         match self {
             Self::Advertise { .. }
+            | Self::ConsoleOidc { .. }
             | Self::Development
             | Self::PlaintextWithoutBootstrap
             | Self::Log(_)
@@ -56,6 +57,12 @@ pub enum StartFailure {
         "--development disables authentication, so it needs a cluster without TLS and --listen-http on loopback; remove it"
     )]
     Development,
+    /// The console's OpenID Connect settings are incomplete.
+    #[error("signing in to the console with OpenID Connect also requires --{setting}")]
+    ConsoleOidc {
+        /// The missing setting.
+        setting: &'static str,
+    },
     /// A file that must be there is not.
     #[error("{} is missing; restore it from a copy of this node's data directory, or remove the node and join it again", .path.display())]
     Missing {

@@ -1,4 +1,4 @@
-//! The HTTP port (7180): `/healthz`, `/readyz`, `/metrics` and AWS's management API.
+//! The HTTP port (7180): `/healthz`, `/readyz`, `/metrics`, the web console and AWS's management API.
 //!
 //! `/healthz` returns 200 while the process runs. `/readyz` returns 200 if the node can serve linearizable calls, and otherwise
 //! 503 with the reason. These routes and `/metrics` need no credentials.

@@ -7,6 +7,7 @@ mod alarms;
 mod assembly;
 mod calls;
 mod certificates;
+mod console_flags;
 mod data_dir;
 mod drain;
 mod failure;
@@ -25,6 +26,7 @@ mod removal;
 mod sessions;
 mod settings;
 
+pub use console_flags::ConsoleFlags;
 pub use failure::StartFailure;
 pub use node::ControlNode;
 pub use settings::{LogFormat, Settings};

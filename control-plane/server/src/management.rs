@@ -1,4 +1,4 @@
-//! The management routes of the HTTP port: AWS's APIs and, on a development node, `POST /_sluice/reset`.
+//! The management routes of the HTTP port: AWS's APIs, the web console and, on a development node, `POST /_sluice/reset`.
 
 use std::sync::{Arc, OnceLock};
 
@@ -13,12 +13,13 @@ use http::{
 };
 use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, Services};
 use sluice_aws::{Authentication, ClientConnection, ManagementApi, RequestGuard};
+use sluice_console::Console;
 use sluice_proto::admin::WaitRequest;
 use sluice_rpc::admin::fleet_client::FleetClient;
 use sluice_telemetry::{Counter, Metrics, bound, metric};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::Settings;
+use crate::{Settings, StartFailure};
 
 /// The connections that can carry management requests. The port's other connections are left for probes and scrapes.
 const CONNECTIONS_MAX: usize = 192;
@@ -43,6 +44,8 @@ impl Client {
 /// The management routes of one node.
 pub(crate) struct Management {
     api: ManagementApi,
+    /// Absent if it is disabled.
+    console: Option<Console>,
     guard: RequestGuard,
     entry_point: EntryPoint,
     /// Present on a development node.
@@ -52,25 +55,36 @@ pub(crate) struct Management {
 }
 
 impl Management {
-    pub(crate) fn new(settings: &Settings, services: &Services, entry_point: &EntryPoint, metrics: &Metrics) -> Self {
+    pub(crate) fn new(
+        settings: &Settings,
+        cluster_id: &str,
+        services: &Services,
+        entry_point: &EntryPoint,
+        metrics: &Metrics,
+    ) -> Result<Self, StartFailure> {
         let guard = RequestGuard::new(settings.management_hosts.clone());
         let authentication =
             if settings.development { Authentication::TrustLoopback } else { Authentication::Signature };
-        Self {
+        let console = settings.console.resolve(settings.development)?;
+        let console = console
+            .map(|console| Console::new(console, cluster_id, services.clone(), entry_point.clone(), guard.clone()));
+        Ok(Self {
+            console,
             api: ManagementApi::new(entry_point.clone(), authentication, guard.clone(), metrics),
             guard,
             entry_point: entry_point.clone(),
             resettable: settings.development.then(|| services.clone()),
             connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
             connections_exhausted: metrics.counter(&metric::BOUNDS_HIT, &[bound::MANAGEMENT_CONNECTIONS]),
-        }
+        })
     }
 
     /// Serves a request, or returns `None` if it is not for a management route.
     pub(crate) async fn serve(&self, client: &Client, request: Request) -> Option<Response> {
         let (head, body) = request.into_parts();
         let resettable = self.resettable.as_ref().filter(|_| head.uri.path() == RESET_PATH);
-        if resettable.is_none() && !ManagementApi::accepts(&head) {
+        let console = self.console.as_ref().filter(|_| Console::accepts(&head));
+        if resettable.is_none() && console.is_none() && !ManagementApi::accepts(&head) {
             return None;
         }
         if client.permit.get().is_none() {
@@ -82,9 +96,10 @@ impl Management {
             };
             client.permit.get_or_init(|| permit);
         }
-        Some(match resettable {
-            Some(services) => self.reset(services, &head, client.connection).await,
-            None => self.api.serve(Request::from_parts(head, body), client.connection).await,
+        Some(match (resettable, console) {
+            (Some(services), _) => self.reset(services, &head, client.connection).await,
+            (None, Some(console)) => console.serve(Request::from_parts(head, body), client.connection).await,
+            (None, None) => self.api.serve(Request::from_parts(head, body), client.connection).await,
         })
     }
 

@@ -11,6 +11,8 @@ use sluice_identity::Plaintext;
 use sluice_raft::FailPoints;
 use sluice_settings::{SettingsFailure, bytes_within, time_within};
 
+use crate::console_flags::ConsoleFlags;
+
 const HEARTBEAT: RangeInclusive<Duration> = ms(10)..=ms(10_000);
 const ELECTION: RangeInclusive<Duration> = ms(50)..=ms(120_000);
 const SNAPSHOT_INTERVAL: RangeInclusive<Duration> = ms(10_000)..=ms(24 * 3_600_000);
@@ -94,15 +96,19 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_LISTEN__PEER", value_name = "HOST:PORT", default_value = "127.0.0.1:7101")]
     pub listen_peer: String,
 
-    /// Listen address for /healthz, /readyz, /metrics and the AWS management API (HTTP); port 0 selects a free port.
-    /// Example: 0.0.0.0:7180.
+    /// Listen address for /healthz, /readyz, /metrics, the web console and the AWS management API (HTTP); port 0 selects
+    /// a free port. Example: 0.0.0.0:7180.
     #[arg(long, env = "SLUICE_LISTEN__HTTP", value_name = "HOST:PORT", default_value = "127.0.0.1:7180")]
     pub listen_http: String,
 
-    /// In a cluster without TLS, the comma-separated host names and addresses by which clients may call the AWS management
-    /// API, in addition to loopback. Default: none. Example: sluice.internal.example.com,10.0.0.1.
+    /// In a cluster without TLS, the comma-separated host names and addresses by which clients may reach the web console and
+    /// the AWS management API, in addition to loopback. Default: none. Example: sluice.internal.example.com,10.0.0.1.
     #[arg(long, env = "SLUICE_MANAGEMENT__HOSTS", value_name = "HOST", value_delimiter = ',', value_parser = host)]
     pub management_hosts: Vec<String>,
+
+    /// The settings of the web console.
+    #[command(flatten)]
+    pub console: ConsoleFlags,
 
     // Only a flag, so that no inherited variable or file can disable authentication.
     /// Set by `sluice dev`: the AWS management API accepts any credentials from loopback, and can reset the configuration.

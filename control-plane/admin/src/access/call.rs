@@ -8,6 +8,7 @@ use sluice_state::{Tables, View};
 use uuid::Uuid;
 
 use super::{
+    federated::is_federated,
     iam::IamPrincipal,
     operators::look_up,
     origin::Origin,
@@ -94,7 +95,9 @@ impl Call {
     /// `Denied` if the caller's credential is no longer valid or its permissions were reduced.
     pub(crate) fn reauthorize<T: Tables>(&self, view: &View<T>) -> Result<(), Refused> {
         match &self.principal {
-            Principal::Peer(Peer { role: Role::Operator(role), actor, shown, .. }) if actor != LOCAL => {
+            Principal::Peer(Peer { role: Role::Operator(role), actor, shown, .. })
+                if actor != LOCAL && !is_federated(actor) =>
+            {
                 if look_up(view, actor, shown).is_some_and(|operator| operator.role >= *role) {
                     return Ok(());
                 }

@@ -10,6 +10,7 @@ use sluice_state::{Tables, View};
 use tonic::Status;
 
 use super::{
+    federated::is_federated,
     iam::{IamPrincipal, unauthenticated},
     operators::look_up,
     principal::Principal,
@@ -58,6 +59,7 @@ fn peer<T: Tables>(view: &View<T>, call: &ForwardRequest) -> Result<Peer, Status
             let known = match actor.as_str() {
                 LOCAL if is_plaintext => Some(Operator::new(LOCAL, reported)),
                 LOCAL => None,
+                _ if is_federated(actor) => Some(Operator::new(actor, reported)),
                 _ => look_up(view, actor, &shown),
             };
             let known = known.ok_or_else(|| {

@@ -1,6 +1,7 @@
 //! The caller of an admin method: its identity, origin and permissions.
 
 pub(crate) mod call;
+pub(crate) mod federated;
 pub(crate) mod forwarded;
 pub(crate) mod grants;
 pub(crate) mod iam;

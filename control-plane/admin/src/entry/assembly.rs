@@ -2,16 +2,16 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use sluice_identity::{Keyring, PeerLayer};
+use sluice_identity::{IdentityFailure, Keyring, PeerLayer, Sealer};
 use sluice_proto::model::Revision;
 use sluice_raft::Raft;
 use sluice_rpc::{
     admin::{
         alarms_server::AlarmsServer, apis_server::ApisServer, audit_server::AuditServer, backups_server::BackupsServer,
         cluster_client::ClusterClient, cluster_server::ClusterServer, config_server::ConfigServer,
-        fleet_server::FleetServer, functions_server::FunctionsServer, grants_server::GrantsServer,
-        iam_server::IamServer, keys_server::KeysServer, operators_server::OperatorsServer, usage_server::UsageServer,
-        vpc_links_server::VpcLinksServer,
+        console_server::ConsoleServer, fleet_server::FleetServer, functions_server::FunctionsServer,
+        grants_server::GrantsServer, iam_server::IamServer, keys_server::KeysServer, operators_server::OperatorsServer,
+        usage_server::UsageServer, vpc_links_server::VpcLinksServer,
     },
     portal::developers_server::DevelopersServer,
     raft::peer_server::PeerServer,
@@ -124,6 +124,14 @@ impl Services {
         NewcomerLayer::of(self.admin.replica.clone())
     }
 
+    /// Returns a sealer that encrypts with the cluster's current key.
+    ///
+    /// # Errors
+    /// This node has not received that key yet.
+    pub fn sealer(&self) -> Result<Sealer, IdentityFailure> {
+        Sealer::under(self.admin.tools.secrets.keys(), &Replica::view(&self.admin.replica).sealing_key())
+    }
+
     /// Returns the operator lookup for `PeerLayer`.
     pub fn operators(&self) -> KnownOperators {
         KnownOperators::of(self.admin.replica.clone())
@@ -204,6 +212,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
     let mut routes = Routes::builder();
     routes
         .add_service(config)
+        .add_service(ConsoleServer::new(admin.clone()))
         .add_service(ApisServer::new(admin.clone()))
         .add_service(KeysServer::new(admin.clone()))
         .add_service(BackupsServer::new(admin.clone()))

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     access::{
+        federated,
         iam::{IamPrincipal, unauthenticated},
         principal::Principal,
     },
@@ -79,6 +80,7 @@ impl<R: Replica> Authentication<R> {
                 Proof::NoCertificate
             }
             ClientCredential::OperatorCertificate(certificate) => Proof::Operator(certificate.clone()),
+            ClientCredential::Federated { name, role } => Proof::Certificate(federated::peer(name, *role)),
             ClientCredential::None if is_plaintext() => Proof::Plaintext,
             ClientCredential::None => Proof::NoCertificate,
         };

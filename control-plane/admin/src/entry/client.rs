@@ -10,7 +10,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use http::{Extensions, Request, Response};
-use sluice_identity::{ConnectionPeer, OperatorCertificate, Proof, Secret};
+use sluice_identity::{ConnectionPeer, OperatorCertificate, OperatorRole, Proof, Secret};
 use tonic::body::Body;
 use tower::Service;
 
@@ -31,6 +31,13 @@ pub enum ClientCredential {
     OperatorCertificate(OperatorCertificate),
     /// The IAM principal that signed a request; see [`EntryPoint::identify`].
     Iam(IamCredential),
+    /// A user of an identity provider. The transport has verified the user's session; the entry point cannot.
+    Federated {
+        /// The user's name, which the audit trail records after `oidc:`.
+        name: String,
+        /// The role that the user's claims map to.
+        role: OperatorRole,
+    },
 }
 
 /// The client on whose behalf a transport calls; a request extension.

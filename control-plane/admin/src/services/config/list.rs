@@ -28,7 +28,7 @@ use crate::{
 const PAGE_BYTES_MAX: usize = PEER_MESSAGE_BYTES_MAX / 2;
 
 /// Lists documents in the order of their keys; deployments the newest first.
-pub(super) async fn list<R: Replica>(
+pub(crate) async fn list<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
     message: ListRequest,
@@ -163,7 +163,7 @@ fn named<T: Tables>(
     (items.collect(), next)
 }
 
-fn name_of(document: &Document) -> Option<&str> {
+pub(crate) fn name_of(document: &Document) -> Option<&str> {
     Some(sluice_model::match_document!(document.kind.as_ref()?, document => document.filter_name()))
 }
 

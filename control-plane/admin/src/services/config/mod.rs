@@ -20,6 +20,7 @@ use sluice_rpc::admin::config_server;
 use tonic::{Request, Response, Status};
 
 pub(crate) use change::change;
+pub(crate) use list::{list, name_of};
 
 use crate::{access::call::Call, node::replica::Replica, planning::files::SecretMode, services::admin::Admin};
 

@@ -161,6 +161,7 @@ impl Cluster {
             "ready": true,
             "admin": layout.admin_urls(),
             "management": layout.management_urls(),
+            "console": layout.console_urls(),
             "gateway": layout.gateway_urls(),
             "gatewayTls": layout.gateway_tls_urls(),
             "private": layout.private_urls(),
@@ -174,6 +175,9 @@ impl Cluster {
         match output.format() {
             Format::Table => {
                 output.text(&text);
+                if let Some(url) = layout.console_urls().first() {
+                    output.note(&format!("web console: {url}"));
+                }
                 if let Some(endpoint) = layout.management_urls().first() {
                     output.note(&format!("for AWS tools, with any credentials: export AWS_ENDPOINT_URL={endpoint}"));
                 }

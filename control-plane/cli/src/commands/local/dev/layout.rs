@@ -113,6 +113,10 @@ impl Layout {
         self.stored.control.iter().map(|ports| url(ports.http)).collect()
     }
 
+    pub(super) fn console_urls(&self) -> Vec<String> {
+        self.management_urls().iter().map(|url| format!("{url}/console/")).collect()
+    }
+
     pub(super) fn gateway_urls(&self) -> Vec<String> {
         self.stored.data.iter().map(|ports| url(ports.http)).collect()
     }

@@ -1,0 +1,19 @@
+import type { ChangeReply } from "@gen/admin/v1/config_pb";
+import { Fleet } from "@gen/admin/v1/fleet_pb";
+import { create } from "@bufbuild/protobuf";
+import { DiagnosticSchema, type Diagnostic } from "@gen/model/v1/document_pb";
+import { call } from "./rpc";
+
+const WAIT_MS = 10_000n;
+
+/** Waits until the data nodes serve a committed change. Returns its warnings, and one for each node that does not serve it. */
+export async function waitUntilServed(apiId: string, { revision, diagnostics }: ChangeReply): Promise<Diagnostic[]> {
+  const problems = await call(Fleet.method.wait, { revision, apiIds: [apiId], timeoutMs: WAIT_MS }).then(
+    ({ nodes }) =>
+      nodes.length === 0
+        ? ["No data node is connected, so nothing serves the change yet"]
+        : nodes.filter((node) => node.state !== "served").map((node) => `Data node ${node.nodeId} does not serve the change (${[node.state, ...node.diagnostics].join(": ")})`),
+    (error: Error) => [`The change is saved, but the data nodes have not confirmed it: ${error.message}`],
+  );
+  return [...problems.map((message) => create(DiagnosticSchema, { message })), ...diagnostics];
+}

@@ -1,0 +1,162 @@
+// Reads and writes configuration documents of every kind.
+import { create, fromJson, toJson } from "@bufbuild/protobuf";
+import type { DescField, DescMessage, JsonObject, Message, MessageInitShape } from "@bufbuild/protobuf";
+import { Config, type ChangeReply, type OperationSchema, type Stored } from "@gen/admin/v1/config_pb";
+import { Console } from "@gen/admin/v1/console_pb";
+import { DocumentSchema, type Document, type Kind } from "@gen/model/v1/document_pb";
+import { isEqual } from "../lib/json";
+import { reloadQueries, useQuery, type Query } from "../lib/query";
+import { RpcError, call, collect, hasCode, type Page } from "./rpc";
+
+export type KindName = NonNullable<Document["kind"]["case"]>;
+export type DocumentOf<K extends KindName> = Extract<Document["kind"], { case: K }>["value"];
+export type Operation = MessageInitShape<typeof OperationSchema>;
+
+/** A document as it was read, with its key and version. */
+export interface Item<K extends KindName> {
+  kind: K;
+  ids: string[];
+  version: bigint;
+  value: DocumentOf<K>;
+}
+
+export const PAGE_SIZE = 50;
+export const PAGE_SIZE_MAX = 500;
+const SAVE_ATTEMPTS = 4;
+
+/** The stored document differs from the one that an edit started from. */
+export class ConflictError<K extends KindName> extends Error {
+  constructor(readonly current: Item<K>) {
+    super("Someone else changed this object after you opened it, so nothing was saved. Reload it and try again.");
+  }
+}
+
+function field(kind: KindName): DescField {
+  return DocumentSchema.field[kind];
+}
+
+/** A kind has the same number in `Kind` as its field in `Document`. */
+export function kindNumber(kind: KindName): Kind {
+  return field(kind).number;
+}
+
+/** Returns the JSON form of a document, without `level`, which the leader sets. */
+export function toDraft(kind: KindName, value: Message): JsonObject {
+  const draft = toJson(field(kind).message as DescMessage, value) as JsonObject;
+  delete draft.level;
+  return draft;
+}
+
+/** Throws if the JSON has an unknown field or a value of the wrong type. */
+export function fromDraft<K extends KindName>(kind: K, draft: JsonObject): DocumentOf<K> {
+  return fromJson(field(kind).message as DescMessage, draft) as DocumentOf<K>;
+}
+
+export function toItem<K extends KindName>(kind: K, stored: Stored | undefined): Item<K> {
+  if (stored?.document?.kind.case !== kind) throw new RpcError(`The control node returned no ${kind} document`);
+  return { kind, ids: stored.ref?.ids ?? [], version: stored.version, value: stored.document.kind.value as DocumentOf<K> };
+}
+
+export async function getItem<K extends KindName>(kind: K, ids: string[], signal?: AbortSignal): Promise<Item<K>> {
+  return toItem(kind, (await call(Config.method.get, { ref: { kind: kindNumber(kind), ids } }, signal)).stored);
+}
+
+/** Returns `undefined` instead of failing if the document does not exist. */
+export async function findItem<K extends KindName>(kind: K, ids: string[], signal?: AbortSignal): Promise<Item<K> | undefined> {
+  try {
+    return await getItem(kind, ids, signal);
+  } catch (error) {
+    if (hasCode(error, "not-found")) return undefined;
+    throw error;
+  }
+}
+
+/** Returns one page of the documents whose name or ID contains `text`. */
+export async function listPage<K extends KindName>(
+  kind: K,
+  parent: string[],
+  { text = "", pageToken, pageSize = PAGE_SIZE }: { text?: string; pageToken?: string; pageSize?: number },
+  signal?: AbortSignal,
+): Promise<Page<Item<K>>> {
+  const request = { kind: kindNumber(kind), parent, pageSize };
+  const { items, nextPageToken } = text
+    ? await collect((next) => call(Console.method.search, { ...request, text, pageToken: next }, signal), 1, pageToken)
+    : await call(Config.method.list, { ...request, pageToken }, signal);
+  return { items: items.map((stored) => toItem(kind, stored)), nextPageToken };
+}
+
+export async function listAll<K extends KindName>(kind: K, parent: string[] = [], signal?: AbortSignal): Promise<Item<K>[]> {
+  return (await collect((pageToken) => listPage(kind, parent, { pageToken, pageSize: PAGE_SIZE_MAX }, signal))).items;
+}
+
+export function useItem<K extends KindName>(kind: K, ids: string[]): Query<Item<K>> {
+  return useQuery([kind, ids], (signal) => getItem(kind, ids, signal));
+}
+
+/** Loads every document of a kind. There are no documents under an empty parent ID. */
+export function useAll<K extends KindName>(kind: K, parent: string[] = []): Query<DocumentOf<K>[]> {
+  return useQuery([kind, parent], async (signal) =>
+    parent.includes("") ? [] : (await listAll(kind, parent, signal)).map((item) => item.value),
+  );
+}
+
+/** Returns a function that gives the name of an API or usage plan, or else its ID. */
+export function useNames(kind: "restApi" | "usagePlan"): (id: string) => string {
+  const { data } = useAll(kind);
+  return (id) => data?.find((value) => value.id === id)?.name ?? id;
+}
+
+/** Returns the operation that stores a document. Version 0 requires that it does not exist. */
+export function put(kind: KindName, draft: JsonObject, version: bigint | "any" = 0n): Operation {
+  const expectedVersion = version === "any" ? undefined : version;
+  const document = create(DocumentSchema);
+  document.kind = { case: kind, value: fromDraft(kind, draft) } as Document["kind"];
+  return { kind: { case: "put", value: { document, expectedVersion } } };
+}
+
+export function deletion(kind: KindName, ids: string[], expectedVersion?: bigint): Operation {
+  return { kind: { case: "delete", value: { target: { kind: kindNumber(kind), ids }, expectedVersion } } };
+}
+
+/** Commits operations as one revision. */
+export async function change(...operations: Operation[]): Promise<ChangeReply> {
+  const reply = await call(Config.method.change, { operations });
+  reloadQueries();
+  return reply;
+}
+
+/**
+ * Commits an operation unless `item` has changed. All documents of an API share one version, so a new version with the same
+ * content is not a conflict.
+ */
+async function ifUnchanged<K extends KindName>(item: Item<K>, operation: (version: bigint) => Operation): Promise<ChangeReply> {
+  let { version } = item;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await change(operation(version));
+    } catch (error) {
+      if (!hasCode(error, "version-changed") || attempt === SAVE_ATTEMPTS) throw error;
+      const current = await getItem(item.kind, item.ids);
+      if (!isEqual(toDraft(item.kind, current.value), toDraft(item.kind, item.value))) throw new ConflictError(current);
+      version = current.version;
+    }
+  }
+}
+
+export function replace<K extends KindName>(item: Item<K>, draft: JsonObject): Promise<ChangeReply> {
+  return ifUnchanged(item, (version) => put(item.kind, draft, version));
+}
+
+/** Replaces top-level fields of a document; `undefined` removes one. */
+export function update<K extends KindName>(item: Item<K>, fields: Partial<DocumentOf<K>>): Promise<ChangeReply> {
+  return replace(item, toDraft(item.kind, { ...item.value, ...fields }));
+}
+
+export function remove<K extends KindName>(item: Item<K>): Promise<ChangeReply> {
+  return ifUnchanged(item, (version) => deletion(item.kind, item.ids, version));
+}
+
+/** Returns an ID for an object that another one in the same change refers to. */
+export function newId(length = 6): string {
+  return Array.from(crypto.getRandomValues(new Uint8Array(length)), (byte) => (byte % 36).toString(36)).join("");
+}

@@ -1,0 +1,48 @@
+import { createContext, type ComponentChildren } from "preact";
+import { useContext, useEffect } from "preact/hooks";
+import type { Parent } from "./basics";
+
+export type Link = readonly [label: string, href: string];
+
+/** The title of the enclosing page, if a page is shown inside another. */
+const OuterTitle = createContext("");
+
+interface PageProps extends Parent {
+  title: string;
+  badges?: ComponentChildren;
+  description?: ComponentChildren;
+  parents?: Link[];
+  actions?: ComponentChildren;
+}
+
+export function Page({ title, badges, description, parents = [], actions, children }: PageProps) {
+  const outer = useContext(OuterTitle);
+  const Heading = outer ? "h2" : "h1";
+  useEffect(() => {
+    if (!outer) document.title = `${title} · Sluice`;
+  }, [title, outer]);
+  return (
+    <div class={`stack ${outer ? "subpage" : "page"}`}>
+      <header class="page-header">
+        <div>
+          {parents.length > 0 && (
+            <nav class="breadcrumbs" aria-label={`Parents of ${title}`}>{parents.map(([label, href]) => <a href={href}>{label}</a>)}</nav>
+          )}
+          <div class="row"><Heading>{title}</Heading>{badges}</div>
+          {description && <p class="muted">{description}</p>}
+        </div>
+        {actions && <div class="row">{actions}</div>}
+      </header>
+      <OuterTitle.Provider value={title}>{children}</OuterTitle.Provider>
+    </div>
+  );
+}
+
+/** Links to the sections of a page. `current` is the `href` of the one that is shown. */
+export function Tabs({ label, links, current }: { label: string; links: Link[]; current: string }) {
+  return (
+    <nav class="tabs" aria-label={label}>
+      {links.map(([text, href]) => <a key={href} href={href} aria-current={href === current ? "page" : undefined}>{text}</a>)}
+    </nav>
+  );
+}

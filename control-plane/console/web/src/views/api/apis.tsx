@@ -1,0 +1,93 @@
+// The list of APIs, and the frame around the views of one API.
+import { Rocket, Upload } from "lucide";
+import type { ComponentType } from "preact";
+import { useItem, type Item } from "../../api/documents";
+import { canWrite } from "../../api/session";
+import { date } from "../../lib/format";
+import { NEW, href } from "../../lib/router";
+import { Button } from "../../ui/basics";
+import { Page, Tabs, type Link } from "../../ui/page";
+import { Loaded, NotFound } from "../../ui/states";
+import { CollectionList } from "../collection";
+import { LogViewer } from "../monitor/logs";
+import { Authorizers } from "./authorizers";
+import { ProtocolBadge, protocolOf, type ApiProps, type Protocol } from "./common";
+import { CreateApi, ImportApi } from "./create";
+import { Deploy } from "./deploy";
+import { ExportButton } from "./export";
+import { ApiMetrics } from "./metrics";
+import { DocumentationVersions, GatewayResponses, Models, Validators } from "./parts";
+import { Resources } from "./resources";
+import { Integrations, Routes } from "./routes";
+import { ApiSettings } from "./settings";
+import { Stages } from "./stages";
+import { Test } from "./test";
+
+const IMPORT = "~import";
+
+type Section = readonly [segment: string, label: string, View: ComponentType<ApiProps & { item: Item<"restApi"> }>, only?: Protocol[]];
+
+/** Sections without a label are reached from another one. */
+const SECTIONS: Section[] = [
+  ["resources", "Resources", Resources, ["REST"]],
+  ["routes", "Routes", Routes, ["HTTP", "WEBSOCKET"]],
+  ["integrations", "Integrations", Integrations, ["HTTP", "WEBSOCKET"]],
+  ["authorizers", "Authorizers", Authorizers],
+  ["models", "Models", Models, ["REST", "WEBSOCKET"]],
+  ["validators", "Validators", Validators, ["REST"]],
+  ["gateway-responses", "Gateway responses", GatewayResponses, ["REST"]],
+  ["test", "Test", Test],
+  ["stages", "Stages", Stages],
+  ["metrics", "Metrics", ApiMetrics],
+  ["logs", "Logs", ({ api }) => <LogViewer apiId={api.id} />],
+  ["settings", "Settings", ApiSettings],
+  ["deploy", "", Deploy],
+  ["documentation-versions", "", DocumentationVersions, ["REST"]],
+];
+
+function Api({ item, path }: { item: Item<"restApi">; path: string[] }) {
+  const api = item.value;
+  const sections = SECTIONS.filter(([, , , only]) => only?.includes(protocolOf(api)) ?? true);
+  const [segment = sections[0]?.[0] ?? "", ...rest] = path;
+  const View = sections.find(([known]) => known === segment)?.[2];
+  const link = (known: string) => href(["apis", api.id, known]);
+  const actions = (
+    <>
+      {protocolOf(api) !== "WEBSOCKET" && <ExportButton api={api} />}
+      {segment !== "deploy" && <Button variant="primary" icon={Rocket} href={link("deploy")}>{canWrite() ? "Deploy…" : "Undeployed changes"}</Button>}
+    </>
+  );
+  return (
+    <Page title={api.name} badges={<><ProtocolBadge api={api} /><code class="muted">{api.id}</code></>} parents={[["APIs", "#/apis"]]} actions={actions}>
+      <Tabs label="Sections of the API" links={sections.filter(([, label]) => label).map(([known, label]): Link => [label, link(known)])} current={link(segment)} />
+      {View ? <View key={segment} api={api} item={item} path={rest} /> : <NotFound />}
+    </Page>
+  );
+}
+
+function ApiById({ id, path }: { id: string; path: string[] }) {
+  return <Loaded query={useItem("restApi", [id])}>{(item) => <Api item={item} path={path} />}</Loaded>;
+}
+
+export function Apis({ path: [id, ...rest] }: { path: string[] }) {
+  if (id === NEW) return <CreateApi />;
+  if (id === IMPORT) return <ImportApi />;
+  if (id) return <ApiById id={id} path={rest} />;
+  return (
+    <CollectionList
+      kind="restApi"
+      base={["apis"]}
+      title="APIs"
+      noun="API"
+      description="REST, HTTP and WebSocket APIs. Clients reach an API after you deploy it to a stage."
+      name={(api) => api.name}
+      columns={[
+        ["Type", (api) => <ProtocolBadge api={api} />],
+        ["ID", (api) => <code>{api.id}</code>],
+        ["Description", (api) => api.description && <span class="clamp">{api.description}</span>],
+        ["Created", (api) => date(api.createdDate), "nowrap"],
+      ]}
+      listActions={canWrite() && <Button icon={Upload} href={href(["apis", IMPORT])}>Import OpenAPI</Button>}
+    />
+  );
+}

@@ -1,0 +1,69 @@
+// A stage's canary beside its baseline.
+import type { Point } from "@gen/admin/v1/metrics_pb";
+import type { CanarySettings } from "@gen/model/v1/stage_pb";
+import { By, Variant } from "@gen/telemetry/v1/telemetry_pb";
+import { ChevronsUp, Percent, Undo2 } from "lucide";
+import { waitUntilServed } from "../../api/deployments";
+import { update, type DocumentOf, type Item } from "../../api/documents";
+import { ActionButton } from "../../forms/action-button";
+import { Numeric } from "../../forms/controls";
+import { count } from "../../lib/format";
+import { getAt } from "../../lib/json";
+import { Card } from "../../ui/basics";
+import type { Series } from "../../ui/chart";
+import { Chart } from "../../ui/on-demand";
+import { Loaded } from "../../ui/states";
+import { Table } from "../../ui/table";
+import { notify } from "../../ui/toasts";
+import { RangePicker, STATISTIC_COLUMNS, latency, timeline, useMetrics, useRange } from "../monitor/traffic";
+
+const errorPercent = (point?: Point) => (point?.count ? (100 * Number(point.serverErrors)) / Number(point.count) : null);
+
+export async function changeStage(item: Item<"stage">, fields: Partial<DocumentOf<"stage">>, message: string): Promise<void> {
+  notify(message, await waitUntilServed(item.value.apiId, await update(item, fields)));
+}
+
+export function Canary({ item, canary }: { item: Item<"stage">; canary: CanarySettings }) {
+  const stage = item.value;
+  const share = canary.percentTraffic ?? 0;
+  const filter = { apiId: stage.apiId, stage: stage.stageName, by: By.CANARY };
+  const variants = [
+    { variant: Variant.MAIN, label: "Baseline", tone: "accent", deploymentId: stage.deploymentId, share: 100 - share },
+    { variant: Variant.CANARY, label: "Canary", tone: "warning", deploymentId: canary.deploymentId, share },
+  ] as const;
+  const series = useMetrics(filter, "series").data?.items ?? [];
+  const { times, align } = timeline(useRange());
+  const lines = (value: (point?: Point) => number | null): Series[] =>
+    variants.map(({ variant, label, tone }) => ({ label, tone, values: align(series.find((metric) => metric.variant === variant)?.points ?? [], value) }));
+  const promoted = { deploymentId: canary.deploymentId, variables: { ...stage.variables, ...canary.stageVariableOverrides }, canarySettings: undefined };
+  const actions = (
+    <>
+      <ActionButton label="Change share" icon={Percent} initial={{ canarySettings: { percentTraffic: share } }} run={(values) => changeStage(item, { canarySettings: { ...canary, percentTraffic: Number(getAt(values, ["canarySettings", "percentTraffic"])) } }, "Share changed")}>
+        <Numeric path="canarySettings.percentTraffic" label="Percent of requests" decimal required wide />
+      </ActionButton>
+      <ActionButton label="Remove canary" icon={Undo2} description="All requests return to the baseline." run={() => changeStage(item, { canarySettings: undefined }, "Canary removed")} />
+      <ActionButton label="Promote" title="Promote the canary?" icon={ChevronsUp} variant="primary" description="The canary's deployment and variables will serve all requests." run={() => changeStage(item, promoted, "Canary promoted")} />
+    </>
+  );
+  return (
+    <Card flush title="Canary" actions={actions}>
+      <div class="toolbar spread"><span class="hint">The canary's figures include earlier canaries of this stage in the time range.</span><RangePicker /></div>
+      <Loaded query={useMetrics(filter)}>
+        {({ items }) => (
+          <Table
+            label="Canary and baseline"
+            rows={variants.map((row) => ({ ...row, points: items.find((metric) => metric.variant === row.variant)?.points ?? [] }))}
+            empty={null}
+            columns={[["Variant", (row) => <strong>{row.label}</strong>], ["Deployment", (row) => <code>{row.deploymentId}</code>], ["Share", (row) => `${count(row.share)}%`, "number"], ...STATISTIC_COLUMNS]}
+          />
+        )}
+      </Loaded>
+      {series.length > 0 && (
+        <div class="card-body columns">
+          <div><h3>5xx errors in percent</h3><Chart label="5xx errors of the canary and the baseline" times={times} series={lines(errorPercent)} /></div>
+          <div><h3>p99 latency in ms</h3><Chart label="Latency of the canary and the baseline" times={times} series={lines(latency(1))} /></div>
+        </div>
+      )}
+    </Card>
+  );
+}

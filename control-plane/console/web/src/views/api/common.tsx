@@ -1,0 +1,39 @@
+import type { RestApi } from "@gen/model/v1/rest_api_pb";
+import type { ComponentChildren } from "preact";
+import { Badge, type Parent } from "../../ui/basics";
+
+export interface ApiProps {
+  api: RestApi;
+  /** The rest of the URL's path. */
+  path: string[];
+}
+
+export type Protocol = "REST" | "HTTP" | "WEBSOCKET";
+
+export const HTTP_METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS", "ANY"];
+
+export function protocolOf(api: RestApi): Protocol {
+  return api.protocolType === "HTTP" || api.protocolType === "WEBSOCKET" ? api.protocolType : "REST";
+}
+
+export function ProtocolBadge({ api }: { api: RestApi }) {
+  const protocol = protocolOf(api);
+  return protocol === "WEBSOCKET" ? <Badge tone="violet">WebSocket</Badge> : <Badge tone={protocol === "HTTP" ? "success" : "accent"}>{protocol}</Badge>;
+}
+
+/** A list beside the details of its selected entry. */
+export function SplitView({ list, children }: Parent & { list: ComponentChildren }) {
+  return <div class="split"><div class="card master">{list}</div><div class="stack">{children}</div></div>;
+}
+
+/** Returns whether `text` contains every word of `search`, ignoring case. */
+export function matches(text: string, search: string): boolean {
+  const lower = text.toLowerCase();
+  return search.toLowerCase().split(/\s+/).every((word) => lower.includes(word));
+}
+
+/** Orders paths so that each is directly followed by those below it. */
+export function comparePaths(left: string, right: string): number {
+  const [a, b] = [left.replaceAll("/", "\0"), right.replaceAll("/", "\0")];
+  return a < b ? -1 : Number(a > b);
+}

@@ -1,0 +1,145 @@
+// The editor of a REST method: its request, integration and responses are one document.
+import type { JsonObject } from "@bufbuild/protobuf";
+import type { Resource } from "@gen/model/v1/resource_pb";
+import type { RestApi } from "@gen/model/v1/rest_api_pb";
+import { Play } from "lucide";
+import { change, put, useItem } from "../../api/documents";
+import { DeleteButton } from "../../forms/action-button";
+import { Entries, Optional, Pairs } from "../../forms/composites";
+import { Select, Text } from "../../forms/controls";
+import { DocumentEditor } from "../../forms/document-editor";
+import { Scope, Section, useDraft } from "../../forms/form";
+import { Reference, byName } from "../../forms/references";
+import { Templates } from "../../forms/templates";
+import { getAt, merge } from "../../lib/json";
+import { href, navigate, useParameter } from "../../lib/router";
+import { Button, Notice } from "../../ui/basics";
+import { Page, Tabs, type Link } from "../../ui/page";
+import { Loaded } from "../../ui/states";
+import { AuthorizationFields } from "./authorizers";
+import { HTTP_METHODS } from "./common";
+import { BackendFields, CONTENT_HANDLING, PASSTHROUGH, TransportFields, hasMappings } from "./integration";
+
+interface MethodProps {
+  api: RestApi;
+  resource: Resource;
+}
+
+const TABS = [["integration", "Integration"], ["request", "Method request"], ["mappings", "Integration responses"], ["responses", "Method responses"]] as const;
+
+function ModelsByContentType({ api, path }: { api: RestApi; path: string }) {
+  return (
+    <Entries path={path} label="Body models" item="model for" keyLabel="Content type" defaultKey="application/json" initial={() => ""}>
+      <Reference kind="model" parent={[api.id]} path={[]} label="Model" option={(model) => model.name} required />
+    </Entries>
+  );
+}
+
+function MethodRequest({ api }: { api: RestApi }) {
+  return (
+    <Section title="Method request" description="What the gateway requires of a client's request.">
+      <AuthorizationFields api={api} />
+      <Reference kind="requestValidator" parent={[api.id]} path="requestValidatorId" label="Validator" option={byName} none="None" />
+      <Text path="operationName" label="Operation name" hint="The name of the method in SDKs." />
+      <Pairs path="requestParameters" label="Parameters" item="parameter" keyPlaceholder="method.request.querystring.NAME" flag="Required" />
+      <ModelsByContentType api={api} path="requestModels" />
+    </Section>
+  );
+}
+
+function Integration() {
+  const type = useDraft().text("methodIntegration.type");
+  if (!type) return <Section title="Integration"><Optional path="methodIntegration" label="Add an integration" hint="A method needs one before it can be deployed." initial={{ type: "AWS_PROXY", httpMethod: "POST" }} /></Section>;
+  return (
+    <Scope path="methodIntegration">
+      <Section title="Backend"><BackendFields protocol="REST" /><TransportFields protocol="REST" /></Section>
+      {type !== "AWS_PROXY" && type !== "AGGREGATE" && (
+        <Section title="Request mapping" description="How the client's request becomes the backend's request.">
+          <Pairs path="requestParameters" label="Parameters" item="mapping" keyPlaceholder="integration.request.path.NAME" valuePlaceholder="method.request.path.NAME" />
+          {hasMappings(type) && (
+            <>
+              <Templates path="requestTemplates" label="Body templates" />
+              <Select path="passthroughBehavior" label="A body without a matching template" options={PASSTHROUGH} fallback="WHEN_NO_MATCH" />
+              <Select path="contentHandling" label="Content handling" options={CONTENT_HANDLING} none="No conversion" />
+            </>
+          )}
+        </Section>
+      )}
+    </Scope>
+  );
+}
+
+function IntegrationResponses() {
+  if (!hasMappings(useDraft().text("methodIntegration.type"))) return <Notice>This type of integration returns the backend's response without mapping it.</Notice>;
+  return (
+    <Section title="Integration responses" description="How the backend's response becomes the client's response. Each status also needs a method response.">
+      <Scope path="methodIntegration">
+        <Entries path="integrationResponses" label="Responses by the client's status" item="response" keyLabel="Status" defaultKey="200" initial={(statusCode) => ({ statusCode })}>
+          <Text path="selectionPattern" label="Selection pattern" placeholder="Default response" hint="Matches the backend's status, or a function's error message." />
+          <Select path="contentHandling" label="Content handling" options={CONTENT_HANDLING} none="No conversion" />
+          <Pairs path="responseParameters" label="Headers" item="header" keyPlaceholder="method.response.header.NAME" valuePlaceholder="integration.response.header.NAME" />
+          <Templates path="responseTemplates" label="Body templates" />
+        </Entries>
+      </Scope>
+    </Section>
+  );
+}
+
+function MethodResponses({ api }: { api: RestApi }) {
+  return (
+    <Section title="Method responses" description="The statuses, headers and bodies that clients can expect.">
+      <Entries path="methodResponses" label="Responses by status" item="response" keyLabel="Status" defaultKey="200" initial={(statusCode) => ({ statusCode })}>
+        <Pairs path="responseParameters" label="Headers" item="header" keyPlaceholder="method.response.header.NAME" flag="Required" />
+        <ModelsByContentType api={api} path="responseModels" />
+      </Entries>
+    </Section>
+  );
+}
+
+export function MethodEditor({ api, resource, httpMethod }: MethodProps & { httpMethod: string }) {
+  const [tab] = useParameter("tab", "integration");
+  const [q] = useParameter("q");
+  const base = ["apis", api.id, "resources", resource.id];
+  const link = (id: string) => href([...base, httpMethod], { tab: id, q });
+  const name = `${httpMethod} ${resource.path}`;
+  const test = href(["apis", api.id, "test"], { method: httpMethod === "ANY" ? "GET" : httpMethod, path: resource.path });
+  return (
+    <Loaded query={useItem("method", [api.id, resource.id, httpMethod])}>
+      {(item) => (
+        <Page title={name} actions={<><Button icon={Play} href={test}>Test method</Button><DeleteButton item={item} name={`method ${name}`} after={href(base)} /></>}>
+          <DocumentEditor kind="method" item={item} header={<Tabs label="Parts of the method" links={TABS.map(([id, label]): Link => [label, link(id)])} current={link(tab)} />}>
+            {tab === "request" ? <MethodRequest api={api} /> : tab === "mappings" ? <IntegrationResponses /> : tab === "responses" ? <MethodResponses api={api} /> : <Integration />}
+          </DocumentEditor>
+        </Page>
+      )}
+    </Loaded>
+  );
+}
+
+/** Declares the path's parameters and the mapped statuses, and maps the parameters that the backend's URL uses. */
+function withDefaults(draft: JsonObject, path: string): JsonObject {
+  const uri = String(getAt(draft, ["methodIntegration", "uri"]) ?? "");
+  const names = [...path.matchAll(/\{([^}+]+)\+?\}/g)].map(([, name]) => name);
+  const statuses = Object.keys(getAt(draft, ["methodIntegration", "integrationResponses"]) ?? {});
+  const mapped = names.filter((name) => uri.includes(`{${name}}`));
+  const defaults = {
+    requestParameters: Object.fromEntries(names.map((name) => [`method.request.path.${name}`, true])),
+    methodResponses: Object.fromEntries(statuses.map((statusCode) => [statusCode, { statusCode }])),
+    methodIntegration: { requestParameters: Object.fromEntries(mapped.map((name) => [`integration.request.path.${name}`, `method.request.path.${name}`])) },
+  };
+  return draft.methodIntegration ? (merge({}, draft, defaults) as JsonObject) : draft;
+}
+
+export function CreateMethod({ api, resource, existing }: MethodProps & { existing: string[] }) {
+  const available = HTTP_METHODS.filter((method) => !existing.includes(method));
+  const initial = { apiId: api.id, resourceId: resource.id, httpMethod: available[0] ?? "", methodIntegration: { type: "AWS_PROXY", httpMethod: "POST" } };
+  const create = (draft: JsonObject) => change(put("method", withDefaults(draft, resource.path)));
+  return (
+    <Page title={`Create method on ${resource.path}`}>
+      <DocumentEditor kind="method" initial={initial} create={create} onCreated={({ value }) => navigate(href(["apis", api.id, "resources", resource.id, value.httpMethod]))}>
+        <Section title="Method"><Select path="httpMethod" label="HTTP method" options={available} required /><AuthorizationFields api={api} /></Section>
+        <Scope path="methodIntegration"><Section title="Backend"><BackendFields protocol="REST" /></Section></Scope>
+      </DocumentEditor>
+    </Page>
+  );
+}

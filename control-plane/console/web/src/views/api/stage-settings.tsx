@@ -1,0 +1,82 @@
+import type { RestApi } from "@gen/model/v1/rest_api_pb";
+import { Entries, Optional, Pairs, Tags } from "../../forms/composites";
+import { Checkbox, Lines, Numeric, Select, Text, TextArea } from "../../forms/controls";
+import { Section, useDraft, useForm } from "../../forms/form";
+import { Reference, byName } from "../../forms/references";
+import { protocolOf, type Protocol } from "./common";
+
+/** The key of the settings that apply to all methods or routes. */
+const ALL = "*/*";
+const LOGGED = { requestId: "requestId", ip: "identity.sourceIp", method: "httpMethod", path: "path", status: "status", latency: "responseLatency" };
+const LOG_FORMAT = JSON.stringify(Object.fromEntries(Object.entries(LOGGED).map(([name, variable]) => [name, `$context.${variable}`])));
+
+function MethodSetting({ protocol, at }: { protocol: Protocol; at: string[] }) {
+  const hasCache = Boolean(useForm().draft.cacheClusterEnabled);
+  const inherited = at.length === 0 ? "As the stage" : undefined;
+  return (
+    <>
+      <Numeric path={[...at, "throttlingRateLimit"]} label="Requests per second" placeholder={inherited ?? "Unlimited"} decimal />
+      <Numeric path={[...at, "throttlingBurstLimit"]} label="Burst" placeholder={inherited} />
+      <Select path={[...at, "loggingLevel"]} label="Execution log" none={inherited} fallback={inherited ? "" : "OFF"} options={[["OFF", "Off"], ["ERROR", "Failed requests"], ["INFO", "All requests"]]} />
+      <Checkbox path={[...at, "dataTraceEnabled"]} label="Log headers and bodies too" wide />
+      {protocol !== "WEBSOCKET" && hasCache && (
+        <>
+          <Checkbox path={[...at, "cachingEnabled"]} label="Cache responses" wide />
+          <Numeric path={[...at, "cacheTtlInSeconds"]} label="Cache lifetime in seconds" placeholder={inherited ?? "300"} />
+        </>
+      )}
+    </>
+  );
+}
+
+export function StageFields({ api }: { api: RestApi }) {
+  const protocol = protocolOf(api);
+  const isAutomatic = Boolean(useDraft().get("autoDeploy"));
+  return (
+    <>
+      <Section title="Stage" description="Stage settings take effect immediately, without a deployment.">
+        <Text path="stageName" label="Name" required fixed hint={protocol === "HTTP" && "The stage $default has no path prefix."} />
+        <Text path="description" label="Description" />
+        {useForm().isNew && !isAutomatic && (
+          <Reference kind="deployment" parent={[api.id]} path="deploymentId" label="Deployment" option={(one) => [one.id, `${one.id} ${one.description ?? ""}`]} required={protocol === "REST"} hint="To publish the current definition, deploy the API instead." />
+        )}
+        {protocol !== "REST" && <Checkbox path="autoDeploy" label="Deploy every change automatically" wide />}
+        <Pairs path="variables" label="Stage variables" item="variable" />
+        <Tags />
+      </Section>
+      <Section title={protocol === "REST" ? "Limits, logs and cache of all methods" : "Limits and logs of all routes"}>
+        {protocol !== "WEBSOCKET" && <Checkbox path="cacheClusterEnabled" label="Enable the response cache" wide />}
+        <MethodSetting protocol={protocol} at={["methodSettings", ALL]} />
+        {protocol === "REST" ? (
+          <Entries path="methodSettings" label="Overrides for single methods" hint="Write each / of the path as ~1." item="override" keyLabel="Path and method" keyPlaceholder="~1pets/GET" omit={[ALL]}><MethodSetting protocol={protocol} at={[]} /></Entries>
+        ) : (
+          <Entries path="routeSettings" label="Overrides for single routes" item="override" keyLabel="Route key"><MethodSetting protocol={protocol} at={[]} /></Entries>
+        )}
+      </Section>
+      <Section title="Access log and tracing">
+        <Optional path="accessLogSettings" label="Write an access log" initial={{ format: LOG_FORMAT }}>
+          <TextArea path="format" label="Format" required rows={3} hint="One line, in which each $context variable is replaced. It must contain $context.requestId." />
+        </Optional>
+        <Checkbox path="tracingEnabled" label="Trace requests" wide />
+        <Lines path="redactedNames" label="Names that logs redact" hint="Headers, parameters and JSON fields." wide />
+      </Section>
+      <Section title="Protection and proxying">
+        {protocol === "REST" && <Reference kind="webAcl" path="webAclArn" label="Web ACL" option={byName} none="None" />}
+        <Reference kind="clientCertificate" path="clientCertificateId" label="Client certificate for backends" option={(one) => [one.id, `${one.id} ${one.description ?? ""}`]} none="None" />
+        {protocol === "WEBSOCKET" ? (
+          <>
+            <Numeric path="webSocketLimits.idleTimeoutSeconds" label="Idle timeout in seconds" placeholder="600" />
+            <Numeric path="webSocketLimits.connectionDurationSeconds" label="Longest connection in seconds" placeholder="7200" />
+            <Numeric path="webSocketLimits.messageBytes" label="Largest message in bytes" placeholder="131072" />
+            <Checkbox path="webSocketLimits.binaryMessages" label="Accept binary messages" wide />
+          </>
+        ) : (
+          <>
+            <Checkbox path="rateLimitHeaders" label="Send RateLimit and Retry-After headers" wide />
+            <Checkbox path="reverseProxy" label="Act as a reverse proxy for a web application" hint="Sends X-Forwarded-Host and X-Forwarded-Prefix, and rewrites redirects." wide />
+          </>
+        )}
+      </Section>
+    </>
+  );
+}

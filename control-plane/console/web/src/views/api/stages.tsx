@@ -1,0 +1,142 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+import { Fleet } from "@gen/admin/v1/fleet_pb";
+import type { Deployment } from "@gen/model/v1/deployment_pb";
+import type { Stage } from "@gen/model/v1/stage_pb";
+import { Eraser, Rocket } from "lucide";
+import { change, listPage, useAll, useItem, type Item } from "../../api/documents";
+import { call } from "../../api/rpc";
+import { canWrite } from "../../api/session";
+import { ActionButton } from "../../forms/action-button";
+import { Checkbox } from "../../forms/controls";
+import { date } from "../../lib/format";
+import { useQuery } from "../../lib/query";
+import { NEW, href } from "../../lib/router";
+import { Badge, Button, Card, Copyable, Facts, Notice } from "../../ui/basics";
+import { Empty } from "../../ui/states";
+import { PagedTable } from "../../ui/table";
+import { notify } from "../../ui/toasts";
+import { Collection } from "../collection";
+import { Canary, changeStage } from "./canary";
+import { DeploymentState } from "./changes";
+import { protocolOf, type ApiProps } from "./common";
+import { StageFields } from "./stage-settings";
+
+type StageProps = { item: Item<"stage"> };
+
+/** Returns the URL of a stage, and a hint if the user must complete it. */
+function useInvokeUrl({ apiId, stageName }: Stage): [url: string, hint?: string] {
+  const publicUrl = useAll("account").data?.[0]?.executeApiUrl;
+  const address = useQuery([], (signal) => call(Fleet.method.listNodes, { role: "data" }, signal)).data?.items.find((node) => node.state === "serving")?.address;
+  const isWebSocket = useItem("restApi", [apiId]).data?.value.protocolType === "WEBSOCKET";
+  const url = (base: string) => `${isWebSocket ? base.replace(/^http/, "ws") : base}${stageName === "$default" ? "" : `/${stageName}`}`;
+  if (publicUrl) return [url(publicUrl.replace("://", `://${apiId}.`).replace(/\/$/, ""))];
+  if (address && /^(127\.|\[::1\]|localhost)/.test(address)) return [url(`http://${address}/_aws/execute-api/${apiId}`)];
+  return [url(`https://${apiId}.execute-api.DOMAIN`), "DOMAIN is any domain whose subdomains point to the data nodes. You can set it in the cluster's settings."];
+}
+
+function Switch({ item, deployment }: StageProps & { deployment: Deployment }) {
+  const { variables, previousVariables, previousDeploymentId, canarySettings, stageName } = item.value;
+  const previous = deployment.id === previousDeploymentId ? previousVariables : undefined;
+  const run = ({ restore }: JsonObject) => {
+    const restored = Object.fromEntries(Object.entries({ ...variables, ...previous?.values }).filter(([name]) => !previous?.added.includes(name)));
+    return changeStage(item, { deploymentId: deployment.id, canarySettings: undefined, variables: restore ? restored : variables }, `${stageName} serves deployment ${deployment.id}`);
+  };
+  return (
+    <ActionButton
+      label={deployment.id === previousDeploymentId ? "Roll back" : "Switch"}
+      title={`Serve deployment ${deployment.id} on ${stageName}?`}
+      description={`All requests go to it immediately${canarySettings ? ", and the canary ends" : ""}. The API's definition does not change.`}
+      run={run}
+    >
+      {previous && <Checkbox path="restore" label="Also restore the stage variables that it had" wide />}
+    </ActionButton>
+  );
+}
+
+function Deployments({ item }: StageProps) {
+  const { apiId, deploymentId, previousDeploymentId, canarySettings, autoDeploy } = item.value;
+  const role = ({ id }: Deployment) =>
+    id === deploymentId ? <Badge tone="success">Active</Badge> : id === canarySettings?.deploymentId ? <Badge tone="warning">Canary</Badge> : id === previousDeploymentId && <Badge>Previous</Badge>;
+  return (
+    <Card flush title="Deployments">
+      <PagedTable
+        label="Deployments"
+        source={[apiId]}
+        load={(pageToken, signal) => listPage("deployment", [apiId], { pageToken, pageSize: 10 }, signal)}
+        rowKey={({ value }) => value.id}
+        empty={<Empty icon={Rocket} title="No deployments yet" />}
+        columns={[
+          ["ID", ({ value }) => <><code>{value.id}</code> {role(value)}</>, "nowrap"],
+          ["Description", ({ value }) => value.description],
+          ["Created", ({ value }) => date(value.createdDate), "nowrap"],
+          ["Actions", ({ value }) => !autoDeploy && value.id !== deploymentId && value.id !== canarySettings?.deploymentId && <Switch item={item} deployment={value} />, "actions"],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function StageOverview({ item }: StageProps) {
+  const stage = item.value;
+  const [url, hint] = useInvokeUrl(stage);
+  const link = (section: string) => href(["apis", stage.apiId, section], { stage: stage.stageName });
+  return (
+    <>
+      <Card>
+        <div class="field" role="group" aria-label="Invoke URL"><span class="label">Invoke URL</span><Copyable text={url} label="the invoke URL" />{hint && <p class="hint">{hint}</p>}</div>
+        <Facts
+          entries={{
+            Deployment: stage.deploymentId ? <code>{stage.deploymentId}</code> : "None",
+            State: stage.deploymentId && <DeploymentState stage={stage} />,
+            Updated: date(stage.lastUpdatedDate),
+            Monitoring: <><a href={link("metrics")}>Metrics of the stage</a> · <a href={link("logs")}>Logs of the stage</a></>,
+          }}
+        />
+        {stage.autoDeploy && <Notice>Every change is deployed automatically. {stage.lastDeploymentStatusMessage}</Notice>}
+      </Card>
+      {stage.canarySettings && <Canary item={item} canary={stage.canarySettings} />}
+      <Deployments item={item} />
+    </>
+  );
+}
+
+function Actions({ item: { value: { apiId, stageName, cacheClusterEnabled } } }: StageProps) {
+  const flush = async () => {
+    await change({ kind: { case: "flushStageCache", value: { apiId, stageName } } });
+    notify("Cache flushed");
+  };
+  return (
+    <>
+      {canWrite() && <Button icon={Rocket} href={href(["apis", apiId, "deploy"], { stage: stageName })}>Deploy to this stage</Button>}
+      {cacheClusterEnabled && <ActionButton label="Flush cache" icon={Eraser} description="All cached responses of this stage are discarded." run={flush} />}
+    </>
+  );
+}
+
+export function Stages({ api, path }: ApiProps) {
+  const protocol = protocolOf(api);
+  return (
+    <Collection
+      kind="stage"
+      base={["apis", api.id, "stages"]}
+      path={path}
+      parent={[api.id]}
+      title="Stages"
+      noun="stage"
+      createHref={protocol === "REST" ? href(["apis", api.id, "deploy"], { stage: NEW }) : undefined}
+      description="A stage, such as prod, is the address at which clients call one deployment of the API."
+      name={(stage) => stage.stageName}
+      columns={[
+        ["Deployment", (stage) => <><code>{stage.deploymentId}</code> {stage.canarySettings && <Badge tone="warning">Canary {stage.canarySettings.percentTraffic}%</Badge>} {stage.autoDeploy && <Badge>Automatic</Badge>}</>],
+        ["State", (stage) => (stage.deploymentId ? <DeploymentState stage={stage} /> : "Not deployed")],
+        ["Description", (stage) => stage.description],
+        ["Updated", (stage) => date(stage.lastUpdatedDate), "nowrap"],
+      ]}
+      initial={{ apiId: api.id, ...(protocol === "HTTP" ? { stageName: "$default", autoDeploy: true } : {}) }}
+      fields={<StageFields api={api} />}
+      Actions={Actions}
+      tabs={[["overview", "Overview", StageOverview]]}
+      consequence="Requests to this stage will be rejected."
+    />
+  );
+}

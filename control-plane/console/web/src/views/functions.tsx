@@ -1,0 +1,151 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+import { Functions as FunctionService, type InvokeReply } from "@gen/admin/v1/function_pb";
+import { Play, ScrollText } from "lucide";
+import { useState } from "preact/hooks";
+import { change, put, type Item } from "../api/documents";
+import { call } from "../api/rpc";
+import { canWrite } from "../api/session";
+import { Entries, Pairs, Tags } from "../forms/composites";
+import { Code, Numeric, Select, Text } from "../forms/controls";
+import { Form, Section, useDraft, useForm } from "../forms/form";
+import { Reference } from "../forms/references";
+import { indented, microseconds, timestamp } from "../lib/format";
+import { pretty } from "../lib/json";
+import { useAction, useQuery } from "../lib/query";
+import { Badge, Button, Card, Notice, Pre } from "../ui/basics";
+import { Empty, ErrorNotice, Loaded, lazy } from "../ui/states";
+import { Table } from "../ui/table";
+import { Collection } from "./collection";
+import { REFRESH_MS } from "./monitor/traffic";
+
+type FunctionProps = { item: Item<"function"> };
+
+const RUNTIMES = ["nodejs22.x", "nodejs20.x", "python3.13", "python3.12", "provided.al2023"];
+const NODE_STARTER = `export const handler = async (event) => {
+  return { statusCode: 200, body: JSON.stringify({ message: "Hello from Sluice" }) };
+};
+`;
+const PYTHON_STARTER = `import json
+
+
+def handler(event, context):
+    return {"statusCode": 200, "body": json.dumps({"message": "Hello from Sluice"})}
+`;
+const CUSTOM_STARTER = `#!/bin/sh
+echo "Replace this file with a client of the Lambda Runtime API" >&2
+exit 1
+`;
+
+/** Gives a function without code or an endpoint a first file. */
+async function create(draft: JsonObject) {
+  if (draft.code || draft.endpoint) return change(put("function", draft));
+  const { pack, uploadCode } = await import("../api/function-code");
+  const runtime = String(draft.runtime);
+  const file: [string, string] = runtime.startsWith("nodejs") ? ["index.mjs", NODE_STARTER] : runtime.startsWith("python") ? ["index.py", PYTHON_STARTER] : ["bootstrap", CUSTOM_STARTER];
+  const { sha256 } = await uploadCode(await pack([], new Map([file])));
+  return change(put("function", { handler: "index.handler", ...draft, code: { sha256 } }));
+}
+
+function FunctionFields() {
+  const { get } = useDraft();
+  const { isNew } = useForm();
+  const isLocal = Boolean(get("runtime") ?? get("code"));
+  return (
+    <>
+      <Section title="Function">
+        <Text path="functionName" label="Name" required fixed />
+        <Text path="description" label="Description" />
+        <Select path="runtime" label="Runtime" options={RUNTIMES} none={get("code") ? undefined : "None: an external server hosts it"} hint={isLocal && "Data nodes use the interpreter that is installed on them."} />
+        {isLocal && !isNew && <Text path="handler" label="Handler" placeholder="index.handler" />}
+        {(!isLocal || get("endpoint")) && <Text path="endpoint" label="Endpoint" required={!isLocal} hint="The URL of a server that implements Lambda's Invoke API." />}
+        {!isLocal && <Reference kind="credential" path="credential" label="Credential" option={(credential) => credential.name} none="None: do not sign invocations" />}
+        <Numeric path="timeout" label="Timeout in seconds" placeholder="3" />
+        {isLocal && (
+          <>
+            <Numeric path="memorySize" label="Memory in MiB" placeholder="128" />
+            <Numeric path="reservedConcurrentExecutions" label="Processes per data node, at most" placeholder="10" />
+            <Numeric path="provisionedConcurrentExecutions" label="Processes started in advance" placeholder="0" />
+            <Pairs path="environment.variables" label="Environment variables" item="variable" />
+          </>
+        )}
+        <Tags />
+      </Section>
+      {!isNew && (
+        <Section title="Aliases and permissions">
+          <Entries path="aliases" label="Aliases" item="alias" keyLabel="Name" initial={() => ({ functionVersion: "$LATEST" })}>
+            <Select path="functionVersion" label="Version" options={["$LATEST", ...Object.keys(get("versions") ?? {})]} />
+            <Text path="description" label="Description" />
+          </Entries>
+          <Code path="policy" label="Resource policy" language="json" hint="With a policy, the gateway needs permission for every invocation." />
+        </Section>
+      )}
+    </>
+  );
+}
+
+function Invoke({ item: { value: { functionName } } }: FunctionProps) {
+  const [draft, setDraft] = useState<JsonObject>({ event: pretty({ httpMethod: "GET", path: "/" }) });
+  const [reply, setReply] = useState<InvokeReply>();
+  const action = useAction();
+  if (!canWrite()) return <Notice>Invoking a function needs the role deployer.</Notice>;
+  const invoke = async () => {
+    setReply(undefined);
+    setReply(await call(FunctionService.method.invoke, { functionName, payload: new TextEncoder().encode(String(draft.event ?? "")), includeLog: true }));
+  };
+  return (
+    <>
+      <Form draft={draft} setDraft={setDraft} onSubmit={() => action.run(invoke)}>
+        <Section title="Test the saved code">
+          <Code path="event" label="Event" language="json" />
+          <div><Button submit variant="primary" icon={Play} busy={action.busy}>Invoke</Button></div>
+        </Section>
+        <ErrorNotice error={action.error} />
+      </Form>
+      {reply && (
+        <Card title="Result" actions={<><span class="muted">{microseconds(reply.latencyUs)}</span>{reply.failed ? <Badge tone="danger">Failed</Badge> : <Badge tone="success">Succeeded</Badge>}</>}>
+          <Pre>{indented(new TextDecoder().decode(reply.payload))}</Pre>
+          {reply.logEvents.length > 0 && <><h3>Output</h3><Pre>{reply.logEvents.map((event) => event.message).join("\n")}</Pre></>}
+        </Card>
+      )}
+    </>
+  );
+}
+
+function Output({ item: { value: { functionName, code } } }: FunctionProps) {
+  const query = useQuery([functionName], async (signal) => (code ? (await call(FunctionService.method.getLogEvents, { functionName }, signal)).events : []), REFRESH_MS);
+  return (
+    <Card flush>
+      <Loaded query={query}>
+        {(events) => (
+          <Table
+            label="Recent output"
+            rows={events.slice(-500).reverse()}
+            empty={<Empty icon={ScrollText} title="No recent output">The lines that the function prints on data nodes appear here.</Empty>}
+            columns={[["Time", (event) => timestamp(event.timestamp), "nowrap"], ["Line", (event) => <code class="line">{event.message}</code>, "wide"]]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+const CodeTab = lazy(async () => (await import("./function-code")).CodeTab);
+
+export function Functions({ path }: { path: string[] }) {
+  return (
+    <Collection
+      kind="function"
+      base={["functions"]}
+      path={path}
+      title="Functions"
+      noun="function"
+      description="Lambda functions that run on the data nodes, or on an external server."
+      name={(one) => one.functionName}
+      columns={[["Runtime", (one) => one.runtime || "External"], ["Description", (one) => one.description], ["Timeout", (one) => `${one.timeout ?? 3} s`, "number"]]}
+      initial={{ runtime: "nodejs22.x" }}
+      create={create}
+      fields={<FunctionFields />}
+      tabs={[["code", "Code", CodeTab], ["test", "Test", Invoke], ["output", "Output", Output]]}
+    />
+  );
+}

@@ -1,0 +1,129 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+import { Config } from "@gen/admin/v1/config_pb";
+import { Keys as KeyService } from "@gen/admin/v1/key_pb";
+import { Kind } from "@gen/model/v1/document_pb";
+import { Eye, Plus, Upload } from "lucide";
+import { useRef } from "preact/hooks";
+import { change, put, toItem, type Item } from "../api/documents";
+import { call, chunks, stream } from "../api/rpc";
+import { isAdmin } from "../api/session";
+import { ActionButton } from "../forms/action-button";
+import { Tags } from "../forms/composites";
+import { Checkbox, Text } from "../forms/controls";
+import { FileInput } from "../forms/file";
+import { Section, useForm } from "../forms/form";
+import { Reference, byName } from "../forms/references";
+import { date } from "../lib/format";
+import { reloadQueries, useQuery } from "../lib/query";
+import { href } from "../lib/router";
+import { Badge, Card, Copyable, Facts } from "../ui/basics";
+import { Empty, Loaded } from "../ui/states";
+import { Table } from "../ui/table";
+import { notify } from "../ui/toasts";
+import { Collection } from "./collection";
+import { PlanKeyActions } from "./plans";
+import { RevealedSecret, reveal } from "./secret";
+import { UsageReport } from "./usage";
+
+type KeyProps = { item: Item<"apiKey"> };
+
+function State({ enabled = true }: { enabled?: boolean }) {
+  return enabled ? <Badge tone="success">Enabled</Badge> : <Badge>Disabled</Badge>;
+}
+
+function Summary({ item: { value: key } }: KeyProps) {
+  return (
+    <>
+      <RevealedSecret id={key.id} label="key's value" />
+      <Card><Facts entries={{ ID: <Copyable text={key.id} label="the ID" />, State: <State enabled={key.enabled} />, Created: date(key.createdDate), Description: key.description }} /></Card>
+    </>
+  );
+}
+
+function Actions({ item: { ids, value: key } }: KeyProps) {
+  const show = async () => {
+    const { stored } = await call(Config.method.get, { ref: { kind: Kind.API_KEY, ids }, showValue: true });
+    reveal(key.id, toItem("apiKey", stored).value.value);
+  };
+  return isAdmin() ? <ActionButton label="Show value" icon={Eye} description="The audit trail records that you read this key's value." run={show} /> : null;
+}
+
+function PlansAndUsage({ item: { ids, value: key } }: KeyProps) {
+  const query = useQuery([ids], (signal) => call(Config.method.get, { ref: { kind: Kind.API_KEY, ids }, withRelated: true }, signal));
+  const add = (
+    <ActionButton label="Add to plan" icon={Plus} run={(values) => change(put("usagePlanKey", { ...values, keyId: key.id }))}>
+      <Reference kind="usagePlan" path="planId" label="Usage plan" option={byName} required wide />
+    </ActionButton>
+  );
+  return (
+    <>
+      <Card flush title="Usage plans" actions={add}>
+        <Loaded query={query}>
+          {({ related }) => (
+            <Table
+              label="Usage plans"
+              rows={related}
+              empty={<Empty title="This key is in no usage plan">A key grants access only to the stages of its plans.</Empty>}
+              columns={[["Name", (plan) => <a href={href(["plans", plan.id])}>{plan.name}</a>], ["Actions", (plan) => <PlanKeyActions planId={plan.id} keyId={key.id} />, "actions"]]}
+            />
+          )}
+        </Loaded>
+      </Card>
+      <UsageReport keyId={key.id} />
+    </>
+  );
+}
+
+function ImportButton() {
+  const file = useRef<File | undefined>(undefined);
+  const run = async ({ overwrite }: JsonObject) => {
+    const parts = await chunks(file.current ?? new Blob());
+    const start = { kind: { case: "start", value: { overwrite: overwrite === true } } } as const;
+    const replies = await stream(KeyService.method.importCsv, [start, ...parts.map((value) => ({ kind: { case: "chunk", value } }) as const)]).finally(reloadQueries);
+    const last = replies.at(-1)?.kind;
+    if (last?.case !== "result") return;
+    const { created, updated = 0n, unchanged, failed, diagnostics } = last.value;
+    notify(`Keys: ${created} created, ${updated} updated, ${unchanged} unchanged, ${failed} failed`, diagnostics);
+  };
+  return (
+    <ActionButton label="Import CSV" icon={Upload} run={run}>
+      <FileInput path="file" label="CSV file" accept=".csv" required hint="AWS's format, with the columns name, key, description, enabled and usageplanIds." onChange={(chosen) => (file.current = chosen)} />
+      <Checkbox path="overwrite" label="Overwrite keys that exist" wide />
+    </ActionButton>
+  );
+}
+
+function KeyFields() {
+  return (
+    <Section title="API key">
+      <Text path="name" label="Name" />
+      <Text path="description" label="Description" />
+      <Text path="customerId" label="Customer ID" />
+      {useForm().isNew && <Text path="value" label="Value" secret hint="Leave it empty to generate one." />}
+      <Checkbox path="enabled" label="Enabled" fallback wide />
+      <Tags />
+    </Section>
+  );
+}
+
+export function Keys({ path }: { path: string[] }) {
+  return (
+    <Collection
+      kind="apiKey"
+      base={["keys"]}
+      path={path}
+      title="API keys"
+      noun="API key"
+      description="A key identifies a client. Its usage plans determine which stages it can call, and how often."
+      name={(key) => key.name}
+      columns={[["ID", (key) => <code>{key.id}</code>], ["State", (key) => <State enabled={key.enabled} />], ["Description", (key) => key.description], ["Created", (key) => date(key.createdDate), "nowrap"]]}
+      listActions={<ImportButton />}
+      fields={<KeyFields />}
+      onCreated={({ value: key }) => reveal(key.id, key.value)}
+      Summary={Summary}
+      Actions={Actions}
+      tabs={[["usage", "Plans and usage", PlansAndUsage]]}
+      consequence="Requests with this key will be rejected."
+    />
+  );
+}

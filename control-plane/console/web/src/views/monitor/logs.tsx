@@ -1,0 +1,117 @@
+import { Logs as LogService, type LogLine } from "@gen/admin/v1/logs_pb";
+import { Log } from "@gen/telemetry/v1/telemetry_pb";
+import { Pause, Play, ScrollText } from "lucide";
+import { useState } from "preact/hooks";
+import { useAll } from "../../api/documents";
+import { call, collect } from "../../api/rpc";
+import { byName } from "../../forms/references";
+import { count, date, timestamp } from "../../lib/format";
+import { useDebounced } from "../../lib/query";
+import { href, setParameters, useParameter } from "../../lib/router";
+import { Button, Card, Dropdown, SearchBox, StatusBadge } from "../../ui/basics";
+import { Page, Tabs, type Link } from "../../ui/page";
+import { Empty, Loaded } from "../../ui/states";
+import { PagedTable } from "../../ui/table";
+import { Collection } from "../collection";
+import { MissingNodes, RangePicker, useRange } from "./traffic";
+
+const SIBLINGS: Link[] = [["Request logs", "#/logs"], ["Log groups", "#/log-groups"]];
+const LIVE_MS = 2000;
+const PAGE_LINES = 100;
+const REQUEST_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+
+export function lineText({ lost, killed, text }: LogLine): string {
+  return lost ? `(${count(lost)} lines were lost)` : killed ? "(The data node was killed; its last lines may be missing)" : text;
+}
+
+/** The newest lines of an API's logs. The first page follows new lines unless it is paused. */
+export function LogViewer({ apiId }: { apiId: string }) {
+  const [stage, setStage] = useParameter("stage");
+  const [log, setLog] = useParameter("log", "access");
+  const [status, setStatus] = useParameter("status");
+  const [search, setSearch] = useParameter("q");
+  const [isLive, setLive] = useState(true);
+  const [unreachable, setUnreachable] = useState<string[]>([]);
+  const stages = useAll("stage", [apiId]).data?.map((one) => one.stageName) ?? [];
+  const text = useDebounced(search.trim());
+  const range = useRange();
+  const filter = {
+    apiId,
+    stage,
+    log: log === "execution" ? Log.EXECUTION : Log.ACCESS,
+    ...(REQUEST_ID.test(text) ? { requestId: text } : { contains: text ? [text] : [] }),
+    ...(status ? { statusMin: Number(status) * 100, statusMax: Number(status) * 100 + 99 } : {}),
+  };
+  // Later pages must repeat the time range of the first, so it is carried in the page token.
+  const load = (pageToken: string | undefined, signal: AbortSignal) =>
+    collect(async (position = `${Date.now() - range.spanSeconds * 1000} `) => {
+      const [from = "0", token] = position.split(" ");
+      const request = { ...filter, fromMs: BigInt(from), newestFirst: true, pageSize: PAGE_LINES, pageToken: token || undefined };
+      const reply = await call(LogService.method.query, request, signal);
+      setUnreachable(reply.unreachable);
+      return { items: reply.items, nextPageToken: reply.more ? `${from} ${reply.nextPageToken}` : "" };
+    }, 1, pageToken);
+  const settings = href(stage ? ["apis", apiId, "stages", stage, "settings"] : ["apis", apiId, "stages"]);
+  return (
+    <Card flush>
+      <div class="toolbar">
+        <SearchBox label="Text or request ID" value={search} onInput={setSearch} />
+        <Dropdown aria-label="Stage" options={[["", "All stages"], ...stages]} value={stage} onChange={setStage} />
+        <Dropdown aria-label="Log" options={[["access", "Access log"], ["execution", "Execution log"]]} value={log} onChange={setLog} />
+        <Dropdown aria-label="Status" options={[["", "Any status"], ["2", "2xx"], ["3", "3xx"], ["4", "4xx"], ["5", "5xx"]]} value={status} onChange={setStatus} />
+        <RangePicker />
+        <Button icon={isLive ? Pause : Play} onClick={() => setLive(!isLive)}>{isLive ? "Pause" : "Follow"}</Button>
+      </div>
+      <MissingNodes unreachable={unreachable} />
+      <PagedTable
+        label="Log lines"
+        source={[filter, range]}
+        load={load}
+        refreshMs={isLive ? LIVE_MS : 0}
+        rowKey={(line) => `${line.timeMs} ${line.requestId} ${line.text}`}
+        columns={[
+          ["Time", (line) => (line.requestId ? <a href={href(["requests", line.requestId], { api: apiId })} title="Show this request">{timestamp(line.timeMs)}</a> : timestamp(line.timeMs)), "nowrap"],
+          ["Stage", (line) => line.stage, "nowrap"],
+          ["Status", (line) => <StatusBadge status={line.status} />],
+          ["Line", (line) => <code class="line">{lineText(line)}</code>, "wide"],
+        ]}
+        empty={
+          <Empty icon={ScrollText} title="No log lines match" action={REQUEST_ID.test(text) && <Button href={href(["requests", text])}>Look up this request</Button>}>
+            A stage writes logs only if they are enabled in its <a href={settings}>settings</a>.
+          </Empty>
+        }
+      />
+    </Card>
+  );
+}
+
+export function Logs() {
+  const apis = useAll("restApi");
+  const [apiId] = useParameter("api", apis.data?.[0]?.id);
+  const picker = apis.data?.length ? <Dropdown aria-label="API" options={apis.data.map(byName)} value={apiId} onChange={(api) => setParameters({ api, stage: "" })} /> : null;
+  return (
+    <Page title="Logs" description="Access and execution logs from all data nodes, newest first. Select a time to see everything about that request." actions={picker}>
+      <Tabs label="Related lists" links={SIBLINGS} current="#/logs" />
+      <Loaded query={apis}>
+        {() => (apiId ? <LogViewer apiId={apiId} /> : <Card><Empty icon={ScrollText} title="No APIs yet">Logs appear here when a deployed <a href="#/apis">API</a> receives requests.</Empty></Card>)}
+      </Loaded>
+    </Page>
+  );
+}
+
+export function LogGroups({ path }: { path: string[] }) {
+  return (
+    <Collection
+      kind="logGroup"
+      base={["log-groups"]}
+      path={path}
+      title="Log groups"
+      noun="log group"
+      description="Names under which CloudWatch Logs clients read the logs."
+      siblings={SIBLINGS}
+      name={(group) => group.logGroupName}
+      columns={[["Retention in days", (group) => group.retentionInDays], ["Created", (group) => date((group.creationTime ?? 0n) / 1000n)]]}
+      initial={{ logGroupName: "/aws/apigateway/example" }}
+    />
+  );
+}

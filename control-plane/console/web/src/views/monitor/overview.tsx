@@ -1,0 +1,105 @@
+import { Alarms } from "@gen/admin/v1/alarm_pb";
+import { Cluster } from "@gen/admin/v1/cluster_pb";
+import { Fleet, type NodeLine } from "@gen/admin/v1/fleet_pb";
+import { By } from "@gen/telemetry/v1/telemetry_pb";
+import { BellOff, Plus, Upload, Webhook } from "lucide";
+import { useAll } from "../../api/documents";
+import { call, collect } from "../../api/rpc";
+import { canWrite } from "../../api/session";
+import { plural, timestamp } from "../../lib/format";
+import { useQuery } from "../../lib/query";
+import { NEW, href } from "../../lib/router";
+import { Badge, Button, Card, Notice, type Tone } from "../../ui/basics";
+import { Page } from "../../ui/page";
+import { DiagnosticList, Empty, Loaded } from "../../ui/states";
+import { Table } from "../../ui/table";
+import { REFRESH_MS, RangePicker, STATISTIC_COLUMNS, Traffic, useMetrics } from "./traffic";
+
+const NODE_TONES: Record<string, Tone> = { leader: "accent", voter: "success", serving: "success", down: "danger", broken: "danger", gone: "danger", draining: "warning" };
+const ALARMS_SHOWN = 8;
+
+export function AlarmState({ state }: { state: string }) {
+  return state === "ALARM" ? <Badge tone="danger">In alarm</Badge> : state === "OK" ? <Badge tone="success">OK</Badge> : <Badge>Insufficient data</Badge>;
+}
+
+export function useAlarms() {
+  return useQuery([], async (signal) => (await collect((pageToken) => call(Alarms.method.describe, { pageToken }, signal))).items, REFRESH_MS);
+}
+
+function AlarmSummary() {
+  const empty = <Empty icon={BellOff} title="No alarms">An <a href="#/alarms">alarm</a> sends a webhook when a metric crosses a threshold.</Empty>;
+  return (
+    <Card flush title="Alarms" actions={<a href="#/alarms">All alarms</a>}>
+      <Loaded query={useAlarms()}>
+        {(alarms) => (
+          <Table
+            label="Alarms"
+            rows={alarms.toSorted((a, b) => Number(b.stateValue === "ALARM") - Number(a.stateValue === "ALARM")).slice(0, ALARMS_SHOWN)}
+            empty={empty}
+            columns={[
+              ["Name", ({ alarm }) => <a href={href(["alarms", alarm?.alarmName ?? ""])}>{alarm?.alarmName}</a>],
+              ["State", (line) => <AlarmState state={line.stateValue} />],
+              ["Since", (line) => timestamp(line.stateUpdatedMs), "nowrap"],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Nodes() {
+  const query = useQuery([], async (signal) => {
+    const nodes = collect((pageToken) => call(Fleet.method.listNodes, { pageToken }, signal));
+    const [{ items }, status] = await Promise.all([nodes, call(Cluster.method.status, {}, signal)]);
+    return { items, status };
+  }, REFRESH_MS);
+  const problems = (node: NodeLine) => [...node.notCompiled, ...node.broken.map((api) => `API ${api.apiId}: ${api.diagnostics.join("; ")}`)];
+  const current = query.data?.status.number ?? 0n;
+  return (
+    <Card flush title="Nodes" actions={query.data && <span class="muted">The cluster is at revision {String(current)}</span>}>
+      <Loaded query={query}>
+        {({ items, status }) => (
+          <>
+            {status.warnings.length > 0 && <Notice tone="warning"><DiagnosticList diagnostics={status.warnings} /></Notice>}
+            <Table
+              label="Nodes"
+              rows={items}
+              empty={<Empty title="No nodes" />}
+              columns={[
+                ["Node", (node) => <code>{node.id}</code>],
+                ["Role", (node) => (node.edgeLocation ? `edge (${node.edgeLocation})` : node.role)],
+                ["State", (node) => <><Badge tone={NODE_TONES[node.state]}>{node.state}</Badge>{problems(node).map((text) => <p class="field-error">{text}</p>)}</>],
+                ["Address", (node) => node.address],
+                ["Version", (node) => node.version],
+                ["Revision", (node) => <>{node.role === "data" && node.appliedNumber < current && <Badge tone="warning">{plural(Number(current - node.appliedNumber), "revision")} behind</Badge>} {String(node.appliedNumber)}</>, "number"],
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+export function Overview() {
+  const apis = useAll("restApi").data;
+  const busiest = useMetrics({ by: By.API, pageSize: 8 }).data?.items.filter((metric) => metric.apiId) ?? [];
+  const start = canWrite() && <><Button variant="primary" icon={Plus} href={href(["apis", NEW])}>Create API</Button><Button icon={Upload} href="#/apis/~import">Import OpenAPI</Button></>;
+  return (
+    <Page title="Overview" actions={<RangePicker />}>
+      {apis?.length === 0 ? (
+        <Card><Empty icon={Webhook} title="This cluster has no APIs yet" action={start}>Create a REST, HTTP or WebSocket API, connect its routes to a backend or a function, and deploy it to a stage.</Empty></Card>
+      ) : (
+        <Traffic filter={{}} />
+      )}
+      {busiest.length > 0 && (
+        <Card flush title="Busiest APIs">
+          <Table label="Busiest APIs" rows={busiest} empty={null} columns={[["API", ({ apiId }) => <a href={href(["apis", apiId, "metrics"])}>{apis?.find((api) => api.id === apiId)?.name ?? apiId}</a>], ...STATISTIC_COLUMNS]} />
+        </Card>
+      )}
+      <Nodes />
+      <AlarmSummary />
+    </Page>
+  );
+}

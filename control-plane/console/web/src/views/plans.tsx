@@ -1,0 +1,138 @@
+import { Usage } from "@gen/admin/v1/usage_pb";
+import type { UsagePlan } from "@gen/model/v1/usage_plan_pb";
+import { Plus } from "lucide";
+import { change, deletion, findItem, listPage, put, type Item } from "../api/documents";
+import { call } from "../api/rpc";
+import { ActionButton } from "../forms/action-button";
+import { Entries, Items, Optional, Tags } from "../forms/composites";
+import { Numeric, Select, Text } from "../forms/controls";
+import { Section, useDraft } from "../forms/form";
+import { StageReference } from "../forms/references";
+import { count, plural } from "../lib/format";
+import { reloadQueries, useDebounced, useQuery } from "../lib/query";
+import { href, useParameter } from "../lib/router";
+import { Card, Facts, SearchBox } from "../ui/basics";
+import { Empty } from "../ui/states";
+import { PagedTable } from "../ui/table";
+import { notify } from "../ui/toasts";
+import { Collection, NoMatches } from "./collection";
+import { UsageReport } from "./usage";
+
+type PlanProps = { item: Item<"usagePlan"> };
+
+const rate = ({ throttle }: UsagePlan) => (throttle ? `${count(throttle.rateLimit)} per second, burst ${count(throttle.burstLimit)}` : "Unlimited");
+const quota = ({ quota }: UsagePlan) => (quota ? `${count(quota.limit)} per ${quota.period?.toLowerCase()}` : "Unlimited");
+
+export function PlanKeyActions({ planId, keyId }: { planId: string; keyId: string }) {
+  const grant = async (remaining: bigint) => {
+    await call(Usage.method.grant, { planId, keyId, remaining });
+    reloadQueries();
+    notify("Quota updated");
+  };
+  return (
+    <div class="row end">
+      <ActionButton label="Set quota" run={({ remaining }) => grant(BigInt(String(remaining)))}>
+        <Numeric path="remaining" label="Requests left in the current period" required wide />
+      </ActionButton>
+      <ActionButton label="Remove" title="Remove the key from the plan?" description="The key loses access to the plan's stages." run={() => change(deletion("usagePlanKey", [planId, keyId]))} />
+    </div>
+  );
+}
+
+/** There can be too many keys for one dropdown, so it shows the matches of a search. */
+function KeyChooser() {
+  const text = useDebounced(useDraft().text("search").trim());
+  const { data, error } = useQuery([text], (signal) => listPage("apiKey", [], { text }, signal));
+  const options = data?.items.map(({ value }) => [value.id, `${value.name} (${value.id})`] as const) ?? [];
+  return (
+    <>
+      <Text path="search" label="Search by name or ID" wide />
+      <Select path="keyId" label="API key" options={options} required wide hint={error?.message ?? (data?.nextPageToken && "These are the first matches. Search to see others.")} />
+    </>
+  );
+}
+
+function PlanKeys({ item: { value: plan } }: PlanProps) {
+  const [search, setSearch] = useParameter("q");
+  const text = useDebounced(search.trim());
+  const load = async (pageToken: string | undefined, signal: AbortSignal) => {
+    const page = await listPage("usagePlanKey", [plan.id], { text, pageToken, pageSize: 25 }, signal);
+    const keys = await Promise.all(page.items.map(({ value }) => findItem("apiKey", [value.keyId], signal)));
+    return { ...page, items: keys.flatMap((key) => key?.value ?? []) };
+  };
+  return (
+    <Card flush>
+      <div class="toolbar spread">
+        <SearchBox label="Search by key ID" value={search} onInput={setSearch} />
+        <ActionButton label="Add key" icon={Plus} run={({ keyId = "" }) => change(put("usagePlanKey", { planId: plan.id, keyId }))}><KeyChooser /></ActionButton>
+      </div>
+      <PagedTable
+        label="API keys"
+        source={[plan.id, text]}
+        load={load}
+        rowKey={(key) => key.id}
+        empty={text ? <NoMatches text={text} /> : <Empty title="This plan has no keys">Add a key to give a client access to the plan's stages.</Empty>}
+        columns={[
+          ["Name", (key) => <a href={href(["keys", key.id])}>{key.name || key.id}</a>],
+          ["ID", (key) => <code>{key.id}</code>],
+          ["Actions", (key) => <PlanKeyActions planId={plan.id} keyId={key.id} />, "actions"],
+        ]}
+      />
+    </Card>
+  );
+}
+
+export const throttleFields = (
+  <>
+    <Numeric path="rateLimit" label="Requests per second" decimal />
+    <Numeric path="burstLimit" label="Burst" />
+  </>
+);
+
+const fields = (
+  <>
+    <Section title="Usage plan">
+      <Text path="name" label="Name" required />
+      <Text path="description" label="Description" />
+      <Optional path="throttle" label="Limit the rate of each key" initial={{ rateLimit: 100, burstLimit: 200 }}>{throttleFields}</Optional>
+      <Optional path="quota" label="Give each key a quota" initial={{ limit: 10_000, period: "MONTH" }}>
+        <Numeric path="limit" label="Requests" required />
+        <Select path="period" label="Period" options={[["DAY", "Day"], ["WEEK", "Week"], ["MONTH", "Month"]]} required />
+      </Optional>
+      <Items path="apiStages" label="Stages" item="stage" hint="The plan's keys can call these stages.">
+        <StageReference />
+        <Entries path="throttle" label="Limits of single methods" item="method limit" keyLabel="Path and method" keyPlaceholder="/pets/GET">{throttleFields}</Entries>
+      </Items>
+    </Section>
+    <Section title="Advanced">
+      <Select path="mode" label="When a data node has no rate token" fallback="exact" options={[["exact", "Wait for the leader"], ["no-wait", "Decide immediately"]]} />
+      <Select path="onIsolation" label="When a data node is isolated" fallback="share" options={[["share", "Enforce its share of the rate"], ["closed", "Reject requests"]]} />
+      <Select path="quotaOnUnavailable" label="When the quota cannot be checked" fallback="deny" options={[["deny", "Reject requests"], ["allow", "Allow requests"]]} />
+      <Tags />
+    </Section>
+  </>
+);
+
+function Summary({ item: { value: plan } }: PlanProps) {
+  return <Card><Facts entries={{ ID: <code>{plan.id}</code>, Rate: rate(plan), Quota: quota(plan), Stages: plural(plan.apiStages.length, "stage") }} /></Card>;
+}
+
+const PlanUsage = ({ item }: PlanProps) => <UsageReport planId={item.value.id} />;
+
+export function Plans({ path }: { path: string[] }) {
+  return (
+    <Collection
+      kind="usagePlan"
+      base={["plans"]}
+      path={path}
+      title="Usage plans"
+      noun="usage plan"
+      description="A plan gives API keys access to stages, with a rate limit and a quota that hold across the cluster."
+      name={(plan) => plan.name}
+      columns={[["ID", (plan) => <code>{plan.id}</code>], ["Rate", rate], ["Quota", quota], ["Stages", (plan) => plan.apiStages.length, "number"]]}
+      fields={fields}
+      Summary={Summary}
+      tabs={[["usage", "Usage", PlanUsage], ["keys", "Keys", PlanKeys]]}
+    />
+  );
+}

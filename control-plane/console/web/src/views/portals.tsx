@@ -1,0 +1,125 @@
+import { listPage, update, useNames, type Item } from "../api/documents";
+import { ActionButton } from "../forms/action-button";
+import { Items, Optional, Pairs, Tags } from "../forms/composites";
+import { Checkbox, Lines, Numeric, Text, TextArea } from "../forms/controls";
+import { Section } from "../forms/form";
+import { Reference, StageReference, byName } from "../forms/references";
+import { capitalize, date, plural } from "../lib/format";
+import { href, useParameter } from "../lib/router";
+import { Badge, Card, Dropdown, Facts, type Tone } from "../ui/basics";
+import { Empty } from "../ui/states";
+import { PagedTable } from "../ui/table";
+import { Collection } from "./collection";
+
+type PortalProps = { item: Item<"portal"> };
+type Subscription = Item<"portalSubscription">;
+
+const TONES: Record<string, Tone> = { PENDING: "warning", APPROVED: "success", REJECTED: "danger", CANCELLED: "neutral" };
+const statusLabel = (status: string) => capitalize(status.toLowerCase());
+
+function Decision({ item, label, status, description }: { item: Subscription; label: string; status: string; description: string }) {
+  return (
+    <ActionButton label={label} title={`${label} the subscription?`} description={description} run={({ statusMessage }) => update(item, { status, statusMessage: statusMessage?.toString() })}>
+      <Text path="statusMessage" label="Message to the developer" wide />
+    </ActionButton>
+  );
+}
+
+function Developer({ item: { value } }: { item: Subscription }) {
+  return <>{value.developerName ?? value.subject}<p class="hint">{value.email} {value.email && !value.emailVerified && <Badge tone="warning">Not verified</Badge>}</p></>;
+}
+
+function Subscriptions({ item: { value: portal } }: PortalProps) {
+  const [status, setStatus] = useParameter("status");
+  const planName = useNames("usagePlan");
+  const decisions = (item: Subscription) => (
+    <div class="row end">
+      {["PENDING", "REJECTED"].includes(item.value.status) && <Decision item={item} label="Approve" status="APPROVED" description="The developer can then create keys for this plan." />}
+      {item.value.status === "PENDING" && <Decision item={item} label="Reject" status="REJECTED" description="The developer gets no keys for this plan." />}
+      {item.value.status === "APPROVED" && <Decision item={item} label="Revoke" status="REJECTED" description="The subscription's keys are deleted immediately." />}
+    </div>
+  );
+  return (
+    <Card flush>
+      <div class="toolbar">
+        <Dropdown aria-label="Status" options={[["", "Any status"], ...Object.keys(TONES).map((known) => [known, statusLabel(known)] as const)]} value={status} onChange={setStatus} />
+      </div>
+      <PagedTable
+        label="Subscriptions"
+        source={[portal.name, status]}
+        // The name of a subscription is its status.
+        load={(pageToken, signal) => listPage("portalSubscription", [portal.name], { text: status, pageToken }, signal)}
+        rowKey={({ value }) => value.id}
+        empty={<Empty title="No subscriptions">Developers subscribe to a plan after they sign in to the portal.</Empty>}
+        columns={[
+          ["Developer", (item) => <Developer item={item} />],
+          ["Plan", ({ value }) => <a href={href(["plans", value.planId])}>{planName(value.planId)}</a>],
+          ["Status", ({ value }) => <Badge tone={TONES[value.status]}>{statusLabel(value.status)}</Badge>],
+          ["Message", ({ value }) => value.requestMessage],
+          ["Requested", ({ value }) => date(value.createdDate), "nowrap"],
+          ["Actions", decisions, "actions"],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Summary({ item: { value: portal } }: PortalProps) {
+  const url = portal.url?.match(/^https?:\/\//) ? portal.url : `https://${portal.domainName}`;
+  const entries = { Stages: plural(portal.stages.length, "stage"), Plans: plural(portal.plans.length, "plan"), "Sign-in": portal.signIn?.issuer ?? "None" };
+  return <Card><Facts entries={{ Address: <a href={url} target="_blank" rel="noreferrer">{url}</a>, ...entries }} /></Card>;
+}
+
+const fields = (
+  <>
+    <Section title="Portal">
+      <Text path="name" label="Name" required fixed hint="Lower-case letters, digits and hyphens." />
+      <Reference kind="domainName" path="domainName" label="Domain" option={(domain) => domain.domainName} required hint="A domain without mappings or routing rules." />
+      <Text path="title" label="Title" />
+      <Text path="url" label="Public URL" hint="Only needed if a proxy changes the scheme or the port." />
+      <TextArea path="description" label="Text of the home page" />
+      <Tags />
+    </Section>
+    <Section title="Content">
+      <Items path="stages" label="Published stages" item="stage">
+        <StageReference />
+        <Text path="url" label="Base URL" hint="Default: the stage's custom domain or default endpoint." />
+        <Checkbox path="tryIt" label="Visitors can send requests" fallback wide />
+      </Items>
+      <Items path="plans" label="Offered plans" item="plan">
+        <Reference kind="usagePlan" path="planId" label="Usage plan" option={byName} required />
+        <Numeric path="maxKeys" label="Keys per subscription" placeholder="1" />
+        <Checkbox path="approvalRequired" label="Subscriptions need approval" wide />
+      </Items>
+    </Section>
+    <Section title="Sign-in">
+      <Optional path="signIn" label="Developers sign in with OpenID Connect" hint="Without it, the portal shows only documentation.">
+        <Text path="issuer" label="Issuer URL" required />
+        <Text path="clientId" label="Client ID" required />
+        <Text path="clientSecret" label="Client secret" secret />
+        <Numeric path="sessionMinutes" label="Session lifetime in minutes" placeholder="480" />
+        <Lines path="scopes" label="Scopes" placeholder={"email\nprofile"} />
+        <Lines path="allowedEmailDomains" label="Allowed email domains" />
+        <Pairs path="requiredClaims" label="Required claims" item="claim" />
+      </Optional>
+    </Section>
+  </>
+);
+
+export function Portals({ path }: { path: string[] }) {
+  return (
+    <Collection
+      kind="portal"
+      base={["portals"]}
+      path={path}
+      title="Portals"
+      noun="portal"
+      description="A developer portal publishes API references, and lets developers subscribe to plans and manage their own keys."
+      name={(portal) => portal.name}
+      columns={[["Title", (portal) => portal.title], ["Domain", (portal) => portal.domainName], ["Stages", (portal) => portal.stages.length, "number"], ["Plans", (portal) => portal.plans.length, "number"]]}
+      fields={fields}
+      Summary={Summary}
+      tabs={[["subscriptions", "Subscriptions", Subscriptions]]}
+    />
+  );
+}

@@ -1,0 +1,75 @@
+// The top-level views, by the first segment of their URL. All but the overview are loaded on demand.
+import { Bell, BookOpen, ClipboardList, Gauge, Globe, KeyRound, LayoutDashboard, Network, ScrollText, Settings, ShieldCheck, SquareFunction, Stamp, Users, Webhook, type IconNode } from "lucide";
+import type { ComponentType } from "preact";
+import { lazy } from "../ui/states";
+import { Overview } from "./monitor/overview";
+
+/** `path` is the rest of the URL's path. */
+export type View = ComponentType<{ path: string[] }>;
+
+function from<Name extends string>(load: () => Promise<Record<NoInfer<Name>, View>>, name: Name): View {
+  return lazy(async () => (await load())[name]);
+}
+
+const backends = () => import("./backends");
+const certificates = () => import("./edge/certificates");
+const firewall = () => import("./edge/firewall");
+const iam = () => import("./iam");
+const logs = () => import("./monitor/logs");
+
+export const VIEWS: Record<string, View> = {
+  "": Overview,
+  apis: from(() => import("./api/apis"), "Apis"),
+  functions: from(() => import("./functions"), "Functions"),
+  "vpc-links": from(backends, "VpcLinks"),
+  credentials: from(backends, "Credentials"),
+  keys: from(() => import("./keys"), "Keys"),
+  plans: from(() => import("./plans"), "Plans"),
+  portals: from(() => import("./portals"), "Portals"),
+  "iam-users": from(iam, "Users"),
+  "iam-access-keys": from(iam, "AccessKeys"),
+  "iam-roles": from(iam, "Roles"),
+  "iam-policies": from(iam, "Policies"),
+  domains: from(() => import("./edge/domains"), "Domains"),
+  certificates: from(certificates, "Certificates"),
+  "trust-stores": from(certificates, "TrustStores"),
+  "client-certificates": from(certificates, "ClientCertificates"),
+  "web-acls": from(firewall, "WebAcls"),
+  "rule-groups": from(firewall, "RuleGroups"),
+  "ip-sets": from(firewall, "IpSets"),
+  "regex-pattern-sets": from(firewall, "RegexPatternSets"),
+  logs: from(logs, "Logs"),
+  "log-groups": from(logs, "LogGroups"),
+  requests: from(() => import("./monitor/request"), "Request"),
+  alarms: from(() => import("./monitor/alarms"), "Alarms"),
+  audit: from(() => import("./monitor/audit"), "AuditTrail"),
+  settings: from(() => import("./settings"), "Settings"),
+};
+
+type Entry = readonly [label: string, icon: IconNode, path: string, ...related: string[]];
+
+export const NAVIGATION: readonly (readonly [group: string, entries: Entry[]])[] = [
+  ["", [["Overview", LayoutDashboard, ""]]],
+  ["Build", [
+    ["APIs", Webhook, "apis"],
+    ["Functions", SquareFunction, "functions"],
+    ["Backends", Network, "vpc-links", "credentials"],
+  ]],
+  ["Access", [
+    ["API keys", KeyRound, "keys"],
+    ["Usage plans", Gauge, "plans"],
+    ["Portals", BookOpen, "portals"],
+    ["IAM", Users, "iam-users", "iam-access-keys", "iam-roles", "iam-policies"],
+  ]],
+  ["Edge", [
+    ["Domains", Globe, "domains"],
+    ["Certificates", Stamp, "certificates", "trust-stores", "client-certificates"],
+    ["Web ACLs", ShieldCheck, "web-acls", "rule-groups", "ip-sets", "regex-pattern-sets"],
+  ]],
+  ["Operate", [
+    ["Logs", ScrollText, "logs", "requests", "log-groups"],
+    ["Alarms", Bell, "alarms"],
+    ["Audit trail", ClipboardList, "audit"],
+    ["Settings", Settings, "settings"],
+  ]],
+];

@@ -1,0 +1,37 @@
+import { findItem } from "../api/documents";
+import { caller } from "../api/session";
+import { Optional, Pairs } from "../forms/composites";
+import { Lines, Text } from "../forms/controls";
+import { DocumentEditor } from "../forms/document-editor";
+import { Section } from "../forms/form";
+import { useQuery } from "../lib/query";
+import { Page } from "../ui/page";
+import { Loaded } from "../ui/states";
+import { acmeIssuerFields } from "./edge/certificates";
+import { throttleFields } from "./plans";
+
+export function Settings() {
+  const query = useQuery([], async (signal) => ({ item: await findItem("account", ["account"], signal) }));
+  const about = <>These settings apply to the whole cluster. This console is served by node <code>{caller.value?.nodeId}</code>, release {caller.value?.version}. <a href="licenses.txt">Open-source licences</a></>;
+  return (
+    <Page title="Settings" description={about}>
+      <Loaded query={query}>
+        {({ item }) => (
+          <DocumentEditor key={Boolean(item)} kind="account" item={item} initial={{ id: "account" }} submitLabel="Save">
+            <Section title="Account">
+              <Text path="accountId" label="AWS account ID" placeholder="000000000000" hint="Used in ARNs and function events." />
+              <Text path="region" label="AWS region" placeholder="us-east-1" />
+              <Text path="executeApiUrl" label="Public URL of the data nodes" placeholder="https://execute-api.example.com" hint="An API's endpoint is this URL with its ID as a subdomain." />
+              <Optional path="throttleSettings" label="Limit the rate of all requests" initial={{ rateLimit: 10_000, burstLimit: 5000 }}>{throttleFields}</Optional>
+              <Lines path="redactedNames" label="Names that logs redact" hint="Headers, parameters and JSON fields." wide />
+              <Pairs path="userPools" label="Issuers that replace Cognito user pools" item="user pool" keyPlaceholder="Pool ID" valuePlaceholder="Issuer URL" />
+            </Section>
+            <Section title="Automatic certificates">
+              <Optional path="acmeIssuer" label="Use an ACME certificate authority by default">{acmeIssuerFields}</Optional>
+            </Section>
+          </DocumentEditor>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,67 @@
+// The daily usage of a plan or a key.
+import { Usage, type UsageLine } from "@gen/admin/v1/usage_pb";
+import { ChartColumn } from "lucide";
+import { PAGE_SIZE_MAX } from "../api/documents";
+import { call, collect } from "../api/rpc";
+import { count } from "../lib/format";
+import { useQuery } from "../lib/query";
+import { href, useParameter } from "../lib/router";
+import { Card, Notice, Segmented } from "../ui/basics";
+import { Chart } from "../ui/on-demand";
+import { Empty, Loaded } from "../ui/states";
+import { Table } from "../ui/table";
+
+const DAY_MS = 86_400_000;
+const LINES_MAX = 20_000;
+const TOP_ROWS = 20;
+
+const dayOf = (unixMs: number) => new Date(unixMs).toISOString().slice(0, 10);
+
+/** Sums the lines of each key and plan. `left` is that of the last day. */
+function totals(lines: UsageLine[]): UsageLine[] {
+  const sums = new Map<string, UsageLine>();
+  for (const line of lines) {
+    const id = `${line.planId} ${line.keyId}`;
+    sums.set(id, { ...line, used: line.used + (sums.get(id)?.used ?? 0n) });
+  }
+  return [...sums.values()].sort((a, b) => Number(b.used - a.used));
+}
+
+export function UsageReport({ planId, keyId }: { planId?: string; keyId?: string }) {
+  const [span, setSpan] = useParameter("days", "30d");
+  const length = span === "7d" ? 7 : span === "90d" ? 90 : 30;
+  const today = Math.floor(Date.now() / DAY_MS) * DAY_MS;
+  const days = Array.from({ length }, (_, index) => today - (length - 1 - index) * DAY_MS);
+  const request = { planId, keyId, from: dayOf(days[0] ?? today), pageSize: PAGE_SIZE_MAX };
+  const query = useQuery([request], (signal) => collect((pageToken) => call(Usage.method.list, { ...request, pageToken }, signal), LINES_MAX));
+  return (
+    <Card flush title="Requests per day (UTC)" actions={<Segmented label="Days" options={["7d", "30d", "90d"]} value={span} onChange={setSpan} />}>
+      <Loaded query={query}>
+        {({ items, nextPageToken }) => {
+          if (items.length === 0) return <Empty icon={ChartColumn} title="No usage in this time range">Requests count when they use a key of a plan that includes their stage.</Empty>;
+          const used = new Map<string, number>();
+          for (const line of items) used.set(line.day, (used.get(line.day) ?? 0) + Number(line.used));
+          const lastComplete = nextPageToken ? (items.at(-1)?.day ?? "") : "9999";
+          const values = days.map(dayOf).map((day) => (day < lastComplete ? (used.get(day) ?? 0) : null));
+          return (
+            <>
+              {nextPageToken && <Notice tone="warning">There is too much data to show the days from {lastComplete} on. Choose a shorter range, or export it with <code>sluice usage</code>.</Notice>}
+              <div class="card-body"><Chart daily label="Requests per day" times={days.map((day) => day / 1000)} series={[{ label: "Requests", tone: "accent", values }]} /></div>
+              <Table
+                label="Usage in this time range"
+                rows={totals(items).slice(0, TOP_ROWS)}
+                empty={null}
+                columns={[
+                  keyId ? ["Usage plan", (line) => <a href={href(["plans", line.planId])}>{line.planName}</a>] : ["Busiest keys", (line) => <a href={href(["keys", line.keyId])}>{line.keyName || line.keyId}</a>],
+                  ["Requests", (line) => count(line.used), "number"],
+                  ["Last day", (line) => line.day, "number"],
+                  ["Quota left on that day", (line) => count(line.left), "number"],
+                ]}
+              />
+            </>
+          );
+        }}
+      </Loaded>
+    </Card>
+  );
+}
