@@ -124,7 +124,7 @@ def test_applying_a_file_or_an_export_again_changes_nothing(cluster, kind, templ
         ("authorizer: users", "authorizer: nobody, authorizationType: JWT", "`nobody` is not defined"),
         ("authorizer: users, ", "", "scopes require"),
         ("corsConfiguration:", "policy: '{}'\n  corsConfiguration:", "an HTTP API does not support"),
-        ("later: {}", "later: {webAclArn: acl}", "an HTTP API does not support"),
+        ("later: {}", "later: {webAclArn: acl}", "web ACL acl does not exist"),
         ("[$request.header.", "[method.request.header.", "must be $request.header.NAME"),
         ("routes:", "resources:", "unknown field `resources`"),
     ],

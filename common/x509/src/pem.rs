@@ -1,6 +1,7 @@
 //! Decodes and encodes PEM. Byte order marks, any line ending, indentation and text between blocks are accepted.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use rustls::crypto::ring::sign::any_supported_type;
 use rustls_pki_types::{
     CertificateDer, CertificateRevocationListDer, PrivateKeyDer,
     pem::{self, PemObject as _, SectionKind},
@@ -65,7 +66,8 @@ pub fn der_to_pem(der: &[u8]) -> Option<String> {
     if matches!(x509_parser::parse_x509_crl(der), Ok(([], _))) {
         return Some(encode(CRL, der));
     }
-    PrivateKeyDer::try_from(der).ok().map(|key| encode_key(&key))
+    // The conversion looks only at the first bytes, and also accepts a PKCS #12 file.
+    PrivateKeyDer::try_from(der).ok().filter(|key| any_supported_type(key).is_ok()).map(|key| encode_key(&key))
 }
 
 /// Returns whether `text` contains a private key, as a file with a certificate and its key does.

@@ -30,7 +30,7 @@ use crate::{
             names::{self, ANY_API, Names},
             spec::Spec,
         },
-        plan::{PlanPut, Planner, WafTarget, visit_waf_references},
+        plan::{PlanPut, Planner, WafTarget},
     },
 };
 
@@ -114,6 +114,10 @@ fn plan_document<N: ResourceKind + PlanPut, T: Tables>(
             return Err(Refused::invalid("spec.id", message, "remove the ID, or use another name"));
         }
     }
+    // Messages show IDs, so the name is the most readable one.
+    if wanted.id_mut().is_empty() {
+        wanted.id_mut().clone_from(&object.name);
+    }
     let before = present.as_ref().and_then(|id| exported(&planner.view, N::KIND, id)).map(|(_, spec)| spec);
     // An object of another name may have the ID.
     let expected = present.is_none().then_some(0);
@@ -163,19 +167,22 @@ pub(super) fn exported<T: Tables>(view: &View<T>, kind: Kind, id: &str) -> Optio
 
 /// Private keys stay sealed. An ACME certificate has only its settings, because the leader replaces the rest.
 fn spec_of<T: Tables>(view: &View<T>, kind: Kind, document: &Document) -> Value {
-    let Some(document) = &document.kind else { return Value::Null };
-    let mut spec = match_document!(document, document => json_of(document));
+    let Some(mut document) = document.kind.clone() else { return Value::Null };
+    match &mut document {
+        document::Kind::Certificate(certificate) if certificate.acme.is_some() => {
+            (certificate.certificate, certificate.certificate_chain, certificate.private_key) = (None, None, None);
+        }
+        document::Kind::WebAcl(WebAcl { rules, .. }) | document::Kind::RuleGroup(RuleGroup { rules, .. }) => {
+            sluice_waf::visit_references(rules, &mut |kind, reference, _| *reference = waf_name(view, kind, reference));
+        }
+        _ => {}
+    }
+    let mut spec = match_document!(&document, document => json_of(document));
     let (name_field, generated) = implied_fields(kind);
     without(&mut spec, &["id", name_field]);
     without(&mut spec, generated);
-    match document {
-        document::Kind::Certificate(certificate) if certificate.acme.is_some() => {
-            without(&mut spec, &["certificate", "certificateChain", "privateKey"]);
-        }
-        document::Kind::DomainName(_) => name_domain_references(view, &mut spec),
-        _ => {
-            visit_waf_references(&mut spec, "", &mut |kind, reference, _| *reference = waf_name(view, kind, reference))
-        }
+    if kind == Kind::DomainName {
+        name_domain_references(view, &mut spec);
     }
     spec
 }

@@ -55,7 +55,7 @@ pub(crate) use auto_deploy::{AutoDeployed, changed_apis};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub(crate) use dry_run::Rehearsal;
-pub(crate) use edge::{WafTarget, visit_waf_references};
+pub(crate) use edge::WafTarget;
 pub(crate) use iam::ACCESS_KEY;
 pub(crate) use portal::developer::{Developer, is_developer_key, printable};
 pub(crate) use row::{level_fits, put_row, removal};

@@ -93,7 +93,7 @@ pub(super) fn read_pem(path: &Path) -> Result<String, CliError> {
         Some(text) if text.trim().is_empty() => Err(problem("the file is empty")),
         Some(text) => Ok(text),
         None => Err(problem(
-            "expected PEM or DER; convert a PKCS #12 file (.p12, .pfx) with `openssl pkcs12 -in FILE -nodes -out FILE.pem`",
+            "expected PEM or unencrypted DER; convert a PKCS #12 file (.p12, .pfx) with `openssl pkcs12 -in FILE -nodes -out FILE.pem`",
         )),
     }
 }

@@ -116,7 +116,7 @@ impl Command {
                     None => managed_spec(&managed),
                 };
                 let acl = parse_document(session, "WebAcl", &name, file.as_deref(), spec).await?;
-                WEB_ACL.create(session, document::Kind::WebAcl(WebAcl { name, ..acl })).await
+                WEB_ACL.create(session, document::Kind::WebAcl(WebAcl { id: name.clone(), name, ..acl })).await
             }
             Self::Set { name, file, search_strings } => {
                 let spec = read_spec(&file, search_strings)?;

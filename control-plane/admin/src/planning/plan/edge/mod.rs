@@ -9,4 +9,4 @@ mod trust_store;
 mod waf;
 
 pub(super) use stage::protection_refs;
-pub(crate) use waf::{WafTarget, visit_waf_references};
+pub(crate) use waf::WafTarget;

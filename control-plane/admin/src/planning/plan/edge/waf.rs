@@ -1,19 +1,21 @@
 //! Web ACLs, rule groups, IP sets and regex pattern sets. Names are unique within a kind and, as on AWS, cannot change.
 
-use serde_json::Value;
-use sluice_model::{Digest, catalog::describe, part::key_is_valid, waf_arn::WafKind};
+use sluice_model::{Diagnostics, Digest, catalog::describe, part::key_is_valid, waf_arn::WafKind};
 use sluice_proto::{
     model::{Diagnostic, IpSet, RegexPatternSet, RuleGroup, WafRule, WebAcl},
-    raft::{PutRow, RowRef},
+    raft::{PutRow, RowRef, Table},
 };
 use sluice_state::{Tables, View};
+use sluice_waf::{
+    check_ip_set, check_regex_pattern_set, check_rule_group, check_web_acl, references, visit_references,
+};
 
 use crate::{
     document::{
         read,
         resource_kind::{ResourceKind, row},
     },
-    error::{Refused, exists, fault, join},
+    error::{Refused, exists, fault, in_words},
     planning::{
         plan::{Planned, Planner, checked, planned, put_row, row::row_of_document},
         protocol::reject,
@@ -36,52 +38,31 @@ impl WafTarget {
     }
 }
 
-/// Calls `visit` with the kind, text and field path of every reference in the JSON form of rules.
-pub(crate) fn visit_waf_references(value: &mut Value, at: &str, visit: &mut impl FnMut(WafKind, &mut String, &str)) {
-    match value {
-        Value::Array(items) => {
-            for (index, item) in items.iter_mut().enumerate() {
-                visit_waf_references(item, &format!("{at}[{index}]"), visit);
-            }
-        }
-        Value::Object(fields) => {
-            for (field, value) in fields {
-                let at = join(at, field);
-                let kind = match field.as_str() {
-                    "IPSetReferenceStatement" => Some(WafKind::IpSet),
-                    "RegexPatternSetReferenceStatement" => Some(WafKind::RegexPatternSet),
-                    "RuleGroupReferenceStatement" => Some(WafKind::RuleGroup),
-                    _ => None,
-                };
-                match (kind, value.get_mut("ARN")) {
-                    (Some(kind), Some(Value::String(reference))) => visit(kind, reference, &join(&at, "ARN")),
-                    _ => visit_waf_references(value, &at, visit),
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a web ACL.
     pub(crate) fn put_web_acl(&mut self, mut acl: WebAcl, expected: Option<u64>) -> Result<Planned, Refused> {
         self.identify(WafKind::WebAcl, &mut acl.id, &mut acl.name);
         let refs = self.resolve_rules(&mut acl.rules)?;
-        self.put_waf_document(acl, refs, Vec::new(), expected)
+        let problems = check_web_acl(&acl, &self.groups_of(&acl));
+        self.put_waf_document(acl, refs, problems, expected)
     }
 
     /// Creates or replaces a rule group.
     pub(crate) fn put_rule_group(&mut self, mut group: RuleGroup, expected: Option<u64>) -> Result<Planned, Refused> {
         self.identify(WafKind::RuleGroup, &mut group.id, &mut group.name);
         let refs = self.resolve_rules(&mut group.rules)?;
-        self.put_waf_document(group, refs, Vec::new(), expected)
+        let problems = check_rule_group(&group);
+        if !problems.has_errors() {
+            self.check_users_of(&group)?;
+        }
+        self.put_waf_document(group, refs, problems, expected)
     }
 
     /// Creates or replaces an IP set.
     pub(crate) fn put_ip_set(&mut self, mut set: IpSet, expected: Option<u64>) -> Result<Planned, Refused> {
         self.identify(WafKind::IpSet, &mut set.id, &mut set.name);
-        self.put_waf_document(set, Vec::new(), Vec::new(), expected)
+        let problems = check_ip_set(&set);
+        self.put_waf_document(set, Vec::new(), problems, expected)
     }
 
     /// Creates or replaces a regex pattern set.
@@ -91,7 +72,28 @@ impl<T: Tables> Planner<'_, T> {
         expected: Option<u64>,
     ) -> Result<Planned, Refused> {
         self.identify(WafKind::RegexPatternSet, &mut set.id, &mut set.name);
-        self.put_waf_document(set, Vec::new(), Vec::new(), expected)
+        let problems = check_regex_pattern_set(&set);
+        self.put_waf_document(set, Vec::new(), problems, expected)
+    }
+
+    fn groups_of(&self, acl: &WebAcl) -> Vec<RuleGroup> {
+        let groups = references(&acl.rules).into_iter().filter(|reference| reference.kind == WafKind::RuleGroup);
+        groups.filter_map(|reference| read::by_id(&self.view, &reference.id)).collect()
+    }
+
+    /// Checks that every web ACL that uses the rule group remains valid. Data nodes would not serve its stages otherwise.
+    fn check_users_of(&self, group: &RuleGroup) -> Result<(), Refused> {
+        for (_, key) in self.view.refs_to(Table::RuleGroup, &[&group.id], usize::MAX) {
+            let Some(acl) = read::find::<WebAcl, _>(&self.view, &key).map(|found| found.document) else { continue };
+            let mut groups = self.groups_of(&acl);
+            groups.iter_mut().filter(|stored| stored.id == group.id).for_each(|stored| stored.clone_from(group));
+            let problems = check_web_acl(&acl, &groups).into_messages();
+            if let Some(error) = problems.iter().find(|problem| problem.severity != "warning") {
+                let message = format!("the change would make web ACL {} invalid: {}", acl.name, in_words(error));
+                return Err(Refused::invalid("rules", message, "change the web ACL first"));
+            }
+        }
+        Ok(())
     }
 
     /// Generates a missing ID. A missing name is the stored one, or the ID.
@@ -110,15 +112,15 @@ impl<T: Tables> Planner<'_, T> {
         &self,
         mut document: N,
         refs: Vec<RowRef>,
-        problems: Vec<Diagnostic>,
+        problems: Diagnostics,
         expected: Option<u64>,
     ) -> Result<Planned, Refused> {
         self.leveled(&mut document)?;
         let mut warnings = checked(&document)?;
-        if problems.iter().any(|problem| problem.severity != "warning") {
-            return Err(Refused::faults(problems));
+        if problems.has_errors() {
+            return Err(Refused::faults(problems.into_messages()));
         }
-        warnings.extend(problems);
+        warnings.extend(problems.into_messages());
         let (found, expected) = self.present(&document, expected)?;
         let (noun, name) = (describe(N::TABLE).display_name, document.name());
         match found {
@@ -137,19 +139,15 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Resolves the references in `rules`, and returns their rows.
-    fn resolve_rules(&self, rules: &mut Vec<WafRule>) -> Result<Vec<RowRef>, Refused> {
-        let invalid = |error: serde_json::Error| Refused::invalid("rules", error.to_string(), "");
-        let mut json = serde_json::to_value(&*rules).map_err(invalid)?;
+    fn resolve_rules(&self, rules: &mut [WafRule]) -> Result<Vec<RowRef>, Refused> {
         let (mut refs, mut errors) = (Vec::new(), Vec::new());
-        visit_waf_references(&mut json, "rules", &mut |kind, reference, at| {
+        visit_references(rules, &mut |kind, reference, at| {
             let found = self.resolve_waf_reference(kind, reference, at, &mut errors);
             if let Some(found) = found.filter(|found| !refs.contains(found)) {
                 refs.push(found);
             }
         });
-        reject(errors)?;
-        *rules = serde_json::from_value(json).map_err(invalid)?;
-        Ok(refs)
+        reject(errors).map(|()| refs)
     }
 
     /// Returns the row that `reference` names, and replaces a name or ID with the ARN. Adds an error if there is no such row.

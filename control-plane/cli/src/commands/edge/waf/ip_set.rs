@@ -90,7 +90,8 @@ impl Command {
         match self {
             Self::Create { name, mut addresses, file, description } => {
                 addresses.extend(file.as_deref().map(read_ranges).transpose()?.unwrap_or_default());
-                let set = IpSet { name, description, addresses: distinct(addresses), ..IpSet::default() };
+                let set =
+                    IpSet { id: name.clone(), name, description, addresses: distinct(addresses), ..IpSet::default() };
                 IP_SET.create(session, document::Kind::IpSet(set)).await
             }
             Self::Set { name, add, remove, file, description } => {
@@ -135,6 +136,10 @@ fn read_ranges(path: &Path) -> Result<Vec<String>, CliError> {
             let located = |message| CliError::failed(format!("{}: line {}: {message}", path.display(), index + 1));
             ranges.push(range(entry).map_err(located)?);
         }
+    }
+    // A failed download must not empty a block list.
+    if ranges.is_empty() {
+        return Err(CliError::failed(format!("{}: the file contains no addresses", path.display())));
     }
     Ok(ranges)
 }

@@ -68,7 +68,8 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create(definition) => {
-                let set = RegexPatternSet { name: definition.name.clone(), ..RegexPatternSet::default() };
+                let name = definition.name.clone();
+                let set = RegexPatternSet { id: name.clone(), name, ..RegexPatternSet::default() };
                 REGEX_SET.create(session, definition.apply(set)).await
             }
             Self::Set(definition) => {

@@ -72,7 +72,7 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create(definition) => {
-                let group = definition.document(session).await?;
+                let group = RuleGroup { id: definition.name.clone(), ..definition.document(session).await? };
                 RULE_GROUP
                     .create(session, document::Kind::RuleGroup(RuleGroup { name: definition.name, ..group }))
                     .await
