@@ -191,14 +191,14 @@ def test_a_link_to_a_load_balancer_serves_once_it_has_backends(cluster, apigatew
     assert_sets_every_member(apigateway, "CreateVpcLink", arguments)
     link = apigateway.create_vpc_link(**arguments)
     assert members(link) == arguments | {"id": link["id"], "status": "PENDING"}
-    assert "sluice vpc-link set" in apigateway.get_vpc_link(vpcLinkId=link["id"])["statusMessage"]
+    assert f"sluice vpc-link map {BALANCER}" in apigateway.get_vpc_link(vpcLinkId=link["id"])["statusMessage"]
     with backend({}) as server:
         through_link = {"connectionType": "VPC_LINK", "connectionId": link["id"]}
         add_route(apigateway, api, "pets", {"uri": f"http://{server.address}/", **through_link, **GET})
         ids = {"restApiId": api["id"], "stageName": "prod"}
         apigateway.create_deployment(**ids)
         assert (cluster.invoke(api["id"], "/prod/pets").status, server.paths) == (500, [])
-        with pytest.raises(AssertionError, match="has only the ARN of an AWS load balancer"):
+        with pytest.raises(AssertionError, match="is not mapped to any backend"):
             cluster.cli("api", "deploy", api["id"], "--stage", "strict")
         cluster.cli("vpc-link", "set", link["id"], "--target", server.address)
         renames = [patch("replace", "/name", "new"), patch("replace", "/description", "e")]

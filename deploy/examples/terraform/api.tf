@@ -107,7 +107,7 @@ resource "aws_api_gateway_integration_response" "created" {
 
 resource "aws_api_gateway_vpc_link" "orders" {
   name = "orders"
-  # Sluice only stores this ARN. List the backends with `sluice vpc-link set`.
+  # Map this ARN to backends with `sluice vpc-link map`, or list them with `sluice vpc-link set`.
   target_arns = ["arn:aws:elasticloadbalancing:us-east-1:000000000000:loadbalancer/net/orders/0123456789abcdef"]
 }
 
