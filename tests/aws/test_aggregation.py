@@ -259,6 +259,7 @@ def test_an_invalid_aggregate_is_rejected_with_the_path_of_each_field(cluster):
         return done.stderr
 
     url = "http://127.0.0.1:9/"
+    assert "cannot be used with" in run(cluster, "route", "create", "shop", "GET /a", "--url", url, "--sequential").stderr
     assert "expected 1 to 20 calls, found 21" in errors(aggregate(*(call(f"c{n}", url) for n in range(21))))
     assert 'calls[0].dependsOn[0]: there is no earlier call named "b"' in errors(aggregate(call("a", url, dependsOn=["b"]), call("b", url)))
     assert "calls[0].uri" in errors(aggregate(call("a", "http://user:password@127.0.0.1:9/")))

@@ -83,8 +83,10 @@ def test_a_rest_api_serves_once_its_load_balancer_is_mapped(cluster, apigateway,
     assert "already mapped" in apply(cluster, "VpcLink", unique("twice"), {"targetArns": [first.address], "mappedArns": [arn]}).stderr
     assert apigateway.get_vpc_link(vpcLinkId=link)["targetArns"] == [arn]
 
-    cluster.cli("vpc-link", "map", arn, "--target", second.address)
+    assert "health-check-unused" in run(cluster, "vpc-link", "set", link, *HEALTH_CHECK).stderr
+    cluster.cli("vpc-link", "map", arn, "--target", second.address, *HEALTH_CHECK)
     expect_servers(web, second)
+    assert [line["target"] for line in cluster.cli("vpc-link", "get", link, "--live")["items"]] == [second.address]
     cluster.cli("vpc-link", "unmap", arn)
     expect_status(web, 500)
 

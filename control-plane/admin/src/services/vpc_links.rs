@@ -25,6 +25,8 @@ impl<R: Replica> vpc_links_server::VpcLinks for Admin<R> {
         let link = found
             .ok_or_else(|| Refused::not_found(format!("VPC link {id} does not exist")).about(Kind::VpcLink, &[&id]))?
             .document;
+        let link = serving_link(link, || read::vpc_links(&view));
+        let id = link.id;
         if link.health_check.is_none() {
             let message = format!("VPC link {id} has no health check, so its targets are not probed");
             let hint = format!("add one: `sluice vpc-link set {id} --health-check-protocol HTTP`");
@@ -32,6 +34,16 @@ impl<R: Replica> vpc_links_server::VpcLinks for Admin<R> {
         }
         Ok(Response::new(DescribeTargetHealthReply { items: self.sessions.target_health(&id) }))
     }
+}
+
+/// Returns the link whose targets receive the requests of `link`: itself, or the one that maps its load balancer.
+fn serving_link(link: VpcLink, all: impl FnOnce() -> Vec<VpcLink>) -> VpcLink {
+    if !link.target_arns.is_empty() {
+        return link;
+    }
+    let mapping =
+        all().into_iter().find(|other| link.load_balancer_arns.iter().any(|arn| other.mapped_arns.contains(arn)));
+    mapping.unwrap_or(link)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! VPC links: named pools of private backends.
 
+use sluice_model::Diagnostic;
 use sluice_proto::{model::VpcLink, raft::Table};
 use sluice_state::Tables;
 
@@ -16,7 +17,8 @@ impl<T: Tables> Planner<'_, T> {
         check_id(&link.id, "id")?;
         self.leveled(&mut link)?;
         let (_, expected) = self.present(&link, expected)?;
-        let warnings = checked(&link)?;
+        let mut warnings = checked(&link)?;
+        warnings.extend(unused_health_check(&link).map(Into::into));
         self.check_mapped_once(&link)?;
         let rows = vec![self.row(&link, Vec::new(), expected)?];
         Ok(Planned { warnings, ..planned(link, rows) })
@@ -34,4 +36,13 @@ impl<T: Tables> Planner<'_, T> {
         }
         Ok(())
     }
+}
+
+/// Warns about a health check that probably belongs on the link that maps an ARN.
+fn unused_health_check(link: &VpcLink) -> Option<Diagnostic> {
+    let message = "the link has no targets, so its health check covers only Cloud Map services that integrations name";
+    let hint =
+        "to check the backends of a load balancer or listener, pass the health check flags to `sluice vpc-link map`";
+    let is_unused = link.health_check.is_some() && link.target_arns.is_empty() && link.cloud_map.is_none();
+    is_unused.then(|| Diagnostic::warning("health-check-unused", "healthCheck", message).hint(hint))
 }

@@ -11,23 +11,26 @@ use crate::{args::patch::variable, error::CliError};
 /// Marks the target of a call as a function.
 const FUNCTION_PREFIX: &str = "function:";
 
-#[derive(Debug, Default, Args)]
+/// The flags that select another type of integration. One of them or `--call` is required.
+const OTHER_TARGETS: [&str; 5] = ["backend", "url", "function", "mock", "integration"];
+
+#[derive(Debug, Args)]
 pub(super) struct AggregateFlags {
     /// Call this URL with GET, or invoke function:FUNCTION, and return its JSON under NAME (an AGGREGATE integration);
     /// may be repeated. The URL may contain path parameters, and {NAME.FIELD} from an earlier call's JSON
     #[arg(long = "call", value_parser = variable, value_name = "NAME=URL")]
     calls: Vec<(String, String)>,
     /// Return null for this call if it fails, instead of failing the request; may be repeated
-    #[arg(long, value_name = "NAME", requires = "calls")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = OTHER_TARGETS)]
     optional: Vec<String>,
     /// Run the calls one at a time, in order [default: in parallel, except that a call waits for results that it uses]
-    #[arg(long, requires = "calls")]
+    #[arg(long, conflicts_with_all = OTHER_TARGETS)]
     sequential: bool,
     /// Timeout of each call [default: the integration's timeout]
-    #[arg(long, value_name = "MILLISECONDS", requires = "calls")]
+    #[arg(long, value_name = "MILLISECONDS", conflicts_with_all = OTHER_TARGETS)]
     call_timeout: Option<i32>,
     /// Mapping template that builds the response from the merged JSON, which it reads as $input
-    #[arg(long, value_name = "TEMPLATE", requires = "calls")]
+    #[arg(long, value_name = "TEMPLATE", conflicts_with_all = OTHER_TARGETS)]
     response_template: Option<String>,
 }
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode, header};
 use sluice_compile::{CallBackend, CallPlan, HttpProxy, PayloadFormat};
-use sluice_integrate::{Answer, Body, Call, Passed, RequestBody, media_type};
+use sluice_integrate::{Answer, Body, Call, Passed, RequestBody};
 
 use super::AggregateRequest;
 use super::report::CallReport;
@@ -148,10 +148,8 @@ fn validate(
         request.exchange.upstreams().keep(json_string(&body)).map_err(response_fault)?
     } else {
         json_value(&body).map_err(|reason| {
-            let detail = format!(
-                "the response body ({}) is not JSON: {reason}; set responseFormat to TEXT to merge it as a string",
-                media_type(&headers)
-            );
+            let detail =
+                format!("the response body is not JSON: {reason}; set responseFormat to TEXT to merge it as a string");
             unusable(CallFailure::InvalidResponse, detail)
         })?
     };
