@@ -22,6 +22,7 @@
 //! | `domain` | custom domains, their mappings and routing rules; certificates and trust stores |
 //! | `portal` | developer portals and the public descriptions of their stages |
 //! | `usage` | API keys and usage plans |
+//! | `web_acls` | compiled web ACLs, and the sets that they use |
 //! | `snapshot` | all stages, keys and plans at one revision |
 
 mod auth;
@@ -38,6 +39,7 @@ mod snapshot;
 mod stage;
 mod throttle;
 mod usage;
+mod web_acls;
 
 pub use auth::{
     authorizer::{AuthorizerPayload, CompiledAuthorizer, Judge, KeySource, Shown, TokenIssuers},
@@ -55,7 +57,7 @@ pub use domain::{
     settings::CompiledDomain,
 };
 pub use expression::{
-    context::{Check, ContextVariable, EndpointVariable, LogVariable, WebSocketVariable},
+    context::{Check, ContextVariable, EndpointVariable, LogVariable, WafVariable, WebSocketVariable},
     selection::SelectionExpression,
     stage_variables::Variables,
     uri::{CompiledUri, Origin, Piece, Scheme},
@@ -134,6 +136,7 @@ pub use usage::{
     api_key::{KeyEntry, KeyId, PlanList},
     plan::{CompiledPlan, KeyUsage, throttles_of},
 };
+pub use web_acls::WebAcls;
 
 /// Code of diagnostics about a defect of this program: compiling panicked.
 pub const COMPILE_PANICKED: &str = "compile-panicked";

@@ -23,6 +23,7 @@ use crate::{
         api_key::{KeyEntry, KeyId, KeyTable},
         plan::CompiledPlan,
     },
+    web_acls::WebAcls,
 };
 
 /// Everything that a data node serves. Immutable; each request uses one snapshot from start to end.
@@ -39,6 +40,8 @@ pub struct Snapshot {
     pub(crate) plans: AHashMap<Arc<str>, Arc<CompiledPlan>>,
     /// The cluster-wide resources that the stages were compiled with.
     pub(crate) callees: Callees,
+    /// The web ACLs, which stages refer to by ID.
+    pub web_acls: WebAcls,
     /// The IAM identities.
     pub identities: Identities,
     /// The account-level throttle.
@@ -74,6 +77,7 @@ impl Snapshot {
             keys: KeyTable::default(),
             plans: AHashMap::new(),
             callees: Callees::default(),
+            web_acls: WebAcls::default(),
             identities: Identities::default(),
             account: None,
             redacted_names: RedactedNames::default(),

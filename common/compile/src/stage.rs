@@ -71,6 +71,8 @@ pub struct CompiledStage {
     pub web_socket_limits: WebSocketLimits,
     /// The ID of the certificate that it presents to backends.
     pub client_certificate_id: Option<Box<str>>,
+    /// The ID of its web ACL.
+    pub web_acl: Option<Box<str>>,
     /// Identifies the stage in usage plans and throttle IDs.
     pub(crate) hash: u128,
 }
@@ -266,6 +268,7 @@ impl CompiledStage {
             redacted_names: RedactedNames::of(&stage.redacted_names),
             web_socket_limits: WebSocketLimits::from_stage(stage),
             client_certificate_id: stage.client_certificate_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
+            web_acl: web_acl_id(stage).map(Into::into),
             hash,
         })
     }
@@ -370,6 +373,11 @@ fn integration_problems(method: &CompiledMethod, variables: &Variables, callees:
         (Ok(_), _) => None,
     };
     problem.into_iter().collect()
+}
+
+/// Returns the ID of a stage's web ACL.
+pub(crate) fn web_acl_id(stage: &Stage) -> Option<&str> {
+    stage.web_acl_arn.as_deref().map(sluice_waf::id_from_arn)
 }
 
 /// Resolves the integration of a method for a stage with these variables.

@@ -8,3 +8,4 @@ mod fixture;
 mod http_routes;
 mod routing;
 mod validating;
+mod web_acls;

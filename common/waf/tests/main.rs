@@ -1,1 +1,7 @@
 //! Tests of web ACLs through the crate's public interface.
+
+mod false_positives;
+mod managed;
+mod rules;
+mod support;
+mod validation;

@@ -48,6 +48,8 @@ enum Metric {
     Rate,
     HealthyPercent,
     Node(NodeGauge),
+    /// Requests that a rule of a web ACL allowed (0), blocked (1) or counted (2).
+    Waf(usize),
 }
 
 /// A measurement of a data node.
@@ -88,6 +90,9 @@ impl Metric {
             "ThrottledBy.method" => Self::ThrottledBy(1),
             "ThrottledBy.quota" => Self::ThrottledBy(3),
             "ThrottledBy.account" => Self::ThrottledBy(4),
+            "AllowedRequests" => Self::Waf(0),
+            "BlockedRequests" => Self::Waf(1),
+            "CountedRequests" => Self::Waf(2),
             "HungUp" => Self::HungUp,
             "Rate" => Self::Rate,
             "HealthyPercent" => Self::HealthyPercent,
@@ -137,6 +142,7 @@ impl Series {
         let by = match self.metric {
             Metric::HealthyPercent => By::Target,
             Metric::Node(_) => By::Node,
+            Metric::Waf(_) => By::WafRule,
             _ => By::Nothing,
         };
         let stage = dimension("Stage");
@@ -172,6 +178,12 @@ impl Series {
         let matches = |name: &str, value: &String| self.dimensions.get(name).is_none_or(|filter| filter == value);
         let items = reply.items.iter();
         let items = items.filter(|item| matches("VpcLinkId", &item.vpc_link_id) && matches("Target", &item.target));
+        // Rules overlap, so exactly one is selected: by default, the web ACL's total.
+        let rule = |name: &str, default| self.dimensions.get(name).map_or(default, String::as_str);
+        let items = items.filter(|item| {
+            let is_rule = item.waf_rule == rule("Rule", "ALL") && item.waf_group_rule == rule("GroupRule", "");
+            item.web_acl.is_empty() || is_rule && matches("WebACL", &item.web_acl)
+        });
         let mut periods: Vec<Vec<&Point>> = vec![Vec::new(); span.periods];
         for point in items.flat_map(|item| &item.points) {
             let offset_ms = point.from_ms.checked_sub(span.from_ms);
@@ -198,6 +210,7 @@ impl Series {
             Metric::CacheMisses => requests(&|point| point.cache_misses),
             Metric::Throttled => requests(&|point| point.throttled.iter().sum()),
             Metric::ThrottledBy(limit) => requests(&|point| point.throttled.get(limit).copied().unwrap_or(0)),
+            Metric::Waf(action) => requests(&|point| [point.waf_allowed, point.waf_blocked, point.waf_counted][action]),
             Metric::HungUp => requests(&|point| point.hung_up),
             Metric::Rate => (count > 0).then(|| count as f64 * 1_000.0 / self.period_ms as f64),
             Metric::Latency => of_latencies(statistic, points.filter_map(|point| point.latency.as_ref())),

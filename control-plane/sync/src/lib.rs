@@ -21,6 +21,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 mod timing;
+mod waf_rates;
 
 pub use directory::DirectoryServer;
 pub use fleet::{Fleet, Order};
@@ -28,3 +29,4 @@ pub use health::HealthServer;
 pub use limits::{Held, LimitServer};
 pub use source::{Blocking, Proposer, Source};
 pub use stream::{Caller, SyncServer};
+pub use waf_rates::WafRateServer;

@@ -14,6 +14,7 @@ use sluice_proto::{
     sync::{self, Delta, Row, TableDigest},
 };
 use sluice_telemetry::{Counter, Gauge, Histogram, Metrics, bound, metric};
+use sluice_waf::AvailableDatabases;
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::{Instant, timeout},
@@ -105,6 +106,7 @@ pub(crate) struct Beginning {
     pub(crate) cluster_id: String,
     /// The fail point's text.
     pub(crate) poison: Option<String>,
+    pub(crate) waf_databases: AvailableDatabases,
     pub(crate) copy: LastGood,
     pub(crate) cell: SnapshotCell,
     pub(crate) held: watch::Sender<Held>,
@@ -118,6 +120,7 @@ pub(crate) struct Compiler {
     facts: Option<Facts>,
     cluster_id: String,
     poison: Option<String>,
+    waf_databases: AvailableDatabases,
     snapshot: Option<Arc<Snapshot>>,
     publisher: Publisher,
     disk: Disk,
@@ -133,7 +136,7 @@ impl Compiler {
     /// # Errors
     /// When the system has no thread left for the disk.
     pub(crate) fn begin(beginning: Beginning) -> std::io::Result<Self> {
-        let Beginning { cluster_id, poison, copy, cell, held, gauges, threads } = beginning;
+        let Beginning { cluster_id, poison, waf_databases, copy, cell, held, gauges, threads } = beginning;
         let (holding, facts, start) = match copy.load(&cluster_id) {
             Some(Loaded { facts, holding, base_bytes }) => (holding, Some(facts), Start::Base(base_bytes)),
             None => (Holding::empty(&cluster_id), None, Start::Nothing),
@@ -141,8 +144,19 @@ impl Compiler {
         let disk = Disk::start(copy, start, gauges.disk_full.clone(), threads)?;
         let publisher = Publisher::new(cell);
         let snapshot = None;
-        let mut compiler =
-            Self { holding, facts, cluster_id, poison, snapshot, publisher, disk, held, gauges, untrimmed_rows: 0 };
+        let mut compiler = Self {
+            holding,
+            facts,
+            cluster_id,
+            poison,
+            waf_databases,
+            snapshot,
+            publisher,
+            disk,
+            held,
+            gauges,
+            untrimmed_rows: 0,
+        };
         compiler.swap(Changed::All);
         Ok(compiler)
     }
@@ -252,6 +266,7 @@ impl Compiler {
             Ok(compiled) => compiled,
             Err(defect) => return self.stay(revision, &defect),
         };
+        let broken = if snapshot.web_acls.is_empty() { broken } else { snapshot.broken_apis(self.waf_databases) };
         let snapshot = Arc::new(snapshot);
         let taken = began.elapsed();
         self.publisher.publish(Served { snapshot: snapshot.clone(), lookup_key });

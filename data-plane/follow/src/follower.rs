@@ -154,7 +154,9 @@ impl Follower {
         let (work, queue) = mpsc::channel(WORK_MAX);
         let gauges = Gauges::register(metrics);
         let (cluster_id, poison) = (settings.cluster_id.clone(), settings.fail_compile.clone());
-        let beginning = Beginning { cluster_id, poison, copy, cell: cell.clone(), held, gauges, threads };
+        let waf_databases = settings.waf_databases;
+        let beginning =
+            Beginning { cluster_id, poison, waf_databases, copy, cell: cell.clone(), held, gauges, threads };
         let (stop, tasks, own_holds) = (CancellationToken::new(), TaskTracker::new(), holds.clone());
         let failure = FollowFailure::file("start the compiler thread for", &settings.data_dir);
         let compiling = match threads {

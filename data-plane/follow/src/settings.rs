@@ -19,6 +19,8 @@ pub struct FollowSettings {
     pub private_address: Option<String>,
     /// Whether this node runs functions.
     pub runs_functions: bool,
+    /// The databases that this node has for web ACLs.
+    pub waf_databases: sluice_waf::AvailableDatabases,
     /// The release.
     pub version: String,
     /// A fail point: compiling panics over rows that hold this text. None: no row does.

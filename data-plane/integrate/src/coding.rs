@@ -1,6 +1,6 @@
 //! The content codings that the gateway undoes and applies (RFC 9110, section 8.4.1).
 
-use flate2::{Compress, Compression, Decompress};
+use flate2::{Compress, Compression, Decompress, FlushDecompress};
 
 /// A coding of content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +30,15 @@ impl Coding {
             Self::Gzip => "gzip",
             Self::Deflate => "deflate",
         }
+    }
+
+    /// Decodes at most `bytes_max` bytes from the start of a body, up to any error. Returns `None` if that yields nothing.
+    pub fn decode_start(self, coded: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
+        let (mut decoder, mut decoded) = (self.undone(), vec![0; bytes_max]);
+        // A streamed body reaches the backend up to its error, so that part is returned too.
+        let _ = decoder.decompress(coded, &mut decoded, FlushDecompress::None);
+        decoded.truncate(decoder.total_out() as usize);
+        Some(decoded).filter(|decoded| !decoded.is_empty())
     }
 
     pub(crate) fn undone(self) -> Decompress {

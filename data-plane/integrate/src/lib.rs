@@ -39,6 +39,7 @@ mod pool;
 mod post;
 mod probe;
 pub mod query;
+mod read_ahead;
 mod remainder;
 mod request_body;
 mod resolve;

@@ -21,6 +21,7 @@ use crate::copied::{Copied, Copying};
 use crate::discard::discard;
 use crate::fault::{Fault, FaultKind};
 use crate::inflate::Inflating;
+use crate::read_ahead::{Chunks, ReadAhead};
 use crate::room::{Client, Gathering, Room};
 use crate::stall::Stall;
 
@@ -47,10 +48,10 @@ enum Source {
 
 /// A body that goes through something on its way.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "it is in a box, and the larger one is what most of them are")]
 enum Through {
     Inflating(Inflating),
     Copying(Copying),
+    ReadAhead(ReadAhead),
 }
 
 /// A body that streams, until it is dropped.
@@ -184,9 +185,33 @@ impl RequestBody {
             Source::Through(through) => match &**through {
                 Through::Inflating(_) => None,
                 Through::Copying(copying) => copying.body.exact_len(),
+                Through::ReadAhead(body) => body.length,
             },
             Source::Stream { stream, .. } => stream.incoming.as_ref()?.size_hint().exact(),
         }
+    }
+
+    /// Reads until the body ends or exceeds `bytes_max`, and returns what was read. The body can still be sent from its start.
+    pub(crate) async fn peek(&mut self, bytes_max: usize) -> Result<Bytes, Fault> {
+        if !self.is_stream() {
+            return Ok(self.as_replayable().cloned().unwrap_or_default());
+        }
+        let (length, mut chunks, mut trailers) = (self.exact_len(), Chunks::default(), None);
+        while chunks.len() <= bytes_max && trailers.is_none() {
+            let Some(frame) = poll_fn(|cx| self.poll_frame(cx)).await.transpose()? else {
+                let whole = chunks.into_bytes();
+                self.source = Self::full(whole.clone()).source;
+                return Ok(whole);
+            };
+            match frame.into_data() {
+                Ok(data) => chunks.push(data),
+                Err(frame) => trailers = frame.into_trailers().ok(),
+            }
+        }
+        let (start, rest) = (chunks.into_bytes(), std::mem::replace(&mut self.source, Source::Empty).into());
+        let body = ReadAhead { start: start.clone(), trailers, length, rest };
+        self.source = Source::Through(Box::new(Through::ReadAhead(body)));
+        Ok(start)
     }
 
     /// Takes in all of its bytes; `seen` sees each piece. `silence` ends the wait for a client that sends nothing.
@@ -250,6 +275,11 @@ impl RequestBody {
 
     /// Like [`RequestBody::poll_data`], but also returns the trailers of a body that passes through unchanged.
     pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+        if let Source::Through(through) = &mut self.source
+            && let Through::ReadAhead(body) = &mut **through
+        {
+            return body.poll_frame(cx);
+        }
         let Source::Stream { stream: Stream { incoming: Some(incoming), .. }, left } = &mut self.source else {
             return self.poll_data(cx).map_ok(Frame::data);
         };
@@ -267,6 +297,7 @@ impl RequestBody {
             Source::Through(through) => match &mut **through {
                 Through::Inflating(inflating) => return inflating.poll_data(cx),
                 Through::Copying(copying) => return copying.poll_data(cx),
+                Through::ReadAhead(body) => return body.poll_data(cx),
             },
             _ => return Poll::Ready(None),
         };

@@ -197,6 +197,18 @@ impl Upstreams {
         held.inspect_err(|fault| self.0.counters.failed(fault.kind))
     }
 
+    /// Reads the start of a request's body: all of it, or more than `bytes_max` bytes. The body can still be sent whole, and
+    /// its rest streams.
+    ///
+    /// # Errors
+    /// `BodyTooLarge`; `ClientStalled` and `ClientGone` for clients that do not send it.
+    pub async fn peek(&self, body: &mut RequestBody, bytes_max: usize) -> Result<Bytes, Fault> {
+        let slow = |_| Err(Fault::new(FaultKind::ClientStalled, "client took too long to send its request body"));
+        let start =
+            timeout_at(Instant::now() + BUFFERING_IDLE_TIMEOUT, body.peek(bytes_max)).await.unwrap_or_else(slow);
+        start.inspect_err(|fault| self.0.counters.failed(fault.kind))
+    }
+
     /// Has a request's body copied as it passes, where it streams, up to `bytes_max`; `None`: it does not.
     pub fn copy(&self, body: &mut RequestBody, bytes_max: u64) -> Option<Copied> {
         body.copy(bytes_max, &self.0.room)

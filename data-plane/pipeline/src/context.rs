@@ -11,4 +11,5 @@ pub(crate) mod request_span;
 pub(crate) mod snapshot;
 pub(crate) mod upgrade;
 pub(crate) mod values;
+pub(crate) mod web_acl;
 pub(crate) mod web_socket;

@@ -7,8 +7,10 @@ mod http_api;
 pub(crate) mod integration;
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use http::StatusCode;
+use sluice_waf::CustomResponse;
 
 use crate::limits::headers::RateLimitStatus;
 
@@ -45,6 +47,8 @@ pub(crate) struct ErrorDetails {
     pub(crate) mismatch: Option<Mismatch>,
     /// The value of `WWW-Authenticate`.
     pub(crate) challenge: Option<String>,
+    /// A web ACL's custom response, which replaces the gateway response.
+    pub(crate) response: Option<Arc<CustomResponse>>,
 }
 
 /// The differences between a body and its model.
@@ -145,6 +149,8 @@ pub(crate) enum FaultKind {
     AuthorizerFailure,
     /// The authorizer is unreachable, has failed, or returned an invalid response.
     AuthorizerConfigurationError,
+    /// The stage's web ACL blocked the request.
+    WafFiltered,
     /// A rate limit was reached.
     Throttled,
     /// The quota of a usage plan is used up.
@@ -278,6 +284,7 @@ impl FaultKind {
                 "The security token included in the request is expired",
                 "ExpiredTokenException"
             ),
+            Self::WafFiltered => response!(Some("WAF_FILTERED"), FORBIDDEN, "Forbidden", "ForbiddenException"),
             Self::InvalidApiKey => response!(Some("INVALID_API_KEY"), FORBIDDEN, "Forbidden", "ForbiddenException"),
             Self::Unauthorized => {
                 response!(Some("UNAUTHORIZED"), UNAUTHORIZED, "Unauthorized", "UnauthorizedException")

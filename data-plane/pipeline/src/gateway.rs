@@ -6,7 +6,7 @@
 pub(crate) mod portal;
 pub(crate) mod response_body;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::rc::Rc;
@@ -28,6 +28,7 @@ use crate::context::exchange::Exchange;
 use crate::context::local_functions::LocalFunctions;
 use crate::context::per_core::{Core, GatewaySettings};
 use crate::context::snapshot::{SnapshotPin, SnapshotSource, SnapshotView};
+use crate::context::web_acl::Firewall;
 use crate::context::web_socket::WebSocketHost;
 use crate::fault::{Fault, FaultKind};
 use crate::gateway::response_body::AnswerBody;
@@ -104,6 +105,8 @@ impl Gateway {
             limits: parts.limits,
             functions: parts.functions,
             web_sockets: OnceCell::new(),
+            firewall: OnceCell::new(),
+            has_waf_counts: Cell::new(false),
             upstreams: parts.upstreams,
             answers: parts.answers,
             decisions: Decisions::default(),
@@ -126,6 +129,13 @@ impl Gateway {
     #[must_use]
     pub fn with_web_sockets(self, host: Arc<dyn WebSocketHost>) -> Self {
         self.core.web_sockets.get_or_init(|| host);
+        self
+    }
+
+    /// Makes web ACLs use the node's rate counters and databases.
+    #[must_use]
+    pub fn with_firewall(self, firewall: Arc<Firewall>) -> Self {
+        self.core.firewall.get_or_init(|| firewall);
         self
     }
 
@@ -287,6 +297,7 @@ impl Gateway {
     /// killed.
     pub fn hand_over(&self) {
         if let Some(events) = &self.core.events {
+            self.note_waf_counts(events);
             events.hand_over();
         }
         for log in [&self.core.access_log, &self.core.execution_log].into_iter().flatten() {
@@ -313,6 +324,7 @@ impl Gateway {
         tally.see_targets(&targets);
         if let Some(events) = &self.core.events {
             events.note_targets(targets);
+            self.note_waf_counts(events);
         }
         for (kind, count) in Failed::ALL.into_iter().zip(&counters.faults_by_kind) {
             tally.set_faults(kind, count.get());
@@ -322,6 +334,12 @@ impl Gateway {
     /// This core's counters.
     pub fn tally(&self) -> &CoreTally {
         &self.core.tally
+    }
+
+    fn note_waf_counts(&self, events: &EventLog) {
+        if self.core.has_waf_counts.take() {
+            events.note_waf_rules(self.core.tally.take_waf_counts());
+        }
     }
 
     fn panicked(&self) -> Fault {

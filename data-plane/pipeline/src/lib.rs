@@ -1,5 +1,5 @@
 //! The request pipeline of a data node:
-//! `resolve → route → guard → authorize → admit → validate → map_request → integrate → map_response`.
+//! `resolve → inspect → route → guard → authorize → admit → validate → map_request → integrate → map_response`.
 //!
 //! The modules form layers. Each imports only from those listed after it:
 //!
@@ -34,6 +34,7 @@ pub use context::local_functions::{LocalEvent, LocalFunctions, NotQueued, Outcom
 pub use context::per_core::GatewaySettings;
 pub use context::snapshot::{Served, SnapshotSource};
 pub use context::upgrade::{ClientIo, Upgrade, Upgraded};
+pub use context::web_acl::Firewall;
 pub use context::web_socket::{
     ConnectionDetails, ConnectionRoutes, ManagementRequest, WebSocketHost, WebSocketMessage, connection_id_in_path,
 };

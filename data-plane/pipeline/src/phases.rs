@@ -4,6 +4,7 @@
 pub(crate) mod admit;
 pub(crate) mod authorize;
 pub(crate) mod guard;
+pub(crate) mod inspect;
 pub(crate) mod integrate;
 pub(crate) mod map_request;
 pub(crate) mod map_response;

@@ -6,3 +6,4 @@ pub(crate) mod access_log;
 pub(crate) mod completion;
 pub(crate) mod execution_log;
 pub(crate) mod failed_request;
+pub(crate) mod waf_log;

@@ -13,7 +13,7 @@ use indexmap::{IndexMap, IndexSet};
 use prost::Message as _;
 use sluice_compile::KeyId;
 use sluice_integrate::TargetCalls;
-use sluice_pipeline::tally::{CACHE_RESULTS, CacheResult, StageName, THROTTLED_BY, TargetName};
+use sluice_pipeline::tally::{CACHE_RESULTS, CacheResult, StageName, THROTTLED_BY, TargetName, WafCounts, WafRuleName};
 use sluice_pipeline::{Event, Events};
 use sluice_proto::telemetry::{Figures, Frame, Series, Sketch, Variant};
 use sluice_telemetry::{Counter, Measured, OTHER_KEYS};
@@ -61,6 +61,7 @@ pub(crate) struct Counted {
     latencies: Times,
     integration_latencies: Times,
     targets: HashMap<TargetName, Series, RandomState>,
+    waf_rules: HashMap<WafRuleName, Series, RandomState>,
     measured: Measured,
     full: Counter,
 }
@@ -70,8 +71,8 @@ impl Counted {
     pub(crate) fn new(series_max: usize, full: Counter) -> Self {
         let (stages, series) = (IndexSet::default(), IndexMap::default());
         let (latencies, integration_latencies) = (Times::default(), Times::default());
-        let (targets, measured) = (HashMap::default(), Measured::default());
-        Self { series_max, stages, series, latencies, integration_latencies, targets, measured, full }
+        let (targets, waf_rules, measured) = (HashMap::default(), HashMap::default(), Measured::default());
+        Self { series_max, stages, series, latencies, integration_latencies, targets, waf_rules, measured, full }
     }
 
     /// Adds the requests of a batch.
@@ -88,6 +89,22 @@ impl Counted {
             }
         }
         events.targets.iter().for_each(|calls| self.add_target(calls));
+        events.waf_rules.iter().for_each(|(name, counts)| self.add_waf_rule(name, *counts));
+    }
+
+    fn add_waf_rule(&mut self, name: &WafRuleName, [allowed, blocked, counted]: WafCounts) {
+        if self.waf_rules.len() >= self.series_max && !self.waf_rules.contains_key(name) {
+            self.full.increment(1);
+            return;
+        }
+        let series = self.waf_rules.entry(name.clone()).or_insert_with(|| {
+            let [web_acl, waf_rule, waf_group_rule] = name.each_ref().map(ToString::to_string);
+            Series { web_acl, waf_rule, waf_group_rule, ..Series::default() }
+        });
+        series.count += allowed + blocked + counted;
+        series.waf_allowed += allowed;
+        series.waf_blocked += blocked;
+        series.waf_counted += counted;
     }
 
     fn add_target(&mut self, calls: &TargetCalls) {
@@ -151,7 +168,8 @@ impl Counted {
             integration_latency: integration_latencies.of(place, &mut self.measured),
             ..sum.told(name.of, &stages[name.stage])
         });
-        for series in requests.chain(mem::take(&mut self.targets).into_values()) {
+        let others = mem::take(&mut self.targets).into_values().chain(mem::take(&mut self.waf_rules).into_values());
+        for series in requests.chain(others) {
             let more = series.encoded_len();
             if bytes + more > FRAME_BYTES {
                 tell(mem::replace(&mut frame, Frame { second, ..Frame::default() }));

@@ -54,6 +54,16 @@ pub enum StartFailure {
     /// `backend.ca_file` cannot be used.
     #[error("backend.ca_file: {0}")]
     Tls(#[from] TlsFailure),
+    /// A country or ASN database cannot be used.
+    #[error("{flag}: cannot load {}: {reason}", path.display())]
+    WafDatabase {
+        /// The flag that names the file.
+        flag: &'static str,
+        /// The file.
+        path: std::path::PathBuf,
+        /// The reason.
+        reason: String,
+    },
     /// The OTLP settings are invalid.
     #[error(transparent)]
     Otlp(#[from] ReceiverFailure),

@@ -8,6 +8,7 @@ mod cloud_map;
 mod drain;
 mod exporters;
 mod failed_requests;
+mod firewall;
 mod functions;
 mod peers;
 mod preflight;
@@ -139,6 +140,7 @@ impl DataNode {
         let cache = NodeCache::of(peers.as_ref(), settings.limits_cache);
         let web_sockets = web_sockets::host(&settings, configuration.source(), peers.as_ref(), &metrics);
         let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
+        preflight.waf.clone().start(&configuration, &metrics, &tasks, &stop);
         let portals = configuration.portals(&settings);
         let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone(), portals));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
@@ -177,11 +179,7 @@ impl DataNode {
             let (source, stop) = (configuration.source(), stop.clone());
             tasks.spawn_blocking(move || functions::run(host, source, stop));
         }
-        if settings.insecure {
-            tasks.spawn(every(WARN_EVERY, stop.clone(), || {
-                warn!("--insecure is set: connections to control nodes may be unencrypted and unauthenticated")
-            }));
-        }
+        warn_if_insecure(&settings, &tasks, &stop);
         let addresses = sockets.addresses;
         info!(?addresses, cores = cores.len(), "data node started");
         let tallies = cores.iter().map(|core| Arc::clone(&core.tally)).collect();
@@ -320,6 +318,7 @@ fn shared(
         functions,
         web_sockets,
         portals,
+        firewall: preflight.waf.firewall,
         unhealthy,
         timeouts: ClientTimeouts {
             handshake: settings.timeouts_handshake,
@@ -337,6 +336,14 @@ fn shared(
             connection_window_bytes: settings.limits_connection_window,
         },
         drain_timeout: settings.drain_timeout,
+    }
+}
+
+fn warn_if_insecure(settings: &Settings, tasks: &TaskTracker, stop: &CancellationToken) {
+    if settings.insecure {
+        tasks.spawn(every(WARN_EVERY, stop.clone(), || {
+            warn!("--insecure is set: connections to control nodes may be unencrypted and unauthenticated")
+        }));
     }
 }
 

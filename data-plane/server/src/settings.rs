@@ -164,6 +164,16 @@ pub struct Settings {
     #[arg(long, env = "SLUICE_BACKEND__CA_FILE", value_name = "FILE")]
     pub backend_ca_file: Option<PathBuf>,
 
+    /// Country or city database in MaxMind DB format (.mmdb), which geo match rules of web ACLs require. It is reloaded
+    /// when the file changes. Default: none.
+    #[arg(long, env = "SLUICE_WAF__COUNTRY_DATABASE", value_name = "FILE")]
+    pub waf_country_database: Option<PathBuf>,
+
+    /// Autonomous system database in MaxMind DB format (.mmdb), which ASN rules of web ACLs require. It is reloaded when
+    /// the file changes. Default: none.
+    #[arg(long, env = "SLUICE_WAF__ASN_DATABASE", value_name = "FILE")]
+    pub waf_asn_database: Option<PathBuf>,
+
     /// Maximum number of client connections on this node; 1 to 4000000. Further connections are closed immediately.
     #[arg(long, env = "SLUICE_LIMITS__CONNECTIONS", value_name = "N", default_value = "65536",
           value_parser = clap::value_parser!(u32).range(1..=4_000_000))]

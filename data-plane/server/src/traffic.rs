@@ -105,6 +105,7 @@ pub(crate) struct Shared {
     pub(crate) functions: Option<Arc<dyn LocalFunctions>>,
     pub(crate) web_sockets: Arc<WebSockets>,
     pub(crate) portals: Arc<sluice_portal::PortalServer>,
+    pub(crate) firewall: Arc<sluice_pipeline::Firewall>,
     /// For calls of AWS's services.
     pub(crate) signer: Signer,
     /// The instances of Cloud Map services.
@@ -221,7 +222,8 @@ impl TrafficCore {
             spans: shared.spans.clone(),
             seed: rand::random(),
         });
-        let gateway = Rc::new(gateway.with_web_sockets(shared.web_sockets.clone()));
+        let gateway =
+            Rc::new(gateway.with_web_sockets(shared.web_sockets.clone()).with_firewall(Arc::clone(&shared.firewall)));
         let draining = Rc::new(Cell::new(false));
         Rc::new(Self {
             index,

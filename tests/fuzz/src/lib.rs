@@ -34,6 +34,7 @@ pub mod stream;
 pub mod streaming;
 pub mod templates;
 pub mod tokens;
+pub mod web_acls;
 
 mod document;
 mod error;
@@ -60,7 +61,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 22] = [
+pub const TARGETS: [Target; 23] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
@@ -83,4 +84,5 @@ pub const TARGETS: [Target; 22] = [
     streaming::TARGET,
     templates::TARGET,
     tokens::TARGET,
+    web_acls::TARGET,
 ];

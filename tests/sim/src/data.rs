@@ -88,6 +88,7 @@ impl DataNode {
             address: self.node_id(),
             private_address: None,
             runs_functions: false,
+            waf_databases: Default::default(),
             version: "simulated".to_owned(),
             fail_compile: None,
         };

@@ -186,6 +186,23 @@ pub enum LogVariable {
     CheckStatus(Check),
     /// `authenticate.error`, `authorize.error` and `authorizer.error`.
     CheckError(Check),
+    /// The result of the stage's web ACL.
+    Waf(WafVariable),
+}
+
+/// The variables that describe the result of a web ACL. They are absent on a stage without one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum WafVariable {
+    /// `wafResponseCode`: WAF_ALLOW or WAF_BLOCK.
+    ResponseCode,
+    /// `webaclArn`
+    WebAclArn,
+    /// `waf.error`: why the web ACL could not be evaluated.
+    Error,
+    /// `waf.latency`: milliseconds to the decision.
+    Latency,
+    /// `waf.status`: 200 or 403.
+    Status,
 }
 
 /// What looks at a caller.
@@ -232,7 +249,9 @@ impl ContextVariable {
             "error.messageString" => Self::ErrorMessageString,
             "error.responseType" => Self::ErrorResponseType,
             "error.validationErrorString" => Self::ErrorValidationString,
-            "awsEndpointRequestId" | "awsEndpointRequestId2" | "wafResponseCode" | "webaclArn" => Self::Absent,
+            "awsEndpointRequestId" | "awsEndpointRequestId2" => Self::Absent,
+            "wafResponseCode" => Self::Logged(LogVariable::Waf(WafVariable::ResponseCode)),
+            "webaclArn" => Self::Logged(LogVariable::Waf(WafVariable::WebAclArn)),
             _ => match EndpointVariable::parse(name) {
                 Some(variable) => Self::Endpoint(variable),
                 None if name.starts_with("identity.") => Self::Absent,
@@ -264,6 +283,9 @@ impl ContextVariable {
             "integrationStatus" | "integration.integrationStatus" => LogVariable::IntegrationStatus,
             "integration.status" => LogVariable::IntegrationCodeStatus,
             "integration.calls" => LogVariable::IntegrationCalls,
+            "waf.error" => LogVariable::Waf(WafVariable::Error),
+            "waf.latency" => LogVariable::Waf(WafVariable::Latency),
+            "waf.status" => LogVariable::Waf(WafVariable::Status),
             "xrayTraceId" => LogVariable::TraceId,
             "integrationErrorMessage" | "integration.error" => LogVariable::IntegrationError,
             "authenticate.status" => LogVariable::CheckStatus(Check::Signature),

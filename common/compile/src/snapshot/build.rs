@@ -15,6 +15,7 @@ use sluice_proto::{
     model::{Account, Deployment, Stage, UsagePlan},
     raft::{DeploymentRow, Part, Table},
 };
+use sluice_waf::AvailableDatabases;
 
 use crate::{
     COMPILE_PANICKED,
@@ -29,12 +30,13 @@ use crate::{
     },
     schema::ModelTable,
     snapshot::{ApiUnit, Snapshot, StageUnit, catch_panic::caught},
-    stage::{CompiledStage, Staging, callees::Callees, redacted_names::RedactedNames},
+    stage::{CompiledStage, Staging, callees::Callees, redacted_names::RedactedNames, web_acl_id},
     throttle::Throttle,
     usage::{
         api_key::{KeyChange, KeyReader, KeyTable, hash_of_row},
         plan::CompiledPlan,
     },
+    web_acls::WebAcls,
 };
 
 /// An API with a stage whose newest version failed to compile.
@@ -62,7 +64,7 @@ pub fn compile(
         (Changed::Rows(changes), Some(previous)) => compile_changes(rows, &credentials, revision, &changes, previous),
         (_, previous) => compile_all(rows, &credentials, revision, previous.map(|previous| &**previous)),
     };
-    let broken = broken_apis(&snapshot);
+    let broken = snapshot.broken_apis(AvailableDatabases { country: true, asn: true });
     (snapshot, broken)
 }
 
@@ -88,6 +90,7 @@ fn compile_all(
         portals: Portals::from_rows(rows),
         keys,
         plans: rows.rows(Table::Plan).filter_map(|(key, row)| plan(key, row)).collect(),
+        web_acls: WebAcls::from_rows(rows, &callees.account),
         callees,
         identities: Identities::of(rows, credentials),
         account,
@@ -142,7 +145,12 @@ fn compile_changes(
     let (account, redacted_names) = account(rows);
     let domains = previous.domains.with_changes(rows, changes, credentials);
     let portals = previous.portals.with_changes(rows, changes);
-    Snapshot { revision, apis, domains, portals, keys, plans, callees, identities, account, redacted_names }
+    // Labels and ARNs contain the account ID.
+    let web_acls = match callees.account == previous.callees.account {
+        true => previous.web_acls.with_changes(rows, changes, &callees.account),
+        false => WebAcls::from_rows(rows, &callees.account),
+    };
+    Snapshot { revision, apis, web_acls, domains, portals, keys, plans, callees, identities, account, redacted_names }
 }
 
 fn is_of_callee(change: &RowChange) -> bool {
@@ -244,6 +252,9 @@ fn compile_api(
             Some(stage) => StageUnit { serving: Some(Arc::new(stage)), broken: None },
             None => {
                 let kept = previous.and_then(|unit| unit.stage(name)).and_then(|unit| unit.serving.clone());
+                // The previous version must not serve without the web ACL that the stage requires.
+                let required = stage.as_ref().ok().and_then(web_acl_id);
+                let kept = kept.filter(|kept| required.is_none() || required == kept.web_acl.as_deref());
                 StageUnit { serving: kept, broken: Some(Arc::new(problems)) }
             }
         };
@@ -378,20 +389,27 @@ fn plan(key: &[u8], row: &[u8]) -> Option<(Arc<str>, Arc<CompiledPlan>)> {
     Some((plan.id.clone(), plan))
 }
 
-fn broken_apis(snapshot: &Snapshot) -> Vec<Broken> {
-    let mut broken: Vec<Broken> = snapshot
-        .apis
-        .iter()
-        .filter_map(|(api_id, unit)| {
-            let mut diagnostics = Diagnostics::new();
-            for (name, stage) in unit.stages() {
-                if let Some(found) = &stage.broken {
-                    diagnostics.absorb(&format!("stages[{name:?}]"), (**found).clone());
+impl Snapshot {
+    /// Returns the APIs with a stage that failed to compile, or whose web ACL a node with these databases cannot enforce.
+    pub fn broken_apis(&self, databases: AvailableDatabases) -> Vec<Broken> {
+        let mut broken: Vec<Broken> = self
+            .apis
+            .iter()
+            .filter_map(|(api_id, unit)| {
+                let mut diagnostics = Diagnostics::new();
+                for (name, stage) in unit.stages() {
+                    if let Some(found) = &stage.broken {
+                        diagnostics.absorb(&format!("stages[{name:?}]"), (**found).clone());
+                    }
+                    let web_acl = stage.serving.as_ref().and_then(|stage| stage.web_acl.as_deref());
+                    if let Some(problem) = web_acl.and_then(|id| self.web_acls.get(id, databases).err()) {
+                        diagnostics.absorb(&format!("stages[{name:?}]"), [problem].into_iter().collect());
+                    }
                 }
-            }
-            (!diagnostics.is_empty()).then(|| Broken { api_id: api_id.to_string(), diagnostics })
-        })
-        .collect();
-    broken.sort_by(|left, right| left.api_id.cmp(&right.api_id));
-    broken
+                (!diagnostics.is_empty()).then(|| Broken { api_id: api_id.to_string(), diagnostics })
+            })
+            .collect();
+        broken.sort_by(|left, right| left.api_id.cmp(&right.api_id));
+        broken
+    }
 }

@@ -1,4 +1,4 @@
-//! Compiles the throttling and cache settings of a stage, and rejects unsupported settings.
+//! Compiles the throttling and cache settings of a stage.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,6 @@ use sluice_model::{Diagnostic, Diagnostics};
 use sluice_proto::model::{MethodSetting, Stage};
 
 use crate::{
-    NOT_SUPPORTED_YET,
     input::level::check_level,
     rest::method::CompiledMethod,
     routing::{
@@ -96,16 +95,6 @@ fn limit_within(setting: &MethodSetting, every: Option<&MethodSetting>) -> Optio
 /// Checks a stage's own settings; paths of diagnostics begin at the stage.
 pub(crate) fn check_stage(stage: &Stage, problems: &mut Diagnostics) {
     check_level(stage.level, problems);
-    let mut refuse = |at: &str, message: &str, hint: &'static str| {
-        problems.push(Diagnostic::error(NOT_SUPPORTED_YET, at, message).hint(hint));
-    };
-    if stage.web_acl_arn.is_some() {
-        refuse(
-            "webAclArn",
-            "web ACLs are not supported yet",
-            "remove the field to serve the stage without web ACL protection",
-        );
-    }
     let by_method = stage.method_settings.iter().map(|entry| ("methodSettings", entry));
     for (field, (place, setting)) in by_method.chain(stage.route_settings.iter().map(|entry| ("routeSettings", entry)))
     {

@@ -113,7 +113,7 @@ impl Compiler<'_> {
             return self.problems.unsupported(
                 &format!("{at}.Name"),
                 message,
-                format!("AWS's groups are {}", names.join(", ")),
+                format!("the built-in groups are {}", names.join(", ")),
             );
         };
         self.managed_configs(reference, at);

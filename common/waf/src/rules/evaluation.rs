@@ -156,6 +156,11 @@ impl<'a> Context<'a> {
 }
 
 impl Outcome<'_> {
+    /// Returns whether no rule allowed or blocked the request.
+    pub fn is_default_action(&self) -> bool {
+        self.decision.name == DEFAULT_ACTION
+    }
+
     /// Returns the matches whose action is Count.
     pub fn counted(&self) -> impl Iterator<Item = RuleMatch> {
         self.matches.iter().copied().filter(|found| found.action == ActionKind::Count)

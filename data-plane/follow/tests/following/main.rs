@@ -36,6 +36,7 @@ fn follower(folder: &Path, control: &[&str]) -> Follower {
         address: "127.0.0.1:8080".into(),
         private_address: None,
         runs_functions: false,
+        waf_databases: Default::default(),
         version: "test".into(),
         fail_compile: Some(POISON.into()),
     };

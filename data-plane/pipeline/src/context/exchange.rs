@@ -5,6 +5,7 @@
 mod calls;
 mod endpoint;
 mod redaction;
+mod web_acl;
 
 use std::cell::RefCell;
 use std::net::IpAddr;
@@ -25,6 +26,7 @@ use crate::context::request_span::RequestSpan;
 use crate::context::snapshot::StageState;
 use crate::context::upgrade::Upgrade;
 use crate::context::values::{RetainedRequest, Variant};
+use crate::context::web_acl::Inspection;
 use crate::context::web_socket::WebSocketEvent;
 use crate::fault::Fault;
 use crate::limits::headers::RateLimitStatus;
@@ -83,6 +85,8 @@ struct Extras {
     cors: Option<CorsHeaders>,
     /// Set only for requests to a custom domain.
     domain: Option<DomainRequest>,
+    /// Set only if a web ACL has made a decision.
+    inspection: Option<Inspection>,
     /// The IAM caller.
     signed: Option<Signer>,
     /// The steps recorded for a test or the execution log.

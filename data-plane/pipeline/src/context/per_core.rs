@@ -1,6 +1,6 @@
 //! The settings and state of one traffic core. Its phases share them; other cores do not.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
 use sluice_authorize::{Decisions, KeySets, SigningKeys};
@@ -9,6 +9,7 @@ use sluice_integrate::Upstreams;
 
 use crate::context::local_functions::LocalFunctions;
 use crate::context::snapshot::SnapshotPin;
+use crate::context::web_acl::Firewall;
 use crate::context::web_socket::WebSocketHost;
 use crate::limits::Limits;
 use crate::request::address::PathAddresses;
@@ -53,6 +54,9 @@ pub(crate) struct Core {
     pub(crate) limits: Box<dyn Limits>,
     pub(crate) functions: Option<Arc<dyn LocalFunctions>>,
     pub(crate) web_sockets: OnceCell<Arc<dyn WebSocketHost>>,
+    pub(crate) firewall: OnceCell<Arc<Firewall>>,
+    /// Whether a web ACL's counters have changed since they were last exported.
+    pub(crate) has_waf_counts: Cell<bool>,
     pub(crate) upstreams: Upstreams,
     pub(crate) answers: Option<Arc<dyn Answers>>,
     pub(crate) decisions: Decisions,
@@ -66,6 +70,13 @@ pub(crate) struct Core {
     pub(crate) access_log: Option<LineBuffer>,
     pub(crate) execution_log: Option<LineBuffer>,
     pub(crate) spans: Option<Arc<dyn SpanSink>>,
+}
+
+impl Core {
+    /// The node's firewall state. A gateway that was given none has its own, without databases.
+    pub(crate) fn firewall(&self) -> &Firewall {
+        self.firewall.get_or_init(|| Arc::new(Firewall::new(sluice_waf::GeoDatabases::default())))
+    }
 }
 
 impl std::fmt::Debug for Core {

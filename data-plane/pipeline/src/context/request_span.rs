@@ -81,6 +81,10 @@ impl RequestSpan {
         if let Some(record) = &mut self.record
             && record.phases.last().is_none_or(|last| last.name != phase)
         {
+            if phase == phase_name::WAF {
+                // It runs between those two, and two spans must not have the same ID.
+                record.phases.clear();
+            }
             record.phases.push(self.span.phase(phase, at()));
         }
     }

@@ -12,6 +12,7 @@ use sluice_compile::{CompiledCertificate, CompiledMethod, CompiledStage, Redacte
 
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
+use crate::context::web_acl::WebAclState;
 use crate::telemetry::batch_index::BatchIndex;
 use crate::telemetry::counters::{StageName, StageTally};
 use crate::telemetry::events::MethodState;
@@ -52,6 +53,8 @@ pub(crate) struct StageState {
     logged: Option<LoggedStage>,
     /// The certificate that the stage presents to its backends.
     pub(crate) backend_certificate: Option<Arc<CompiledCertificate>>,
+    /// The stage's web ACL, or the reason why this node cannot enforce it.
+    pub(crate) web_acl: Option<Result<Rc<WebAclState>, String>>,
     /// The field names that the execution log redacts.
     pub(crate) redacted: RedactedNames,
     /// The stage's index in the event batch, for requests that matched no method.
@@ -99,6 +102,8 @@ impl SnapshotView {
                 tally: core.tally.stage(&name),
                 name,
                 logged,
+                web_acl: (stage.web_acl.as_ref())
+                    .map(|id| WebAclState::new(id, &self.snapshot, core.firewall(), &core.tally)),
                 backend_certificate: certificate_id.map(|id| self.snapshot.domains.client_certificate(id)),
                 redacted: self.snapshot.redacted_names.with(&stage.redacted_names),
                 in_events: BatchIndex::default(),

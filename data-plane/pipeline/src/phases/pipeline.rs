@@ -2,6 +2,7 @@
 
 mod web_socket;
 
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 use futures_util::FutureExt as _;
@@ -12,6 +13,7 @@ use crate::context::snapshot::SnapshotView;
 use crate::phases::admit::Admit;
 use crate::phases::authorize::Authorize;
 use crate::phases::guard::Guard;
+use crate::phases::inspect::Inspect;
 use crate::phases::integrate::Integrate;
 use crate::phases::map_request::MapRequest;
 use crate::phases::map_response::MapResponse;
@@ -25,6 +27,7 @@ use crate::request::received::Received;
 #[derive(Debug)]
 pub(crate) struct Pipeline {
     pub(crate) resolve: Resolve,
+    inspect: Inspect,
     route: Route,
     guard: Guard,
     authorize: Authorize,
@@ -40,6 +43,7 @@ impl Pipeline {
         let core = || Rc::clone(core);
         Self {
             resolve: Resolve { core: core() },
+            inspect: Inspect { core: core() },
             route: Route,
             guard: Guard { core: core() },
             authorize: Authorize { core: core() },
@@ -58,7 +62,12 @@ impl Pipeline {
         view: Option<&SnapshotView>,
         exchange: &mut Exchange,
     ) -> Flow<Reply> {
-        let resolved = step(&self.resolve, (received, view), exchange).await?;
+        let changed_head = OnceCell::new();
+        let mut resolved = step(&self.resolve, (received, view), exchange).await?;
+        if resolved.stage.web_acl.is_some() {
+            // Boxed, to keep the future small for other stages.
+            resolved = Box::pin(step(&self.inspect, (resolved, &changed_head), exchange)).await?;
+        }
         if resolved.variant.api.web_socket.is_some() {
             // Boxed, to keep the future small for other APIs.
             return Box::pin(self.serve_web_socket(resolved, exchange)).await;

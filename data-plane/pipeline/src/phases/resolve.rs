@@ -80,7 +80,8 @@ impl<'v> Phase<'v> for Resolve {
         if let Some(headers) = headers {
             exchange.keep(facts(&received, path_start, headers, (stage, variant)));
         }
-        if let Some(cors) = &variant.api.cors {
+        // With a web ACL, `inspect` responds to preflight requests.
+        if let Some(cors) = variant.api.cors.as_ref().filter(|_| stage.web_acl.is_none()) {
             cors::begin(cors, received.parts, exchange)?;
         }
         Ok(Resolved { received, view, stage, variant, path_start })

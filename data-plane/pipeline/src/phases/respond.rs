@@ -37,7 +37,8 @@ pub(crate) fn respond(fault: &Fault, exchange: &Exchange, view: Option<&Snapshot
         exchange.hit(bound);
     }
     let facts = exchange.facts().zip(view);
-    let own = facts.and_then(|(facts, view)| customised(fault, facts, view, exchange));
+    let own =
+        web_acl_response(fault).or_else(|| facts.and_then(|(facts, view)| customised(fault, facts, view, exchange)));
     let mut reply = own.unwrap_or_else(|| match exchange.protocol() {
         Protocol::Http => http_api_error(fault),
         Protocol::Rest | Protocol::WebSocket => built_in(fault, default_response.status),
@@ -95,6 +96,14 @@ pub(crate) fn conform(reply: &mut Reply, asked: &Method) {
     if !empty && (bodiless || *asked == Method::HEAD) {
         *reply.body_mut() = Body::Empty;
     }
+}
+
+fn web_acl_response(fault: &Fault) -> Option<Reply> {
+    let response = fault.said.as_ref()?.response.as_ref()?;
+    let mut reply = Response::new(Body::of(response.body.clone()));
+    *reply.status_mut() = response.status;
+    *reply.headers_mut() = response.headers.clone();
+    Some(reply)
 }
 
 fn http_api_error(fault: &Fault) -> Reply {

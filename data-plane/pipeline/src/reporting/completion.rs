@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use crate::context::exchange::Exchange;
-use crate::reporting::{access_log, execution_log};
+use crate::reporting::{access_log, execution_log, waf_log};
 
 /// Owns the exchange of a request, and reports it when dropped.
 #[derive(Debug)]
@@ -17,9 +17,13 @@ impl Drop for CompletionGuard {
         let exchange = &mut self.0;
         let ended = Instant::now();
         exchange.count(ended);
+        let waf_record = exchange.take_waf_log_record();
         let ended_ms = || exchange.core().clock.epoch_ms(ended);
         if let Some((lines, seat)) = exchange.access_lines() {
             access_log::write(lines, exchange, seat, ended_ms());
+        }
+        if let Some(record) = waf_record {
+            waf_log::write(*record, exchange, ended_ms());
         }
         if let Some(log) = exchange.execution_log() {
             execution_log::write(log, exchange, ended_ms());

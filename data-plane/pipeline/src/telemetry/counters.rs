@@ -4,6 +4,7 @@
 //! computes rates and percentiles.
 
 mod targets;
+mod waf;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +16,8 @@ use sluice_integrate::FaultKind;
 use crate::telemetry::resource_limit::{BOUNDS, Bound};
 
 pub use self::targets::{TARGETS_TALLIED_MAX, TargetName, TargetTally, summarise_targets};
+pub(crate) use self::waf::WafRuleCounters;
+pub use self::waf::{WafCounts, WafRuleName, summarise_waf_rules};
 
 /// The most stages that a core counts separately; further ones count as unrouted.
 pub const STAGES_TALLIED_MAX: usize = 20_000;
@@ -198,6 +201,7 @@ pub struct CoreTally {
     faults: [Count; FaultKind::ALL.len()],
     stages: Mutex<BTreeMap<StageName, Arc<StageTally>>>,
     targets: Mutex<BTreeMap<TargetName, TargetTally>>,
+    waf_rules: Mutex<BTreeMap<WafRuleName, Arc<WafRuleCounters>>>,
 }
 
 impl CoreTally {

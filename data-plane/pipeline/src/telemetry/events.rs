@@ -12,7 +12,7 @@ use sluice_compile::{CompiledMethod, KeyId};
 use sluice_integrate::TargetCalls;
 
 use crate::telemetry::batch_index::BatchIndex;
-use crate::telemetry::counters::{CacheResult, StageName, ThrottledBy};
+use crate::telemetry::counters::{CacheResult, StageName, ThrottledBy, WafCounts, WafRuleName};
 
 /// A batch is flushed early when it has this many events.
 const BATCH_EVENTS: usize = 512;
@@ -56,6 +56,8 @@ pub struct Events {
     pub series: Vec<Series>,
     /// Observations of VPC link targets, one per target and second.
     pub targets: Vec<TargetCalls>,
+    /// The matches of web ACL rules since the previous batch.
+    pub waf_rules: Vec<(WafRuleName, WafCounts)>,
 }
 
 /// Receives the events of all cores.
@@ -131,10 +133,15 @@ impl EventLog {
         self.batch.borrow_mut().targets.extend(targets);
     }
 
+    /// Adds matches of web ACL rules.
+    pub(crate) fn note_waf_rules(&self, rules: Vec<(WafRuleName, WafCounts)>) {
+        self.batch.borrow_mut().waf_rules.extend(rules);
+    }
+
     /// Flushes the batch.
     pub(crate) fn hand_over(&self) {
         let batch = self.batch.take();
-        if !batch.events.is_empty() || !batch.targets.is_empty() {
+        if !batch.events.is_empty() || !batch.targets.is_empty() || !batch.waf_rules.is_empty() {
             self.number.set(self.number.get() + 1);
             self.sink.take(batch);
         }

@@ -1,5 +1,6 @@
 //! The names under which logs, spans and `route test` report the phases. They are a released interface.
 
+pub(crate) const WAF: &str = "waf";
 pub(crate) const ROUTE: &str = "route";
 pub(crate) const GUARD: &str = "guard";
 pub(crate) const AUTHORIZE: &str = "authorize";
@@ -9,5 +10,5 @@ pub(crate) const MAP_REQUEST: &str = "map_request";
 pub(crate) const INTEGRATE: &str = "integrate";
 pub(crate) const MAP_RESPONSE: &str = "map_response";
 
-/// All names, in pipeline order.
-pub(crate) const ALL: [&str; 8] = [ROUTE, GUARD, AUTHORIZE, ADMIT, VALIDATE, MAP_REQUEST, INTEGRATE, MAP_RESPONSE];
+/// All names. The position determines the span ID of a phase.
+pub(crate) const ALL: [&str; 9] = [ROUTE, GUARD, AUTHORIZE, ADMIT, VALIDATE, MAP_REQUEST, INTEGRATE, MAP_RESPONSE, WAF];

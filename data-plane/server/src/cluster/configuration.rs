@@ -147,6 +147,10 @@ impl Configuration {
             address,
             private_address: addresses.private_http.map(|address| address.to_string()),
             runs_functions: settings.limits_functions > 0,
+            waf_databases: sluice_waf::AvailableDatabases {
+                country: settings.waf_country_database.is_some(),
+                asn: settings.waf_asn_database.is_some(),
+            },
             version: env!("CARGO_PKG_VERSION").to_owned(),
             fail_compile: settings.fail_compile.clone(),
         };

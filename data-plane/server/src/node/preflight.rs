@@ -11,7 +11,9 @@ use sluice_pipeline::TrustedProxies;
 use sluice_report::Destination;
 use sluice_telemetry::Metrics;
 
-use crate::{error::StartFailure, settings::Settings, telemetry::cluster_report, tls::ClientTls};
+use crate::{
+    error::StartFailure, node::firewall::NodeFirewall, settings::Settings, telemetry::cluster_report, tls::ClientTls,
+};
 
 /// Validated settings, and the contents of the files they name.
 #[derive(Debug)]
@@ -19,6 +21,7 @@ pub(crate) struct Preflight {
     pub(crate) trusted_proxies: TrustedProxies,
     pub(crate) client_tls: ClientTls,
     pub(crate) upstream_tls: UpstreamTls,
+    pub(crate) waf: NodeFirewall,
     /// Where access logs are posted to.
     pub(crate) destination: Option<Destination>,
     /// The OTLP receiver.
@@ -54,7 +57,14 @@ impl Preflight {
         let protocol = settings.otlp_protocol.map(Into::into);
         let endpoint = settings.otlp_endpoint.as_deref();
         let receiver = endpoint.map(|endpoint| Receiver::with_protocol(endpoint, protocol, headers, ca)).transpose()?;
-        Ok(Self { trusted_proxies, client_tls, upstream_tls, destination, receiver })
+        Ok(Self {
+            trusted_proxies,
+            client_tls,
+            upstream_tls,
+            waf: NodeFirewall::load(settings)?,
+            destination,
+            receiver,
+        })
     }
 }
 

@@ -150,6 +150,7 @@ async fn sent(shared: &Shared, test: Test) -> Result<TestMethodReply, Vec<Diagno
         spans: None,
         seed: rand::random(),
     });
+    let gateway = gateway.with_firewall(Arc::clone(&shared.firewall));
     // Private APIs are tested too; others do not look at where their callers come from.
     let client = Connection::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 443, Scheme::Https);
     let client = client.within(Arc::clone(&shared.private_network));
@@ -220,7 +221,8 @@ fn compiled(shared: &Shared, stage: &Stage, entries: Vec<TestEntry>, rows: &[Row
         let (table, digest) = (entry.table(), Digest::of(&entry.document));
         Entry { table, key: entry.key, digest, bytes: entry.document }
     };
-    found.deploy(&entries.into_iter().map(entry).collect::<Vec<_>>(), stage);
+    // As on AWS, a web ACL applies only to clients.
+    found.deploy(&entries.into_iter().map(entry).collect::<Vec<_>>(), &Stage { web_acl_arn: None, ..stage.clone() });
     let served = shared.source.load();
     if let Some(account) = served.as_ref().map(|served| served.snapshot.aws_account()) {
         // Only the ID, the region and the user pools: the account's limits do not apply to tests.

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 use sluice_integrate::FaultKind;
 use sluice_pipeline::tally::{
     CACHE_RESULTS, CLASSES, CoreTally, Count, LATENCY_BOUNDS_S, Summary, THROTTLED_BY, TargetName, TargetTally, Times,
-    summarise, summarise_targets,
+    summarise, summarise_targets, summarise_waf_rules,
 };
 use sluice_telemetry::{Metric, metric};
 
@@ -66,6 +66,7 @@ pub(crate) fn render(cores: &[Arc<CoreTally>], standing: &NodeGauges) -> String 
     page.single(&metric::UPSTREAM_RETRIES, "counter", total(|core| &core.upstream_retried));
     page.single(&metric::VPC_LINK_UNRESOLVED, "counter", total(|core| &core.targets_unresolved));
     page.targets(cores);
+    page.waf_rules(cores);
     page.single(&metric::REQUEST_PANICS, "counter", total(|core| &core.panics));
     page.single(&metric::THROTTLE_BUCKETS, "gauge", standing.buckets as u64);
     page.single(&metric::HELD_BODY_BYTES, "gauge", standing.held_body_bytes);
@@ -158,6 +159,20 @@ impl Page {
         self.by_target(&metric::TARGET_REQUESTS, "counter", &targets, |target| Some(target.calls));
         self.by_target(&metric::TARGET_FAILURES, "counter", &targets, |target| Some(target.failed));
         self.by_target(&metric::TARGET_HEALTHY, "gauge", &targets, healthy);
+    }
+
+    fn waf_rules(&mut self, cores: &[Arc<CoreTally>]) {
+        use metric::{ACTION, GROUP_RULE, RULE, WAF_REQUESTS, WEB_ACL};
+        self.head(&WAF_REQUESTS, "counter");
+        for (name, counts) in summarise_waf_rules(cores) {
+            let [acl, rule, inner] = name.each_ref().map(|part| Escaped(part));
+            let labels = format!("{WEB_ACL}=\"{acl}\",{RULE}=\"{rule}\",{GROUP_RULE}=\"{inner}\"");
+            // `block` is always present, so that a rate sees a rule's first blocked requests.
+            let actions = ["allow", "block", "count"].into_iter().zip(counts);
+            for (action, count) in actions.filter(|(action, count)| *count > 0 || *action == "block") {
+                self.line(format_args!("{}{{{labels},{ACTION}=\"{action}\"}} {count}", WAF_REQUESTS.name));
+            }
+        }
     }
 
     fn by_target(

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 
 use sluice_proto::model::Alarm;
 
-use super::{dimensions_of, metric_names, percentile};
+use super::{dimensions_of, metric::WAF_METRICS, metric_names, percentile};
 
-/// The only namespace that has data.
+/// The namespace of all metrics except those of web ACLs.
 pub const NAMESPACE: &str = "AWS/ApiGateway";
+/// The namespace of the metrics of web ACLs.
+pub const WAF_NAMESPACE: &str = "AWS/WAFV2";
 /// The dimension that selects all REST APIs with a name.
 pub const API_NAME: &str = "ApiName";
 
@@ -32,11 +34,13 @@ impl MetricSelector<'_> {
     /// Explains why Sluice can never have data for this selector. Returns `None` if it can.
     pub fn unavailable_reason(&self) -> Option<String> {
         let Self { namespace, metric_name, dimensions, unit, extended_statistic } = *self;
-        if namespace != NAMESPACE {
-            return Some(format!("Sluice has metrics only in the namespace {NAMESPACE}, not in {namespace}"));
+        if ![NAMESPACE, WAF_NAMESPACE].contains(&namespace) {
+            return Some(format!(
+                "Sluice has metrics only in the namespaces {NAMESPACE} and {WAF_NAMESPACE}, not in {namespace}"
+            ));
         }
-        if !metric_names().contains(&rest_metric_name(metric_name)) {
-            return Some(format!("Sluice has no metric {metric_name} in the namespace {NAMESPACE}"));
+        if !metric_names().contains(&rest_metric_name(metric_name)) || namespace != namespace_of(metric_name) {
+            return Some(format!("Sluice has no metric {metric_name} in the namespace {namespace}"));
         }
         let allowed = dimensions_of(metric_name);
         let is_allowed = |name: &str| allowed.contains(&if name == API_NAME { "ApiId" } else { name });
@@ -80,6 +84,11 @@ pub fn rest_metric_name(metric_name: &str) -> &str {
         "5xx" => "5XXError",
         other => other,
     }
+}
+
+/// Returns the CloudWatch namespace of one of Sluice's metrics.
+pub fn namespace_of(metric_name: &str) -> &'static str {
+    if WAF_METRICS.contains(&metric_name) { WAF_NAMESPACE } else { NAMESPACE }
 }
 
 /// Returns the CloudWatch unit of one of Sluice's metrics.

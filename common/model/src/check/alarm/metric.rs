@@ -23,6 +23,8 @@ const EXTENDED_METRICS: [&str; 13] = [
 ];
 /// AWS's metrics of WebSocket APIs. They need feature level 2.
 const WEBSOCKET_METRICS: [&str; 4] = ["ConnectCount", "MessageCount", "ClientError", "ExecutionError"];
+/// AWS's metrics of web ACLs. They need feature level 2.
+pub(super) const WAF_METRICS: [&str; 3] = ["AllowedRequests", "BlockedRequests", "CountedRequests"];
 /// The dimensions that AWS also has.
 pub const DIMENSIONS: [&str; 4] = ["ApiId", "Stage", "Resource", "Method"];
 /// The other dimensions. They need feature level 2.
@@ -30,13 +32,14 @@ const EXTENDED_DIMENSIONS: [&str; 5] = ["Canary", "NodeId", "VpcLinkId", "Target
 
 /// The name of every metric.
 pub fn metric_names() -> Vec<&'static str> {
-    [&METRICS[..], &EXTENDED_METRICS, &WEBSOCKET_METRICS].concat()
+    [&METRICS[..], &EXTENDED_METRICS, &WEBSOCKET_METRICS, &WAF_METRICS].concat()
 }
 
 /// The dimensions that apply to a metric.
 pub fn dimensions_of(metric_name: &str) -> &'static [&'static str] {
     match metric_name {
         "HealthyPercent" => &["VpcLinkId", "Target", "NodeId"],
+        name if WAF_METRICS.contains(&name) => &["WebACL", "Rule", "GroupRule", "Region", "NodeId"],
         name if name.starts_with("node.") => &["NodeId"],
         name if WEBSOCKET_METRICS.contains(&name) => &["ApiId", "Stage", "Route", "NodeId"],
         "IntegrationLatency" => &["ApiId", "Stage", "Resource", "Method", "Canary", "NodeId", "Route"],
@@ -48,5 +51,6 @@ pub fn dimensions_of(metric_name: &str) -> &'static [&'static str] {
 pub(crate) fn is_extended(alarm: &Alarm) -> bool {
     EXTENDED_METRICS.contains(&alarm.metric_name.as_str())
         || WEBSOCKET_METRICS.contains(&alarm.metric_name.as_str())
+        || WAF_METRICS.contains(&alarm.metric_name.as_str())
         || EXTENDED_DIMENSIONS.iter().any(|name| alarm.dimensions.contains_key(*name))
 }

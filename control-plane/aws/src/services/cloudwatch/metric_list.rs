@@ -8,7 +8,7 @@ use sluice_alarm::fetch_points;
 use sluice_model::{
     check::alarm::{
         METRICS,
-        cloudwatch::{API_NAME, NAMESPACE},
+        cloudwatch::{API_NAME, namespace_of},
     },
     protocol::Protocol,
 };
@@ -68,7 +68,7 @@ impl ListInput {
             let mut named = dimensions.iter().filter(|(name, _)| *name == filter.name);
             named.any(|(_, value)| filter.value.as_ref().is_none_or(|expected| expected == value))
         };
-        self.namespace.as_ref().is_none_or(|namespace| namespace == NAMESPACE)
+        self.namespace.as_ref().is_none_or(|namespace| namespace == namespace_of(metric_name))
             && self.metric_name.as_ref().is_none_or(|name| name == metric_name)
             && self.dimensions.iter().all(is_present)
     }
@@ -103,6 +103,21 @@ async fn active_metrics(admin: &AdminClient, span_ms: u64) -> Result<BTreeSet<(&
             }
         }
     }
+    let request =
+        GetMetricsRequest { span_ms, by: By::WafRule.into(), page_size: Some(PAGE_SIZE_MAX), ..Default::default() };
+    for item in fetch_points(request, None, |page| get_metrics(admin, page)).await?.items {
+        let dimensions = [("WebACL", item.web_acl), ("Rule", item.waf_rule), ("GroupRule", item.waf_group_rule)];
+        let dimensions: Dimensions = dimensions.into_iter().filter(|(_, value)| !value.is_empty()).collect();
+        for point in item.points {
+            let counts = [
+                ("AllowedRequests", point.waf_allowed),
+                ("BlockedRequests", point.waf_blocked),
+                ("CountedRequests", point.waf_counted),
+            ];
+            active
+                .extend(counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, _)| (name, dimensions.clone())));
+        }
+    }
     Ok(active)
 }
 
@@ -117,7 +132,7 @@ async fn list(call: Call) -> Result<Value> {
         .ok_or_else(|| invalid_value("The specified NextToken is invalid."))?;
     let page = page.into_iter().map(|(name, dimensions)| {
         let dimensions: Vec<_> = dimensions.iter().map(|(name, value)| json!({"Name": name, "Value": value})).collect();
-        json!({"Namespace": NAMESPACE, "MetricName": name, "Dimensions": dimensions})
+        json!({"Namespace": namespace_of(name), "MetricName": name, "Dimensions": dimensions})
     });
     Ok(json!({"Metrics": page.collect::<Vec<_>>(), "NextToken": next_token}))
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use http::{StatusCode, header};
-use sluice_compile::{Check, LogVariable};
+use sluice_compile::{Check, LogVariable, WafVariable};
 
 use crate::context::exchange::{Exchange, IntegrationStatus};
 use crate::fault::{Fault, FaultKind};
@@ -43,6 +43,12 @@ pub(crate) fn ending(exchange: &Exchange, variable: LogVariable) -> Option<Cow<'
             fault.map(|fault| (&*fault.detail).into())
         }
         LogVariable::IntegrationCalls => exchange.call_summary().map(Cow::Owned),
+        LogVariable::Waf(WafVariable::Error) => {
+            let fault =
+                exchange.fault().filter(|fault| fault.phase == phase_name::WAF && fault.kind != FaultKind::WafFiltered);
+            fault.map(|fault| (&*fault.detail).into())
+        }
+        LogVariable::Waf(variable) => exchange.inspection()?.variable(variable),
         LogVariable::TraceId => exchange.traced().map(|traced| traced.xray_id().into()),
         LogVariable::CheckStatus(check) => match refusal(exchange, check) {
             Some(fault) => status(fault.kind.default_response().status),

@@ -1,0 +1,95 @@
+//! The state that web ACLs need: per node, per core and per request.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use sluice_compile::{Snapshot, WafVariable};
+use sluice_waf::{AvailableDatabases, CompiledWebAcl, GeoDatabases, RateCounters};
+
+use crate::telemetry::counters::{CoreTally, WafRuleCounters};
+
+/// A data node's rate counters and databases, shared by its cores.
+#[derive(Debug)]
+pub struct Firewall {
+    rates: RateCounters,
+    databases: RwLock<GeoDatabases>,
+    available: AvailableDatabases,
+}
+
+/// One core's state for the web ACL of one stage.
+#[derive(Debug)]
+pub(crate) struct WebAclState {
+    pub(crate) acl: Arc<CompiledWebAcl>,
+    /// In the order of the web ACL's names.
+    pub(crate) counters: Vec<Arc<WafRuleCounters>>,
+}
+
+/// The result of a request's inspection.
+#[derive(Debug)]
+pub(crate) struct Inspection {
+    pub(crate) state: Rc<WebAclState>,
+    pub(crate) is_blocked: bool,
+    /// From the arrival of the request to the decision.
+    pub(crate) latency: Duration,
+    /// Written when the request ends.
+    pub(crate) log_record: Option<Box<Value>>,
+}
+
+impl Firewall {
+    /// Creates the state of a node that has these databases.
+    pub fn new(databases: GeoDatabases) -> Self {
+        Self {
+            rates: RateCounters::new(Instant::now()),
+            available: databases.available(),
+            databases: RwLock::new(databases),
+        }
+    }
+
+    /// The counters of rate-based rules.
+    pub fn rates(&self) -> &RateCounters {
+        &self.rates
+    }
+
+    /// Replaces the databases that `newer` has.
+    pub fn update_databases(&self, newer: GeoDatabases) {
+        let mut databases = self.databases.write().unwrap_or_else(PoisonError::into_inner);
+        databases.country = newer.country.or_else(|| databases.country.take());
+        databases.asn = newer.asn.or_else(|| databases.asn.take());
+    }
+
+    /// Takes no lock for a web ACL that needs no database.
+    pub(crate) fn databases_for(&self, acl: &CompiledWebAcl) -> GeoDatabases {
+        match acl.missing_database(AvailableDatabases::default()) {
+            Some(_) => self.databases.read().unwrap_or_else(PoisonError::into_inner).clone(),
+            None => GeoDatabases::default(),
+        }
+    }
+}
+
+impl WebAclState {
+    /// The error says why this node cannot enforce the web ACL.
+    pub(crate) fn new(
+        id: &str,
+        snapshot: &Snapshot,
+        firewall: &Firewall,
+        tally: &CoreTally,
+    ) -> Result<Rc<Self>, String> {
+        let acl = snapshot.web_acls.get(id, firewall.available).map_err(|problem| problem.message)?;
+        Ok(Rc::new(Self { acl: Arc::clone(acl), counters: tally.waf_rules(acl) }))
+    }
+}
+
+impl Inspection {
+    pub(crate) fn variable(&self, variable: WafVariable) -> Option<Cow<'_, str>> {
+        Some(match variable {
+            WafVariable::ResponseCode => if self.is_blocked { "WAF_BLOCK" } else { "WAF_ALLOW" }.into(),
+            WafVariable::Status => if self.is_blocked { "403" } else { "200" }.into(),
+            WafVariable::WebAclArn => self.state.acl.arn.as_str().into(),
+            WafVariable::Latency => self.latency.as_millis().to_string().into(),
+            WafVariable::Error => return None,
+        })
+    }
+}

@@ -1,0 +1,147 @@
+//! Inspect: evaluates the stage's web ACL.
+//!
+//! As on AWS, it runs before authorization and throttling. It also precedes routing and CORS, so it sees unknown paths and
+//! preflight requests. Of a WebSocket API, it sees only the handshake.
+
+mod request;
+
+use std::cell::OnceCell;
+use std::rc::Rc;
+
+use http::request::Parts;
+use serde_json::json;
+use sluice_compile::EventType;
+use sluice_waf::{ActionKind, CompiledWebAcl, Evaluation, InspectedBody, Outcome, Progress, RequestHead, Services};
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::context::web_acl::{Inspection, WebAclState};
+use crate::context::web_socket::connection_id_in_path;
+use crate::fault::{ErrorDetails, Fault, FaultKind};
+use crate::phases::phase::{Flow, Phase};
+use crate::phases::resolve::Resolved;
+use crate::phases::route::Route;
+use crate::phases::shared::http_api::cors;
+use crate::telemetry::phase_name;
+use crate::telemetry::step_recorder::Explanation;
+
+/// The phase that applies a web ACL. It runs only for stages that have one.
+#[derive(Debug)]
+pub(crate) struct Inspect {
+    pub(crate) core: Rc<Core>,
+}
+
+impl<'v> Phase<'v> for Inspect {
+    /// The cell stores the request head if the web ACL changes its headers.
+    type In = (Resolved<'v>, &'v OnceCell<Box<Parts>>);
+    type Out = Resolved<'v>;
+    const NAME: &'static str = phase_name::WAF;
+
+    async fn run(&self, (mut resolved, changed_head): Self::In, exchange: &mut Exchange) -> Flow<Resolved<'v>> {
+        // First, so that a rejection has CORS headers.
+        let preflight =
+            resolved.variant.api.cors.as_ref().map(|cors| cors::begin(cors, resolved.received.parts, exchange));
+        if self.applies(&resolved) {
+            let state = exchange.web_acl().unwrap_or_else(|| Err("the stage's web ACL is not loaded".to_owned()));
+            let state = state.map_err(|reason| Fault::new(FaultKind::ApiBroken, reason))?;
+            match self.inspect(&state, &mut resolved, exchange).await {
+                Ok(None) => {}
+                Ok(Some(head)) => resolved.received.parts = changed_head.get_or_init(|| head),
+                Err(fault) => {
+                    // The method's metrics, execution log and redacted path variables apply to a rejected request too.
+                    drop(Route.run(resolved, exchange).await);
+                    return Err(fault.into());
+                }
+            }
+        }
+        preflight.transpose()?;
+        exchange.enter(phase_name::ROUTE);
+        Ok(resolved)
+    }
+}
+
+impl Inspect {
+    /// Excludes `@connections` requests, which are signed calls of the backend, and tests of WebSocket messages.
+    fn applies(&self, resolved: &Resolved<'_>) -> bool {
+        if resolved.variant.api.web_socket.is_none() {
+            return true;
+        }
+        let path = &resolved.received.parts.uri.path()[resolved.path_start..];
+        match self.core.web_sockets.get() {
+            Some(_) => connection_id_in_path(path).is_none(),
+            None => EventType::from_route_key(path.trim_start_matches('/')) == Some(EventType::Connect),
+        }
+    }
+
+    /// Returns the request's new head, if its headers change.
+    async fn inspect(
+        &self,
+        state: &Rc<WebAclState>,
+        resolved: &mut Resolved<'_>,
+        exchange: &mut Exchange,
+    ) -> Result<Option<Box<Parts>>, Fault> {
+        let (acl, parts) = (&*state.acl, resolved.received.parts);
+        let path = request::path(resolved, exchange);
+        let head = request::head(parts, &path, exchange.client());
+        let firewall = self.core.firewall();
+        let databases = firewall.databases_for(acl);
+        let services = Services { databases: &databases, rates: firewall.rates(), now: exchange.started() };
+        let mut evaluation = Evaluation::new(acl, head, services);
+        if !resolved.received.has_body {
+            evaluation.set_body(InspectedBody::default());
+        }
+        let outcome = loop {
+            match evaluation.run() {
+                Progress::Done(outcome) => break outcome,
+                Progress::NeedsBody => {
+                    evaluation.set_body(request::body(&self.core, &mut resolved.received, acl.body_bytes_max).await?);
+                }
+            }
+        };
+        record(state, &head, &outcome, exchange);
+        if outcome.decision.action == ActionKind::Block {
+            let details = ErrorDetails { response: outcome.response.cloned(), ..ErrorDetails::default() };
+            return Err(Fault::new(FaultKind::WafFiltered, describe(acl, &outcome)).with_details(details));
+        }
+        Ok(request::with_inserted_headers(parts, acl, &outcome))
+    }
+}
+
+fn record(state: &Rc<WebAclState>, head: &RequestHead<'_>, outcome: &Outcome<'_>, exchange: &mut Exchange) {
+    let acl = &*state.acl;
+    outcome.for_each_metric(|found| state.counters[found.name].add(found.action));
+    exchange.core().has_waf_counts.set(true);
+    let logging = acl.logging.as_ref().filter(|_| exchange.execution_lines().is_some());
+    let mut log_record = logging.and_then(|logging| logging.record(acl, head, outcome));
+    if let Some((record, (api_id, stage))) = log_record.as_mut().zip(exchange.stage()) {
+        record["timestamp"] = json!(exchange.core().clock.epoch_ms(exchange.started()));
+        record["httpSourceId"] = json!(format!("{api_id}:{stage}"));
+        record["httpRequest"]["requestId"] = json!(exchange.id().uuid().to_string());
+    }
+    exchange.set_inspection(Inspection {
+        state: Rc::clone(state),
+        is_blocked: outcome.decision.action == ActionKind::Block,
+        latency: exchange.started().elapsed(),
+        log_record: log_record.map(Box::new),
+    });
+    exchange.explain(phase_name::WAF, "decision", || {
+        let counted: Vec<_> = outcome.counted().map(|found| acl.names[found.name].to_string()).collect();
+        let explanation = Explanation::new(describe(acl, outcome))
+            .with("webAcl", &acl.name)
+            .with("rule", &acl.names[outcome.decision.name])
+            .with("action", outcome.decision.action.as_str());
+        let lists = [("counted", counted.join(", ")), ("labels", outcome.labels.join(", "))];
+        lists
+            .into_iter()
+            .filter(|(_, list)| !list.is_empty())
+            .fold(explanation, |text, (name, list)| text.line(name, list))
+    });
+}
+
+fn describe(acl: &CompiledWebAcl, outcome: &Outcome<'_>) -> String {
+    let verb = if outcome.decision.action == ActionKind::Block { "blocked" } else { "allowed" };
+    if outcome.is_default_action() {
+        return format!("{verb} by the default action of the web ACL {}", acl.name);
+    }
+    format!("{verb} by the rule {} of the web ACL {}", acl.names[outcome.decision.name], acl.name)
+}

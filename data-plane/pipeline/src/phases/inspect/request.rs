@@ -1,0 +1,84 @@
+//! Presents a request to the rules as the backend will receive it, and inserts the rules' headers.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use http::request::Parts;
+use http::{HeaderValue, header};
+use sluice_integrate::Coding;
+use sluice_model::protocol::DEFAULT;
+use sluice_waf::{CompiledWebAcl, INSERTED_HEADER_PREFIX, InspectedBody, Outcome, RequestHead};
+
+use crate::context::exchange::Exchange;
+use crate::context::per_core::Core;
+use crate::fault::Fault;
+use crate::fault::integration::call_fault;
+use crate::phases::resolve::Resolved;
+use crate::request::headers::host;
+use crate::request::received::Received;
+
+/// Returns the path with its stage name or base path, as on AWS.
+///
+/// The slashes that routing skips, and the prefix that addresses an API by path, are removed. Otherwise they would let a
+/// request evade a rule about the start of the path.
+pub(super) fn path<'v>(resolved: &Resolved<'v>, exchange: &Exchange) -> Cow<'v, str> {
+    let sent = resolved.received.parts.uri.path();
+    let (prefix, rest) = sent.split_at(resolved.path_start);
+    let base = match &*resolved.stage.name {
+        _ if exchange.domain().is_some() => prefix.trim_matches('/'),
+        DEFAULT => "",
+        stage => stage,
+    };
+    match base {
+        "" if rest.is_empty() => Cow::Borrowed("/"),
+        "" => Cow::Borrowed(rest),
+        base if prefix.strip_prefix('/') == Some(base) => Cow::Borrowed(sent),
+        base => Cow::Owned(["/", base, rest].concat()),
+    }
+}
+
+pub(super) fn head<'a>(parts: &'a Parts, path: &'a str, client: IpAddr) -> RequestHead<'a> {
+    let (method, query) = (parts.method.as_str(), parts.uri.query().unwrap_or_default());
+    RequestHead { client, method, host: host(&parts.uri, &parts.headers), path, query, headers: &parts.headers }
+}
+
+/// Reads the start of the body, and decompresses it. The request's own body is unchanged and continues to stream.
+pub(super) async fn body(core: &Core, received: &mut Received<'_>, bytes_max: usize) -> Result<InspectedBody, Fault> {
+    let mut bytes = core.upstreams.peek(&mut received.body, bytes_max).await.map_err(call_fault)?;
+    let mut is_truncated = bytes.len() > bytes_max;
+    let coding = received.parts.headers.get(header::CONTENT_ENCODING);
+    let coding = coding.and_then(|name| Coding::parse(name.to_str().ok()?.trim()));
+    if let Some(decoded) = coding.and_then(|coding| coding.decode_start(&bytes, bytes_max + 1)) {
+        is_truncated |= decoded.len() > bytes_max;
+        bytes = decoded.into();
+    }
+    bytes.truncate(bytes_max);
+    Ok(InspectedBody { bytes, is_truncated })
+}
+
+/// Returns a copy of the head with the inserted headers, or `None` if nothing changes.
+///
+/// A client can neither forge a header that the web ACL could insert, nor remove one by listing it in `Connection`.
+pub(super) fn with_inserted_headers(parts: &Parts, acl: &CompiledWebAcl, outcome: &Outcome<'_>) -> Option<Box<Parts>> {
+    if outcome.headers.is_empty() && !acl.inserted_headers.iter().any(|name| parts.headers.contains_key(name)) {
+        return None;
+    }
+    let mut changed = Box::new(parts.clone());
+    let headers = &mut changed.headers;
+    for name in &acl.inserted_headers {
+        headers.remove(name);
+    }
+    for (name, value) in &outcome.headers {
+        headers.insert(name, value.clone());
+    }
+    headers.remove(header::CONNECTION);
+    for value in parts.headers.get_all(header::CONNECTION) {
+        let is_inserted =
+            |token: &[u8]| token.trim_ascii().to_ascii_lowercase().starts_with(INSERTED_HEADER_PREFIX.as_bytes());
+        let tokens: Vec<_> = value.as_bytes().split(|byte| *byte == b',').filter(|token| !is_inserted(token)).collect();
+        if let Some(value) = HeaderValue::from_bytes(&tokens.join(&b',')).ok().filter(|value| !value.is_empty()) {
+            headers.append(header::CONNECTION, value);
+        }
+    }
+    Some(changed)
+}
