@@ -3,7 +3,9 @@
 //! Data nodes call once a second, on the connection on which they share limits, and say all that counts: there is no session,
 //! and nothing that another leader would have to be handed.
 //!
-//! Promise: all data nodes are told the same list; one that is not heard any more, or says that it stops, is left out. While
+//! Edge nodes are listed by location, because each location has its own cache.
+//!
+//! Promise: all data nodes of a location are told the same list; one that is not heard any more, or says that it stops, is left out. While
 //! nobody leads, or who does has not heard all yet, data nodes go on with the list that they have. A data node of an earlier
 //! release does not call, and is not in it; a control node of one does not know the call, which is as if nobody led.
 //! Absent: anything replicated; what data nodes want of each other (`sluice-peer`).
@@ -21,6 +23,9 @@ use sluice_rpc::peer::directory_server;
 use tonic::{Request, Response, Status};
 
 use crate::{attendance::Attendance, led::Led, source::Source};
+
+/// Data nodes accept no longer location.
+const LOCATION_CHARS_MAX: usize = 63;
 
 /// Hears data nodes where the cluster is led. Clones share what they know.
 #[derive(Clone)]
@@ -41,6 +46,14 @@ impl<S: Source> DirectoryServer<S> {
         Self { source, listing: Led::default() }
     }
 
+    /// Returns whether a data node has registered as an edge node.
+    pub(crate) fn is_edge(&self, node_id: &str) -> bool {
+        let is_edge = |listing: &mut Listing| {
+            listing.attendance.nodes().any(|(id, place)| id == node_id && !place.edge_location.is_empty())
+        };
+        self.listing.ask(&self.source, Listing::begin, is_edge).unwrap_or(false)
+    }
+
     /// The service for the port that data nodes call.
     pub fn into_service(self) -> directory_server::DirectoryServer<Self> {
         directory_server::DirectoryServer::new(self)
@@ -52,10 +65,12 @@ impl<S: Source> directory_server::Directory for DirectoryServer<S> {
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterReply>, Status> {
         let node_id = Peer::data_node(&request)?;
         let from = request.extensions().get::<ConnectionPeer>().map(|connection| connection.address.ip());
-        let RegisterRequest { address, known, .. } = request.into_inner();
+        let RegisterRequest { address, known, edge_location, edge_address } = request.into_inner();
+        let address = if edge_location.is_empty() { address } else { edge_address };
+        let edge_location = edge_location.chars().take(LOCATION_CHARS_MAX).collect();
         let place = match &*address {
             "" => None,
-            _ => Some(Place::read(address, from.is_some_and(|from| from.is_loopback()))?),
+            _ => Some(Place { edge_location, ..Place::read(address, from.is_some_and(|from| from.is_loopback()))? }),
         };
         let list = |listing: &mut Listing| listing.register(Instant::now(), &node_id, place, known);
         let registered = self.listing.ask(&self.source, Listing::begin, list).flatten();
@@ -72,13 +87,15 @@ struct Place {
     is_loopback: bool,
     /// That machine is this one, too.
     is_here: bool,
+    /// Empty unless it is an edge node.
+    edge_location: String,
 }
 
 impl Place {
     fn read(address: String, is_here: bool) -> Result<Self, Status> {
         let host = Host::of_address(&address).map_err(|refused| Status::invalid_argument(refused.to_string()))?;
         let is_loopback = is_loopback(&host.to_string());
-        Ok(Self { address, is_loopback, is_here })
+        Ok(Self { address, is_loopback, is_here, edge_location: String::new() })
     }
 }
 
@@ -103,6 +120,7 @@ impl Listing {
         place: Option<Place>,
         known: Option<u64>,
     ) -> Option<Registered> {
+        let location = place.as_ref().map(|place| place.edge_location.clone()).unwrap_or_default();
         let is_news = match place {
             Some(place) => self.attendance.hear(now, node_id, place),
             None => self.attendance.leave(node_id),
@@ -111,15 +129,11 @@ impl Listing {
             self.nodes = self.reachable();
             self.digest = digest(&self.nodes);
         }
-        let nodes = if known == Some(self.digest) { Vec::new() } else { self.nodes.clone() };
+        let changed = if known == Some(self.digest) { &[][..] } else { &self.nodes[..] };
+        let (nodes, remote_nodes) = changed.iter().cloned().partition(|node| node.edge_location == location);
         let listed = self.attendance.present_for(now, node_id);
         let listed_ms = listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
-        (!self.attendance.listens(now)).then_some(Registered {
-            digest: self.digest,
-            nodes,
-            listed_ms,
-            remote_nodes: Vec::new(),
-        })
+        (!self.attendance.listens(now)).then_some(Registered { digest: self.digest, nodes, listed_ms, remote_nodes })
     }
 
     /// Those that all others reach: an address on loopback means another machine to each, unless all are on one.
@@ -127,7 +141,11 @@ impl Listing {
         let one_machine = self.attendance.nodes().all(|(_, place)| place.is_here);
         let reached = self.attendance.nodes().filter(|(_, place)| one_machine || !place.is_loopback);
         reached
-            .map(|(id, place)| DataNode { node_id: id.clone(), address: place.address.clone(), ..DataNode::default() })
+            .map(|(id, place)| DataNode {
+                node_id: id.clone(),
+                address: place.address.clone(),
+                edge_location: place.edge_location.clone(),
+            })
             .collect()
     }
 }
@@ -135,7 +153,7 @@ impl Listing {
 /// Of a list; other releases may have another one of the same, and send it once more.
 fn digest(nodes: &[DataNode]) -> u64 {
     let mut hasher = DefaultHasher::new();
-    nodes.iter().for_each(|node| (&node.node_id, &node.address).hash(&mut hasher));
+    nodes.iter().for_each(|node| (&node.node_id, &node.address, &node.edge_location).hash(&mut hasher));
     hasher.finish()
 }
 
@@ -203,6 +221,17 @@ mod tests {
         let back = now + 6 * second;
         assert_eq!([listed_ms(back, "b"), listed_ms(back + second, "b")], [Some(0), Some(1_000)]);
         assert_eq!(listed_ms(back + second, "a"), None);
+    }
+
+    #[test]
+    fn other_locations_are_listed_apart_from_the_nodes_that_share_a_cache() {
+        let place = |location: &str| here("127.0.0.1:1").map(|place| Place { edge_location: location.into(), ..place });
+        let nodes = [("a", place("")), ("b", place("syd")), ("c", place("syd")), ("d", place("fra"))];
+        let (mut listing, now) = settled(&nodes);
+        for ((node, place), local) in nodes.into_iter().zip([&["a"][..], &["b", "c"], &["b", "c"], &["d"]]) {
+            let reply = listing.register(now, node, place, None).unwrap();
+            assert_eq!((listed(&reply), reply.remote_nodes.len()), (local.to_vec(), 4 - local.len()));
+        }
     }
 
     #[test]

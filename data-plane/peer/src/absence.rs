@@ -21,7 +21,7 @@ use tracing::warn;
 
 use crate::{
     asking::{Asker, HEARING_MAX, not_heard},
-    members::{Member, Way},
+    members::{Locality, Member, Members, Way},
     wire,
 };
 
@@ -72,6 +72,11 @@ impl Absence {
 }
 
 impl Asker {
+    /// Makes the other locations drop their entry for `key`. Invalidations are batched, and retried until they arrive.
+    pub(crate) fn invalidate_remotely(&self, members: &Members, key: Key) {
+        members.remote_owners(&key).for_each(|owner| self.leave_alone(owner, Some(key)));
+    }
+
     /// Leaves an owner alone that cannot be asked, or has `missed` a newer answer than its own, until it was told.
     pub(crate) fn leave_alone(&self, owner: &Arc<Member>, missed: Option<Key>) {
         if owner.way.as_ref().is_some_and(|way| way.absence.begin(missed)) {
@@ -91,8 +96,10 @@ async fn recall(owner: Weak<Member>, own: Cache) {
         let missed = absence.take();
         match tell(channel.clone(), &missed).await {
             Ok(()) => {
-                // What was kept here in its stead would be the older one when it is away again.
-                missed.iter().for_each(|key| own.forget(key));
+                if owner.locality == Locality::Local {
+                    // What was kept here in its stead would be the older one when it is away again.
+                    missed.iter().for_each(|key| own.forget(key));
+                }
                 if absence.end() {
                     return;
                 }
@@ -102,8 +109,16 @@ async fn recall(owner: Weak<Member>, own: Cache) {
                 // One of both may not have heard of the other yet, or not any more: it comes or goes.
                 if is_news && status.code() != Code::PermissionDenied {
                     let (address, error) = (&owner.address, status.message());
-                    warn!(peer = %owner.node_id, %address, error, "another data node that holds part of the shared response cache is unreachable; caching \
-                 those responses on this node until it recovers");
+                    match owner.locality {
+                        Locality::Local => {
+                            warn!(peer = %owner.node_id, %address, error, "another data node that holds part \
+                            of the shared response cache is unreachable; caching those responses on this node until it recovers")
+                        }
+                        Locality::Remote => {
+                            warn!(peer = %owner.node_id, %address, error, "cannot send cache invalidations \
+                            to a data node in another location; retrying")
+                        }
+                    }
                     is_news = false;
                 }
             }

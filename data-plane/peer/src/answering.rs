@@ -30,7 +30,7 @@ impl cache_server::Cache for Owner {
     type AskStream = ReceiverStream<Result<FromOwner, Status>>;
 
     async fn ask(&self, request: Request<Streaming<FromAsker>>) -> Result<Response<Self::AskStream>, Status> {
-        self.is_listed(&request)?;
+        self.check_caller(&request, Members::has)?;
         // Who asks learns from the head of the response, which goes out now, that it was heard.
         let (out, outgoing) = mpsc::channel(1);
         let answering = answer(self.own.clone(), request.into_inner(), out);
@@ -39,7 +39,7 @@ impl cache_server::Cache for Owner {
     }
 
     async fn forget(&self, request: Request<ForgetRequest>) -> Result<Response<ForgetReply>, Status> {
-        self.is_listed(&request)?;
+        self.check_caller(&request, Members::has_anywhere)?;
         let ForgetRequest { keys, all } = request.into_inner();
         if all {
             self.own.retain(|_| false);
@@ -50,9 +50,9 @@ impl cache_server::Cache for Owner {
 }
 
 impl Owner {
-    fn is_listed<T>(&self, request: &Request<T>) -> Result<(), Status> {
+    fn check_caller<T>(&self, request: &Request<T>, is_listed: fn(&Members, &str) -> bool) -> Result<(), Status> {
         let node_id = request.extensions().get::<Peer>().and_then(|peer| peer.node_id.as_deref());
-        if node_id.is_some_and(|node_id| self.members.load().has(node_id)) {
+        if node_id.is_some_and(|node_id| is_listed(&self.members.load(), node_id)) {
             return Ok(());
         }
         Err(Status::permission_denied("the calling data node is not a known member of the cluster"))

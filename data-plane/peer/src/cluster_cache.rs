@@ -11,7 +11,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
-use sluice_cache::{Answers, Asked, Cache, Entry, Key, Lease, Question, Right, Unkept};
+use sluice_cache::{Answers, Asked, Cache, Entry, Freshness, Key, Lease, Question, Right, Unkept};
 use sluice_telemetry::{Counter, Metrics, metric};
 use tonic::Code;
 
@@ -60,6 +60,9 @@ impl ClusterCache {
     }
 
     async fn find(&self, question: Question, now: Instant) -> Asked {
+        if question.freshness == Freshness::New {
+            self.asker.invalidate_remotely(&self.members.load(), question.key);
+        }
         let owner = self.members.load().owner(&question.key).filter(|owner| owner.way.is_some()).cloned();
         let Some(owner) = owner else { return self.own.ask(question, now).await };
         let near = match self.near.ask(question, now).await {

@@ -78,6 +78,17 @@ impl Peers {
     /// Takes the place, and registers it with the control node that leads. All answers that are kept here take at most
     /// `bytes_max`. Must be called within a tokio runtime, on which connections to other nodes then live.
     pub fn start(place: Place, leader: watch::Receiver<Option<Channel>>, bytes_max: u64, metrics: &Metrics) -> Self {
+        Self::start_in(None, place, leader, bytes_max, metrics)
+    }
+
+    /// Like [`Peers::start`]. With an edge location, the node shares its cache only with the nodes of that location.
+    pub fn start_in(
+        edge_location: Option<String>,
+        place: Place,
+        leader: watch::Receiver<Option<Channel>>,
+        bytes_max: u64,
+        metrics: &Metrics,
+    ) -> Self {
         let Place { identity, dialer, listener, address } = place;
         let (tasks, leaving, stop) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         let members = Arc::new(ArcSwap::<Members>::default());
@@ -89,6 +100,7 @@ impl Peers {
         let registration = Registration {
             node_id: identity.node_id,
             address,
+            edge_location,
             dialer,
             leader,
             members: Arc::clone(&members),

@@ -1,6 +1,6 @@
-//! The data nodes of the cluster, as this one was told of them.
+//! This node's copy of the directory of data nodes, grouped by the cache that they share.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use sluice_cache::Key;
 use sluice_identity::Channel;
@@ -11,15 +11,28 @@ use crate::{
     rendezvous::{Seed, owner},
 };
 
-/// All of them.
+/// All data nodes. Each edge location has its own cache, and the other nodes share one.
 #[derive(Debug, Default)]
-pub(crate) struct Members(Vec<Arc<Member>>);
+pub(crate) struct Members {
+    /// The nodes that share a cache with this node.
+    local: Vec<Arc<Member>>,
+    /// The nodes of the other caches, by location. They only exchange invalidations with this node.
+    remote: BTreeMap<String, Vec<Arc<Member>>>,
+}
+
+/// Whether a node shares this node's cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Locality {
+    Local,
+    Remote,
+}
 
 /// One data node.
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(crate) node_id: String,
     pub(crate) address: String,
+    pub(crate) locality: Locality,
     seed: Seed,
     /// None to this node itself, and to one that may not be called.
     pub(crate) way: Option<Way>,
@@ -33,31 +46,63 @@ pub(crate) struct Way {
 }
 
 impl Members {
-    /// Those of a new list. Who was known before at the same address keeps its connection, and what is known of it.
-    pub(crate) fn listed(&self, nodes: Vec<DataNode>, dial: impl Fn(&DataNode) -> Option<Channel>) -> Self {
-        let member = |node: DataNode| {
-            let known = self.0.iter().find(|known| known.node_id == node.node_id && known.address == node.address);
-            known.cloned().unwrap_or_else(|| {
+    /// Returns the members of a new list. A node whose address is unchanged retains its connection and state.
+    pub(crate) fn listed(
+        &self,
+        local: Vec<DataNode>,
+        remote: Vec<DataNode>,
+        dial: impl Fn(&DataNode) -> Option<Channel>,
+    ) -> Self {
+        let member = |node: DataNode, locality| {
+            let is_same = |known: &&Arc<Member>| {
+                known.node_id == node.node_id && known.address == node.address && known.locality == locality
+            };
+            self.all().find(is_same).cloned().unwrap_or_else(|| {
                 let way = dial(&node).map(|channel| Way { channel, absence: Absence::default() });
                 let DataNode { node_id, address, .. } = node;
-                Arc::new(Member { seed: Seed::of(&node_id), node_id, address, way })
+                Arc::new(Member { seed: Seed::of(&node_id), node_id, address, locality, way })
             })
         };
-        Self(nodes.into_iter().map(member).collect())
+        let local = local.into_iter().map(|node| member(node, Locality::Local)).collect();
+        let mut members = Self { local, remote: BTreeMap::new() };
+        for node in remote {
+            members.remote.entry(node.edge_location.clone()).or_default().push(member(node, Locality::Remote));
+        }
+        members
     }
 
-    /// Who keeps the answers of a key for all; `None` before anyone is known.
+    /// Returns the owner of a key in this node's cache; `None` before any node is known.
     pub(crate) fn owner(&self, key: &Key) -> Option<&Arc<Member>> {
-        owner(self.0.iter().map(|member| (member.seed, member)), &key.0)
+        owner_among(&self.local, key)
     }
 
+    /// Returns the owner of a key in each other cache.
+    pub(crate) fn remote_owners(&self, key: &Key) -> impl Iterator<Item = &Arc<Member>> {
+        self.remote.values().filter_map(move |members| owner_among(members, key))
+    }
+
+    /// Returns whether a node shares this node's cache.
     pub(crate) fn has(&self, node_id: &str) -> bool {
-        self.0.iter().any(|member| member.node_id == node_id)
+        self.local.iter().any(|member| member.node_id == node_id)
     }
 
-    pub(crate) fn count(&self) -> usize {
-        self.0.len()
+    /// Returns whether a node is listed in any location.
+    pub(crate) fn has_anywhere(&self, node_id: &str) -> bool {
+        self.all().any(|member| member.node_id == node_id)
     }
+
+    /// Returns the number of nodes that share this node's cache.
+    pub(crate) fn count(&self) -> usize {
+        self.local.len()
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Arc<Member>> {
+        self.local.iter().chain(self.remote.values().flatten())
+    }
+}
+
+fn owner_among<'m>(members: &'m [Arc<Member>], key: &Key) -> Option<&'m Arc<Member>> {
+    owner(members.iter().map(|member| (member.seed, member)), &key.0)
 }
 
 #[cfg(test)]
@@ -70,9 +115,22 @@ mod tests {
 
     #[test]
     fn who_stays_where_it_was_is_the_same_member() {
-        let before = Members::default().listed(vec![node("a", "h:1"), node("b", "h:2")], |_| None);
-        let after = before.listed(vec![node("a", "h:1"), node("b", "h:3"), node("c", "h:4")], |_| None);
-        assert!(Arc::ptr_eq(&before.0[0], &after.0[0]) && !Arc::ptr_eq(&before.0[1], &after.0[1]));
+        let before = Members::default().listed(vec![node("a", "h:1"), node("b", "h:2")], Vec::new(), |_| None);
+        let after = before.listed(vec![node("a", "h:1"), node("b", "h:3"), node("c", "h:4")], Vec::new(), |_| None);
+        assert!(Arc::ptr_eq(&before.local[0], &after.local[0]) && !Arc::ptr_eq(&before.local[1], &after.local[1]));
         assert!(after.has("c") && !after.has("d"));
+    }
+
+    #[test]
+    fn a_remote_owner_is_the_one_that_its_own_location_chooses() {
+        let edge = ["b", "c", "d"].map(|id| DataNode { edge_location: "syd".into(), ..node(id, "h:2") });
+        let here = Members::default().listed(vec![node("a", "h:1")], edge.to_vec(), |_| None);
+        let there = Members::default().listed(edge.to_vec(), vec![node("a", "h:1")], |_| None);
+        assert!(!here.has("b") && here.has_anywhere("b"));
+        for key in (0..20).map(|byte| Key([byte; 32])) {
+            let owners: Vec<_> = here.remote_owners(&key).map(|owner| &owner.node_id).collect();
+            assert_eq!(owners, [&there.owner(&key).unwrap().node_id]);
+            assert_eq!(here.owner(&key).unwrap().node_id, "a");
+        }
     }
 }

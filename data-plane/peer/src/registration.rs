@@ -30,6 +30,7 @@ pub(crate) struct Registration {
     pub(crate) node_id: String,
     /// HOST:PORT at which others reach it.
     pub(crate) address: String,
+    pub(crate) edge_location: Option<String>,
     pub(crate) dialer: Dialer,
     /// The connection to the control node that leads, while one does.
     pub(crate) leader: watch::Receiver<Option<Channel>>,
@@ -65,17 +66,19 @@ impl Registration {
     /// What the leader says, if it says anything. An earlier release does not know the call.
     async fn register(&self, address: &str) -> Option<Registered> {
         let leader = self.leader.borrow().clone()?;
-        let request = RegisterRequest {
-            address: address.to_owned(),
-            known: self.known.map(|(digest, _)| digest),
-            ..RegisterRequest::default()
+        let (address, known) = (address.to_owned(), self.known.map(|(digest, _)| digest));
+        let request = match self.edge_location.clone() {
+            Some(edge_location) => {
+                RegisterRequest { address: String::new(), known, edge_location, edge_address: address }
+            }
+            None => RegisterRequest { address, known, ..RegisterRequest::default() },
         };
         let reply = timeout(ANSWER_MAX, DirectoryClient::new(leader).register(request)).await.ok()?;
         reply.ok()?.into_inner().registered
     }
 
     /// Takes in what the leader said when it was `asked`.
-    fn hear(&mut self, Registered { digest, nodes, listed_ms, .. }: Registered, asked: Instant) {
+    fn hear(&mut self, Registered { digest, nodes, listed_ms, remote_nodes }: Registered, asked: Instant) {
         let before = self.known.replace((digest, Instant::now()));
         let unheard = before.map(|(_, heard)| asked.saturating_duration_since(heard).as_millis());
         if listed_ms.is_some_and(|listed| unheard.is_none_or(|unheard| u128::from(listed) < unheard)) {
@@ -83,14 +86,18 @@ impl Registration {
             self.own.retain(|_| false);
         }
         let has_changed = before.is_none_or(|(known, _)| known != digest);
-        self.connections.update(has_changed.then_some(&nodes[..]));
+        self.connections.update(has_changed.then(|| [&nodes[..], &remote_nodes[..]].concat()).as_deref());
         if !has_changed {
             return;
         }
         let before = self.members.load_full();
-        let mut members = before.listed(nodes, |node| self.dial(node));
+        let mut members = before.listed(nodes, remote_nodes, |node| self.dial(node));
         if members.has(&self.node_id) {
             info!(members = members.count(), "sharing the response cache between data nodes");
+        } else if self.edge_location.is_some() {
+            members = Members::default();
+            warn!(address = %self.address, "this edge node shares no cache and receives no cache invalidations: --listen-peer \
+                                            is a loopback address, or the leader runs release 0.1.0");
         } else {
             // They answer only whom they know.
             members = Members::default();

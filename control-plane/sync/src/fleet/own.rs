@@ -185,8 +185,14 @@ impl Own {
     pub(crate) fn tester(&self, node_id: &str) -> Option<mpsc::Sender<Asked>> {
         let sessions = self.lock();
         let nodes = sessions.of_node.iter().filter(|(id, _)| node_id.is_empty() || *id == node_id);
-        let ways = nodes.filter_map(|(_, places)| places.back()).map(|place| &place.tests);
-        ways.filter(|way| !way.is_closed()).choose(&mut rand::rng()).cloned()
+        let open = nodes.filter_map(|(_, places)| places.back()).filter(|place| !place.tests.is_closed());
+        // An edge node may not reach every backend.
+        let is_regional = |place: &&Place| {
+            sessions.all.get(&place.session_id).is_some_and(|session| session.edge_location.is_empty())
+        };
+        let (regional, edge): (Vec<_>, Vec<_>) = open.partition(is_regional);
+        let preferred = if regional.is_empty() { edge } else { regional };
+        preferred.into_iter().choose(&mut rand::rng()).map(|place| place.tests.clone())
     }
 
     /// Makes the leader hear of what no session says.
@@ -451,6 +457,7 @@ mod tests {
             node_id: long.clone(),
             address: long.clone(),
             private_address: long.clone(),
+            edge_location: long.clone(),
             version: long.clone(),
             incarnation: long.clone(),
             ..Hello::default()

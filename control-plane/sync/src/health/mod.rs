@@ -29,14 +29,15 @@ use sluice_state::{Tables, View};
 use tonic::{Request, Response, Status};
 use tracing::warn;
 
-use self::term::Term;
-use crate::{led::Led, source::Source};
+use self::term::{Prober, Term};
+use crate::{directory::DirectoryServer, led::Led, source::Source};
 
 /// Hears data nodes where the cluster is led. Clones share what they know.
 #[derive(Clone)]
 pub struct HealthServer<S: Source = Raft> {
     source: S,
     term: Led<Term>,
+    directory: Option<DirectoryServer<S>>,
 }
 
 impl<S: Source> fmt::Debug for HealthServer<S> {
@@ -48,7 +49,13 @@ impl<S: Source> fmt::Debug for HealthServer<S> {
 impl<S: Source> HealthServer<S> {
     /// One that knows nothing yet.
     pub fn new(source: S) -> Self {
-        Self { source, term: Led::default() }
+        Self { source, term: Led::default(), directory: None }
+    }
+
+    /// Exempts the edge nodes in `directory` from probing: a target that a distant node cannot reach would be unhealthy for all.
+    #[must_use]
+    pub fn with_directory(self, directory: DirectoryServer<S>) -> Self {
+        Self { directory: Some(directory), ..self }
     }
 
     /// What is known of the targets of a link, a line for each address; where this node does not lead, nothing is.
@@ -80,7 +87,9 @@ impl<S: Source> health_server::Health for HealthServer<S> {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
         let node_id = Peer::data_node(&request)?;
         let request = request.into_inner();
-        let told = self.in_term(|term| term.report(Instant::now(), &node_id, request)).flatten();
+        let is_edge = self.directory.as_ref().is_some_and(|directory| directory.is_edge(&node_id));
+        let prober = if is_edge { Prober::Edge } else { Prober::Regional };
+        let told = self.in_term(|term| term.report_from(prober, Instant::now(), &node_id, request)).flatten();
         Ok(Response::new(ReportReply { told }))
     }
 }

@@ -25,9 +25,16 @@ pub(super) struct Term {
     pub(super) revision: Option<Revision>,
     links: BTreeMap<String, Link>,
     /// Data nodes that can probe, each with the Cloud Map services of its configuration.
-    nodes: Attendance<Vec<DiscoveredTarget>>,
+    nodes: Attendance<(Prober, Vec<DiscoveredTarget>)>,
     /// Links or nodes have changed since targets were given to nodes.
     is_stale: bool,
+}
+
+/// The kinds of data node, in ascending order of preference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Prober {
+    Edge,
+    Regional,
 }
 
 #[derive(Default)]
@@ -67,7 +74,7 @@ impl Term {
     /// Makes each link's targets those that it lists or that a data node reports. Known results are retained.
     fn update_targets(&mut self) {
         let mut discovered = BTreeMap::<&str, BTreeSet<&String>>::new();
-        for service in self.nodes.nodes().flat_map(|(_, services)| services) {
+        for service in self.nodes.nodes().flat_map(|(_, (_, services))| services) {
             discovered.entry(&service.vpc_link_id).or_default().insert(&service.target);
         }
         for (id, link) in &mut self.links {
@@ -80,9 +87,15 @@ impl Term {
     }
 
     /// Takes in what a data node has found; what to tell it, unless it is too early for that.
-    pub(super) fn report(&mut self, now: Instant, node_id: &str, request: ReportRequest) -> Option<Told> {
+    pub(super) fn report_from(
+        &mut self,
+        kind: Prober,
+        now: Instant,
+        node_id: &str,
+        request: ReportRequest,
+    ) -> Option<Told> {
         let ReportRequest { targets: found, discovered } = request;
-        if self.nodes.hear(now, node_id, discovered) {
+        if self.nodes.hear(now, node_id, (kind, discovered)) {
             self.is_stale = true;
             self.update_targets();
         }
@@ -103,7 +116,9 @@ impl Term {
 
     /// Gives each target to a data node.
     fn share_out(&mut self) {
-        let nodes: Vec<_> = self.nodes.nodes().map(|(id, _)| (hash(id), id)).collect();
+        let preferred = self.nodes.nodes().map(|(_, (kind, _))| kind).max();
+        let nodes = self.nodes.nodes().filter(|(_, (kind, _))| Some(kind) == preferred);
+        let nodes: Vec<_> = nodes.map(|(id, _)| (hash(id), id)).collect();
         for (id, link) in &mut self.links {
             for (text, target) in &mut link.targets {
                 let own = hash(&(id, text));
@@ -179,6 +194,21 @@ mod tests {
     use crate::attendance::{LISTENS_FOR, SILENCE_MAX};
 
     const NODES: [&str; 3] = ["a", "b", "c"];
+
+    impl Term {
+        fn report(&mut self, now: Instant, node_id: &str, request: ReportRequest) -> Option<Told> {
+            self.report_from(Prober::Regional, now, node_id, request)
+        }
+    }
+
+    #[test]
+    fn an_edge_node_probes_only_if_there_is_no_other_node() {
+        let (mut term, now) = settled(vec![link(30)], &["a"]);
+        let mut share =
+            |node| probed(&term.report_from(Prober::Edge, now, node, ReportRequest::default()).unwrap()).len();
+        assert_eq!(share("b"), 0);
+        assert_eq!(share("a") + share("b"), 30);
+    }
 
     fn link(targets: usize) -> VpcLink {
         let target_arns = (1..=targets).map(|number| format!("10.0.0.{number}:80")).collect();
