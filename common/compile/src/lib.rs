@@ -116,6 +116,7 @@ pub use routing::{
 pub use schema::{BodyFormat, CompiledModel, Unfit, java_order::in_java_order, models_needed};
 pub use snapshot::{
     ApiUnit, Snapshot, StageUnit,
+    acme::AcmeChallenges,
     build::{Broken, compile},
     catch_panic::caught,
     connection_access::{MANAGE_CONNECTIONS, connections_arn},

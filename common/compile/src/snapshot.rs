@@ -1,5 +1,6 @@
 //! A snapshot: everything that a data node serves at one revision.
 
+pub(crate) mod acme;
 pub(crate) mod build;
 pub(crate) mod catch_panic;
 mod cloud_map;
@@ -48,6 +49,8 @@ pub struct Snapshot {
     pub account: Option<Throttle>,
     /// The names to redact in the execution logs of all stages.
     pub redacted_names: RedactedNames,
+    /// The pending ACME challenges.
+    pub acme_challenges: acme::AcmeChallenges,
 }
 
 /// An API: its stages.
@@ -81,6 +84,7 @@ impl Snapshot {
             identities: Identities::default(),
             account: None,
             redacted_names: RedactedNames::default(),
+            acme_challenges: acme::AcmeChallenges::default(),
         }
     }
 

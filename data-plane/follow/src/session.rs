@@ -378,7 +378,7 @@ fn hello(Own { settings, incarnation, .. }: Own<'_>, holds: &Held, standing: syn
         incarnation: incarnation.to_owned(),
         address: settings.address.clone(),
         private_address: settings.private_address.clone().unwrap_or_default(),
-        edge_location: String::new(),
+        edge_location: settings.edge_location.clone().unwrap_or_default(),
         version: settings.version.clone(),
         level: LEVEL,
         standing: standing.into(),

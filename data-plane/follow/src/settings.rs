@@ -17,6 +17,8 @@ pub struct FollowSettings {
     pub address: String,
     /// Where callers of private APIs reach it over HTTP, if they do.
     pub private_address: Option<String>,
+    /// The location of an edge node.
+    pub edge_location: Option<String>,
     /// Whether this node runs functions.
     pub runs_functions: bool,
     /// The databases that this node has for web ACLs.

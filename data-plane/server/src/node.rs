@@ -289,6 +289,7 @@ fn shared(
             trusted_proxies: preflight.trusted_proxies,
             body_bytes_max: settings.limits_body,
             trace_sampling: settings.trace_sampling,
+            is_edge: settings.edge_location.is_some(),
         },
         acceptor: preflight.client_tls.acceptor(Arc::clone(&source)),
         source,

@@ -11,7 +11,7 @@ use clap::Parser;
 use http::Uri;
 use sluice_settings::{SettingsFailure, bytes_within, time_within};
 
-use self::value::{LogFormat, share, short_bytes_within, url};
+use self::value::{LogFormat, location, share, short_bytes_within, url};
 pub use self::value::{OtlpProtocol, OtlpSignal, PathAddresses};
 
 /// Client timeouts: shorter ones disconnect legitimate clients, longer ones retain dead connections.
@@ -127,6 +127,12 @@ pub struct Settings {
     /// the address of --listen-http.
     #[arg(long, env = "SLUICE_ADVERTISE", value_name = "HOST:PORT")]
     pub advertise: Option<String>,
+
+    /// Make this node an edge node in this location. An edge node serves only REST APIs with the endpoint type EDGE, and
+    /// shares its response cache only with nodes of the same location. Up to 63 lower-case letters, digits and hyphens.
+    /// Default: none; the node serves all APIs. Example: sydney.
+    #[arg(long, env = "SLUICE_EDGE__LOCATION", value_name = "NAME", value_parser = location)]
+    pub edge_location: Option<String>,
 
     /// Number of worker threads that serve client requests; 1 to 1024. Default: the number of CPUs available to the
     /// process.

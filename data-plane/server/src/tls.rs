@@ -5,6 +5,7 @@
 //! can decrypt, so they use no memory. OCSP stapling and early data are not supported.
 
 mod acceptor;
+mod acme;
 mod certificate;
 mod client_chain;
 pub(crate) mod preload;

@@ -15,6 +15,8 @@ operatorSecret: sluice-operator
 ipFamilies: []
 
 control:
+  # The URLs of control nodes that run elsewhere, such as https://10.0.0.1:7100. If set, this release has only data nodes.
+  external: []
   # 1, 3, 5 or 7. You can add two at a time but not scale down, because the chart never removes a control node.
   replicas: 3
   # Whether the first pod bootstraps a cluster if its volume is empty and operatorSecret does not exist. Set this only
@@ -44,6 +46,8 @@ control:
 
 data:
   replicas: 2
+  # Makes the data nodes edge nodes in this location, such as sydney. See deploy/docs/edge-nodes.md.
+  edgeLocation: ""
   # Traffic threads per pod. The CPU request should match.
   cores: 2
   # The TOML settings of sluice-data. The chart sets the addresses, the data directory, cores, follow and the drain times.
@@ -91,6 +95,8 @@ networkPolicy:
   enabled: true
   # Sources that may reach port 7100 in addition to this chart's pods, in the format of a NetworkPolicy's `from`.
   operators: []
+  # Data nodes outside this release, which may reach ports 7100 and 7290.
+  dataNodes: [] # - ipBlock: {cidr: 10.8.0.0/16}
   # Sources that may scrape metrics (ports 7180 and 7280).
   monitoring:
     - namespaceSelector: {}

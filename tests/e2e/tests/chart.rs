@@ -162,6 +162,27 @@ fn addresses_follow_the_ip_families() {
     }
 }
 
+#[test]
+fn an_edge_location_has_only_data_nodes() {
+    let Some(render) = helm() else { return skip("an_edge_location_has_only_data_nodes", "Helm is not installed") };
+    let region = json!({"ipBlock": {"cidr": "10.0.0.0/16"}});
+    let values = json!({
+        "control": {"external": ["https://10.0.0.1:7100", "https://10.0.0.2:7100"]},
+        "data": {"edgeLocation": "sydney"},
+        "networkPolicy": {"dataNodes": [region]}
+    });
+    let manifests = manifests(render, &values);
+    let names: Vec<_> = manifests.iter().filter_map(|one| one["metadata"]["name"].as_str()).collect();
+    assert!(names.iter().all(|name| ["sluice-data", "sluice-settings"].contains(name)), "{names:?}");
+    let env = &find(&manifests, "StatefulSet", "sluice-data")["spec"]["template"]["spec"]["containers"][0]["env"];
+    for (name, value) in
+        [("SLUICE_EDGE__LOCATION", "sydney"), ("SLUICE_FOLLOW", "https://10.0.0.1:7100,https://10.0.0.2:7100")]
+    {
+        assert!(list(env).any(|variable| *variable == json!({"name": name, "value": value})), "{name}");
+    }
+    assert_eq!(find(&manifests, "NetworkPolicy", "sluice-data")["spec"]["ingress"][1]["from"][1], region);
+}
+
 /// What manifests name in each other is there: volumes, claims, ports, pods, settings.
 fn whole(manifests: &[Value]) {
     let of = |kinds: &'static [&str]| {

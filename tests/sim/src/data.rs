@@ -87,6 +87,7 @@ impl DataNode {
             node_id: self.node_id(),
             address: self.node_id(),
             private_address: None,
+            edge_location: None,
             runs_functions: false,
             waf_databases: Default::default(),
             version: "simulated".to_owned(),

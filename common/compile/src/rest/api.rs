@@ -48,6 +48,8 @@ pub struct CompiledApi {
     pub cors: Option<Arc<Cors>>,
     /// The settings of a WebSocket API.
     pub web_socket: Option<Box<WebSocketApi>>,
+    /// Whether edge nodes serve the API.
+    pub is_edge: bool,
     /// Whether the default endpoints are enabled.
     pub endpoint: Endpoint,
     /// Whether the API is public or private.
@@ -197,6 +199,7 @@ impl CompiledApi {
             protocol,
             cors,
             web_socket,
+            is_edge: is_edge(settings),
             endpoint: if disabled { Endpoint::Disabled } else { Endpoint::Enabled },
             exposure: Exposure::of(settings),
             tls: TlsRequirements::from_api(settings),
@@ -240,6 +243,12 @@ impl Exposure {
         let types = settings.endpoint_configuration.iter().flat_map(|endpoint| &endpoint.types);
         if types.into_iter().any(|kind| kind == "PRIVATE") { Self::Private } else { Self::Public }
     }
+}
+
+/// Only a REST API can have the endpoint type `EDGE`, which is its default, as on AWS.
+fn is_edge(settings: &RestApi) -> bool {
+    let mut types = settings.endpoint_configuration.iter().flat_map(|endpoint| &endpoint.types);
+    Protocol::from_api(settings) == Protocol::Rest && types.all(|kind| kind == "EDGE")
 }
 
 /// AWS, "Private REST APIs in API Gateway": one without a resource policy cannot be deployed.

@@ -29,7 +29,7 @@ use crate::{
         part::{CompiledPart, PartItem, compile_part},
     },
     schema::ModelTable,
-    snapshot::{ApiUnit, Snapshot, StageUnit, catch_panic::caught},
+    snapshot::{ApiUnit, Snapshot, StageUnit, acme::AcmeChallenges, catch_panic::caught},
     stage::{CompiledStage, Staging, callees::Callees, redacted_names::RedactedNames, web_acl_id},
     throttle::Throttle,
     usage::{
@@ -95,6 +95,7 @@ fn compile_all(
         identities: Identities::of(rows, credentials),
         account,
         redacted_names,
+        acme_challenges: AcmeChallenges::from_rows(rows),
     }
 }
 
@@ -150,7 +151,21 @@ fn compile_changes(
         true => previous.web_acls.with_changes(rows, changes, &callees.account),
         false => WebAcls::from_rows(rows, &callees.account),
     };
-    Snapshot { revision, apis, web_acls, domains, portals, keys, plans, callees, identities, account, redacted_names }
+    let acme_challenges = previous.acme_challenges.with_changes(rows, changes);
+    Snapshot {
+        revision,
+        apis,
+        web_acls,
+        domains,
+        portals,
+        keys,
+        plans,
+        callees,
+        identities,
+        account,
+        redacted_names,
+        acme_challenges,
+    }
 }
 
 fn is_of_callee(change: &RowChange) -> bool {

@@ -35,6 +35,7 @@ fn follower(folder: &Path, control: &[&str]) -> Follower {
         node_id: "data-1".into(),
         address: "127.0.0.1:8080".into(),
         private_address: None,
+        edge_location: None,
         runs_functions: false,
         waf_databases: Default::default(),
         version: "test".into(),

@@ -34,6 +34,8 @@ pub struct GatewaySettings {
     pub body_bytes_max: u64,
     /// The sampling rate, from 0 to 1, for traced requests without a sampling decision from the client.
     pub trace_sampling: f64,
+    /// Whether this is an edge node, which serves only `EDGE` APIs.
+    pub is_edge: bool,
 }
 
 impl Default for GatewaySettings {
@@ -43,6 +45,7 @@ impl Default for GatewaySettings {
             trusted_proxies: TrustedProxies::default(),
             body_bytes_max: BODY_BYTES_MAX,
             trace_sampling: 0.05,
+            is_edge: false,
         }
     }
 }

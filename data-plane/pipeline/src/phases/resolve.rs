@@ -19,7 +19,8 @@ use crate::context::request_span::RequestSpan;
 use crate::context::snapshot::SnapshotView;
 use crate::context::values::{RetainedRequest, Variant};
 use crate::fault::{Fault, FaultKind};
-use crate::phases::phase::{Flow, Phase};
+use crate::phases::phase::{Flow, Halt, Phase};
+use crate::phases::shared::acme::acme_response;
 use crate::phases::shared::http_api::cors;
 use crate::request::address;
 use crate::request::address::{Address, PathAddresses, PathForms};
@@ -62,11 +63,21 @@ impl<'v> Phase<'v> for Resolve {
             Fault::new(FaultKind::NoConfiguration, "this data node has not loaded a configuration yet")
         })?;
         exchange.set_connection(received.connection);
+        // Before any check of the domain, which may reject plain HTTP.
+        if !view.snapshot.acme_challenges.is_empty()
+            && let Some(reply) = acme_response(view, received.parts)
+        {
+            return Err(Halt::Reply(reply));
+        }
         let (stage, path_start) = self.locate(view, &received, exchange)?;
         let variant = stage.variant(|| self.core.ids.percent());
         // A canary has its own endpoint settings, and cannot be more exposed than the stage.
         check_endpoint(&stage.main, &received, exchange)?;
         check_endpoint(variant, &received, exchange)?;
+        if self.core.settings.is_edge && !(stage.main.api.is_edge && variant.api.is_edge) {
+            let detail = "this edge node serves only APIs with the endpoint type EDGE";
+            return Err(Fault::new(FaultKind::UnknownApi, detail).into());
+        }
         exchange.reached(view.seat(stage, &self.core));
         if stage.tracing {
             exchange.trace_as(RequestSpan::begin(&self.core, &received, exchange));

@@ -146,6 +146,7 @@ impl Configuration {
             node_id: identity.node_id,
             address,
             private_address: addresses.private_http.map(|address| address.to_string()),
+            edge_location: settings.edge_location.clone(),
             runs_functions: settings.limits_functions > 0,
             waf_databases: sluice_waf::AvailableDatabases {
                 country: settings.waf_country_database.is_some(),

@@ -32,5 +32,11 @@ pub(crate) fn start(
     let address = settings.advertise_peer.clone().unwrap_or_else(|| port.local_address().to_string());
     let listener = port.listener(Door::Peer, &identity, plaintext(settings)).map_err(StartFailure::ListenPeer)?;
     let place = Place { identity, dialer, listener, address };
-    Ok(Some(Peers::start(place, configuration.leader(), settings.limits_cache, metrics)))
+    Ok(Some(Peers::start_in(
+        settings.edge_location.clone(),
+        place,
+        configuration.leader(),
+        settings.limits_cache,
+        metrics,
+    )))
 }

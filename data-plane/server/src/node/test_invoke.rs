@@ -130,6 +130,7 @@ async fn sent(shared: &Shared, test: Test) -> Result<TestMethodReply, Vec<Diagno
             trusted_proxies: TrustedProxies::default(),
             body_bytes_max: shared.gateway.body_bytes_max,
             trace_sampling: shared.gateway.trace_sampling,
+            is_edge: false,
         },
         source,
         limits,

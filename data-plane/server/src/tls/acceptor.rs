@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 
 use super::{
-    ALPN_HTTP1, ALPN_HTTP2, client_chain::ClientChain, sni::SniResolver, tickets::ScopedTickets,
+    ALPN_HTTP1, ALPN_HTTP2, acme, client_chain::ClientChain, sni::SniResolver, tickets::ScopedTickets,
     trust_store::TrustVerifier,
 };
 
@@ -73,6 +73,9 @@ impl Acceptor {
     ) -> Result<(Arc<ServerConfig>, Option<Arc<TrustVerifier>>), rustls::Error> {
         let Configurations { files, tickets, default } = &*self.configurations;
         let named = hello.server_name().zip(self.source.load());
+        if let Some(config) = named.as_ref().and_then(|(_, served)| acme::challenge_config(hello, &served.snapshot)) {
+            return Ok((config, None));
+        }
         let Some(settings) = named.and_then(|(name, served)| NameSettings::find(&served.snapshot, name, listener))
         else {
             return Ok((Arc::clone(default), None));

@@ -33,7 +33,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- $pod := printf "%s-%d.%s" (include "sluice.control" $) $each (include "sluice.control" $) -}}
 {{- $members = append $members (printf "https://%s.%s.svc:7100" $pod $.Release.Namespace) -}}
 {{- end -}}
-{{- join "," $members -}}
+{{- join "," (.Values.control.external | default $members) -}}
 {{- end -}}
 
 {{/* Settings common to all pods. Service links would add variables that begin with SLUICE_, which the daemons

@@ -1,3 +1,4 @@
+{{- if not .Values.control.external -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -173,3 +174,4 @@ spec:
     matchLabels:
       {{- include "sluice.selector" . | nindent 6 }}
       app.kubernetes.io/component: control
+{{- end }}

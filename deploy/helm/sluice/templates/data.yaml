@@ -93,6 +93,10 @@ spec:
               value: "{{ include "sluice.anyHost" . }}:7290"
             - name: SLUICE_ADVERTISE_PEER
               value: "{{ include "sluice.podHost" . }}:7290"
+            {{- with .Values.data.edgeLocation }}
+            - name: SLUICE_EDGE__LOCATION
+              value: {{ . | quote }}
+            {{- end }}
             - name: SLUICE_CORES
               value: {{ .Values.data.cores | quote }}
             - name: SLUICE_DRAIN_DELAY

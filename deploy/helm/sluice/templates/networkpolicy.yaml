@@ -1,4 +1,5 @@
 {{- if .Values.networkPolicy.enabled -}}
+{{- if not .Values.control.external -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -26,6 +27,9 @@ spec:
             matchLabels:
               {{- include "sluice.selector" . | nindent 14 }}
               app.kubernetes.io/component: data
+        {{- with .Values.networkPolicy.dataNodes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- with .Values.networkPolicy.operators }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -38,6 +42,7 @@ spec:
         - {port: 7180}
     {{- end }}
 ---
+{{- end }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -62,6 +67,9 @@ spec:
             matchLabels:
               {{- include "sluice.selector" . | nindent 14 }}
               app.kubernetes.io/component: data
+        {{- with .Values.networkPolicy.dataNodes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       ports:
         - {port: 7290}
     {{- with .Values.networkPolicy.monitoring }}

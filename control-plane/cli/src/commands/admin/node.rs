@@ -16,7 +16,7 @@ use crate::{
     output::table::{Column, column},
 };
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     column("ID", "id"),
     column("ROLE", "role"),
     column("ADDRESS", "address"),
@@ -24,6 +24,7 @@ const COLUMNS: [Column; 7] = [
     column("REVISION", "appliedNumber"),
     column("BROKEN", "brokenApis"),
     column("VERSION", "version"),
+    column("LOCATION", "edgeLocation"),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -201,6 +202,7 @@ fn node_json(node: &NodeLine, freshness: Freshness) -> Value {
         value["appliedIndex"] = node.applied_index.into();
     } else {
         value["privateAddress"] = (!node.private_address.is_empty()).then_some(&*node.private_address).into();
+        value["edgeLocation"] = (!node.edge_location.is_empty()).then_some(&*node.edge_location).into();
         value["controlNode"] = node.control_node.clone().into();
         value["brokenApis"] = node.broken_apis.clone().into();
         value["broken"] = node.broken.iter().map(broken_json).collect();

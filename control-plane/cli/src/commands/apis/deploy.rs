@@ -75,18 +75,30 @@ pub(crate) async fn deploy(
         Err(failure) => (None, Err(failure)),
     };
     let milliseconds = began.elapsed().as_millis();
-    let (is_private, is_web_socket) = endpoint_kind(session, &api_id).await;
+    let EndpointKind { is_private, is_edge, is_web_socket } = endpoint_kind(session, &api_id).await;
     let scheme = if is_web_socket { "ws" } else { "http" };
     let revision = reply.revision;
-    Ok((Deployed { origin, api_id, is_private, scheme, stage, deployment_id, revision, served, milliseconds }, waited))
+    Ok((
+        Deployed { origin, api_id, is_private, is_edge, scheme, stage, deployment_id, revision, served, milliseconds },
+        waited,
+    ))
 }
 
-/// Returns whether the API is private and whether it is a WebSocket API. Both are false if the API cannot be read.
-async fn endpoint_kind(session: &Session, api_id: &str) -> (bool, bool) {
+struct EndpointKind {
+    is_private: bool,
+    is_edge: bool,
+    is_web_socket: bool,
+}
+
+/// An API that cannot be read is treated as a REST API with default settings.
+async fn endpoint_kind(session: &Session, api_id: &str) -> EndpointKind {
     let api = session.get(&API, &[api_id], ShowValue::No).await.map(|api| stored_json(&api)).unwrap_or_default();
     let types = api["endpointConfiguration"]["types"].as_array();
     let is_private = types.is_some_and(|types| types.iter().any(|kind| kind == "PRIVATE"));
-    (is_private, api["protocolType"] == Protocol::WebSocket.as_str())
+    let is_web_socket = api["protocolType"] == Protocol::WebSocket.as_str();
+    let is_rest = !is_web_socket && api["protocolType"] != Protocol::Http.as_str();
+    let is_edge = is_rest && types.into_iter().flatten().all(|kind| kind == "EDGE");
+    EndpointKind { is_private, is_edge, is_web_socket }
 }
 
 /// Which deployment a stage is pointed at.
@@ -109,6 +121,8 @@ pub(crate) struct Deployed {
     origin: Origin,
     api_id: String,
     is_private: bool,
+    /// Whether edge nodes serve the API.
+    is_edge: bool,
     scheme: &'static str,
     stage: String,
     deployment_id: String,
@@ -228,6 +242,7 @@ impl Deployed {
     /// HOST:PORT of each serving node: its private listener for a private API, otherwise its public one.
     fn addresses_of_nodes(&self) -> impl Iterator<Item = &str> {
         let nodes = self.served.iter().flat_map(|served| &served.nodes).filter(|node| node.state == "served");
+        let nodes = nodes.filter(|node| self.is_edge || node.edge_location.is_empty());
         let addresses = nodes.map(|node| if self.is_private { &node.private_address } else { &node.address });
         let addresses = addresses.map(|address| address.trim_start_matches("http://").trim_end_matches('/'));
         addresses.filter(|address| !address.is_empty())
@@ -264,6 +279,7 @@ mod tests {
             origin: Origin::New,
             api_id: "abcdef1234".into(),
             is_private: false,
+            is_edge: true,
             scheme: "http",
             stage: "prod".into(),
             deployment_id: "d12345".into(),

@@ -30,7 +30,7 @@ impl Gateway {
         let request = WaitRequest { revision: Some(Revision::default()), timeout_ms: 0, api_ids: Vec::new() };
         let reply = FleetClient::new(admin.channel()).wait(request).await;
         let nodes = reply.map(|reply| reply.into_inner().nodes).unwrap_or_default();
-        let nodes = nodes.into_iter().filter(|node| !node.address.is_empty());
+        let nodes = nodes.into_iter().filter(|node| !node.address.is_empty() && node.edge_location.is_empty());
         let first = nodes.map(|node| (node.state == "gone", node.address)).min();
         Ok(Self::Node(first.map_or_else(|| DEFAULT_ADDRESS.to_owned(), |(_, address)| address)))
     }

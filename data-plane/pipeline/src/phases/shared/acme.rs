@@ -1,0 +1,19 @@
+//! Responds to ACME HTTP-01 challenges (RFC 8555, section 8.3).
+
+use http::{HeaderValue, Method, Response, header, request};
+use sluice_integrate::Body;
+
+use crate::context::snapshot::SnapshotView;
+use crate::phases::phase::Reply;
+
+const PATH_PREFIX: &str = "/.well-known/acme-challenge/";
+
+/// Returns the response to a request for a pending challenge. Other tokens are left to the APIs, whose backends may use ACME too.
+#[cold]
+pub(crate) fn acme_response(view: &SnapshotView, parts: &request::Parts) -> Option<Box<Reply>> {
+    let token = parts.uri.path().strip_prefix(PATH_PREFIX).filter(|_| parts.method == Method::GET)?;
+    let key_authorization = view.snapshot.acme_challenges.http_01(token)?;
+    let mut reply = Response::new(Body::of(key_authorization.to_owned().into()));
+    reply.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    Some(Box::new(reply))
+}
