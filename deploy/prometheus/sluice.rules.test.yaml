@@ -60,3 +60,43 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, vpc_link: app, target: busy}
             exp_annotations: {summary: "busy, a backend of the VPC link app, fails 25% of its requests"}
+
+  - name: a stored certificate alerts once, however many control nodes export it
+    interval: 1m
+    input_series:
+      - {series: 'sluice_stored_certificate_expiry_seconds{instance="a", kind="imported", id="soon"}', values: 87600x30}
+      - {series: 'sluice_stored_certificate_expiry_seconds{instance="b", kind="imported", id="soon"}', values: 87600x30}
+      - {series: 'sluice_stored_certificate_expiry_seconds{instance="a", kind="client", id="later"}', values: 8640000x30}
+      - {series: 'sluice_stored_certificate_expiry_seconds{instance="a", kind="revocation_list", id="old"}', values: 0x30}
+      - {series: 'sluice_stored_certificate_expiry_seconds{instance="a", kind="revocation_list", id="new"}', values: 9000x30}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: SluiceStoredCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: ticket, kind: imported, id: soon}
+            exp_annotations: {summary: soon (imported) expires in 1d 0h 0m 0s}
+      - eval_time: 20m
+        alertname: SluiceRevocationListOutdated
+        exp_alerts:
+          - exp_labels: {severity: ticket, id: old}
+            exp_annotations: {summary: a revocation list of the trust store old was due for an update 20m 0s ago}
+
+  - name: a short-lived ACME certificate alerts only if its renewal is overdue
+    interval: 1m
+    input_series:
+      - {series: 'sluice_stored_certificate_expiry_seconds{kind="acme", id="healthy"}', values: 86400x120}
+      - {series: 'sluice_acme_renewal_seconds{id="healthy"}', values: 57600x120}
+      - {series: 'sluice_stored_certificate_expiry_seconds{kind="acme", id="failing"}', values: 28800x120}
+      - {series: 'sluice_acme_renewal_seconds{id="failing"}', values: 0x120}
+    alert_rule_test:
+      - {eval_time: 2h, alertname: SluiceStoredCertificateExpires}
+      - eval_time: 2h
+        alertname: SluiceAcmeRenewalOverdue
+        exp_alerts:
+          - exp_labels: {severity: ticket, id: failing}
+            exp_annotations: {summary: the ACME certificate failing was due to be issued 2h 0m 0s ago}
+      - eval_time: 2h
+        alertname: SluiceAcmeCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: page, id: failing}
+            exp_annotations: {summary: the ACME certificate failing cannot be renewed and expires in 6h 0m 0s}

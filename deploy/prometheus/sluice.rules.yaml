@@ -50,6 +50,31 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} serves an old certificate, since the new one does not match its key"
+      - alert: SluiceStoredCertificateExpires
+        expr: min by (kind, id) (sluice_stored_certificate_expiry_seconds{kind=~"imported|client|trust_store"}) - time() < 14 * 86400
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.id }} ({{ $labels.kind }}) expires in {{ $value | humanizeDuration }}"
+      - alert: SluiceRevocationListOutdated
+        expr: time() - min by (id) (sluice_stored_certificate_expiry_seconds{kind="revocation_list"}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a revocation list of the trust store {{ $labels.id }} was due for an update {{ $value | humanizeDuration }} ago"
+      # A certificate that lives for a few days is always close to expiry, so ACME certificates alert on their renewal.
+      - alert: SluiceAcmeRenewalOverdue
+        expr: time() - max by (id) (sluice_acme_renewal_seconds) > 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: "the ACME certificate {{ $labels.id }} was due to be issued {{ $value | humanizeDuration }} ago"
+      - alert: SluiceAcmeCertificateExpires
+        expr: >-
+          max by (id) (sluice_stored_certificate_expiry_seconds{kind="acme"}) - time() < 2 * 86400
+          and time() - max by (id) (sluice_acme_renewal_seconds) > 3600
+        labels: {severity: page}
+        annotations:
+          summary: "the ACME certificate {{ $labels.id }} cannot be renewed and expires in {{ $value | humanizeDuration }}"
       - alert: SluiceTargetsUnhealthy
         expr: max by (vpc_link) (sluice_unhealthy_targets) > 0
         for: 5m

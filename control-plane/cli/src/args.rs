@@ -1,5 +1,6 @@
 //! Flags and value parsers that several commands share.
 
+pub(crate) mod acme;
 pub(crate) mod duration;
 pub(crate) mod freshness;
 pub(crate) mod parameters;

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use sluice_acme::AcmeManager;
 use sluice_admin::{AdminSettings, Services, SoftState};
 use sluice_alarm::Watch;
 use sluice_identity::{
@@ -61,11 +62,13 @@ pub(crate) async fn assemble(
     let fleet = Fleet::start(raft.clone());
     let sync = SyncServer::new(fleet.clone(), keys.clone(), &metrics);
     let limits = LimitServer::start(&fleet);
-    let health = HealthServer::new(raft.clone());
+    let directory = DirectoryServer::new(raft.clone());
+    let health = HealthServer::new(raft.clone()).with_directory(directory.clone());
     let observer = Observer::new(observer_settings(&settings, &data, &identity), &metrics);
     let certificate_lifetime = settings.certificate_lifetime;
     let keepers = Keepers::new(observer.clone(), raft.clone());
     let watch = Watch::new(raft.clone(), keepers.for_alarms(), identity.node_id.clone(), keys.clone(), &metrics);
+    let acme = AcmeManager::new(raft.clone(), fleet.clone(), keys.clone(), identity.node_id.clone(), &metrics);
     let admin = AdminSettings { node_id: identity.node_id.clone(), keys, certificate_lifetime };
     let sessions = FleetSessions { fleet: fleet.clone(), limits: limits.clone(), health: health.clone() };
     let soft_state =
@@ -82,10 +85,11 @@ pub(crate) async fn assemble(
         found(&raft, first).await?;
         data.founded()?;
     }
-    let of_data_nodes = OfDataNodes { sync, limits, health, directory: DirectoryServer::new(raft.clone()) };
+    let of_data_nodes = OfDataNodes { sync, limits, health, directory };
     let entry_point = wiring.serve_admin(listeners.admin, &services, of_data_nodes, &keepers, report.clone());
     wiring.keep_telemetry(observer);
     wiring.watch_alarms(watch);
+    wiring.manage_acme(acme);
     wiring.keep_audit(&services);
     let management = Management::new(&settings, &identity.cluster_id, &services, &entry_point, &metrics)?;
     wiring.serve_http(listeners.http, report.clone(), management);

@@ -21,6 +21,7 @@ use hyper_util::{
     server::{conn::auto::Builder, graceful::GracefulShutdown},
     service::TowerToHyperService,
 };
+use sluice_acme::ExpiryMetrics;
 use sluice_aws::ClientConnection;
 use sluice_identity::Listener;
 use sluice_raft::Raft;
@@ -52,6 +53,7 @@ pub(crate) struct Report {
     raft: Raft,
     metrics: Metrics,
     gauges: Gauges,
+    expiry: ExpiryMetrics,
     /// Connections that waited for a permit.
     crowded: Counter,
     /// The state that an operator requested: the node is not ready while it drains.
@@ -94,7 +96,7 @@ impl Report {
             disk_free: metrics.gauge(&metric::DISK_FREE_BYTES, &[]),
         };
         let crowded = metrics.counter(&metric::BOUNDS_HIT, &[bound::OPERATIONS_CONNECTIONS]);
-        Self { raft, metrics, gauges, crowded, orders, stop }
+        Self { raft, metrics, gauges, expiry: ExpiryMetrics::default(), crowded, orders, stop }
     }
 
     /// Whether the node can serve, or why not.
@@ -133,7 +135,7 @@ impl Report {
         if let Some(free) = this.and_then(|member| member.free_bytes) {
             self.gauges.disk_free.set(free as f64);
         }
-        self.metrics.render()
+        self.metrics.render() + &self.expiry.render(&self.raft.view())
     }
 }
 
@@ -156,7 +158,8 @@ async fn readyz(State(report): State<Arc<Report>>) -> (StatusCode, String) {
 }
 
 async fn metrics(State(report): State<Arc<Report>>) -> impl IntoResponse {
-    ([(CONTENT_TYPE, EXPOSITION)], report.exposition())
+    let exposition = tokio::task::spawn_blocking(move || report.exposition()).await;
+    exposition.map(|text| ([(CONTENT_TYPE, EXPOSITION)], text)).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
 }
 
 async fn manage(management: &Management, client: &Client, request: Request) -> Response {

@@ -5,6 +5,7 @@
 
 use std::{future::Future, path::Path, sync::Arc, time::Duration};
 
+use sluice_acme::AcmeManager;
 use sluice_admin::{EntryPoint, Services};
 use sluice_alarm::Watch;
 use sluice_identity::{Listener, PeerLayer, Renewal, Revoked, RolesLayer, grpc_server};
@@ -224,6 +225,15 @@ impl Wiring {
         let watching = self.stops.all_but_peers.clone().run_until_cancelled_owned(watch.run());
         self.start("alarm evaluation", async {
             watching.await;
+            Ok(())
+        });
+    }
+
+    /// Obtains and renews ACME certificates while the node is the leader.
+    pub(crate) fn manage_acme(&mut self, manager: AcmeManager) {
+        let managing = self.stops.all_but_peers.clone().run_until_cancelled_owned(manager.run());
+        self.start("the ACME client", async {
+            managing.await;
             Ok(())
         });
     }

@@ -1,5 +1,6 @@
 //! Commands for the public edge: custom domains, certificates and web ACLs.
 
+mod acme;
 pub(crate) mod certificate;
 pub(crate) mod client_certificate;
 pub(crate) mod domain;

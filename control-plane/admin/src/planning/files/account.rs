@@ -3,7 +3,7 @@
 use sluice_model::ids::ACCOUNT_ID;
 use sluice_proto::{
     admin::Object,
-    model::{Account, ThrottleSettings},
+    model::{Account, document},
 };
 use sluice_state::Tables;
 
@@ -24,12 +24,14 @@ pub(super) fn plan<T: Tables>(planner: &mut Planner<'_, T>, object: &Object) -> 
     }
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
     let wanted = spec.document::<Account>(&[("id", "the name belongs in the top-level `name` field, next to `kind`")]);
-    let Some(mut wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
-    // `{}` is no limit.
-    wanted.throttle_settings = wanted.throttle_settings.filter(|settings| *settings != ThrottleSettings::default());
+    let Some(wanted) = wanted.filter(|_| spec.faults.is_empty()) else { return Err(Refused::faults(spec.faults)) };
     let found = read::find::<Account, _>(&planner.view, &[ACCOUNT_ID.to_owned()]);
     let before = account_spec(&found.map(|found| found.document).unwrap_or_default());
-    let after = account_spec(&wanted);
     let planned = planner.put_account(wanted, None).map_err(|refused| refused.under("spec"))?;
+    // The planned document has its secret encrypted, like the stored one.
+    let after = match planned.answer.document.as_ref().and_then(|document| document.kind.as_ref()) {
+        Some(document::Kind::Account(account)) => account_spec(account),
+        _ => account_spec(&Account::default()),
+    };
     Ok(ObjectPlan::of_row(ACCOUNT_ID.to_owned(), Some(before), &after, planned))
 }

@@ -16,7 +16,7 @@ use sluice_model::{
 };
 use sluice_proto::{
     admin::Object,
-    model::{Aggregation, Alarm, Credential, Diagnostic, Function, IamAccessKey, Method, Portal},
+    model::{Account, Aggregation, Alarm, Certificate, Credential, Diagnostic, Function, IamAccessKey, Method, Portal},
 };
 use sluice_state::Tables;
 
@@ -64,6 +64,21 @@ pub(super) fn replace_in_object<T: Tables>(planner: &Planner<'_, T>, object: &mu
             let stored = stored::<Portal, _>(planner, object).sign_in.and_then(|sign_in| sign_in.client_secret);
             let secret = spec.get_mut("signIn").and_then(|sign_in| sign_in.get_mut("clientSecret"));
             replace("signIn.clientSecret".into(), secret, stored);
+        }
+        "Account" => {
+            let stored =
+                stored::<Account, _>(planner, object).acme_issuer.and_then(|issuer| issuer.external_account_key);
+            let key = spec.get_mut("acmeIssuer").and_then(|issuer| issuer.get_mut("externalAccountKey"));
+            replace("acmeIssuer.externalAccountKey".into(), key, stored);
+        }
+        "Certificate" => {
+            let issuer = stored::<Certificate, _>(planner, object).acme.and_then(|acme| acme.issuer);
+            let key = spec.get_mut("acme").and_then(|acme| acme.pointer_mut("/issuer/externalAccountKey"));
+            replace(
+                "acme.issuer.externalAccountKey".into(),
+                key,
+                issuer.and_then(|issuer| issuer.external_account_key),
+            );
         }
         "Alarm" => {
             let stored = stored::<Alarm, _>(planner, object).signing_secret;

@@ -6,6 +6,7 @@ use sluice_proto::model::{Account, document};
 
 use crate::{
     args::{
+        acme::{IssuerFlags, issuer_operations},
         freshness::Freshness,
         patch,
         rate::{Limit, parse_burst, parse_rate},
@@ -27,16 +28,17 @@ pub(crate) enum Command {
     /// Show the account settings, which apply to all APIs in the cluster
     #[command(after_help = "Example:\n  sluice account get")]
     Get(#[command(flatten)] Freshness),
-    /// Change account settings: the account ID, region, overall rate limit, Cognito user pool replacements, or fields
-    /// to redact from logs
+    /// Change account settings: the account ID, region, overall rate limit, Cognito user pool replacements, fields
+    /// to redact from logs, or the certificate authority for ACME certificates
     #[command(after_help = "\
 Examples:
   sluice account set --account-id 123456789012 --region eu-west-1
   sluice account set --rate 10000/s --burst 5000
   sluice account set --rate none --burst none
   sluice account set --user-pool eu-west-1_AbCdEf123=https://login.example.com/realms/shop
-  sluice account set --redact x-patient-id,iban,dateOfBirth")]
-    Set(Set),
+  sluice account set --redact x-patient-id,iban,dateOfBirth
+  sluice account set --acme-directory https://ca.example.com/acme/directory --acme-accept-terms")]
+    Set(Box<Set>),
 }
 
 #[derive(Debug, Args)]
@@ -67,6 +69,8 @@ pub(crate) struct Set {
     /// list. With `none`, only credentials are hidden
     #[arg(long, value_delimiter = ',', value_name = "NAME[,NAME...]|none")]
     redact: Option<Vec<String>>,
+    #[command(flatten)]
+    acme: IssuerFlags,
 }
 
 impl Command {
@@ -96,7 +100,7 @@ impl Command {
 
 impl Set {
     async fn run(self, session: &Session) -> Result<(), CliError> {
-        let Self { account_id, region, execute_api_url, rate, burst, user_pool, redact } = self;
+        let Self { account_id, region, execute_api_url, rate, burst, user_pool, redact, acme } = self;
         let limits = Limits::new(rate, burst);
         let mut operations = limits.operations("throttleSettings");
         for (path, value) in [("accountId", &account_id), ("region", &region), ("executeApiUrl", &execute_api_url)] {
@@ -114,9 +118,13 @@ impl Set {
         let trimmed = |names: Vec<String>| names.iter().map(|name| name.trim().to_owned()).collect();
         let redacted: Option<Vec<_>> = redact.map(trimmed).map(|names| if names == [NONE] { vec![] } else { names });
         operations.extend(redacted.iter().map(|names| patch::replace("redactedNames", names.join(","))));
+        let acme_issuer = acme.issuer()?;
+        if acme.is_given() {
+            operations.extend(issuer_operations("acmeIssuer", acme_issuer.as_ref()));
+        }
         if operations.is_empty() {
             return Err(CliError::usage(
-                "expected --execute-api-url, --account-id, --region, --rate, --burst, --user-pool or --redact",
+                "expected --acme-directory, --execute-api-url, --account-id, --region, --rate, --burst, --user-pool or --redact",
             ));
         }
         match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
@@ -129,6 +137,7 @@ impl Set {
                     throttle_settings: limits.throttle(),
                     user_pools: user_pool.into_iter().filter(|(_, issuer)| issuer != NONE).collect(),
                     redacted_names: redacted.unwrap_or_default(),
+                    acme_issuer,
                     ..Account::default()
                 };
                 ACCOUNT.create(session, document::Kind::Account(account)).await

@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use sluice_proto::model::{Certificate, Kind, document};
 
-use super::shared::{self, DeleteArgs, GetArgs, read_pem};
+use super::{
+    acme::{self, Expected, IssuanceWait, OrderFlags},
+    shared::{self, DeleteArgs, GetArgs, read_pem},
+};
 use crate::{
     args::Page,
     client::{resource_kind::ResourceKind, session::Session},
@@ -17,7 +20,13 @@ pub(super) const CERTIFICATE: ResourceKind = ResourceKind {
     kind: Kind::Certificate,
     word: "certificate",
     id_chars: None,
-    columns: &[column("NAME", "id"), column("DOMAINS", "domainNames"), time("EXPIRES", "notAfter")],
+    columns: &[
+        column("NAME", "id"),
+        column("DOMAINS", "domainNames"),
+        time("EXPIRES", "notAfter"),
+        time("RENEWAL", "acmeStatus.renewalDate"),
+        column("FAILURES", "acmeStatus.failedAttempts"),
+    ],
     absent: &[],
 };
 
@@ -40,6 +49,30 @@ Examples:
         /// File with the intermediate certificates
         #[arg(long, value_name = "FILE")]
         chain: Option<PathBuf>,
+    },
+    /// Obtain a certificate with ACME; the cluster renews it automatically
+    #[command(after_help = "\
+The certificate authority is the one from `sluice account set --acme-directory`, unless this command has that flag.
+
+Example:
+  sluice certificate request example.com www.example.com --name example")]
+    Request {
+        /// Domain names that the certificate covers. They must resolve to the data nodes; wildcards are not supported
+        #[arg(required = true, value_name = "DOMAIN")]
+        domains: Vec<String>,
+        /// Name by which domains refer to the certificate [default: the first domain name]
+        #[arg(long)]
+        name: Option<String>,
+        #[command(flatten)]
+        order: Box<OrderFlags>,
+    },
+    /// Renew an ACME certificate now, or retry a failed order without waiting for the next attempt
+    #[command(after_help = "Example:\n  sluice certificate renew api.example.com")]
+    Renew {
+        /// Name or ID
+        name: String,
+        #[command(flatten)]
+        wait: IssuanceWait,
     },
     /// List certificates with their domain names and expiry dates
     #[command(after_help = "Example:\n  sluice certificate list")]
@@ -65,6 +98,16 @@ impl Command {
                 let (stored, version) = shared::read_or_default::<Certificate>(session, &CERTIFICATE, &name).await?;
                 let imported = Certificate { id: name, tags: stored.tags, ..imported };
                 shared::write(session, &CERTIFICATE, document::Kind::Certificate(imported), version).await
+            }
+            Self::Request { domains, name, order } => {
+                let domains: Vec<_> =
+                    domains.iter().map(|name| name.trim_end_matches('.').to_ascii_lowercase()).collect();
+                let id = name.unwrap_or_else(|| acme::certificate_id(&domains[0]));
+                let (operations, expected) = order.operations(session, &id, domains).await?;
+                order.wait.print_certificate(session, session.change(operations).await?, expected).await
+            }
+            Self::Renew { name, wait } => {
+                wait.print_certificate(session, session.change(vec![acme::renewal(&name)]).await?, Expected::New).await
             }
             Self::List(page) => CERTIFICATE.list(session, &[], &page).await,
             Self::Get(GetArgs { name, freshness }) => {

@@ -6,10 +6,17 @@ use clap::{Args, Subcommand};
 use sluice_model::domain::RoutingMode;
 use sluice_proto::model::{ApiMapping, DomainName, Kind, MutualTlsAuthentication, document};
 
-use super::shared::{self, NONE};
+use super::{
+    acme::{self, OrderFlags},
+    shared::{self, NONE},
+};
 use crate::{
     args::{Confirmation, Page, freshness::Freshness, stage_name},
-    client::{kinds::API, resource_kind::ResourceKind, session::Session},
+    client::{
+        kinds::API,
+        resource_kind::{ResourceKind, put},
+        session::Session,
+    },
     error::CliError,
     output::table::{column, count},
 };
@@ -33,6 +40,7 @@ pub(crate) enum Command {
     /// Create a custom domain; then add an API to it with `sluice domain map`
     #[command(after_help = "\
 Examples:
+  sluice domain create api.example.com --acme
   sluice domain create api.example.com --certificate example
   sluice domain create '*.example.com' --certificate wildcard --trust-store partners")]
     Create {
@@ -41,6 +49,12 @@ Examples:
         domain: String,
         #[command(flatten)]
         settings: Settings,
+        /// Obtain a certificate with ACME, named like the domain, and renew it automatically. The certificate authority is
+        /// the one from `sluice account set --acme-directory`, unless this command has that flag
+        #[arg(long, conflicts_with = "certificate")]
+        acme: bool,
+        #[command(flatten)]
+        order: Box<OrderFlags>,
     },
     /// Change the certificate, TLS settings or routing mode of a domain
     #[command(
@@ -139,9 +153,15 @@ pub(crate) struct Map {
 impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
-            Self::Create { domain, settings } => {
+            Self::Create { acme: false, order, .. } if order.is_given() => {
+                Err(CliError::usage("the --acme-* flags need --acme"))
+            }
+            Self::Create { domain, settings, acme, order } => {
                 let mut domain = DomainName { domain_name: domain, ..DomainName::default() };
                 settings.apply(&mut domain);
+                if acme {
+                    return create_with_acme(session, domain, &order).await;
+                }
                 DOMAIN.create(session, document::Kind::DomainName(domain)).await
             }
             Self::Set { settings, .. } if settings == Settings::default() => {
@@ -211,6 +231,19 @@ impl Map {
         })
         .await
     }
+}
+
+/// Creates the domain and its certificate in one change.
+async fn create_with_acme(session: &Session, mut domain: DomainName, order: &OrderFlags) -> Result<(), CliError> {
+    let id = acme::certificate_id(&domain.domain_name);
+    let (mut operations, expected) = order.operations(session, &id, vec![domain.domain_name.clone()]).await?;
+    domain.certificate_id = Some(id);
+    operations.push(put(document::Kind::DomainName(domain), Some(0)));
+    let mut reply = session.change(operations).await?;
+    order.wait.until_served(session, &reply, expected).await?;
+    reply.results.reverse();
+    DOMAIN.print_changed(session, "created", reply);
+    Ok(())
 }
 
 fn unmap(domain: &mut DomainName, base_path: &str) -> Result<(), CliError> {

@@ -103,6 +103,9 @@ pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
     let is_table = session.output.format() == Format::Table;
     if let Some(fields) = document.as_object_mut().filter(|_| is_table) {
         fields.shift_remove("privateKey");
+        if let Some(Value::Object(order)) = fields.get_mut("acmeStatus").and_then(|status| status.get_mut("order")) {
+            order.shift_remove("privateKey");
+        }
         for (field, value) in fields.iter_mut() {
             match (field.as_str(), &*value) {
                 ("notBefore" | "notAfter", Value::Number(seconds)) => {

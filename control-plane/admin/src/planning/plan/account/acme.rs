@@ -14,10 +14,13 @@ use crate::{
 };
 
 impl<T: Tables> Planner<'_, T> {
-    /// Encrypts the secret of the issuer in the field `at`.
+    /// Verifies the root certificates and encrypts the secret of the issuer in the field `at`.
     pub(crate) fn seal_acme_issuer(&self, at: &str, issuer: Option<&mut AcmeIssuer>) -> Result<(), Refused> {
         let Some(issuer) = issuer else { return Ok(()) };
         let mut errors = Diagnostics::new();
+        if let Some(Err(error)) = issuer.ca_certificates.as_deref().map(sluice_x509::describe) {
+            errors.error(error.code, format!("{at}.caCertificates"), error.message);
+        }
         errors.absorb(at, self.tools.secrets.credentials(&self.view)?.seal_acme_issuer(issuer));
         if errors.has_errors() { Err(Refused::faults(errors.into_messages())) } else { Ok(()) }
     }
@@ -33,7 +36,6 @@ impl<T: Tables> Planner<'_, T> {
         }
         certificate.acme_status = Some(acme::status_after_renew(certificate.acme_status.take(), seconds(self.now_ms)));
         let rows = vec![self.row(&certificate, Vec::new(), (found.version != PENDING).then_some(found.version))?];
-        certificate.private_key = None;
         Ok(planned(certificate, rows))
     }
 }

@@ -1,0 +1,109 @@
+//! One attempt to obtain a certificate, and its changes to the certificate's row.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use sluice_model::CredentialKey;
+use sluice_proto::{
+    model::{AcmeOrder, AcmeSettings, AcmeStatus, Certificate},
+    raft::Table,
+};
+use sluice_x509::{KeyPairPem, Purpose};
+
+use crate::{backoff, error::AcmeError, store::Store};
+
+/// The state of an attempt. It ends as soon as an operator changes what it was started for.
+pub(crate) struct Attempt {
+    pub(crate) store: Arc<Store>,
+    pub(crate) id: String,
+    pub(crate) settings: AcmeSettings,
+    /// The order as it is stored.
+    pub(crate) order: Option<AcmeOrder>,
+}
+
+impl Attempt {
+    /// Reads the certificate; `None` if it is gone or was imported.
+    pub(crate) fn load(store: Arc<Store>, id: String) -> Option<Self> {
+        let certificate = Certificate::decode(store.raft.view().get(Table::Certificate, &[&id])?.bytes).ok()?;
+        let order = certificate.acme_status.and_then(|status| status.order);
+        Some(Self { store, id, settings: certificate.acme?, order })
+    }
+
+    /// Stores the order, unless it is unchanged.
+    pub(crate) async fn save_order(&mut self, order: &AcmeOrder) -> Result<(), AcmeError> {
+        if self.order.as_ref() == Some(order) {
+            return Ok(());
+        }
+        self.update(|certificate, _| certificate.acme_status.get_or_insert_default().order = Some(order.clone())).await
+    }
+
+    /// Verifies the issued chain against its key and names, and replaces the certificate with it.
+    pub(crate) async fn install(&mut self, chain: &str, private_key: &str) -> Result<(), AcmeError> {
+        let now = self.store.now();
+        let unusable =
+            |reason: String| AcmeError::InvalidOrder(format!("the issued certificate is unusable: {reason}"));
+        let issued =
+            KeyPairPem::parse(chain, "", private_key, Purpose::Server).map_err(|error| unusable(error.message))?;
+        issued.check_validity(now).map_err(|error| unusable(error.message))?;
+        if let Some(name) = self.settings.domain_names.iter().find(|name| !issued.info.domain_names.contains(name)) {
+            return Err(unusable(format!("it does not cover {name}")));
+        }
+        let (not_before, not_after) = (issued.info.not_before, issued.info.not_after);
+        self.update(|certificate, credentials| {
+            certificate.certificate = Some(issued.certificate.clone());
+            certificate.certificate_chain = Some(issued.chain.clone()).filter(|chain| !chain.is_empty());
+            certificate.private_key = Some(issued.private_key.clone());
+            // Only a key that is already encrypted can cause an error.
+            drop(credentials.seal_certificate(certificate));
+            certificate.domain_names.clone_from(&issued.info.domain_names);
+            (certificate.not_before, certificate.not_after) = (Some(not_before), Some(not_after));
+            certificate.updated_date = Some(now);
+            let renewal_date = backoff::renewal_date(not_before, not_after, now);
+            certificate.acme_status = Some(AcmeStatus { renewal_date, ..AcmeStatus::default() });
+        })
+        .await
+    }
+
+    /// Stores a failure and the time of the next attempt. The current certificate is not touched.
+    pub(crate) async fn record(&mut self, error: &AcmeError, retry_after: Option<i64>) -> Result<(), AcmeError> {
+        let now = self.store.now();
+        self.update(|certificate, _| {
+            let status = certificate.acme_status.get_or_insert_default();
+            status.failure_reason = Some(error.reason());
+            if matches!(error, AcmeError::NoIssuer) {
+                status.retry_date = None;
+                return;
+            }
+            status.failed_attempts = status.failed_attempts.saturating_add(1);
+            status.retry_date =
+                Some(backoff::retry_date(status.failed_attempts, certificate.not_after, retry_after, now));
+            if error.ends_order() {
+                status.order = None;
+            }
+        })
+        .await
+    }
+
+    /// Applies `change` to the current row, which preserves concurrent changes of other fields such as tags.
+    async fn update(&mut self, change: impl Fn(&mut Certificate, &CredentialKey)) -> Result<(), AcmeError> {
+        let order_of = |certificate: &Certificate| certificate.acme_status.as_ref()?.order.clone();
+        loop {
+            let (row, credentials) = {
+                let view = self.store.raft.view();
+                (
+                    view.get(Table::Certificate, &[&self.id]).ok_or(AcmeError::Superseded)?,
+                    self.store.credentials(&view)?,
+                )
+            };
+            let mut certificate = Certificate::decode(row.bytes.clone()).map_err(|_| AcmeError::Superseded)?;
+            if certificate.acme.as_ref() != Some(&self.settings) || order_of(&certificate) != self.order {
+                return Err(AcmeError::Superseded);
+            }
+            change(&mut certificate, &credentials);
+            if self.store.put(Table::Certificate, &self.id, certificate.encode_to_vec(), Some(row)).await? {
+                self.order = order_of(&certificate);
+                return Ok(());
+            }
+        }
+    }
+}

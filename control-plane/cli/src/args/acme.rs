@@ -1,0 +1,65 @@
+//! Flags that select an ACME certificate authority.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use sluice_proto::{admin::PatchOperation, model::AcmeIssuer};
+
+use crate::{args::patch, error::CliError};
+
+/// A certificate authority. The flags replace all of its settings together.
+#[derive(Debug, Args)]
+pub(crate) struct IssuerFlags {
+    /// HTTPS URL of the ACME directory of the certificate authority that issues certificates; `none` removes the setting
+    #[arg(long, value_name = "URL|none")]
+    acme_directory: Option<String>,
+    /// Agree to the terms of service of the certificate authority in --acme-directory
+    #[arg(long, requires = "acme_directory")]
+    acme_accept_terms: bool,
+    /// Contact address for the ACME account
+    #[arg(long, requires = "acme_directory", value_name = "ADDRESS")]
+    acme_email: Option<String>,
+    /// PEM file of the root certificates that verify --acme-directory, for a private certificate authority. Default: the
+    /// system roots of the control nodes
+    #[arg(long, requires = "acme_directory", value_name = "FILE")]
+    acme_ca_file: Option<PathBuf>,
+    /// Key ID for external account binding, if the certificate authority requires it
+    #[arg(long, requires_all = ["acme_directory", "acme_eab_key_file"], value_name = "ID")]
+    acme_eab_key_id: Option<String>,
+    /// File that contains the base64url HMAC key for external account binding
+    #[arg(long, requires = "acme_eab_key_id", value_name = "FILE")]
+    acme_eab_key_file: Option<PathBuf>,
+}
+
+impl IssuerFlags {
+    /// Returns whether the flags set or remove the certificate authority.
+    pub(crate) fn is_given(&self) -> bool {
+        self.acme_directory.is_some()
+    }
+
+    /// Returns the certificate authority, with the contents of the files.
+    pub(crate) fn issuer(&self) -> Result<Option<AcmeIssuer>, CliError> {
+        let Some(directory_url) = self.acme_directory.clone().filter(|url| url != "none") else { return Ok(None) };
+        let read = |path: &Path| std::fs::read_to_string(path).map_err(|error| CliError::file(path, &error));
+        let key = self.acme_eab_key_file.as_deref().map(read).transpose()?;
+        Ok(Some(AcmeIssuer {
+            directory_url,
+            terms_of_service_agreed: self.acme_accept_terms,
+            email: self.acme_email.clone(),
+            ca_certificates: self.acme_ca_file.as_deref().map(read).transpose()?,
+            external_account_key_id: self.acme_eab_key_id.clone(),
+            external_account_key: key.map(|key| key.trim().to_owned()),
+        }))
+    }
+}
+
+/// Returns the operations that replace the field `path` with `issuer`.
+pub(crate) fn issuer_operations(path: &str, issuer: Option<&AcmeIssuer>) -> Vec<PatchOperation> {
+    let mut operations = vec![patch::remove(path)];
+    if let Ok(serde_json::Value::Object(fields)) = serde_json::to_value(issuer) {
+        operations.extend(fields.iter().map(|(field, value)| {
+            patch::replace(format!("{path}/{field}"), value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+        }));
+    }
+    operations
+}
