@@ -86,6 +86,7 @@ sluice_quick_tools() {
     sluice_pip awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
     sluice_pip fastapi==0.168.4 uvicorn==0.58.0 flask==3.1.3 pydantic==2.14.4 || true
     sluice_pip websockets==17.4 || true
+    command -v pebble >/dev/null 2>&1 || sluice_install_packages pebble || true
     sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
     sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
     sluice_pip grpcio==1.85.1 || true
@@ -101,6 +102,7 @@ sluice_slow_tools() {
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
     command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true
+    command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true
     sluice_npm playwright-core@1.64.1 @aws-sdk/client-apigatewaymanagementapi@3.1178.0 || true
     local prefix
     if prefix=$(sluice_autobahn); then export WSTEST="$prefix/bin/wstest"; fi

@@ -17,10 +17,10 @@ def free_address():
 class Node:
     """A daemon with its own data directory and ports."""
 
-    def __init__(self, stack, directory, role, *flags):
+    def __init__(self, stack, directory, role, *flags, addresses=None):
         self.stack, self.directory = stack, directory
         listeners = ["admin", "peer", "http"] if role == "control" else ["http", "peer", "operations"]
-        self.addresses = {name: free_address() for name in listeners}
+        self.addresses = {name: free_address() for name in listeners} | (addresses or {})
         self.urls = {name: f"http://{address}" for name, address in self.addresses.items()}
         self.command = [pathlib.Path(SLUICE).with_name(f"sluice-{role}"), "--data-dir", directory, *flags]
         self.command += [f"--listen-{name}={address}" for name, address in self.addresses.items()]
