@@ -3,7 +3,7 @@
 #   deploy/demo.sh [--once] [--data-dir DIR]
 #     --once          run the tour, stop the cluster, exit 0 (1 when a step did not do what it should)
 #     --data-dir DIR  keep the cluster's data there (default: a temporary folder, removed at the end)
-# Needs Debian or Ubuntu with Rust; installs libclang, g++, make and curl when they are missing.
+# Needs Debian or Ubuntu with Rust; installs libclang, g++, make, curl and Node.js when they are missing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -24,6 +24,7 @@ work=$(mktemp -d)
 cluster=""
 backend=""
 failed=0
+console=http://127.0.0.1:7180/console/
 
 finish() {
     [ -z "$cluster" ] || { kill "$cluster" 2>/dev/null && wait "$cluster" 2>/dev/null; } || true
@@ -216,10 +217,14 @@ tour() {
     leader=$(sluice -o json node list | tr -d '\n' | grep -oE '\{[^{}]*"state": *"leader"[^{}]*\}' | sed -n 's/.*"raftId": *\([0-9]*\).*/\1/p')
     pid=$(sed -n "s/.*\"control-$leader\": *\([0-9]*\).*/\1/p" "$work/ready")
     [ -n "$pid" ] || { echo "no process of the leader, control-$leader, is known" >&2; failed=1; return; }
+    [ "$leader" != 1 ] || console=http://127.0.0.1:7181/console/
     show "kill -9 $pid   # control-$leader"
     show "curl -sS -o /dev/null -w '%{http_code}\n' http://127.0.0.1:8081/_aws/execute-api/$api/prod/pets/9"; expect 200
     show "sluice --timeout 20s key create bob"; expect bob
     show "sluice cluster status"; expect leader
+
+    title "10. Every control node serves the web console"
+    show "curl -fsS -o /dev/null -w '%{http_code}\n' $console"; expect 200
 }
 
 # -- build, start, tour ---------------------------------------------------------------------------------------------
@@ -249,7 +254,7 @@ if [ "$failed" -ne 0 ]; then
 fi
 [ "$once" = no ] || exit "$failed"
 cat <<TEXT
-The cluster keeps running until Ctrl-C. In another terminal:
+The cluster keeps running until Ctrl-C. Open the web console at $console, or in another terminal:
 
   export PATH="$bin:\$PATH" SLUICE_CONTROL="$SLUICE_CONTROL"
 

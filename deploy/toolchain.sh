@@ -23,6 +23,8 @@ sluice_install_packages() {
     command -v g++ >/dev/null 2>&1 || need+=(g++)
     command -v make >/dev/null 2>&1 || need+=(make)
     command -v curl >/dev/null 2>&1 || need+=(curl)
+    # Node.js builds the web console and the developer portal.
+    command -v npm >/dev/null 2>&1 || need+=(nodejs npm)
     local package
     for package in "$@"; do
         dpkg -s "$package" >/dev/null 2>&1 || need+=("$package")

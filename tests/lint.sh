@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Lints shell, Python, JavaScript and TypeScript files, and type-checks Python outside the tests. tests/run.sh calls it.
+# Lints shell, Python, JavaScript and TypeScript files, and type-checks the front ends and the Python outside the tests.
+# tests/run.sh calls it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=/dev/null
@@ -33,7 +34,19 @@ if select_files '*.py'; then
         python3 -m mypy --strict --cache-dir "$SLUICE_CACHE/mypy" "${files[@]}"
     fi
 fi
-if select_files '*.js' '*.cjs' '*.mjs' '*.ts' '*.mts'; then
+if select_files '*.js' '*.cjs' '*.mjs' '*.ts' '*.mts' '*.tsx'; then
     sluice_npm eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript-eslint@8.77.0 typescript@5.9.3
     "${NODE_PATH##*:}/.bin/eslint" --config tests/eslint.config.cjs --max-warnings 0 "${files[@]}"
+fi
+if select_files '*/web/package-lock.json'; then
+    if grep -l '"resolved":' "${files[@]}"; then
+        echo "these lock files name a registry; regenerate them with npm's --omit-lockfile-registry-resolved" >&2
+        exit 1
+    fi
+    for package in "${files[@]%/package-lock.json}"; do
+        if [ ! "$package/node_modules/.package-lock.json" -nt "$package/package-lock.json" ]; then
+            npm ci --silent --no-audit --no-fund --ignore-scripts --prefix "$package"
+        fi
+        npm run --silent --prefix "$package" check
+    done
 fi
