@@ -119,7 +119,7 @@ Examples:
   sluice get UsagePlan -o json")]
 pub(crate) struct Get {
     /// Kind of object: RestApi, HttpApi, WebSocketApi, UsagePlan, ApiKey, VpcLink, Function, Credential, IamPolicy,
-    /// IamUser, IamRole, IamAccessKey, DomainName, Certificate, TrustStore, ClientCertificate, WebAcl, RuleGroup, IpSet,
+    /// IamUser, IamRole, IamAccessKey, Portal, DomainName, Certificate, TrustStore, ClientCertificate, WebAcl, RuleGroup, IpSet,
     /// RegexPatternSet, Alarm or Account
     kind: String,
     /// Name or ID of one object [default: all objects of the kind]

@@ -1,5 +1,6 @@
-//! `api`: create, list, get, set, delete, import, export, deploy.
+//! `api`: create, list, get, set, delete, import, document, export, deploy.
 
+mod documentation;
 mod export;
 
 use std::{
@@ -22,7 +23,7 @@ use sluice_proto::{
 use sluice_rpc::admin::apis_client::ApisClient;
 use tonic::{Status, Streaming};
 
-use self::export::Export;
+use self::{documentation::Document, export::Export};
 use crate::{
     args::{
         Confirmation, Page,
@@ -112,6 +113,10 @@ Examples:
   sluice api import pets.yaml --update pets --mode merge
   sluice api import pets.yaml --parameter Pets.Arn=arn:aws:lambda:us-east-1:123456789012:function:pets")]
     Import(#[command(flatten)] Import),
+    /// Replace the documentation parts of an API with the summaries and descriptions of an OpenAPI file; a developer
+    /// portal shows them after the next deployment
+    #[command(after_help = "Example:\n  sluice api document pets pets.yaml")]
+    Document(#[command(flatten)] Document),
     /// Export an API as an OpenAPI or Swagger file that `sluice api import` can read back; prints JSON unless `-o yaml`
     /// is given
     #[command(after_help = "\
@@ -232,6 +237,7 @@ impl Command {
                 API.delete(session, &[&session.id_of(&API, &api).await?], &api, consent).await
             }
             Self::Import(import) => import.run(session).await,
+            Self::Document(document) => document.run(session).await,
             Self::Export(export) => export.run(session).await,
             Self::Deploy { api, stage, description, variable, canary, wait } => {
                 let api_id = session.id_of(&API, &api).await?;
