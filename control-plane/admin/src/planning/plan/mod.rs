@@ -6,7 +6,6 @@
 mod account;
 mod alarm;
 mod api;
-mod api_key;
 mod auto_deploy;
 mod callees;
 mod closed;
@@ -18,12 +17,10 @@ mod edge;
 mod function;
 mod iam;
 mod log_group;
-mod portal;
 mod row;
 mod served;
 mod stage;
-mod usage_plan;
-mod usage_plan_key;
+mod usage;
 mod vpc_link;
 
 use prost::Message as _;
@@ -50,18 +47,16 @@ use crate::{
     planning::{api_index::ApiIndexCache, compiler::Compiler, function_hosts::FunctionHosts},
 };
 
-pub(crate) use api_key::{key_row, without_secrets};
 pub(crate) use auto_deploy::{AutoDeployed, changed_apis};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub(crate) use dry_run::Rehearsal;
 pub(crate) use edge::WafTarget;
 pub(crate) use iam::ACCESS_KEY;
-pub(crate) use portal::developer::{Developer, is_developer_key, printable};
 pub(crate) use row::{level_fits, put_row, removal};
 pub(crate) use served::Served;
 pub(crate) use stage::{canary_as_stage, no_canary, stage_row, stage_stamped, unserved_settings};
-pub(crate) use usage_plan_key::{joined, shared_stage};
+pub(crate) use usage::{Developer, is_developer_key, joined, key_row, printable, shared_stage, without_secrets};
 
 /// Stands for the version of rows that earlier operations of the same change write: the real one is not known yet.
 pub(crate) const PENDING: u64 = u64::MAX;

@@ -13,13 +13,15 @@ use sluice_proto::{
 };
 use sluice_state::Tables;
 
-use super::{PENDING, Planned, Planner, checked, missing, planned, put_row, removal, row::row_of_document, seconds};
 use crate::{
     document::{
         read,
         resource_kind::{ResourceKind as _, row},
     },
     error::Refused,
+    planning::plan::{
+        PENDING, Planned, Planner, checked, missing, planned, put_row, removal, row::row_of_document, seconds,
+    },
 };
 
 impl<T: Tables> Planner<'_, T> {
@@ -124,7 +126,7 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     /// Returns the rows that delete the keys of the subscription stored under `key`.
-    pub(super) fn key_removals_of(&self, key: &[String]) -> Vec<RowChange> {
+    pub(crate) fn key_removals_of(&self, key: &[String]) -> Vec<RowChange> {
         let found = read::find::<PortalSubscription, _>(&self.view, key);
         found.map(|found| self.key_removals(&found.document)).unwrap_or_default()
     }

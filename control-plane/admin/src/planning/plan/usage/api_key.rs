@@ -7,8 +7,10 @@ use sluice_proto::{
 };
 use sluice_state::{Tables, View};
 
-use super::{Planned, Planner, check_id, checked, planned, put_row, row::row_of_document, seconds};
-use crate::error::{Reason, Refused};
+use crate::{
+    error::{Reason, Refused},
+    planning::plan::{Planned, Planner, check_id, checked, planned, put_row, row::row_of_document, seconds},
+};
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates an API key, or replaces what may change of one: never its value.

@@ -12,10 +12,7 @@ use sluice_proto::{
 use sluice_state::{Tables, View};
 
 use super::{
-    PENDING, Planned, Planner,
     api_key::key_row,
-    check_id, checked, missing, planned, put_row,
-    row::row_of_document,
     usage_plan::{plan_refs, same},
 };
 use crate::{
@@ -24,11 +21,12 @@ use crate::{
         resource_kind::ResourceKind,
     },
     error::Refused,
+    planning::plan::{PENDING, Planned, Planner, check_id, checked, missing, planned, put_row, row::row_of_document},
 };
 
 impl<T: Tables> Planner<'_, T> {
     /// Puts a key into a plan.
-    pub(super) fn put_usage_plan_key(
+    pub(crate) fn put_usage_plan_key(
         &mut self,
         mut member: UsagePlanKey,
         expected: Option<u64>,

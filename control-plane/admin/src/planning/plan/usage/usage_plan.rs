@@ -9,10 +9,11 @@ use sluice_proto::{
 };
 use sluice_state::Tables;
 
-use super::{Planned, Planner, check_id, checked, newly_closed, planned, usage_plan_key::shared_stage};
+use super::usage_plan_key::shared_stage;
 use crate::{
     document::{read, resource_kind::row},
     error::{Refused, fault},
+    planning::plan::{Planned, Planner, check_id, checked, newly_closed, planned},
 };
 
 impl<T: Tables> Planner<'_, T> {
