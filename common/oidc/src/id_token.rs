@@ -41,6 +41,23 @@ impl fmt::Debug for Identity {
 }
 
 impl Identity {
+    fn new(issuer: String, subject: String, claims: Map<String, Value>, id_token: String) -> Self {
+        let text = |name: &str| claims.get(name)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+        let (email, name) = (text("email"), text("name").or_else(|| text("preferred_username")));
+        // Amazon Cognito sends a string.
+        let email_verified = claims.get("email_verified").is_some_and(|verified| matches(verified, "true"));
+        Self { issuer, subject, email, email_verified, name, claims, id_token }
+    }
+
+    /// Adds the claims of a UserInfo response about the same subject. The email address and its verification come from there.
+    pub(crate) fn with_user_info(self, mut claims: Map<String, Value>) -> Self {
+        if claims.get("sub").and_then(Value::as_str) != Some(self.subject.as_str()) {
+            return self;
+        }
+        claims.extend(self.claims.into_iter().filter(|(name, _)| name != "email" && name != "email_verified"));
+        Self::new(self.issuer, self.subject, claims, self.id_token)
+    }
+
     /// Returns whether the claim `name` equals `value`, or is a list that contains it.
     pub fn has_claim(&self, name: &str, value: &str) -> bool {
         self.claims.get(name).is_some_and(|claim| matches(claim, value))
@@ -117,11 +134,7 @@ impl<'a> IdToken<'a> {
             return Err(OidcError::Token(problem));
         }
         let subject = text("sub").ok_or(OidcError::Token("it has no subject"))?;
-        let (email, name) = (text("email"), text("name").or_else(|| text("preferred_username")));
-        // Amazon Cognito sends a string.
-        let email_verified = claim("email_verified").is_some_and(|verified| matches(verified, "true"));
-        let (issuer, id_token) = (client.issuer.clone(), self.text.to_owned());
-        Ok(Identity { issuer, subject, email, email_verified, name, claims: self.claims, id_token })
+        Ok(Identity::new(client.issuer.clone(), subject, self.claims, self.text.to_owned()))
     }
 }
 

@@ -152,6 +152,42 @@ impl RelyingParty {
     /// # Errors
     /// Any [`OidcError`].
     pub async fn finish(&self, client: &Client, attempt: &Attempt, query: &str) -> Result<Identity, OidcError> {
+        Ok(self.redeem(client, attempt, query).await?.0)
+    }
+
+    /// Like [`Self::finish`], but if the ID token has no email address, adds the claims of the UserInfo endpoint. OpenID Connect
+    /// Core 1.0, section 5.4, lets a provider return them only there.
+    ///
+    /// # Errors
+    /// Any [`OidcError`].
+    pub async fn finish_with_profile(
+        &self,
+        client: &Client,
+        attempt: &Attempt,
+        query: &str,
+    ) -> Result<Identity, OidcError> {
+        let (identity, access_token) = self.redeem(client, attempt, query).await?;
+        let provider = self.providers.get(&client.issuer, Refresh::IfExpired).await?;
+        let (None, Some(url), Some(token)) = (&identity.email, &provider.metadata.userinfo_endpoint, access_token)
+        else {
+            return Ok(identity);
+        };
+        let request =
+            Request::get(url).header(header::AUTHORIZATION, format!("Bearer {token}")).body(bytes::Bytes::new());
+        let request = request.map_err(|error| OidcError::Provider(format!("invalid UserInfo request: {error}")))?;
+        let (status, body) = self.providers.send(request).await?;
+        // Some providers reject the request if the scopes include no profile.
+        let claims = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
+        Ok(identity.with_user_info(claims.unwrap_or_default()))
+    }
+
+    /// Exchanges the authorization code. Returns the user and the access token.
+    async fn redeem(
+        &self,
+        client: &Client,
+        attempt: &Attempt,
+        query: &str,
+    ) -> Result<(Identity, Option<String>), OidcError> {
         let parameter =
             |name: &str| form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value);
         // RFC 9207: a provider that names itself must be the one at which the attempt started.
@@ -165,7 +201,8 @@ impl RelyingParty {
         let code = parameter("code").ok_or_else(|| OidcError::rejected(&parameter("error").unwrap_or_default()))?;
         let provider = self.providers.get(&client.issuer, Refresh::IfExpired).await?;
         let (status, body) = self.providers.send(token_request(&provider, client, attempt, &code)?).await?;
-        let response: TokenResponse = serde_json::from_slice(&body).unwrap_or_default();
+        let mut response: TokenResponse = serde_json::from_slice(&body).unwrap_or_default();
+        let access_token = response.access_token.take();
         let token = match response {
             TokenResponse { id_token: Some(token), .. } if status.is_success() => token,
             TokenResponse { error: Some(code), .. } => return Err(OidcError::rejected(&code)),
@@ -175,7 +212,7 @@ impl RelyingParty {
         if identity.claims.get("nonce").and_then(|nonce| nonce.as_str()) != Some(attempt.nonce.as_str()) {
             return Err(OidcError::Token("its nonce belongs to another sign-in"));
         }
-        Ok(identity)
+        Ok((identity, access_token))
     }
 
     /// Verifies the signature, issuer, audience and validity period of an ID token.
@@ -196,6 +233,7 @@ impl RelyingParty {
 #[derive(Default, Deserialize)]
 struct TokenResponse {
     id_token: Option<String>,
+    access_token: Option<String>,
     error: Option<String>,
 }
 

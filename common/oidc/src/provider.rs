@@ -25,6 +25,7 @@ pub(crate) struct Metadata {
     pub(crate) authorization_endpoint: String,
     pub(crate) token_endpoint: String,
     jwks_uri: String,
+    pub(crate) userinfo_endpoint: Option<String>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
@@ -89,7 +90,9 @@ impl Providers {
         let is_allowed =
             |url: &str| url.starts_with("https://") || url.starts_with("http://") && issuer.starts_with("http://");
         let endpoints = [&metadata.authorization_endpoint, &metadata.token_endpoint, &metadata.jwks_uri];
-        if let Some(endpoint) = endpoints.into_iter().find(|endpoint| !is_allowed(endpoint)) {
+        if let Some(endpoint) =
+            endpoints.into_iter().chain(&metadata.userinfo_endpoint).find(|endpoint| !is_allowed(endpoint))
+        {
             return Err(OidcError::Provider(format!("its endpoint {endpoint:?} does not use https")));
         }
         let key_set = self.fetch(&metadata.jwks_uri).await?;

@@ -132,7 +132,7 @@ pub(super) async fn finish<R: Replica>(
     let pending = site.open::<PendingSignIn>(&admin.tools.secrets, ATTEMPT, &request.sealed_attempt);
     let pending = pending.ok_or_else(|| Refused::new(Reason::Denied, OidcError::Attempt.to_string()))?;
     let client = site.client(admin)?;
-    let identity = admin.portals.relying_party().finish(&client, &pending.attempt, &request.query).await;
+    let identity = admin.portals.relying_party().finish_with_profile(&client, &pending.attempt, &request.query).await;
     let identity = identity.map_err(|error| site.failed(&error))?;
     let is_admitted = site.admits(&identity);
     let shortened = |claim: Option<String>| claim.map(|text| printable(&text, CLAIM_CHARS_MAX));
