@@ -302,3 +302,13 @@ def test_validation_waits_for_a_data_node(start):
         assert request(f"{cluster.data[0].urls['http']}/.well-known/acme-challenge/{challenge['token']}").status == 403
 
     eventually(is_withdrawn)
+
+
+@pytest.mark.slow
+def test_a_developer_portal_does_not_hide_the_challenges_of_its_domain(start):
+    cluster, name = start(1), "developer.example.test"
+    cluster.pebble.resolve(name, HOSTS[0])
+    cluster.cli("domain", "create", name, "--acme", *cluster.pebble.flags())
+    first = cluster.issued(name)
+    cluster.cli("portal", "create", "docs", "--domain", name)
+    assert cluster.cli("certificate", "renew", name)["certificate"] != first

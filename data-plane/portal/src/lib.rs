@@ -21,7 +21,7 @@ mod pages;
 mod response;
 mod try_it;
 
-use http::{Method, Response, StatusCode, request};
+use http::{HeaderValue, Method, Response, StatusCode, header, request};
 use hyper::body::Incoming;
 use sluice_integrate::Guard;
 use sluice_pipeline::{AnswerBody, Connection, Gateway, PortalVisit};
@@ -67,9 +67,13 @@ impl PortalServer {
         };
         let mut response = result.unwrap_or_else(PortalError::into_response);
         response::protect(response.headers_mut());
+        if parts.headers.contains_key(header::TRANSFER_ENCODING) {
+            // The pipeline has not checked this request's framing, so the start of the next one is uncertain.
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
         if response.status() != StatusCode::NOT_MODIFIED {
             let length = response.body().len();
-            response.headers_mut().insert(http::header::CONTENT_LENGTH, length.into());
+            response.headers_mut().insert(header::CONTENT_LENGTH, length.into());
         }
         response.map(|body| AnswerBody::from(if is_head { bytes::Bytes::new() } else { body }))
     }

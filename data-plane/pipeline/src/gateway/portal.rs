@@ -7,6 +7,7 @@ use http::request;
 use sluice_compile::{CompiledPortal, Snapshot};
 
 use crate::gateway::Gateway;
+use crate::phases::shared::acme;
 use crate::request::connection::{Connection, Scheme};
 use crate::request::headers::host;
 
@@ -37,6 +38,10 @@ impl Gateway {
     }
 
     fn find_portal(&self, parts: &request::Parts, connection: &Connection) -> Option<Box<PortalVisit>> {
+        // The pipeline responds to the challenges for the portal's certificate.
+        if parts.uri.path().starts_with(acme::PATH_PREFIX) {
+            return None;
+        }
         let (view, host) = (self.core.pin.view()?, host(&parts.uri, &parts.headers));
         let portal = view.snapshot.portals.find(host).filter(|_| self.admits_host(parts, connection))?;
         let proxies = &self.core.settings.trusted_proxies;

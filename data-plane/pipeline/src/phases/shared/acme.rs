@@ -6,7 +6,7 @@ use sluice_integrate::Body;
 use crate::context::snapshot::SnapshotView;
 use crate::phases::phase::Reply;
 
-const PATH_PREFIX: &str = "/.well-known/acme-challenge/";
+pub(crate) const PATH_PREFIX: &str = "/.well-known/acme-challenge/";
 
 /// Returns the response to a request for a pending challenge. Other tokens are left to the APIs, whose backends may use ACME too.
 #[cold]
