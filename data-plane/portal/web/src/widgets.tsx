@@ -87,6 +87,18 @@ export function CodeBlock({ text, label }: { text: string; label: string }) {
   );
 }
 
+/** A collapsible section that renders its content only while it is open. A change of `open` overrides the user's choice. */
+export function Disclosure({ label, open = false, children }: { label: string; open?: boolean; children: () => ComponentChildren }) {
+  const [isOpen, setOpen] = useState(open);
+  useLayoutEffect(() => setOpen(open), [open]);
+  return (
+    <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{label}</summary>
+      {isOpen && children()}
+    </details>
+  );
+}
+
 export function Dialog(props: { title: string; onClose: () => void; children: ComponentChildren }) {
   const element = useRef<HTMLDialogElement>(null);
   const titleId = useId();

@@ -4,7 +4,7 @@ import type { CatalogApi } from "@gen/portal/v1/portal_pb";
 import { request } from "../client";
 import { apiPath, Link } from "../router";
 import { useLoaded, usePortal } from "../state";
-import { Badge, CopyField, Heading, Loading, Method, Problem, Prose } from "../widgets";
+import { Badge, CopyField, Disclosure, Heading, Loading, Method, Problem, Prose } from "../widgets";
 import { operationsOf, type OpenApi, type Operation } from "./openapi";
 import { Credentials, OperationView } from "./operation";
 
@@ -56,14 +56,15 @@ function Sidebar({ api, operations, current }: { api: CatalogApi; operations: Op
       <input type="search" aria-label="Search operations" placeholder="Search operations" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
       {search && found.length === 0 && <p class="muted">No operation matches.</p>}
       {[...groups].map(([name, members]) => (
-        <details key={name} open={found.length <= EXPANDED_MAX || groups.size === 1 || name === current?.group}>
-          <summary>{name}</summary>
-          {members.map((operation) => (
-            <Link key={operation.key} to={operationUrl(api, operation)} current={operation === current}>
-              <Method name={operation.method} /> <span>{operation.path}</span>
-            </Link>
-          ))}
-        </details>
+        <Disclosure key={name} label={name} open={found.length <= EXPANDED_MAX || groups.size === 1 || name === current?.group}>
+          {() =>
+            members.map((operation) => (
+              <Link key={operation.key} to={operationUrl(api, operation)} current={operation === current}>
+                <Method name={operation.method} /> <span>{operation.path}</span>
+              </Link>
+            ))
+          }
+        </Disclosure>
       ))}
     </nav>
   );

@@ -1,7 +1,5 @@
 // A JSON schema as a tree. Nested schemas render when they are opened, so recursive models stay finite.
-import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
-import { CodeBlock, Prose } from "../widgets";
+import { CodeBlock, Disclosure, Prose } from "../widgets";
 import { exampleOf, listOf, resolve, type OpenApi, type Schema } from "./openapi";
 
 const CONSTRAINTS = [
@@ -29,16 +27,6 @@ export function SchemaView(props: { file: OpenApi; mediaType: string; schema: Sc
         <Disclosure label="Example">{() => <CodeBlock label="Example" text={JSON.stringify(exampleOf(file, schema, props.direction), null, 2)} />}</Disclosure>
       )}
     </div>
-  );
-}
-
-function Disclosure({ label, children }: { label: string; children: () => ComponentChildren }) {
-  const [open, setOpen] = useState(false);
-  return (
-    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>{label}</summary>
-      {open && children()}
-    </details>
   );
 }
 

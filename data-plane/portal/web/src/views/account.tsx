@@ -44,7 +44,7 @@ export function AccountView() {
           </Link>
         </div>
       )}
-      {account.value?.subscriptions.map((subscription) => (
+      {account.value?.subscriptions.toSorted((left, right) => left.planName.localeCompare(right.planName)).map((subscription) => (
         <SubscriptionCard key={subscription.planId} subscription={subscription} />
       ))}
     </>
@@ -131,7 +131,7 @@ function KeyRow(props: { apiKey: Key; plan: CatalogPlan | undefined; busy: boole
     <div class="key">
       <div class="row">
         <h3>
-          Key <code>{apiKey.id}</code>
+          Key ID <code>{apiKey.id}</code>
         </h3>
         {apiKey.status === "ACTIVE" && <Badge tone="success">Active</Badge>}
         {apiKey.status === "DISABLED" && <Badge tone="danger">Disabled by the provider</Badge>}

@@ -18,7 +18,7 @@ export function SubscriptionStatus({ status }: { status: string }) {
 }
 
 export function quotaText(plan: CatalogPlan): string {
-  return plan.quotaLimit === undefined ? "Unlimited" : `${counted(plan.quotaLimit, "request")} per ${plan.quotaPeriod.toLowerCase()}`;
+  return plan.quotaLimit === undefined ? "Unlimited requests" : `${counted(plan.quotaLimit, "request")} per ${plan.quotaPeriod.toLowerCase()}`;
 }
 
 function rateText({ rateLimit, burstLimit }: CatalogPlan): string {
