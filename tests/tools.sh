@@ -91,6 +91,8 @@ sluice_quick_tools() {
     sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
     sluice_pip grpcio==1.85.1 || true
     sluice_npm express@5.3.0 serverless-http@4.0.0 || true
+    command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true
+    sluice_npm playwright-core@1.64.1 axe-core@4.14.1 || true
 }
 
 # Tools of the slow tier.
@@ -101,9 +103,9 @@ sluice_slow_tools() {
     sluice_pip 'moto[server]==5.2.7' || true
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
-    command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true
-    sluice_npm playwright-core@1.64.1 @aws-sdk/client-apigatewaymanagementapi@3.1178.0 || true
+    sluice_npm @aws-sdk/client-apigatewaymanagementapi@3.1178.0 || true
+    sluice_npm newman@6.2.2 @apidevtools/swagger-parser@12.1.0 || true
     local prefix
     if prefix=$(sluice_autobahn); then export WSTEST="$prefix/bin/wstest"; fi
     if prefix=$(sluice_conda_forge awscli=2.36.47); then export AWSCLI_2="$prefix/bin/aws"; fi

@@ -2,8 +2,8 @@
 
 use sluice_model::{check, protocol::Protocol};
 use sluice_openapi::{
-    Extensions, Format, Imported, ImportedApi, ImportedHttpApi, Options, read, read_as, source::Parameters, write,
-    write_http,
+    Extensions, Format, Imported, ImportedApi, ImportedHttpApi, Options, documentation::Documentation, public, read,
+    read_as, source::Parameters, write, write_http,
 };
 use sluice_proto::model::document::Kind;
 
@@ -86,6 +86,7 @@ pub fn run(input: &[u8]) {
 }
 
 fn check_http_export(api: ImportedHttpApi) {
+    check_public(&public::http_api(api.clone(), &Documentation::parse(api.api.documentation.as_deref())));
     let text = write_http(api.clone(), &Extensions::All).description.to_string();
     if text.contains("${AWS::") {
         return;
@@ -95,6 +96,13 @@ fn check_http_export(api: ImportedHttpApi) {
         Ok(Imported::Http(again)) => assert_eq!(again.canonical(), api.canonical(), "{text}"),
         other => panic!("{text} is read as {other:?}"),
     }
+}
+
+fn check_public(file: &serde_json::Value) {
+    let items = file["paths"].as_object().into_iter().flat_map(|paths| paths.values());
+    let operations = items.filter_map(|item| item.as_object()).flat_map(|item| item.values());
+    let mut fields = operations.filter_map(|operation| operation.as_object()).flat_map(|operation| operation.keys());
+    assert!(fields.all(|field| !field.starts_with("x-")), "a public operation has no extension: {file}");
 }
 
 fn written(api: &ImportedApi) {
@@ -113,6 +121,7 @@ fn written(api: &ImportedApi) {
 }
 
 fn imported(api: &ImportedApi) {
+    check_public(&public::rest_api(api.clone(), &Documentation::parse(api.rest_api.documentation.as_deref())));
     written(api);
     assert!(!api.warnings.has_errors(), "a file with an error gives no documents");
     let mut known = std::collections::BTreeSet::new();
