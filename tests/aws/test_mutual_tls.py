@@ -35,7 +35,7 @@ REJECTED = 'sluice_handshakes_failed_total{kind="client_certificate"}'
 HTTP2_BACKEND = """
 const [cert, key] = process.argv.slice(1).map((path) => require('node:fs').readFileSync(path))
 const server = require('node:http2').createSecureServer({ cert, key, requestCert: true, rejectUnauthorized: false }, (request, response) =>
-  response.end(request.socket.getPeerCertificate().subject?.CN ?? 'nobody'))
+  response.end(JSON.stringify(request.socket.getPeerCertificate().subject?.CN ?? 'nobody')))
 server.listen(0, '127.0.0.1', () => console.log(server.address().port))
 """
 
@@ -247,7 +247,7 @@ class WhoAmI(BaseHTTPRequestHandler):
 
     def do_GET(self):
         self.server.peers.add(self.client_address)
-        body = common_name(self.connection).encode()
+        body = json.dumps(common_name(self.connection)).encode()
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
 
 
@@ -280,7 +280,8 @@ def test_each_stage_presents_its_own_certificate_to_a_shared_backend(edge, clust
         return {"type": "HTTP_PROXY", "httpMethod": "GET", "uri": f"https://localhost:{port}/", "tlsConfig": tls, **members}
 
     def seen(api):
-        names = {api.get(path).body.decode() for path in ("/http1", "/http2", "/link") for _ in range(3)}
+        names = {api.get(path).json() for path in ("/http1", "/http2", "/link") for _ in range(3)}
+        names.add(api.get("/aggregate").json()["backend"])
         with connect(f"ws://{api.host}/prod/socket", sock=WebSocketApi.socket(types.SimpleNamespace(gateways=[cluster.gateway]))) as client:
             return names | {client.recv(TIMEOUT)}
 
@@ -289,6 +290,7 @@ def test_each_stage_presents_its_own_certificate_to_a_shared_backend(edge, clust
             "/http1": proxy(http1.server_port),
             "/http2": proxy(http2, backendProtocol="HTTP2"),
             "/link": proxy(http1.server_port, **vpc_link(cluster, http1.server_port)),
+            "/aggregate": {"type": "AGGREGATE", "aggregation": {"calls": [{"name": "backend", **proxy(http1.server_port), "type": "HTTP"}]}},
             "/socket": proxy(sockets, webSocketPassthrough=True),
         }
         first, second = unique("first"), unique("second")
@@ -300,4 +302,4 @@ def test_each_stage_presents_its_own_certificate_to_a_shared_backend(edge, clust
         assert seen(apis[0]) == {"renewed"}
         test = ("route", "test", apis[0].id, "GET", "/http1")
         for options, expected in [((), "nobody"), (("--stage", "prod"), "renewed"), (("--client-certificate", second), "two")]:
-            assert cluster.cli(*test, *options)["body"] == expected
+            assert json.loads(cluster.cli(*test, *options)["body"]) == expected
