@@ -280,8 +280,11 @@ def test_a_private_key_is_never_readable_and_survives_key_rotation_and_a_restore
         address = other.ready["gatewayTls"][0].removeprefix("https://")
         curl = ["curl", "-q", "-s", "--noproxy", "*", "--cacert", root.file, "--connect-to", f"::{address}", "-w", "%{http_code}"]
 
-        def is_served_and_protected():
+        def has_status(status):
             done = subprocess.run([*curl, "https://secret.example.test/v1/pets"], capture_output=True, text=True, timeout=30, check=False)
-            assert done.stdout.endswith('{"message":"Forbidden"}403')
+            assert done.stdout.endswith(status)
 
-        eventually(is_served_and_protected)
+        # The web ACL blocks addresses outside its IP set. Other requests reach the backend, which is down.
+        eventually(lambda: has_status("403"))
+        other.cli("waf", "ip-set", "set", "secret", "--add", "127.0.0.1")
+        eventually(lambda: has_status("503"))

@@ -246,7 +246,7 @@ def test_stages(v2, socket):
         "Tags": {"team": "a"},
     }
     assert_sets_every_member(v2, "CreateStage", key | members, omitted=["ClientCertificateId"])
-    assert "not supported" in error_of(v2.create_stage, **key, **members, ClientCertificateId="abc123")[2]
+    assert "does not exist" in error_of(v2.create_stage, **key, **members, ClientCertificateId="abc123")[2]
     v2.create_stage(**key, **members)
     assert v2.get_stages(**socket)["Items"][0].items() >= members.items()
     assert error_of(v2.create_stage, **key) == (409, "ConflictException", "Stage already exists")
