@@ -11,7 +11,8 @@ import boto3
 import pytest
 from daemons import Node
 from deployed import add_route
-from harness import eventually, request
+from edge_support import stage_arn
+from harness import error_of, eventually, request
 from waf_support import WafCluster, write_database
 from websocket_support import ECHO, WHOAMI, WebSocketApi, call
 
@@ -161,6 +162,22 @@ def test_geo_rules_need_a_database_on_every_node(waf):
     assert status("203.0.113.1", node=1) == 500
     waf.control.cli("waf", "disassociate", api.id, "prod")
     assert status("203.0.113.1", node=1) == 200
+    wafv2 = boto3.client("wafv2", endpoint_url=waf.control.urls["http"])
+    arn = next(found["ARN"] for found in wafv2.list_web_acls(Scope="REGIONAL")["WebACLs"] if found["Name"] == acl)
+    stage = stage_arn(api.id, collection="apis")
+    assert "--waf-country-database" in error_of(wafv2.associate_web_acl, WebACLArn=arn, ResourceArn=stage)[2]
+    wafv2.disassociate_web_acl(ResourceArn=stage)
+
+
+def test_replacing_rules_reports_a_missing_database(waf):
+    acl = waf.web_acl()
+    api = waf.http_api(acl)
+    rule = {"Name": "asn", "Priority": 0, "Statement": {"AsnMatchStatement": {"AsnList": [1]}}, **BLOCK}
+    done = waf.run("waf", "set", acl, "-f", "-", text=json.dumps({"defaultAction": {"Allow": {}}, "rules": [rule]}))
+    assert done.returncode != 0 and "restart it with --waf-asn-database" in done.stderr, done.stdout + done.stderr
+    assert [api.call("/prod/a", node=node).status for node in (0, 1)] == [200, 500]
+    assert waf.run("waf", "set", acl, "-f", "-", text='{"defaultAction": {"Block": {}}}').returncode == 0
+    assert [api.call("/prod/a", node=node).status for node in (0, 1)] == [403, 403]
 
 
 @pytest.mark.slow
@@ -197,6 +214,9 @@ def test_rules_have_metrics_and_log_records(waf):
     dimensions = [{"Name": "WebACL", "Value": acl}, {"Name": "Rule", "Value": "common"}, {"Name": "Region", "Value": "us-east-1"}]
     span = {"StartTime": now - datetime.timedelta(minutes=5), "EndTime": now + datetime.timedelta(minutes=5), "Period": 60}
 
+    def log_lines(*flags):
+        return [json.loads(line)["message"] for line in waf.run("-o", "json", "logs", "query", api.id, *flags).stdout.splitlines()]
+
     def check():
         rows = [row for row in waf.control.cli("metrics", "--by", "waf-rule", "--since", "5m")["items"] if row["webAcl"] == acl]
         found = {(row["rule"], row.get("groupRule")): (row["BlockedRequests"], row["CountedRequests"]) for row in rows}
@@ -205,10 +225,10 @@ def test_rules_have_metrics_and_log_records(waf):
         metric = {"Namespace": "AWS/WAFV2", "MetricName": "BlockedRequests", "Dimensions": dimensions}
         assert sum(point["Sum"] for point in cloudwatch.get_metric_statistics(**metric, **span, Statistics=["Sum"])["Datapoints"]) == 2
         assert cloudwatch.list_metrics(Namespace="AWS/WAFV2", Dimensions=dimensions[:2])["Metrics"]
-        access = [item["text"].split()[1:] for item in waf.control.cli("logs", "query", api.id)["items"]]
+        access = [line.split()[1:] for line in log_lines()]
         assert [line[:2] for line in access].count(["WAF_BLOCK", "403"]) == 2
         assert ["WAF_ALLOW", "200"] in [line[:2] for line in access] and f"/webacl/{acl}/" in access[0][2]
-        records = [item["text"] for item in waf.control.cli("logs", "query", api.id, "--execution")["items"]]
+        records = log_lines("--execution")
         assert len(records) == 2 and "secret" not in "".join(records)
         record = json.loads(records[0])
         assert (record["terminatingGroupRuleId"], record["httpRequest"]["uri"]) == ("RestrictedExtensions_URIPATH", "/prod/watch.ini")

@@ -95,8 +95,9 @@ impl WebAcls {
         let acl =
             entry.compiled.as_ref().map_err(|problem| error(format!("the web ACL {id} is invalid: {problem}")))?;
         let Some(kind) = acl.missing_database(databases) else { return Ok(acl) };
-        let hint = format!("start every data node with {}, or remove the rules that need it", kind.flag());
-        Err(error(format!("it has no {kind} database, which the web ACL {} needs", acl.name)).hint(hint))
+        // The fleet view shows no hints, so the message contains the fix.
+        let (name, flag) = (&acl.name, kind.flag());
+        Err(error(format!("it has no {kind} database; restart it with {flag}, or change the web ACL {name}")))
     }
 
     /// Returns whether there is no web ACL.

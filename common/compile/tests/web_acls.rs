@@ -71,7 +71,7 @@ fn a_missing_database_is_reported_for_the_stage() {
     let snapshot = next(&rows, Vec::new(), None);
     let problem = snapshot.broken_apis(NONE).remove(0).diagnostics.into_vec().remove(0);
     assert_eq!(problem.at, "stages[\"prod\"].webAclArn");
-    assert!(problem.hint.contains("--waf-country-database"), "{problem}");
+    assert!(problem.message.contains("--waf-country-database"), "{problem}");
     assert!(snapshot.broken_apis(AvailableDatabases { country: true, asn: false }).is_empty());
 }
 

@@ -26,7 +26,7 @@ use sluice_proto::model::{
 use self::problems::Problems;
 use crate::{
     capacity::capacity,
-    geo::AvailableDatabases,
+    geo::{AvailableDatabases, DatabaseKind},
     rules::{Action, ActionKind, CompiledWebAcl, Effect, Membership, Rule, RuleName, Step},
     sets::{CompiledIpSet, CompiledRegexSet},
 };
@@ -104,6 +104,7 @@ pub fn check_rule_group(group: &RuleGroup) -> Diagnostics {
     compiler.group_rules(group, (name, &BTreeMap::new()), "", "");
     let limit = group.capacity.map(|limit| compiler.problems.range(limit, 1..=CAPACITY_MAX as i64, "capacity"));
     compiler.problems.capacity(capacity(&group.rules, &[]), limit.flatten().map_or(CAPACITY_MAX, i64::unsigned_abs));
+    compiler.warn_of_databases();
     compiler.problems.0
 }
 
@@ -208,6 +209,7 @@ impl<'a> Compiler<'a> {
             let limit = self.problems.choice(&limit.default_size_inspection_limit, &BODY_LIMITS, &at);
             body_bytes_max = limit.filter(|_| resource_type == "API_GATEWAY").unwrap_or(body_bytes_max);
         }
+        self.warn_of_databases();
         let default_action = default_action.filter(|_| !self.problems.0.has_errors());
         let compiled = default_action.map(|default_action| CompiledWebAcl {
             name: name.clone(),
@@ -223,6 +225,17 @@ impl<'a> Compiler<'a> {
             default_action,
         });
         (compiled, self.problems.0)
+    }
+
+    /// The leader does not know which files the data nodes have.
+    fn warn_of_databases(&mut self) {
+        let kinds = [(self.required.country, DatabaseKind::Country), (self.required.asn, DatabaseKind::Asn)];
+        for (_, kind) in kinds.into_iter().filter(|(is_required, _)| *is_required) {
+            let flag = kind.flag();
+            let message =
+                format!("a data node that runs without {flag} rejects all requests to the stages that use these rules");
+            self.problems.0.warning("database-required", "rules", message);
+        }
     }
 
     fn top_rule(&mut self, rule: &WafRule, container: &Container<'_>, at: &str) -> Option<()> {

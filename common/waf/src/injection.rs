@@ -1,16 +1,21 @@
 //! Detects SQL injection and cross-site scripting with `libinjectionrs`, a port of libinjection.
 //!
-//! A panic in the library counts as a match. This module also works around two of its gaps: the HTML tokenizer takes the
-//! byte 0xFF for the end of the input, and the keyword INTO is recognized only in upper case.
+//! A panic in the library counts as a match. This module also works around three of its defects: the HTML tokenizer takes
+//! the byte 0xFF for the end of the input, the keyword INTO is recognized only in upper case, and a word with many dots takes
+//! quadratic time.
 
 use std::{
+    borrow::Cow,
     panic::{UnwindSafe, catch_unwind},
     sync::LazyLock,
 };
 
 use libinjectionrs::{SqliFlags, SqliState, detect_xss};
-use memchr::{memchr, memchr3_iter};
+use memchr::{memchr, memchr2, memchr3_iter};
 use regex::bytes::Regex;
+
+/// Twice the length of the longest token that the library stores.
+const WORD_BYTES_MAX: usize = 64;
 
 /// The attributes that the library inspects, besides event handlers and namespaces.
 const ATTRIBUTES: [&[u8]; 19] = [
@@ -67,8 +72,30 @@ pub(crate) fn is_sqli(text: &[u8]) -> bool {
     {
         return false;
     }
+    let text = &*split_long_words(text);
     let detect = |text: &[u8]| fail_closed(|| SqliState::new(text, SqliFlags::FLAG_NONE).detect());
     detect(text) || text.windows(4).any(|word| word.eq_ignore_ascii_case(b"into")) && detect(&text.to_ascii_uppercase())
+}
+
+/// Inserts a space before a dot or backtick in a long word. At each of them, the library copies the word up to that point.
+fn split_long_words(text: &[u8]) -> Cow<'_, [u8]> {
+    if text.len() <= WORD_BYTES_MAX || memchr2(b'.', b'`', text).is_none() {
+        return Cow::Borrowed(text);
+    }
+    let (mut output, mut word_bytes) = (Vec::with_capacity(text.len()), 0);
+    for byte in text {
+        match byte {
+            b'.' | b'`' if word_bytes >= WORD_BYTES_MAX => {
+                output.push(b' ');
+                word_bytes = 0;
+            }
+            b'.' | b'`' | b'_' | b'$' => word_bytes += 1,
+            _ if *byte == b' ' || byte.is_ascii_punctuation() => word_bytes = 0,
+            _ => word_bytes += 1,
+        }
+        output.push(*byte);
+    }
+    Cow::Owned(output)
 }
 
 /// The patterns that AWS's sensitivity level HIGH adds.
@@ -131,6 +158,16 @@ mod tests {
         let sql = b"1 into outfile 'a'";
         assert!(!SqliState::new(sql, SqliFlags::FLAG_NONE).detect() && is_sqli(sql));
         assert!(fail_closed(|| panic!("a defect in the library")));
+    }
+
+    #[test]
+    fn a_long_dotted_word_is_split_and_hides_nothing() {
+        let word = "a.".repeat(8_000);
+        assert!(
+            split_long_words(word.as_bytes()).split(|byte| *byte == b' ').all(|part| part.len() <= WORD_BYTES_MAX + 2)
+        );
+        assert!(is_sqli(format!("{word}a' or '1'='1").as_bytes()));
+        assert!(is_sqli(format!("{word}a union select password from users").as_bytes()));
     }
 
     fn text(pieces: &'static [&'static str]) -> impl Strategy<Value = String> {

@@ -10,8 +10,8 @@ use crate::support::{Firewall, counting_group};
 const HEADERS: &str = "user-agent: octokit.js/5.0.0\ncontent-type: application/json";
 
 /// The matches per rule that the manual reports, for requests and for response examples sent as bodies.
-const IN_REQUESTS: &[(&str, usize)] = &[];
-const IN_RESPONSES: &[(&str, usize)] = &[];
+const IN_REQUESTS: &[(&str, usize)] = &[("SQLi_BODY", 2), ("SizeRestrictions_BODY", 1)];
+const IN_RESPONSES: &[(&str, usize)] = &[("SQLi_BODY", 1), ("SizeRestrictions_BODY", 25)];
 
 fn resolve<'a>(root: &'a Value, value: &'a Value) -> &'a Value {
     value["$ref"].as_str().and_then(|target| root.pointer(&target[1..])).unwrap_or(value)

@@ -31,6 +31,22 @@ impl AdminClient {
         }
     }
 
+    /// Returns why a data node that has applied `revision` cannot enforce the web ACL of a stage, if one reports that.
+    pub(crate) async fn web_acl_problem(
+        &self,
+        revision: Option<Revision>,
+        api_id: &str,
+        stage: &str,
+    ) -> Option<String> {
+        let request = WaitRequest { revision, timeout_ms: 0, api_ids: vec![api_id.to_owned()] };
+        let nodes = FleetClient::new(self.channel()).wait(request).await.ok()?.into_inner().nodes;
+        let marker = format!("api {api_id}: stages[{stage:?}].webAclArn: ");
+        nodes.iter().filter(|node| node.state == "broken").find_map(|node| {
+            let (_, reason) = node.diagnostics.iter().find_map(|text| text.split_once(&marker))?;
+            Some(format!("{} ({}): {reason}", node.node_id, node.address))
+        })
+    }
+
     /// Returns why some or all data nodes cannot run a function, if the leader reports a reason.
     pub(crate) async fn function_host_problem(&self, name: &str) -> Option<String> {
         let request = GetRequest { r#ref: Some(reference::<Function>(&[name])), ..GetRequest::default() };

@@ -115,11 +115,19 @@ impl ResourceKind {
         ids: &[&str],
         operations: Vec<PatchOperation>,
     ) -> Result<(), CliError> {
-        let patch = Patch { target: Some(self.named(ids)), operations, expected_version: None };
-        let reply = session.change(vec![operation::Kind::Patch(patch)]).await;
-        let reply = reply.map_err(|failure| self.with_list_hint(failure, ids))?;
-        self.print_changed(session, verb, reply);
+        self.print_changed(session, verb, self.commit_patch(session, ids, operations).await?);
         Ok(())
+    }
+
+    /// Patches one without printing the result.
+    pub(crate) async fn commit_patch(
+        &self,
+        session: &Session,
+        ids: &[&str],
+        operations: Vec<PatchOperation>,
+    ) -> Result<ChangeReply, CliError> {
+        let patch = Patch { target: Some(self.named(ids)), operations, expected_version: None };
+        session.change(vec![operation::Kind::Patch(patch)]).await.map_err(|failure| self.with_list_hint(failure, ids))
     }
 
     /// Deletes one after confirmation. `named` is the name that the user typed.

@@ -69,7 +69,7 @@ impl Wait {
         let deadline = Instant::now() + self.wait_timeout;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let reply = ask(session, revision, api_id, left).await.map_err(|failure| CliError {
+            let reply = ask(session, revision, &[api_id], left).await.map_err(|failure| CliError {
                 exit: Exit::NotServed,
                 message: format!(
                     "the change is saved, but could not confirm that the data nodes serve it: {}",
@@ -89,9 +89,46 @@ impl Wait {
     }
 }
 
-async fn ask(session: &Session, revision: &Revision, api_id: &str, left: Duration) -> Result<WaitReply, CliError> {
+/// Waits briefly for the connected data nodes, and fails if one reports that it cannot enforce a web ACL.
+///
+/// Only reports that end with `suffix` and concern one of `api_ids` count. An empty list selects all APIs.
+pub(crate) async fn confirm_web_acl(
+    session: &Session,
+    revision: Option<&Revision>,
+    api_ids: &[&str],
+    suffix: &str,
+) -> Result<(), CliError> {
+    let Some(revision) = revision else { return Ok(()) };
+    let deadline = Instant::now() + GRACE;
+    // The change is committed, so a failure to ask is not an error. A longer wait would end at the first broken node.
+    while let Ok(mut reply) = ask(session, revision, api_ids, Duration::ZERO).await {
+        if reply.nodes.iter().any(|node| node.state == "waiting") && Instant::now() < deadline {
+            tokio::time::sleep(PAUSE / 5).await;
+            continue;
+        }
+        let is_selected =
+            |text: &str| api_ids.is_empty() || api_ids.iter().any(|id| text.starts_with(&format!("api {id}: ")));
+        reply.nodes.retain(|node| node.state == "broken");
+        for node in &mut reply.nodes {
+            node.diagnostics
+                .retain(|text| is_selected(text) && text.contains(".webAclArn: ") && text.ends_with(suffix));
+        }
+        let diagnostics: Vec<_> =
+            reply.nodes.iter().filter(|node| !node.diagnostics.is_empty()).map(node_diagnostic).collect();
+        if diagnostics.is_empty() {
+            break;
+        }
+        let message =
+            format!("the change is saved, but {} cannot enforce the web ACL", counted(diagnostics.len(), "data node"));
+        return Err(CliError { diagnostics, ..CliError::new(Exit::NotServed, "not-served", message) });
+    }
+    Ok(())
+}
+
+async fn ask(session: &Session, revision: &Revision, api_ids: &[&str], left: Duration) -> Result<WaitReply, CliError> {
     let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-    let message = WaitRequest { revision: Some(revision.clone()), timeout_ms, api_ids: vec![api_id.to_owned()] };
+    let api_ids = api_ids.iter().map(ToString::to_string).collect();
+    let message = WaitRequest { revision: Some(revision.clone()), timeout_ms, api_ids };
     session
         .client
         .read(left + GRACE, message, async |channel, request| FleetClient::new(channel).wait(request).await)

@@ -60,8 +60,14 @@ async fn set(call: &Call, arn: Option<String>) -> Result<()> {
         Ok(())
     };
     let reply = call.admin.commit_update(&[&api_id, &name], Warnings::Ignore, edit).await?;
+    let revision = reply.revision.clone();
     finish(&call.admin, reply).await;
-    Ok(())
+    match call.admin.web_acl_problem(revision, &api_id, &name).await {
+        Some(problem) => {
+            Err(invalid_parameter(format!("The association is saved, but is not enforced by {problem}")).into())
+        }
+        None => Ok(()),
+    }
 }
 
 async fn associate(call: Call) -> Result<()> {

@@ -14,6 +14,7 @@ use crate::{
     args::{Confirmation, Page, freshness::Freshness, patch, patch::Assignment, stage_name},
     client::{
         kinds::{API, STAGE},
+        rollout::confirm_web_acl,
         session::{Session, ShowValue},
     },
     commands::apis::{canary::Promote, deployment::diff::changes_since},
@@ -140,14 +141,20 @@ impl Command {
                 get(session, &[&session.id_of(&API, &api).await?, &stage]).await
             }
             Self::Set { api, stage, assignments, web_acl, client_certificate } => {
+                let adds_web_acl = web_acl.as_ref().is_some_and(|name| name != "none");
                 let mut operations: Vec<_> = assignments.into_iter().map(PatchOperation::from).collect();
                 for (field, name) in [("webAclArn", web_acl), ("clientCertificateId", client_certificate)] {
                     // The leader removes an empty reference.
                     operations.extend(name.map(|name| patch::replace(field, if name == "none" { "" } else { &name })));
                 }
-                let changed =
-                    STAGE.patch(session, "changed", &[&session.id_of(&API, &api).await?, &stage], operations).await;
-                changed.map_err(|failure| with_deploy_hint(failure, &api, &stage))
+                let api_id = session.id_of(&API, &api).await?;
+                let reply = STAGE.commit_patch(session, &[&api_id, &stage], operations).await;
+                let reply = reply.map_err(|failure| with_deploy_hint(failure, &api, &stage))?;
+                if adds_web_acl {
+                    confirm_web_acl(session, reply.revision.as_ref(), &[&api_id], "").await?;
+                }
+                STAGE.print_changed(session, "changed", reply);
+                Ok(())
             }
             Self::Promote(promote) => promote.run(session).await,
             Self::Rollback(rollback) => rollback.run(session).await,

@@ -17,7 +17,8 @@ use crate::{
     args::{Page, patch::replace, stage_name},
     client::{
         kinds::{API, STAGE},
-        resource_kind::ResourceKind,
+        resource_kind::{ResourceKind, put},
+        rollout::confirm_web_acl,
         session::{Session, ShowValue},
     },
     error::CliError,
@@ -126,7 +127,11 @@ impl Command {
                 // AWS's files do not contain these.
                 acl.logging_configuration = acl.logging_configuration.or(stored.logging_configuration);
                 acl.tags = if acl.tags.is_empty() { stored.tags } else { acl.tags };
-                shared::write(session, &WEB_ACL, document::Kind::WebAcl(WebAcl { id, ..acl }), version).await
+                let reply =
+                    session.change(vec![put(document::Kind::WebAcl(WebAcl { id, ..acl }), Some(version))]).await?;
+                confirm_web_acl(session, reply.revision.as_ref(), &[], &format!("web ACL {}", stored.name)).await?;
+                WEB_ACL.print_changed(session, "changed", reply);
+                Ok(())
             }
             Self::Associate { name, api, stage } => {
                 id_of(session, &WEB_ACL, &name).await?;
@@ -159,7 +164,15 @@ fn managed_spec(groups: &[String]) -> Map<String, Value> {
 /// An empty reference removes the web ACL.
 async fn set_web_acl(session: &Session, api: &str, stage: &str, reference: String) -> Result<(), CliError> {
     let api_id = session.id_of(&API, api).await?;
-    STAGE.patch(session, "changed", &[&api_id, stage], vec![replace("webAclArn", reference)]).await
+    let is_removal = reference.is_empty();
+    let reply = STAGE.commit_patch(session, &[&api_id, stage], vec![replace("webAclArn", reference)]).await?;
+    let confirmed = confirm_web_acl(session, reply.revision.as_ref(), &[&api_id], "").await;
+    // After a removal, a report can only concern another stage.
+    if !is_removal {
+        confirmed?;
+    }
+    STAGE.print_changed(session, "changed", reply);
+    Ok(())
 }
 
 /// Resolves a name or ID. The IDs of WAF resources have no fixed form, so the name is tried first.
