@@ -157,6 +157,7 @@ impl Console {
         head.uri = Uri::try_from(format!("/{method}")).map_err(|_| HttpError::not_found())?;
         let channel = AdminChannel::new(self.entry_point.clone(), credential, connection.address);
         let Ok(response) = GrpcWebLayer::new().layer(channel).oneshot(Request::from_parts(head, body)).await;
-        Ok(response.map(Body::new))
+        // tonic-web passes on a size that excludes the trailers. As `Content-Length`, it would cut off the status.
+        Ok(response.map(|body| Body::from_stream(Body::new(body).into_data_stream())))
     }
 }
