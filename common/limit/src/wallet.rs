@@ -331,7 +331,7 @@ impl Wallet {
         let Some(loan) = self.loan else { return };
         let (since, before) = self.amortized;
         let overflow = self.refill().rate * (now - since) - (self.refilled(now) - before);
-        let repaid = overflow.clamp(0.0, loan);
+        let repaid = overflow.min(loan).max(0.0);
         self.loan = Some(loan - repaid);
         self.credited -= repaid;
         self.amortized = (now, self.refilled(now));
