@@ -181,8 +181,7 @@ impl Holder {
         match self {
             // A silent one may take a part by itself.
             Self::Small(tokens) => tokens.made += (rate * elapsed) as f32,
-            Self::Large(both) if rate > 0.0 => both.1.accrue(now, rate, elapsed, surplus),
-            Self::Large(_) => {}
+            Self::Large(both) => both.1.accrue(now, rate, elapsed, surplus),
         }
     }
 

@@ -276,7 +276,8 @@ impl Ledger {
             surplus =
                 ((self.level + sum.known + pending - rule.burst) / pending.max(f64::MIN_POSITIVE)).clamp(0.0, 1.0);
         }
-        if sum.rate > 0.0 {
+        // Unused tokens of a lease that has ended also expire while their report is outstanding.
+        if sum.rate > 0.0 || sum.pending > 0.0 {
             for holder in &mut self.holders {
                 holder.accrue(now, holder.rate(rule, sessions), elapsed, surplus);
             }

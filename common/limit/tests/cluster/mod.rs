@@ -271,7 +271,7 @@ fn a_key_that_is_out_of_use_leaves_nothing_behind() {
 fn no_trouble_makes_the_cluster_admit_more_than_it_may() {
     stand(0..FEW, any);
     // With these, more came back of what was kept for a silent node than one bucket would have had room for.
-    stand([2_177, 4_225, 4_297].into_iter(), any_silence);
+    stand([1_150, 1_405, 1_806, 2_177, 2_188, 2_711, 2_877, 4_225, 4_297].into_iter(), any_silence);
 }
 
 #[test]
