@@ -78,6 +78,8 @@ pub struct Wallet {
     is_scarce: bool,
     /// The deadline of the token request in flight.
     deadline: Option<f64>,
+    /// The client requests that were waiting when it was sent.
+    waiting_at_request: u32,
     /// The earliest time for a token request that no client request triggers.
     retry_at: f64,
     /// The last message is unacknowledged and may be lost.
@@ -94,7 +96,7 @@ pub struct Wallet {
     /// The time and demand of the last message to the coordinator.
     reported_at: f64,
     reported_demand: f64,
-    /// A lease or a fallback has ended. The next report says so and returns leftover tokens.
+    /// A lease, a fallback or a wait has ended. The next report says so and returns leftover tokens.
     has_leftover: bool,
     /// The key has no demand and no lease.
     rests: bool,
@@ -123,6 +125,7 @@ impl Wallet {
             heard: 0.0,
             is_scarce: false,
             deadline: None,
+            waiting_at_request: 0,
             retry_at: now,
             is_unacknowledged: false,
             spent: 0.0,
@@ -163,7 +166,8 @@ impl Wallet {
         self.is_unacknowledged = true;
         self.reported_at = now;
         let level = self.purse.level(nanos(now));
-        let waiting = f64::from(self.purse.waiting());
+        self.waiting_at_request = self.purse.waiting();
+        let waiting = f64::from(self.waiting_at_request);
         // Where requests are throttled without waiting, the next one needs a token in advance.
         let may_not_wait = self.lease.rate > 0.0 || self.purse.is_ahead();
         let need = if waiting == 0.0 && level < 1.0 && may_not_wait { 1.0 } else { waiting };
@@ -200,6 +204,8 @@ impl Wallet {
                         self.spent = self.spent.max(self.equal_share.map_or(0.0, |share| share.cap - 1.0));
                     }
                 }
+                // The coordinator counts the tokens of waiting requests as spent, but these may have timed out.
+                self.has_leftover |= tokens > 0.0 && self.purse.waiting() < self.waiting_at_request;
                 let repaid = tokens.min(self.owed);
                 self.owed -= repaid;
                 self.credited += self.purse.put(nanos(now), tokens - repaid);
