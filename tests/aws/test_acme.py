@@ -14,7 +14,16 @@ import boto3
 import pytest
 from daemons import Node, free_address
 from harness import SLUICE, eventually, request
-from pebble import CERTIFICATE, CHALLENGE, EXTERNAL_ACCOUNT, FINALIZE, NEW_ACCOUNT, NEW_ORDER, Pebble, create_certificate
+from pebble import (
+    CERTIFICATE,
+    CHALLENGE,
+    EXTERNAL_ACCOUNT,
+    FINALIZE,
+    NEW_ACCOUNT,
+    NEW_ORDER,
+    Pebble,
+    create_certificate,
+)
 
 # The data nodes use the same ports, as if each had its own machine.
 HOSTS = ["127.0.0.2", "127.0.0.3"]
@@ -121,11 +130,16 @@ def test_a_new_leader_continues_an_order_whose_response_was_lost(start):
     restart = cluster.kill_leader_after(NEW_ORDER)
     cluster.create_domain(name, "--wait=false")
     restart()
-    first = cluster.issued(name)
-    cluster.assert_served(name, first)
+    cluster.assert_served(name, cluster.issued(name))
     assert (cluster.pebble.created(NEW_ACCOUNT), cluster.pebble.created(NEW_ORDER)) == (1, 1)
 
-    # A failed renewal is reported, and the certificate stays in service.
+
+@pytest.mark.slow
+def test_a_failed_renewal_is_reported_while_the_certificate_stays_in_service(start):
+    cluster, name = start(1), "api.example.test"
+    cluster.cli("account", "set", *cluster.pebble.flags())
+    cluster.create_domain(name)
+    first = cluster.cli("certificate", "get", name)["certificate"]
     cluster.pebble.resolve(name, "127.0.0.4")
     failed = cluster.run("certificate", "renew", name)
     assert failed.returncode == 5 and f"could not validate {name}" in failed.stdout + failed.stderr
@@ -246,6 +260,9 @@ def test_certificates_are_ordered_through_apply_and_certificate_manager(start):
     eventually(lambda: fails_with("--acme-eab-key-id"))
     account = cluster.cli("account", "set", *cluster.pebble.flags())
     assert account["acmeIssuer"]["externalAccountKey"].startswith("sealed:")
+    for key in (EXTERNAL_ACCOUNT[1], account["acmeIssuer"]["externalAccountKey"]):
+        issuer = {**account["acmeIssuer"], "externalAccountKey": key}
+        assert "unchanged" in json.dumps(cluster.apply("Account", "account", {"acmeIssuer": issuer}))
     certificate = cluster.issued("both", timeout=30)
     cluster.issued(arn.rsplit("/", 1)[1], timeout=30)
     assert acm.describe_certificate(CertificateArn=arn)["Certificate"]["Status"] == "ISSUED"
@@ -269,12 +286,15 @@ def test_certificates_are_ordered_through_apply_and_certificate_manager(start):
 @pytest.mark.slow
 def test_a_restored_cluster_renews_with_the_same_account(start, tmp_path):
     cluster, name = start(1), "api.example.test"
-    cluster.create_domain(name, *cluster.pebble.flags())
+    # The domain rejects plain HTTP, except for the challenge.
+    cluster.apply("TrustStore", "clients", {"certificates": cluster.pebble.ca_file.read_text()})
+    cluster.create_domain(name, "--trust-store", "clients", *cluster.pebble.flags())
+    cluster.cli("domain", "set", name, "--trust-store", "none")
     backup = tmp_path / "backup"
     cluster.cli("cluster", "backup", backup)
     assert EXTERNAL_ACCOUNT[1].encode() not in backup.read_bytes() and b"PRIVATE KEY" not in backup.read_bytes()
     cluster.cli("cluster", "restore", backup, "--yes")
-    cluster.cli("cluster", "rotate-key", "--yes")
+    cluster.cli("cluster", "rotate-key")
     cluster.assert_served(name, cluster.cli("certificate", "renew", name)["certificate"])
     assert (cluster.pebble.created(NEW_ACCOUNT), cluster.pebble.created(NEW_ORDER)) == (1, 2)
 

@@ -198,5 +198,15 @@ def test_cache_hits_do_not_cross_a_link_of_100_ms(tmp_path):
 
         misses, hits, regional = (latencies(node) for node in (*nodes.edge, nodes.regional))
         print("median ms:", [round(statistics.median(each) * 1000, 1) for each in (misses, hits, regional)])
-        # With one cache for all, a third of the edge's keys and two thirds of the region's would be a round trip away.
-        assert min(misses) > 0.1 > max(statistics.quantiles(each, n=5)[-1] for each in (hits, regional))
+        assert min(misses) > 0.1, "the backend is not a round trip away"
+        with nodes.region.entered():
+            assert remote_lookups(nodes.regional) == 0
+        with nodes.location.entered():
+            assert all(remote_lookups(edge) > 0 for edge in nodes.edge)
+        assert [nodes.get(nodes.edge[1], host, f"/prod/{key}").body for key in range(30)] == [b"1"] * 30
+
+
+def remote_lookups(node):
+    """Returns the number of cache lookups that a node has sent to other nodes."""
+    lines = request(node.urls["operations"] + "/metrics").body.decode().splitlines()
+    return sum(int(line.split()[1]) for line in lines if line.startswith("sluice_cache_asks_total"))
