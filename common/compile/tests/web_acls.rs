@@ -12,6 +12,8 @@ use sluice_proto::{
 };
 use sluice_waf::AvailableDatabases;
 
+use crate::fixture::{self, API, ApiFixture};
+
 const NONE: AvailableDatabases = AvailableDatabases { country: false, asn: false };
 
 fn put_acl(rows: &mut MapRows, id: &str, statement: serde_json::Value) {
@@ -31,14 +33,7 @@ fn next(rows: &MapRows, changes: Vec<RowChange>, previous: Option<&Arc<Snapshot>
 }
 
 fn stage(web_acl: Option<&str>) -> Stage {
-    let web_acl_arn = web_acl.map(Into::into);
-    Stage {
-        api_id: "api".into(),
-        stage_name: "prod".into(),
-        deployment_id: "d".into(),
-        web_acl_arn,
-        ..Stage::default()
-    }
+    Stage { web_acl_arn: web_acl.map(Into::into), ..fixture::stage("prod", "d") }
 }
 
 #[test]
@@ -48,13 +43,13 @@ fn a_changed_set_recompiles_only_the_web_acls_that_use_it() {
         put_set(&mut rows, id, "192.0.2.0/24");
         put_acl(&mut rows, id, json!({"IPSetReferenceStatement": {"ARN": id}}));
     }
-    rows.deploy(&[], &stage(Some("a")));
+    rows.deploy(&ApiFixture::pets().entries(), &stage(Some("a")));
     let before = next(&rows, Vec::new(), None);
     let changes = vec![put_set(&mut rows, "a", "10.0.0.0/8")];
     let after = next(&rows, changes, Some(&before));
     let is_shared = |id| Arc::ptr_eq(before.web_acls.get(id, NONE).unwrap(), after.web_acls.get(id, NONE).unwrap());
     assert_eq!((is_shared("a"), is_shared("b")), (false, true));
-    assert!(std::ptr::eq(before.api("api").unwrap(), after.api("api").unwrap()));
+    assert!(std::ptr::eq(before.api(API).unwrap(), after.api(API).unwrap()));
 
     let changes = vec![rows.remove(Table::IpSet, b"a")];
     let broken = next(&rows, changes, Some(&after));
@@ -67,7 +62,7 @@ fn a_changed_set_recompiles_only_the_web_acls_that_use_it() {
 fn a_missing_database_is_reported_for_the_stage() {
     let mut rows = MapRows::default();
     put_acl(&mut rows, "geo", json!({"GeoMatchStatement": {"CountryCodes": ["US"]}}));
-    rows.deploy(&[], &stage(Some("geo")));
+    rows.deploy(&ApiFixture::pets().entries(), &stage(Some("geo")));
     let snapshot = next(&rows, Vec::new(), None);
     let problem = snapshot.broken_apis(NONE).remove(0).diagnostics.into_vec().remove(0);
     assert_eq!(problem.at, "stages[\"prod\"].webAclArn");
@@ -78,11 +73,11 @@ fn a_missing_database_is_reported_for_the_stage() {
 #[test]
 fn a_broken_stage_does_not_fall_back_to_an_unprotected_version() {
     let mut rows = MapRows::default();
-    rows.deploy(&[], &stage(None));
+    rows.deploy(&ApiFixture::pets().entries(), &stage(None));
     let before = next(&rows, Vec::new(), None);
     for (web_acl, is_served) in [(None, true), (Some("acl"), false)] {
         let changes = vec![rows.put_stage(&Stage { deployment_id: "missing".into(), ..stage(web_acl) })];
         let after = next(&rows, changes, Some(&before));
-        assert_eq!(after.stage("api", "prod").unwrap().serving.is_some(), is_served);
+        assert_eq!(after.stage(API, "prod").unwrap().serving.is_some(), is_served);
     }
 }
