@@ -46,13 +46,10 @@ pub(crate) async fn assemble(
     if settings.development && !identity.is_plaintext() {
         return Err(StartFailure::Development);
     }
-    let plaintext = settings.plaintext_reach();
-    let addresses = ports.addresses();
-    let stops = Stops::default();
-    let metrics = Metrics::new();
+    let (plaintext, addresses) = (settings.plaintext_reach(), ports.addresses());
+    let (stops, metrics, revoked) = (Stops::default(), Metrics::new(), Revoked::default());
 
     let listeners = Listeners::new(ports, &identity, plaintext)?;
-    let revoked = Revoked::default();
     let dialer = Dialer::of_node(&identity, plaintext)?.refusing(revoked.clone());
     let raft = Raft::open(raft_settings(&settings, &data, &identity, &announced)?, dialer, &metrics).await?;
     let renewal = Renewal::of(&identity, &data.identity_folder());
@@ -74,12 +71,9 @@ pub(crate) async fn assemble(
     let soft_state =
         SoftState { sessions: Arc::new(sessions), alarm_progress: Arc::new(JudgedAlarms(watch.progress())) };
     let services = Services::new(raft.clone(), soft_state, admin, &metrics);
-    let folder = data.root().to_owned();
     let report = Arc::new(Report::new(raft.clone(), metrics.clone(), fleet.orders(), stops.all_but_peers.clone()));
-    let this = this_node(&identity, &announced);
 
-    let cluster_id = identity.cluster_id.clone();
-    let mut wiring = Wiring::new(raft.clone(), cluster_id, revoked, metrics.clone(), stops.clone());
+    let mut wiring = Wiring::new(raft.clone(), identity.cluster_id.clone(), revoked, metrics.clone(), stops.clone());
     wiring.serve_peers(listeners.peer, &services, &observer);
     if let Some(first) = founding {
         found(&raft, first).await?;
@@ -95,7 +89,7 @@ pub(crate) async fn assemble(
     wiring.serve_http(listeners.http, report.clone(), management);
     wiring.watch_raft();
     wiring.watch_removal(&identity.node_id, data.root());
-    wiring.keep_house(this, fleet.clone());
+    wiring.keep_house(this_node(&identity, &announced), fleet.clone());
     wiring.obey(fleet.clone());
     wiring.keep_keys(services.clone());
     wiring.publish_references(services.clone());
@@ -105,7 +99,7 @@ pub(crate) async fn assemble(
     }
 
     info!(admin = %addresses.admin, peer = %addresses.peer, http = %addresses.http, "control node listening");
-    let (drain_timeout, parts) = (settings.drain_timeout, wiring.parts());
+    let (folder, drain_timeout, parts) = (data.root().to_owned(), settings.drain_timeout, wiring.parts());
     Ok(ControlNode {
         raft,
         fleet,
