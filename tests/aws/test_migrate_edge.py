@@ -6,7 +6,17 @@ import boto3
 import pytest
 from aws_proxy import aws_proxy
 from deployed import members, patch
-from edge_support import create_nested_web_acl, create_web_acl, deploy, header_is, import_certificate, key_of, routing_rule, rule, stage_arn
+from edge_support import (
+    create_nested_web_acl,
+    create_web_acl,
+    deploy,
+    header_is,
+    import_certificate,
+    key_of,
+    routing_rule,
+    rule,
+    stage_arn,
+)
 from harness import error_of, eventually, request, start_cluster
 from migrate_support import migrate, run, start_moto
 from tls_support import Edge, new_domain_name, outcome
@@ -175,6 +185,9 @@ def test_a_domain_is_not_copied_with_less_protection(cluster, proxy, settings, e
     name = new_domain_name()
     proxy.lists = {"/domainnames": {"item": [{"domainName": name, **settings}]}, f"/domainnames/{name}/basepathmappings": {"item": []}}
     assert migrate(cluster, proxy.url, status=int(effect == "failed"))[0] == {name: effect}
+    if effect == "created":
+        proxy.lists["/domainnames"]["item"][0]["mutualTlsAuthentication"] = {"truststoreUri": "s3://stores/absent.pem"}
+        assert migrate(cluster, proxy.url, status=1)[1] >= {(name, "trust-store-not-copied"), (name, "copy-outdated")}
 
 
 @pytest.fixture

@@ -37,13 +37,20 @@ pub(super) async fn copy(migration: &mut Migration<'_>, stages: &CopiedStages) -
     };
     let trust: Vec<_> = sources.iter().filter_map(|source| source.settings.mutual_tls_authentication.clone()).collect();
     for source in sources {
-        let name = &source.settings.domain_name;
-        let mut item = Item::new("DomainName", name, name);
+        let (name, has_policy) = (source.settings.domain_name.clone(), source.has_policy);
+        let mut item = Item::new("DomainName", &name, &name);
         let result = match read_routes(migration, source).await {
             Ok(domain) if !is_selected(migration, &domain) => continue,
             Ok(domain) => copy_domain(migration, domain, (stages, &trust), &mut item).await,
             Err(error) => Err(error),
         };
+        if result.is_err()
+            && !has_policy
+            && matches!(migration.target.find(Kind::DomainName, &[&name]).await, Ok(Some(_)))
+        {
+            let hint = format!("to stop serving it, run `sluice domain delete '{name}'`");
+            item.warn("copy-outdated", "the earlier copy of this domain is still served", hint);
+        }
         migration.report.record(item, result)?;
     }
     Ok(())

@@ -18,9 +18,10 @@ use super::{
 use crate::error::{CliError, Exit};
 
 /// Members that are state, or that affect only load balancers and AWS's console.
-const IGNORED_MEMBERS: [&str; 10] = [
+const IGNORED_MEMBERS: [&str; 11] = [
     "Id",
     "ARN",
+    "LockToken",
     "LabelNamespace",
     "AvailableLabels",
     "ConsumedLabels",
