@@ -19,7 +19,7 @@ const COLUMNS: [Column; 8] = [
     column("RATE/S", "rate"),
     column("TOKENS", "tokens"),
     column("CREDITS", "credits"),
-    column("KEPT BACK S", "keptBackSeconds"),
+    column("RESERVED FOR (S)", "keptBackSeconds"),
 ];
 
 /// Prints one row per active key and data node, and one for the unallocated remainder. Methods with their own limits
