@@ -10,7 +10,7 @@ use sluice_acme::AcmeManager;
 use sluice_admin::{AdminSettings, Services, SoftState};
 use sluice_alarm::Watch;
 use sluice_identity::{
-    Credentials, Dialer, Door, Identity, IdentityFailure, Listener, Plaintext, Port, Renewal, Revoked,
+    Credentials, Dialer, Door, Identity, IdentityFailure, Keyring, Listener, Plaintext, Port, Renewal, Revoked,
 };
 use sluice_observe::{Keepers, Observer, ObserverSettings};
 use sluice_proto::raft::{Command, FoundCluster, Node, RaiseLevel, command};
@@ -57,17 +57,13 @@ pub(crate) async fn assemble(
         renew_if_expired(renewal, &identity, &raft, &keys, &announced, settings.certificate_lifetime)?;
     }
     let fleet = Fleet::start(raft.clone());
-    let sync = SyncServer::new(fleet.clone(), keys.clone(), &metrics);
-    let limits = LimitServer::start(&fleet);
-    let directory = DirectoryServer::new(raft.clone());
-    let health = HealthServer::new(raft.clone()).with_directory(directory.clone());
+    let (of_data_nodes, sessions) = data_node_servers(&raft, &fleet, keys.clone(), &metrics);
     let observer = Observer::new(observer_settings(&settings, &data, &identity), &metrics);
     let certificate_lifetime = settings.certificate_lifetime;
     let keepers = Keepers::new(observer.clone(), raft.clone());
     let watch = Watch::new(raft.clone(), keepers.for_alarms(), identity.node_id.clone(), keys.clone(), &metrics);
     let acme = AcmeManager::new(raft.clone(), fleet.clone(), keys.clone(), identity.node_id.clone(), &metrics);
     let admin = AdminSettings { node_id: identity.node_id.clone(), keys, certificate_lifetime };
-    let sessions = FleetSessions { fleet: fleet.clone(), limits: limits.clone(), health: health.clone() };
     let soft_state =
         SoftState { sessions: Arc::new(sessions), alarm_progress: Arc::new(JudgedAlarms(watch.progress())) };
     let services = Services::new(raft.clone(), soft_state, admin, &metrics);
@@ -79,7 +75,6 @@ pub(crate) async fn assemble(
         found(&raft, first).await?;
         data.founded()?;
     }
-    let of_data_nodes = OfDataNodes { sync, limits, health, directory };
     let entry_point = wiring.serve_admin(listeners.admin, &services, of_data_nodes, &keepers, report.clone());
     wiring.keep_telemetry(observer);
     wiring.watch_alarms(watch);
@@ -113,6 +108,16 @@ pub(crate) async fn assemble(
         stops,
         parts,
     })
+}
+
+/// Starts the servers that data nodes call, and returns them with the admin services' view of their sessions.
+fn data_node_servers(raft: &Raft, fleet: &Fleet, keys: Keyring, metrics: &Metrics) -> (OfDataNodes, FleetSessions) {
+    let sync = SyncServer::new(fleet.clone(), keys, metrics);
+    let limits = LimitServer::start(fleet);
+    let directory = DirectoryServer::new(raft.clone());
+    let health = HealthServer::new(raft.clone()).with_directory(directory.clone());
+    let sessions = FleetSessions { fleet: fleet.clone(), limits: limits.clone(), health: health.clone() };
+    (OfDataNodes { sync, limits, health, directory }, sessions)
 }
 
 /// Where a node listens.
