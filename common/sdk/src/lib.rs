@@ -4,8 +4,19 @@
 //! `x-sluice-greedy` marks a path parameter that may contain slashes, and `x-amazon-apigateway-authtype: awsSigv4` marks the
 //! security scheme of IAM authorization.
 
+mod context;
+mod dialect;
+mod escape;
 mod example;
+mod json;
+mod names;
+mod operations;
+mod package;
 mod postman;
+mod render;
+#[cfg(test)]
+mod tests;
+mod types;
 
 use std::{
     collections::BTreeMap,
@@ -15,6 +26,7 @@ use std::{
 use serde_json::Value;
 use zip::{ZipWriter, result::ZipError, write::SimpleFileOptions};
 
+use crate::package::Package;
 pub use crate::postman::postman_collection;
 
 /// The language of an SDK.
@@ -32,7 +44,7 @@ pub enum Language {
 
 impl Language {
     /// The languages that [`generate`] has templates for. Portals offer these for download.
-    pub const AVAILABLE: &[Self] = &[];
+    pub const AVAILABLE: &[Self] = &[Self::JavaScript, Self::Python, Self::Java, Self::Ruby];
 
     /// Returns the name in commands and file names.
     pub fn id(self) -> &'static str {
@@ -60,6 +72,14 @@ impl Language {
 pub struct Options {
     /// The name of the package.
     pub package_name: Option<String>,
+    /// The version of the package.
+    pub version: Option<String>,
+    /// The name of Java's client class, or of Ruby's module.
+    pub service_name: Option<String>,
+    /// Maven's group ID.
+    pub group_id: Option<String>,
+    /// Maven's artifact ID.
+    pub artifact_id: Option<String>,
 }
 
 /// The files of a generated SDK.
@@ -87,9 +107,22 @@ impl Sdk {
 /// Why an SDK cannot be generated.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The language is not in [`Language::AVAILABLE`].
-    #[error("this build cannot generate a {} SDK; run openapi-generator on the OpenAPI export", .0.display_name())]
-    UnavailableLanguage(Language),
+    /// An option is not valid in the language.
+    #[error("the {option} `{}` is not valid; expected {expected}", .found.escape_debug())]
+    InvalidOption {
+        /// The option's name in text.
+        option: &'static str,
+        /// The form of a valid value.
+        expected: &'static str,
+        /// The value.
+        found: String,
+    },
+    /// The models exceed the generator's limit.
+    #[error("the models have more than {0} properties and parts, inherited ones included; split the API")]
+    TooLarge(usize),
+    /// A template has a defect.
+    #[error("cannot render a template: {0}")]
+    Template(#[from] minijinja::Error),
     /// The archive cannot be written.
     #[error("cannot write the archive: {0}")]
     Archive(#[from] ZipError),
@@ -98,7 +131,9 @@ pub enum Error {
 /// Generates an SDK.
 ///
 /// # Errors
-/// `UnavailableLanguage`.
-pub fn generate(_openapi: &Value, language: Language, _options: &Options) -> Result<Sdk, Error> {
-    Err(Error::UnavailableLanguage(language))
+/// `InvalidOption`, `TooLarge` or `Template`.
+pub fn generate(openapi: &Value, language: Language, options: &Options) -> Result<Sdk, Error> {
+    let package = Package::new(&openapi["info"], language, options)?;
+    let context = context::build(openapi, language, &package)?;
+    Ok(Sdk { files: render::render(language, &package, &context)? })
 }

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::example::example;
+use crate::{example::example, json::text, operations::METHODS};
 
 const SCHEMA: &str = "https://schema.getpostman.com/json/collection/v2.1.0/collection.json";
-const METHODS: [&str; 7] = ["get", "post", "put", "patch", "delete", "head", "options"];
 const SIGV4_VARIABLES: [(&str, &str); 4] = [
     ("accessKey", "awsAccessKeyId"),
     ("secretKey", "awsSecretAccessKey"),
@@ -36,10 +35,6 @@ pub fn postman_collection(openapi: &Value) -> Value {
         "item": folders.into_iter().map(|(name, items)| json!({"name": name, "item": items})).collect::<Vec<_>>(),
         "variable": std::iter::once(base_url).chain(variables).collect::<Vec<_>>(),
     })
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 /// Postman renders a description that is a plain string as Markdown with HTML.
