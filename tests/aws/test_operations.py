@@ -10,8 +10,8 @@ from botocore.exceptions import ClientError
 from harness import request, start_cluster
 
 UNSUPPORTED = "Sluice does not support this operation"
-# The API Gateway operations for VPC endpoints' access to private domains, and for SDK generation.
-NOT_SERVED = re.compile("DomainNameAccessAssociation|Sdk")
+# The API Gateway operations for VPC endpoints' access to private domains.
+NOT_SERVED = re.compile("DomainNameAccessAssociation")
 # The operations of other services that Terraform, `aws logs tail` and the metric commands need.
 REQUIRED = {
     "sts": "GetCallerIdentity AssumeRole",

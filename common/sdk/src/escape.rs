@@ -56,8 +56,10 @@ pub(crate) fn comment(language: Language, text: &str, prefix: &str) -> String {
             Language::JavaScript => line.replace("*/", "*\\/").replace('@', "\\@").replace('<', "&lt;"),
             Language::Python => line.replace('\\', "\\\\").replace('"', "\\\""),
             // Java translates `\u` escapes in comments too.
-            Language::Java => replace(&line, |char| (!char.is_ascii() || "<>&@\\".contains(char)).then(|| entity(char)))
-                .replace("*/", "*&#47;"),
+            Language::Java => {
+                replace(&line, |char| (!char.is_ascii() || "<>&@\\".contains(char)).then(|| entity(char)))
+                    .replace("*/", "*&#47;")
+            }
             Language::Ruby => line.replace('@', "\\@").replace("-*-", "-\\*-"),
         };
         comment.extend([format!("{prefix}{line}").trim_end(), "\n"]);

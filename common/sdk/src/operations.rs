@@ -119,8 +119,11 @@ fn body<'a>(method: &str, source: &'a Value, name: &str, types: &mut Types<'a>) 
         let undescribed = Body { media_type: None, content: Content::Undescribed, is_required: false };
         return matches!(method, "post" | "put" | "patch").then_some(undescribed);
     };
-    let content =
-        if is_json(media_type) { Content::Json(types.convert(schema, &format!("{name} request"))) } else { Content::Raw };
+    let content = if is_json(media_type) {
+        Content::Json(types.convert(schema, &format!("{name} request")))
+    } else {
+        Content::Raw
+    };
     let media_type = Some(media_type).filter(|media_type| !media_type.contains('*'));
     Some(Body { media_type, content, is_required: source["required"] == true })
 }

@@ -40,9 +40,11 @@ impl Package {
             None => "Client".to_owned(),
         };
         let is_reserved = service != "Client" && is_listed(RESERVED_TYPES, &service);
-        let is_version = |version: &str| version.starts_with(|char: char| char.is_ascii_digit()) && has_only(version, ".-");
+        let is_version =
+            |version: &str| version.starts_with(|char: char| char.is_ascii_digit()) && has_only(version, ".-");
         let version = checked("version", options.version.as_ref(), is_version, "a version, such as 1.0.0")?;
-        let maven = |option, value| checked(option, value, |id| is_word(id, "._-"), "letters, digits, `.`, `_` and `-`");
+        let maven =
+            |option, value| checked(option, value, |id| is_word(id, "._-"), "letters, digits, `.`, `_` and `-`");
         Ok(Self {
             version: version.or_else(|| semantic_version(text(&info["version"]))).unwrap_or_else(|| "1.0.0".to_owned()),
             service: if is_reserved { format!("{service}Client") } else { service },

@@ -2,11 +2,11 @@
 //!
 //! Promise: credentials of backends stand in the file as they are stored, sealed.
 
-use sluice_model::protocol::Protocol;
-use sluice_openapi::{Extensions, Format, write, write_http};
+use sluice_model::{ids::documentation_version_id, protocol::Protocol};
+use sluice_openapi::{Extensions, Format, documentation::Documentation, public, write, write_http};
 use sluice_proto::{
     admin::{ExportApiReply, ExportApiRequest},
-    model::{Kind, Stage},
+    model::{DocumentationVersion, Kind, Stage},
 };
 use sluice_state::{Tables, View};
 use tonic::Response;
@@ -21,6 +21,9 @@ use crate::{
     services::admin::Admin,
 };
 
+/// The format that describes an API for its consumers, without backend settings. SDKs are generated from it.
+const PUBLIC: &str = "public";
+
 /// Exports one API.
 pub(super) async fn export<R: Replica>(
     admin: &Admin<R>,
@@ -28,7 +31,7 @@ pub(super) async fn export<R: Replica>(
     message: ExportApiRequest,
 ) -> Result<Response<ExportApiReply>, Refused> {
     let format = match message.format.as_deref() {
-        None | Some("oas30") => Format::OpenApi3,
+        None | Some("oas30" | PUBLIC) => Format::OpenApi3,
         Some("swagger") => Format::Swagger2,
         Some(other) => {
             return Err(Refused::invalid(
@@ -43,7 +46,17 @@ pub(super) async fn export<R: Replica>(
     let (stale, number, tools) = (message.stale, view.number(), admin.tools.clone());
     let reply = run_blocking(move || {
         let contents = contents(&view, &tools.compiler, &message.api_id, message.stage_name.as_deref())?;
+        let is_public = message.format.as_deref() == Some(PUBLIC);
         let written = match (Protocol::from_api(&contents.rest_api), format) {
+            (protocol @ (Protocol::Rest | Protocol::Http), _) if is_public => {
+                let documentation = documentation(&view, &contents, message.stage_name.as_deref());
+                let description = if protocol == Protocol::Rest {
+                    public::rest_api(contents.into(), &documentation)
+                } else {
+                    public::http_api(contents.into(), &documentation)
+                };
+                return Ok(ExportApiReply { description_json: description.to_string(), diagnostics: Vec::new() });
+            }
             (Protocol::Rest, _) => write(contents.into(), format, &extensions),
             (Protocol::Http, Format::OpenApi3) => write_http(contents.into(), &extensions),
             (Protocol::Http, Format::Swagger2) => {
@@ -58,6 +71,17 @@ pub(super) async fn export<R: Replica>(
         Ok::<_, Refused>(ExportApiReply { description_json, diagnostics: written.warnings.into_messages() })
     });
     Ok(admin.answer(stale, number, reply.await??))
+}
+
+/// Returns the stage's documentation version, or else the documentation parts in `contents`.
+fn documentation<T: Tables>(view: &View<T>, contents: &Contents, stage: Option<&str>) -> Documentation {
+    let key = |id: String| [contents.rest_api.id.clone(), id];
+    let stage = stage.and_then(|name| read::find::<Stage, _>(view, &key(name.to_owned())));
+    let id = stage.and_then(|stage| stage.document.documentation_version.as_deref().map(documentation_version_id));
+    match id.and_then(|id| read::find::<DocumentationVersion, _>(view, &key(id))) {
+        Some(version) => Documentation::parse(version.document.documentation.as_deref()),
+        None => Documentation::parse(contents.rest_api.documentation.as_deref()),
+    }
 }
 
 fn contents<T: Tables>(

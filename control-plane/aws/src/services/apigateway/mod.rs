@@ -22,6 +22,7 @@ pub(super) const SERVICE: Service = Service {
         api::rest_apis::OPERATIONS,
         api::import::OPERATIONS,
         api::export::OPERATIONS,
+        api::sdk::OPERATIONS,
         api::models::OPERATIONS,
         api::request_validators::OPERATIONS,
         api::gateway_responses::OPERATIONS,

@@ -1,7 +1,8 @@
-//! `api`: create, list, get, set, delete, import, document, export, deploy.
+//! `api`: create, list, get, set, delete, import, document, export, sdk, deploy.
 
 mod documentation;
 mod export;
+mod sdk;
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +24,7 @@ use sluice_proto::{
 use sluice_rpc::admin::apis_client::ApisClient;
 use tonic::{Status, Streaming};
 
-use self::{documentation::Document, export::Export};
+use self::{documentation::Document, export::Export, sdk::Sdk};
 use crate::{
     args::{
         Confirmation, Page,
@@ -124,6 +125,13 @@ Examples:
   sluice api export pets -o yaml > pets.yaml
   sluice api export pets --stage prod --format swagger --extensions integrations,authorizers")]
     Export(#[command(flatten)] Export),
+    /// Generate a client SDK or a Postman collection for a stage
+    #[command(after_help = "\
+Examples:
+  sluice api sdk pets --stage prod --language python
+  sluice api sdk pets --stage prod --language java --package-name com.example.pets --base-url https://api.example.com/v1
+  sluice api sdk pets --stage prod --language swift --generator-option projectName=Pets")]
+    Sdk(#[command(flatten)] Sdk),
     /// Create a deployment of an API and point a stage at it; creates the stage if it does not exist
     #[command(after_help = "\
 Examples:
@@ -239,6 +247,7 @@ impl Command {
             Self::Import(import) => import.run(session).await,
             Self::Document(document) => document.run(session).await,
             Self::Export(export) => export.run(session).await,
+            Self::Sdk(sdk) => sdk.run(session).await,
             Self::Deploy { api, stage, description, variable, canary, wait } => {
                 let api_id = session.id_of(&API, &api).await?;
                 let variables = variable.into_iter().collect();

@@ -10,6 +10,7 @@ pub(super) mod model_schema;
 pub(super) mod models;
 pub(super) mod request_validators;
 pub(super) mod rest_apis;
+pub(super) mod sdk;
 mod settings;
 pub(super) mod support;
 pub(super) mod tags;

@@ -47,7 +47,7 @@ impl Gateway {
     }
 
     /// Returns the URL to which clients append the stage name, if any, and the path.
-    pub(super) fn endpoint(&self, api: &RestApi) -> String {
+    pub(in crate::services::apigateway) fn endpoint(&self, api: &RestApi) -> String {
         let url = match self {
             Self::Domain(url) => url.replacen("://", &format!("://{}.", api.id), 1),
             Self::Node(address) => format!("http://{address}/_aws/execute-api/{}", api.id),
