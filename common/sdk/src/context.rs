@@ -12,11 +12,11 @@ use crate::{
     names::{Case, Scope},
     operations::{self, Body, Content, Operation},
     package::Package,
-    types::{Field, Model, Type, Types},
+    types::{Field, Model, RESERVED_TYPES, Type, Types},
 };
 
 pub(crate) fn build(openapi: &Value, language: Language, package: &Package) -> Result<Value, Error> {
-    let mut classes = Scope::new(Case::Pascal, &[]);
+    let mut classes = Scope::new(Case::Pascal, &[RESERVED_TYPES]);
     if language == Language::Java && package.service != "Client" {
         classes.assign(&package.service);
     }
@@ -134,7 +134,7 @@ fn operation(language: Language, operation: &Operation<'_>, methods: &mut Scope,
     let route = format!("{} {}", operation.method, operation.path);
     json!({
         "id": methods.assign(&operation.name),
-        "call_class": classes.assign(&format!("{} call", operation.name)),
+        "call_class": classes.assign(&format!("{} call", Case::Snake.apply(&operation.name))),
         "method": operation.method,
         "path": operation.path,
         "summary": summary,
