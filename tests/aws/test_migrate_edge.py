@@ -85,8 +85,8 @@ def test_copies_a_web_acl_with_its_sets_and_associations(cluster, source, proxy)
 @pytest.mark.parametrize(
     ("operation", "edit"),
     [
-        ("GetIPSet", 403),
-        ("GetRuleGroup", lambda body: body["RuleGroup"]["Rules"][0].update(Action={"Captcha": {}})),
+        pytest.param("GetIPSet", 403, marks=pytest.mark.slow),
+        pytest.param("GetRuleGroup", lambda body: body["RuleGroup"]["Rules"][0].update(Action={"Captcha": {}}), marks=pytest.mark.slow),
         ("GetWebACL", lambda body: body["WebACL"].update(PreProcessFirewallManagerRuleGroups=[{"Name": "company"}])),
     ],
 )
@@ -100,6 +100,7 @@ def test_a_stage_is_not_copied_without_every_rule_of_its_web_acl(cluster, apigat
     assert error_of(apigateway.get_rest_api, restApiId=api_id)[0] == 404
 
 
+@pytest.mark.slow
 def test_a_local_web_acl_replaces_one_that_cannot_be_copied(cluster, source, proxy, edge):
     v2, wafv2 = source.client("apigatewayv2"), source.client("wafv2")
     api_id, acl = v2.create_api(Name="http", ProtocolType="HTTP", Target="http://127.0.0.1:1")["ApiId"], create_web_acl(wafv2, rule("a", 0, header_is(b"a")))
