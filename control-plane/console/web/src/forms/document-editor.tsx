@@ -8,7 +8,7 @@ import { canWrite } from "../api/session";
 import { isEqual, isObject, merge, pretty } from "../lib/json";
 import { toError, useAction } from "../lib/query";
 import { useUnsavedWarning } from "../lib/router";
-import { Button, Card, Notice, Segmented, type Parent } from "../ui/basics";
+import { Button, Notice, Segmented, type Parent } from "../ui/basics";
 import { CodeEditor, TextDiff } from "../ui/on-demand";
 import { ErrorNotice } from "../ui/states";
 import { notify } from "../ui/toasts";
@@ -105,24 +105,23 @@ export function DocumentEditor<K extends KindName>({ kind, item, initial = {}, c
   };
   return (
     <Form draft={draft} setDraft={setDraft} error={action.error} readOnly={!canWrite()} isNew={!base} onSubmit={() => action.run(save)}>
-      <div class="editor-header">
-        {header ?? <span />}
+      <div class={`editor-header ${header ? "" : "bare"}`}>
+        {header}
         {children && <Segmented label="Editor" options={["Form", "JSON"]} value={text === undefined ? "Form" : "JSON"} onChange={switchTo} />}
       </div>
       {text === undefined ? children : <CodeEditor tall label="Document as JSON" language="json" value={text} onChange={canWrite() ? setText : undefined} />}
-      {base && isDirty && (isReviewing || text !== undefined) && (
-        <Card title="Your changes">
-          {edited instanceof Error ? <Notice tone="warning">{edited.message}</Notice> : <TextDiff label="Your changes" before={pretty(original)} after={pretty(edited)} />}
-        </Card>
-      )}
+      {!canWrite() && <><ErrorNotice error={action.error} /><p class="muted">Your role is viewer, so this form is read-only.</p></>}
       {canWrite() && (
         <div class="save-bar stack">
+          {base && isDirty && isReviewing && !theirs && (
+            edited instanceof Error ? <Notice tone="warning">{edited.message}</Notice> : <TextDiff label="Your changes" before={pretty(original)} after={pretty(edited)} />
+          )}
           {theirs ? <Conflict before={original} after={theirs} onMerge={mergeChanges} onDiscard={() => discard(current)} /> : <ErrorNotice error={action.error} />}
           <div class="row">
             <Button submit variant="primary" busy={action.busy}>{submitLabel ?? (base ? "Save" : "Create")}</Button>
             {base && isDirty && (
               <>
-                {text === undefined && <Button onClick={() => setReviewing(!isReviewing)}>{isReviewing ? "Hide changes" : "Review changes"}</Button>}
+                <Button onClick={() => setReviewing(!isReviewing)}>{isReviewing ? "Hide changes" : "Review changes"}</Button>
                 <Button variant="quiet" onClick={() => discard(item && item.version > base.version ? item : base)}>Discard</Button>
                 <span class="muted">Unsaved changes</span>
               </>

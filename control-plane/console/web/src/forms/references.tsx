@@ -13,7 +13,10 @@ interface ReferenceProps<K extends KindName> extends Omit<SelectProps, "options"
 
 export function Reference<K extends KindName>({ kind, parent, option, ...select }: ReferenceProps<K>) {
   const { data, error } = useAll(kind, parent);
-  return <Select {...select} options={data?.map(option) ?? []} hint={error ? `Cannot load the choices: ${error.message}` : select.hint} />;
+  // A stored ARN stands for the document whose ID it ends with.
+  const stored = useDraft().text(select.path);
+  const resolve = (one: Option): Option => (typeof one !== "string" && stored.startsWith("arn:") && stored.endsWith(`/${one[0]}`) ? [stored, one[1]] : one);
+  return <Select {...select} options={data?.map(option).map(resolve) ?? []} hint={error ? `Cannot load the choices: ${error.message}` : select.hint} />;
 }
 
 export const byName = (value: { id: string; name: string }): Option => [value.id, value.name || value.id];

@@ -41,6 +41,15 @@ const theme = EditorView.theme({
   ".cm-button, .cm-textfield": { background: "var(--surface)", color: "var(--text)" },
 });
 
+/** When it replaces highlighted text itself, Chromium adds an inline style, which violates the Content-Security-Policy. */
+const replaceSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== "insertText" || data === null || view.state.selection.main.empty || view.state.readOnly) return false;
+    view.dispatch(view.state.replaceSelection(data), { userEvent: "input.type", scrollIntoView: true });
+    return true;
+  },
+});
+
 /** Marks a change that came from the `value` property instead of the user. */
 const fromProperty = Annotation.define<boolean>();
 
@@ -68,6 +77,7 @@ export function CodeEditor({ label, language, value, onChange, tall }: CodeEdito
       [lineNumbers(), history(), bracketMatching(), indentOnInput(), syntaxHighlighting(highlighting), theme, LANGUAGES[language]()],
       keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
       EditorView.lineWrapping,
+      replaceSelection,
       EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
       EditorState.readOnly.of(!onChange),
       value.includes("\r\n") && !/(^|[^\r])\n/.test(value) ? EditorState.lineSeparator.of("\r\n") : [],

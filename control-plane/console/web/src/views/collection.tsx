@@ -37,7 +37,7 @@ export interface CollectionProps<K extends KindName> {
   /** Replaces the link to the creation page. */
   createHref?: string;
   listActions?: ComponentChildren;
-  /** The form. Without it, the document is edited as JSON. */
+  /** The form. */
   fields?: ComponentChildren;
   initial?: JsonObject;
   create?: (draft: JsonObject) => Promise<ChangeReply>;
@@ -67,6 +67,12 @@ export function CollectionList<K extends KindName>(props: Omit<CollectionProps<K
     [nameHeader, (item) => <a href={href(itemPath(base, item))}>{name(item.value) || item.ids.at(-1)}</a>],
     ...props.columns.map(([header, cell, style]): Column<Item<K>> => [header, (item) => cell(item.value), style]),
   ];
+  // The control node sorts by ID, so only a list that fits on one page can be sorted by name.
+  const load = async (pageToken: string | undefined, signal: AbortSignal) => {
+    const page = await listPage(kind, parent, { text, pageToken }, signal);
+    if (!pageToken && !page.nextPageToken) page.items.sort((a, b) => name(a.value).localeCompare(name(b.value)));
+    return page;
+  };
   return (
     <Page title={title} description={description} actions={<>{props.listActions}{create}</>}>
       {siblings && <Tabs label="Related lists" links={siblings} current={href(base)} />}
@@ -75,7 +81,8 @@ export function CollectionList<K extends KindName>(props: Omit<CollectionProps<K
         <PagedTable
           label={title}
           source={[kind, parent, text]}
-          load={(pageToken, signal) => listPage(kind, parent, { text, pageToken }, signal)}
+          load={load}
+          rowKey={(item) => item.ids.join()}
           columns={columns}
           empty={text ? <NoMatches text={text} /> : <Empty title="Nothing here yet">{canWrite() ? <a href={createHref}>Create the first {noun}</a> : `A deployer or an admin can create the first ${noun}.`}</Empty>}
         />

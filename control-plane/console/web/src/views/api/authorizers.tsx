@@ -1,3 +1,4 @@
+import type { JsonObject } from "@bufbuild/protobuf";
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import { Items } from "../../forms/composites";
 import { Checkbox, Lines, Numeric, Select, Text } from "../../forms/controls";
@@ -17,6 +18,7 @@ const IDENTITY_SOURCES: Record<Protocol, string> = {
   HTTP: "$request.header.Authorization",
   WEBSOCKET: "route.request.header.Authorization",
 };
+const NEW_JWT_CONFIGURATION = { issuers: [{}], defaultAlgorithms: ["RS256", "RS384", "RS512"] };
 
 const usesFunction = (type: string) => type === "TOKEN" || type === "REQUEST";
 
@@ -24,7 +26,7 @@ function AuthorizerFields({ protocol }: { protocol: Protocol }) {
   const { get, text, set } = useDraft();
   const type = text("type");
   const onType = (next: string) => {
-    set("jwtConfiguration", next === "JWT" ? (get("jwtConfiguration") ?? { issuers: [{}] }) : undefined);
+    set("jwtConfiguration", next === "JWT" ? (get("jwtConfiguration") ?? NEW_JWT_CONFIGURATION) : undefined);
     if (next !== "COGNITO_USER_POOLS") set("providerARNs", undefined);
     if (next !== "TOKEN") set("identityValidationExpression", undefined);
     if (protocol === "HTTP") set("authorizerPayloadFormatVersion", usesFunction(next) ? "2.0" : undefined);
@@ -51,6 +53,7 @@ function AuthorizerFields({ protocol }: { protocol: Protocol }) {
           <Lines path="audiences" label="Audiences" />
         </Items>
       )}
+      {type === "JWT" && <Lines path="jwtConfiguration.defaultAlgorithms" label="Signature algorithms" required />}
     </Section>
   );
 }
@@ -80,7 +83,7 @@ export function AuthorizationFields({ api }: { api: RestApi }) {
 
 export function Authorizers({ api, path }: ApiProps) {
   const protocol = protocolOf(api);
-  const type = protocol === "HTTP" ? { type: "JWT", jwtConfiguration: { issuers: [{}] } } : { type: protocol === "REST" ? "TOKEN" : "REQUEST" };
+  const type: JsonObject = protocol === "HTTP" ? { type: "JWT", jwtConfiguration: NEW_JWT_CONFIGURATION } : { type: protocol === "REST" ? "TOKEN" : "REQUEST" };
   return (
     <Collection
       kind="authorizer"
@@ -96,7 +99,7 @@ export function Authorizers({ api, path }: ApiProps) {
         ["Function or issuer", (one) => functionName(one.authorizerUri ?? "") || (one.jwtConfiguration?.issuers.map(({ issuer }) => issuer) ?? one.providerArns).join(", ")],
         ["Identity source", (authorizer) => authorizer.identitySource && <code>{authorizer.identitySource}</code>],
       ]}
-      initial={{ apiId: api.id, identitySource: IDENTITY_SOURCES[protocol], ...(type as object) }}
+      initial={{ apiId: api.id, identitySource: IDENTITY_SOURCES[protocol], ...type }}
       fields={<AuthorizerFields protocol={protocol} />}
     />
   );

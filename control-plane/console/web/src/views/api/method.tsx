@@ -29,7 +29,7 @@ const TABS = [["integration", "Integration"], ["request", "Method request"], ["m
 
 function ModelsByContentType({ api, path }: { api: RestApi; path: string }) {
   return (
-    <Entries path={path} label="Body models" item="model for" keyLabel="Content type" defaultKey="application/json" initial={() => ""}>
+    <Entries path={path} label="Body models" item="model" keyLabel="Content type" defaultKey="application/json" initial={() => ""}>
       <Reference kind="model" parent={[api.id]} path={[]} label="Model" option={(model) => model.name} required />
     </Entries>
   );
@@ -52,7 +52,7 @@ function Integration() {
   if (!type) return <Section title="Integration"><Optional path="methodIntegration" label="Add an integration" hint="A method needs one before it can be deployed." initial={{ type: "AWS_PROXY", httpMethod: "POST" }} /></Section>;
   return (
     <Scope path="methodIntegration">
-      <Section title="Backend"><BackendFields protocol="REST" /><TransportFields protocol="REST" /></Section>
+      <Section title="Backend"><BackendFields protocol="REST" /></Section>
       {type !== "AWS_PROXY" && type !== "AGGREGATE" && (
         <Section title="Request mapping" description="How the client's request becomes the backend's request.">
           <Pairs path="requestParameters" label="Parameters" item="mapping" keyPlaceholder="integration.request.path.NAME" valuePlaceholder="method.request.path.NAME" />
@@ -65,6 +65,7 @@ function Integration() {
           )}
         </Section>
       )}
+      <Section title="Transport and caching"><TransportFields protocol="REST" /></Section>
     </Scope>
   );
 }

@@ -41,7 +41,7 @@ function Phase({ steps }: { steps: TestStep[] }) {
       {steps.map((step) => (
         <div class="field">
           <span class="hint">{STEPS[step.what] ?? capitalize(step.what)}</span>
-          <Pre>{step.text}</Pre>
+          <Pre>{indented(step.text)}</Pre>
           {Object.keys(step.fields).length > 0 && <Facts entries={step.fields} />}
         </div>
       ))}

@@ -33,9 +33,9 @@ export function AuditTrail() {
           empty={<Empty title="No entries match" />}
           columns={[
             ["Time", (line) => timestamp(line.timeMs), "nowrap"],
-            ["Caller", (line) => <>{line.actor}<p class="hint">{line.role} from {line.address}</p></>, "nowrap"],
-            ["Operation", (line) => line.method.replace("/sluice.admin.v1.", ""), "nowrap"],
-            ["Objects", (line) => <>{line.rows.map((row) => <p>{row}</p>)}{line.moreRows > 0 && <p class="hint">and {line.moreRows} more</p>}</>, "wide"],
+            ["Caller", (line) => <>{line.actor}<p class="hint">{line.role} from {line.address}</p></>],
+            ["Operation", (line) => line.method.split(".").at(-1), "nowrap"],
+            ["Objects", (line) => <>{line.rows.map((row) => <p>{row}</p>)}{line.moreRows > 0 && <p class="hint">and {line.moreRows} more</p>}</>],
             ["Outcome", (line) => <Outcome line={line} />],
             ["Revision", (line) => (line.number ? String(line.number) : ""), "number"],
           ]}

@@ -4,6 +4,9 @@ import { Pause, Play, ScrollText } from "lucide";
 import { useState } from "preact/hooks";
 import { useAll } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
+import { Tags } from "../../forms/composites";
+import { Numeric, Text } from "../../forms/controls";
+import { Section } from "../../forms/form";
 import { byName } from "../../forms/references";
 import { count, date, timestamp } from "../../lib/format";
 import { useDebounced } from "../../lib/query";
@@ -109,9 +112,9 @@ export function LogGroups({ path }: { path: string[] }) {
       noun="log group"
       description="Names under which CloudWatch Logs clients read the logs."
       siblings={SIBLINGS}
-      name={(group) => group.logGroupName}
+      name={(group) => group.logGroupName.replaceAll("%2F", "/")}
       columns={[["Retention in days", (group) => group.retentionInDays], ["Created", (group) => date((group.creationTime ?? 0n) / 1000n)]]}
-      initial={{ logGroupName: "/aws/apigateway/example" }}
+      fields={<Section title="Log group"><Text path="logGroupName" label="Name" required fixed hint="Write each / as %2F." /><Numeric path="retentionInDays" label="Retention in days" hint="It is stored, but has no effect." /><Tags /></Section>}
     />
   );
 }

@@ -1,4 +1,4 @@
-import { Alarms } from "@gen/admin/v1/alarm_pb";
+import { Alarms, type AlarmLine } from "@gen/admin/v1/alarm_pb";
 import { Cluster } from "@gen/admin/v1/cluster_pb";
 import { Fleet, type NodeLine } from "@gen/admin/v1/fleet_pb";
 import { By } from "@gen/telemetry/v1/telemetry_pb";
@@ -7,7 +7,7 @@ import { useAll } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
 import { canWrite } from "../../api/session";
 import { plural, timestamp } from "../../lib/format";
-import { useQuery } from "../../lib/query";
+import { useQuery, type Query } from "../../lib/query";
 import { NEW, href } from "../../lib/router";
 import { Badge, Button, Card, Notice, type Tone } from "../../ui/basics";
 import { Page } from "../../ui/page";
@@ -26,11 +26,11 @@ export function useAlarms() {
   return useQuery([], async (signal) => (await collect((pageToken) => call(Alarms.method.describe, { pageToken }, signal))).items, REFRESH_MS);
 }
 
-function AlarmSummary() {
+function AlarmSummary({ query }: { query: Query<AlarmLine[]> }) {
   const empty = <Empty icon={BellOff} title="No alarms">An <a href="#/alarms">alarm</a> sends a webhook when a metric crosses a threshold.</Empty>;
   return (
     <Card flush title="Alarms" actions={<a href="#/alarms">All alarms</a>}>
-      <Loaded query={useAlarms()}>
+      <Loaded query={query}>
         {(alarms) => (
           <Table
             label="Alarms"
@@ -84,10 +84,13 @@ function Nodes() {
 
 export function Overview() {
   const apis = useAll("restApi").data;
+  const alarms = useAlarms();
+  const firing = alarms.data?.filter((line) => line.stateValue === "ALARM").length ?? 0;
   const busiest = useMetrics({ by: By.API, pageSize: 8 }).data?.items.filter((metric) => metric.apiId) ?? [];
   const start = canWrite() && <><Button variant="primary" icon={Plus} href={href(["apis", NEW])}>Create API</Button><Button icon={Upload} href="#/apis/~import">Import OpenAPI</Button></>;
   return (
     <Page title="Overview" actions={<RangePicker />}>
+      {firing > 0 && <Notice tone="warning"><a href="#/alarms">{plural(firing, "alarm")}</a> {firing === 1 ? "is" : "are"} in the state ALARM.</Notice>}
       {apis?.length === 0 ? (
         <Card><Empty icon={Webhook} title="This cluster has no APIs yet" action={start}>Create a REST, HTTP or WebSocket API, connect its routes to a backend or a function, and deploy it to a stage.</Empty></Card>
       ) : (
@@ -99,7 +102,7 @@ export function Overview() {
         </Card>
       )}
       <Nodes />
-      <AlarmSummary />
+      <AlarmSummary query={alarms} />
     </Page>
   );
 }

@@ -18,14 +18,15 @@ export interface Range {
   label: string;
   spanSeconds: number;
   periodSeconds: number;
+  periodName: string;
 }
 
-const HOUR: Range = { label: "1h", spanSeconds: 3600, periodSeconds: 60 };
+const HOUR: Range = { label: "1h", spanSeconds: 3600, periodSeconds: 60, periodName: "minute" };
 const RANGES: Range[] = [
-  { label: "15m", spanSeconds: 900, periodSeconds: 10 },
+  { label: "15m", spanSeconds: 900, periodSeconds: 10, periodName: "10 seconds" },
   HOUR,
-  { label: "24h", spanSeconds: 86_400, periodSeconds: 900 },
-  { label: "7d", spanSeconds: 604_800, periodSeconds: 7200 },
+  { label: "24h", spanSeconds: 86_400, periodSeconds: 900, periodName: "15 minutes" },
+  { label: "7d", spanSeconds: 604_800, periodSeconds: 7200, periodName: "2 hours" },
 ];
 export const REFRESH_MS = 5000;
 
@@ -83,10 +84,9 @@ export function MissingNodes({ unreachable }: { unreachable: string[] }) {
 function Charts({ points }: { points: Point[] }) {
   const range = useRange();
   const { times, align } = timeline(range);
-  const period = range.periodSeconds < 60 ? `${range.periodSeconds} s` : range.periodSeconds < 3600 ? `${range.periodSeconds / 60} min` : `${range.periodSeconds / 3600} h`;
   const charts: [string, Series[]][] = [
-    [`Requests per ${period}`, [{ label: "Requests", tone: "accent", values: align(points, counter("count")) }]],
-    [`Errors per ${period}`, [
+    [`Requests per ${range.periodName}`, [{ label: "Requests", tone: "accent", values: align(points, counter("count")) }]],
+    [`Errors per ${range.periodName}`, [
       { label: "4xx", tone: "warning", values: align(points, counter("clientErrors")) },
       { label: "5xx", tone: "danger", values: align(points, counter("serverErrors")) },
     ]],
