@@ -32,9 +32,10 @@ class ControlNodes:
     def admin_url(self):
         return self._admin_urls[0]
 
-    def start_node(self, *flags):
+    def start_node(self, *flags, http=None):
         scheme = "https" if self.ca_file else "http"
-        admin, peer, http = free_addresses(3)
+        admin, peer, free = free_addresses(3)
+        http = http or free
         data = self.directory / f"control-{len(self.endpoints)}"
         command = [Path(SLUICE).with_name("sluice-control"), "--data-dir", data, *flags]
         command += ["--listen-admin", admin, "--listen-peer", peer, "--listen-http", http, "--drain-timeout", "0ms"]

@@ -1,0 +1,116 @@
+// Drives the console as a user does: by labels, roles and visible text.
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { checkView, settings } = require("./browser.cjs");
+
+class ConsolePage {
+  static async from(page) {
+    // With CONSOLE_DIST set to the output of `npm run build`, a change to the front end needs no Rust build.
+    if (process.env.CONSOLE_DIST) {
+      await page.route(/\/console\/(assets\/[^/]+)?$/, async (route) => {
+        const file = path.join(process.env.CONSOLE_DIST, route.request().url().split("/console/")[1] || "index.html");
+        if (!fs.existsSync(file)) return route.continue();
+        const headers = file.endsWith(".html") ? { "content-security-policy": (await route.fetch()).headers()["content-security-policy"] } : {};
+        await route.fulfill({ path: file, headers });
+      });
+    }
+    return new ConsolePage(page);
+  }
+
+  constructor(page) {
+    this.page = page;
+    this.changes = 0;
+    page.on("request", (request) => (this.changes += request.url().endsWith("Config/Change")));
+  }
+
+  /** Loads a view by its URL, and follows the links with the given names. */
+  async open(route, ...links) {
+    // Leaving the previous view first discards its state, at less cost than a reload.
+    if (this.page.url().startsWith(settings.url)) {
+      await this.page.goto(`${settings.url}#/~none`);
+      await this.see("The console has no page at this address");
+    }
+    await this.page.goto(`${settings.url}#/${route}`);
+    await this.page.getByText("The console has no page at this address").waitFor({ state: "detached" });
+    for (const name of links) await this.follow(name);
+    await this.settle();
+  }
+
+  async settle() {
+    await this.page.locator("h1, .empty").first().waitFor();
+    // A finished load can start another, such as that of an editor.
+    await this.page.evaluate(`(async () => {
+      for (let quiet = 0; quiet < 3; await new Promise(requestAnimationFrame)) quiet = document.querySelector(".loading") ? 0 : quiet + 1;
+    })()`);
+  }
+
+  /** The open dialog, or else the page's content. */
+  get scope() {
+    return this.page.locator("dialog[open], body:not(:has(dialog[open])) main");
+  }
+
+  field(label) {
+    return this.scope.getByLabel(label, { exact: true }).first();
+  }
+
+  async follow(name) {
+    const options = { name, exact: true };
+    await this.scope.getByRole("link", options).or(this.scope.getByRole("treeitem", options)).last().click();
+    await this.settle();
+  }
+
+  async press(name) {
+    await this.scope.getByRole("button", { name, exact: true }).first().click();
+  }
+
+  async fill(values) {
+    for (const [label, value] of Object.entries(values)) {
+      const control = this.field(label);
+      if (typeof value === "boolean") await control.setChecked(value);
+      else if (await control.evaluate((element) => element.tagName === "SELECT")) await control.selectOption({ label: value });
+      else await control.fill(value);
+    }
+  }
+
+  async see(text) {
+    await this.page.getByText(text).first().waitFor();
+  }
+
+  /** Waits for a confirmation and dismisses it. */
+  async confirmed(message) {
+    const error = this.page.getByRole("alert");
+    await this.page.locator(".toasts").getByText(message).or(error).first().waitFor();
+    assert.deepEqual(await error.allInnerTexts(), []);
+    await this.page.getByRole("button", { name: "Dismiss" }).evaluateAll((buttons) => buttons.forEach((button) => button.click()));
+    await this.settle();
+  }
+
+  async submit(button, values, message) {
+    await this.fill(values);
+    await this.press(button);
+    await this.confirmed(message);
+  }
+
+  /** Opens the dialog of a button, fills it and confirms it. */
+  async act(button, values = {}) {
+    await this.press(button);
+    const dialog = this.page.getByRole("dialog");
+    await dialog.waitFor();
+    await this.fill(values);
+    await this.press(button);
+    await this.page.locator("body:not(:has(dialog)), dialog [role=alert]").first().waitFor();
+    assert.deepEqual(await dialog.allInnerTexts(), []);
+    await this.settle();
+  }
+
+  /** Checks that the view shows no error, has turned no text into elements, and is accessible. */
+  async check(name) {
+    await this.settle();
+    assert.deepEqual(await this.page.getByRole("alert").allInnerTexts(), [], name);
+    assert.equal(await this.page.locator("body :is(img, script), :text-is('Not found')").count(), 0, name);
+    await checkView(this.page, name);
+  }
+}
+
+module.exports = { ConsolePage };
