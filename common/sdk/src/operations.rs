@@ -152,8 +152,7 @@ fn parameters<'a>(operation: &'a Value, credentials: &[String]) -> Vec<Parameter
 
 fn credentials(openapi: &Value, operation: &Value) -> Vec<String> {
     let mut credentials = Vec::new();
-    // API Gateway requires all entries of `security`, although OpenAPI defines them as alternatives.
-    for (name, _) in items(&operation["security"]).flat_map(members) {
+    for (name, _) in members(&operation["security"][0]) {
         let scheme = &openapi["components"]["securitySchemes"][name];
         let credential = format!("{}:{}", text(&scheme["in"]), text(&scheme["name"]));
         if scheme["x-amazon-apigateway-authtype"] == "awsSigv4" {
