@@ -93,6 +93,10 @@ sluice_quick_tools() {
     sluice_npm express@5.3.0 serverless-http@4.0.0 || true
     command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true
     sluice_npm playwright-core@1.64.1 axe-core@4.14.1 || true
+    # Generated SDKs.
+    sluice_pip ruff==0.17.8 mypy==2.5.0 || true
+    command -v javac >/dev/null 2>&1 || sluice_install_packages default-jdk-headless || true
+    command -v ruby >/dev/null 2>&1 || sluice_install_packages ruby || true
 }
 
 # Tools of the slow tier.
@@ -106,6 +110,9 @@ sluice_slow_tools() {
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true
     sluice_npm @aws-sdk/client-apigatewaymanagementapi@3.1178.0 || true
     sluice_npm newman@6.2.2 @apidevtools/swagger-parser@12.1.0 || true
+    command -v zstd >/dev/null 2>&1 || sluice_install_packages zstd || true
+    local generator=openapi-generator-cli==7.26.0
+    if sluice_pip "$generator"; then PATH="$PATH:$(sluice_tool_directory "$(python3 --version)" "$generator")/bin"; fi
     local prefix
     if prefix=$(sluice_autobahn); then export WSTEST="$prefix/bin/wstest"; fi
     if prefix=$(sluice_conda_forge awscli=2.36.47); then export AWSCLI_2="$prefix/bin/aws"; fi
