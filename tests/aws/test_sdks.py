@@ -221,11 +221,13 @@ def test_sdk_of_github_builds(cluster, github, tmp_path, language):
 
 
 @pytest.mark.slow
-def test_other_languages_use_openapi_generator(cluster, store, tmp_path):
+def test_other_languages_use_openapi_generator(cluster, apigateway, store, tmp_path):
     if not shutil.which("openapi-generator-cli"):
         pytest.skip("openapi-generator-cli is not installed; tests/run.sh installs it")
+    api_id = apigateway.import_rest_api(body=json.dumps(portal_support.pet_store("zoo", store.backend)))["id"]
+    apigateway.create_deployment(restApiId=api_id, stageName="prod")
     for language, option, pattern in [("swift", "projectName=Zoo", "Zoo/Models/Pet.swift"), ("objectivec", "classPrefix=ZOO", "ZOOPet.m")]:
-        generate(cluster, store.id, language, tmp_path / language, "--generator-option", option)
+        generate(cluster, api_id, language, tmp_path / language, "--generator-option", option)
         assert list((tmp_path / language).rglob(pattern))
     assert not [path for path in tmp_path.rglob("*") if path.is_file() and PRIVATE.encode() in path.read_bytes()]
     assert "list` shows its languages" in failure(cluster, store.id, "--stage", "prod", "--language", "cobol", "--directory", tmp_path / "new")
