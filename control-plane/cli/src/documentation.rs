@@ -82,6 +82,7 @@ fn every_bound_that_is_counted_is_explained() {
 fn documents() -> Vec<String> {
     let pages = std::fs::read_dir("../../deploy/docs").expect("the manual exists");
     let pages = pages.flatten().map(|page| format!("deploy/docs/{}", page.file_name().display()));
+    let pages = pages.filter(|page| page.ends_with(".md"));
     pages.chain(["README.md".to_owned(), "deploy/CHANGELOG.md".to_owned()]).collect()
 }
 
