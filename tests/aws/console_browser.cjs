@@ -1,5 +1,6 @@
 // The scenarios of test_console_browser.py.
 const assert = require("node:assert/strict");
+const http = require("node:http");
 const { checkView, run, settings } = require("./browser.cjs");
 const { ConsolePage } = require("./console_page.cjs");
 
@@ -414,5 +415,20 @@ async function singleSignOn(ui) {
   await ui.page.getByRole("row", { name: /oidc:pat@example\.com.*silver/ }).waitFor();
 }
 
-const scenarios = { firstApi, tour, inspect, saveUnchanged, editAndRevert, errorsAndConflicts, release, manage, viewer, singleSignOn };
+async function behindProxy(ui) {
+  const { pathname, hostname, port } = new URL(settings.url);
+  const proxy = http.createServer((request, response) => {
+    if (!request.url.startsWith(pathname)) return void response.writeHead(404).end();
+    const target = new URL(request.url.replace(pathname, "/console/"), settings.upstream);
+    const options = { method: request.method, headers: { ...request.headers, host: target.host } };
+    request.pipe(http.request(target, options, (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers))));
+  });
+  await new Promise((resolve) => proxy.listen(port, hostname, resolve).unref());
+  await ui.open("keys/~new");
+  await ui.fill({ "Operator token": settings.token });
+  await ui.press("Sign in with the token");
+  await ui.submit("Create", { Name: "proxied" }, "Created");
+}
+
+const scenarios = { firstApi, tour, inspect, saveUnchanged, editAndRevert, errorsAndConflicts, release, manage, viewer, singleSignOn, behindProxy };
 run(async (page) => scenarios[settings.scenario](await ConsolePage.from(page)));

@@ -6,7 +6,16 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from console_support import OK, PERMISSION_DENIED, PUBLIC_URL, UNAUTHENTICATED, Session, oidc_flags, put_key, start_leader_and_follower
+from console_support import (
+    OK,
+    PERMISSION_DENIED,
+    PUBLIC_URL,
+    UNAUTHENTICATED,
+    Session,
+    oidc_flags,
+    put_key,
+    start_leader_and_follower,
+)
 from harness import SLUICE, eventually, request
 from oidc_provider import start_provider
 from secure_cluster import start_control_nodes
@@ -142,6 +151,19 @@ def test_a_cluster_without_tls_needs_a_token_and_sessions_expire(tmp_path):
             assert session.caller() == 401
 
         eventually(has_expired)
+
+
+def test_rotating_the_cluster_key_ends_sessions(tmp_path):
+    with start_control_nodes(tmp_path) as nodes:
+        token = tmp_path / "control-0/operator.token"
+        session = Session(nodes).sign_in(token)
+        nodes.cli("cluster", "rotate-key")
+
+        def has_ended():
+            assert session.caller() == 401
+
+        eventually(has_ended)
+        assert session.sign_in(token).caller() == ("bootstrap", "admin")
 
 
 def test_the_console_can_be_disabled(tmp_path):

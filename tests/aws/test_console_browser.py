@@ -7,7 +7,14 @@ import zipfile
 
 import pytest
 from browser_support import run_in_browser
-from console_support import API_KEY, MARKUP, export_all, oidc_flags, start_populated_cluster, write_objects
+from console_support import (
+    API_KEY,
+    MARKUP,
+    export_all,
+    oidc_flags,
+    start_populated_cluster,
+    write_objects,
+)
 from daemons import free_address
 from harness import eventually, request, start_cluster
 from oidc_provider import start_provider
@@ -97,3 +104,12 @@ def test_a_viewer_can_change_nothing_and_users_sign_in(tmp_path):
         run_in_browser("console_browser.cjs", scenario="viewer", token=viewer, **settings)
         assert nodes.cli("cluster", "status")["revision"] == revision
         run_in_browser("console_browser.cjs", scenario="singleSignOn", **settings)
+
+
+@pytest.mark.slow
+def test_a_proxy_may_add_a_path_prefix_and_replace_the_host(tmp_path):
+    url = f"http://{free_address()}/tools/gateway/"
+    with start_control_nodes(tmp_path, "--plaintext", "--console-url", url) as nodes:
+        token = nodes.create_operator("ann", "deployer").read_text()
+        run_in_browser("console_browser.cjs", scenario="behindProxy", url=url, upstream=nodes.endpoints[0], token=token)
+        assert [key["name"] for key in nodes.cli("key", "list")["items"]] == ["proxied"]
