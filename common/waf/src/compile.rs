@@ -87,7 +87,15 @@ struct Container<'a> {
 
 /// Validates an IP set.
 pub fn check_ip_set(set: &IpSet) -> Diagnostics {
-    compile_ip_set(set).err().unwrap_or_default()
+    let mut problems = compile_ip_set(set).err().unwrap_or_default();
+    for (index, text) in set.addresses.iter().enumerate() {
+        let Some(range) = text.parse::<IpNet>().ok().filter(|range| *range != range.trunc()) else { continue };
+        let message = format!("{text} has bits set after its prefix of {} bits", range.prefix_len());
+        let hint = format!("use {} for the range, or {} for the address", range.trunc(), IpNet::from(range.addr()));
+        problems
+            .push(sluice_model::Diagnostic::error("invalid-value", format!("addresses[{index}]"), message).hint(hint));
+    }
+    problems
 }
 
 /// Validates a regex pattern set.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, nearest::nearest};
 use sluice_proto::model::{
     RuleGroup, WafManagedRuleGroup, WafName, WafRule, WafRuleActionOverride, WafRuleGroupReference, WafStatement,
 };
@@ -109,12 +109,7 @@ impl Compiler<'_> {
         let Some(group) = managed::find(&reference.vendor_name, &reference.name) else {
             let message =
                 format!("the managed rule group {:?} of {:?} is not available", reference.name, reference.vendor_name);
-            let names: Vec<_> = managed_groups().iter().map(|group| group.name).collect();
-            return self.problems.unsupported(
-                &format!("{at}.Name"),
-                message,
-                format!("the built-in groups are {}", names.join(", ")),
-            );
+            return self.problems.unsupported(&format!("{at}.Name"), message, managed_group_hint(&reference.name));
         };
         self.managed_configs(reference, at);
         let mut overrides = self.overrides(&reference.excluded_rules, &reference.rule_action_overrides, container, at);
@@ -196,4 +191,20 @@ impl Compiler<'_> {
         self.names.push(RuleName { group_rule: rule.into(), ..self.names[group].clone() });
         self.names.len() - 1
     }
+}
+
+/// Lists the built-in groups, after the one that `name` may be a misspelling of.
+fn managed_group_hint(name: &str) -> String {
+    // All names share most of their letters, so only the rest is compared.
+    fn distinctive(name: &str) -> Option<&str> {
+        name.strip_prefix("AWSManagedRules")?.strip_suffix("RuleSet")
+    }
+    let names: Vec<&str> = managed_groups().iter().map(|group| group.name).collect();
+    let meant = match distinctive(name) {
+        Some(part) => nearest(part, names.iter().filter_map(|name| distinctive(name)))
+            .and_then(|part| names.iter().copied().find(|name| distinctive(name) == Some(part))),
+        None => nearest(name, names.iter().copied()),
+    };
+    let suggestion = meant.filter(|meant| *meant != name).map(|meant| format!("did you mean `{meant}`? "));
+    format!("{}the built-in groups are {}", suggestion.unwrap_or_default(), names.join(", "))
 }

@@ -126,7 +126,13 @@ fn encode_members(output: Output, encode: impl FnOnce(Value) -> Response<Bytes>)
 fn find_operation(service: &Service, name: &str) -> Result<&'static Operation, AwsError> {
     service.operations().find(|operation| operation.name == name).ok_or_else(|| {
         let name: String = name.chars().take(100).collect();
-        AwsError::unknown_operation(&format!("{}:{name}", service.signing_name))
+        let alternative = match (service.signing_name, name.as_str()) {
+            ("wafv2", "GetSampledRequests") => {
+                "; `sluice logs request REQUEST_ID` names the rule that blocked a request"
+            }
+            _ => "",
+        };
+        AwsError::unknown_operation(&format!("{}:{name}{alternative}", service.signing_name))
     })
 }
 
