@@ -9,7 +9,7 @@ use rustls::{
 };
 use rustls_pki_types::PrivateKeyDer;
 use time::OffsetDateTime;
-use x509_parser::{certificate::X509Certificate, extensions::ParsedExtension};
+use x509_parser::certificate::X509Certificate;
 
 use crate::{
     error::{Input, PemError},
@@ -200,15 +200,13 @@ fn ordered<'a>(
 fn warnings(path: &[X509Certificate<'_>], purpose: Purpose) -> Vec<PemError> {
     let leaf = &path[0];
     let mut warnings = Vec::new();
-    // Public authorities, which issue from intermediates, link to their certificate.
-    let links_to_issuer =
-        leaf.extensions().iter().any(|one| matches!(one.parsed_extension(), ParsedExtension::AuthorityInfoAccess(_)));
-    if path.len() == 1 && links_to_issuer {
+    if path.len() == 1 && !is_issued_by(leaf, leaf) {
         let message = format!(
-            "there is no chain, so only clients that trust {:?} accept the certificate",
+            "there is no chain, so only peers that trust {:?} accept the certificate",
             leaf.issuer().to_string()
         );
-        warnings.push(PemError::new(Input::Chain, "missing-chain", message, "add the intermediate certificates"));
+        let hint = "add the intermediate certificates, unless the issuer is a root authority";
+        warnings.push(PemError::new(Input::Chain, "missing-chain", message, hint));
     }
     if purpose == Purpose::Server && dns_names(leaf).is_empty() {
         let message =

@@ -6,6 +6,7 @@ mod error;
 mod info;
 mod key_pair;
 mod pem;
+mod revocation;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -14,4 +15,5 @@ pub use error::{Input, PemError};
 pub use info::{CertificateInfo, describe};
 pub use key_pair::{KeyPairPem, Purpose, certified_key};
 pub use pem::{certificates, der_to_pem, has_private_key, revocation_lists};
+pub use revocation::{RevocationListInfo, describe_revocation_lists};
 pub use trust::TrustBundle;

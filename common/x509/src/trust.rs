@@ -7,6 +7,7 @@ use crate::{
     error::{Input, PemError},
     info::{CertificateInfo, check_expiry, date, decode_all, is_plausible},
     pem::{self, Blocks, CERTIFICATE, CRL},
+    revocation,
 };
 
 /// The contents of a trust store, verified and in canonical PEM.
@@ -84,10 +85,7 @@ fn check_list(
     now: i64,
 ) -> Result<Option<PemError>, PemError> {
     let problem = |code, message: String, hint| PemError::new(Input::RevocationLists, code, message, hint);
-    let Ok(([], list)) = x509_parser::parse_x509_crl(der) else {
-        let message = "a revocation list is not a valid X.509 CRL".to_owned();
-        return Err(problem("invalid-crl", message, "copy the file again without changing it"));
-    };
+    let list = revocation::decode(der)?;
     let issuer = list.issuer().to_string();
     let signers: Vec<_> = authorities.iter().filter(|one| one.subject().to_string() == issuer).collect();
     if signers.is_empty() {

@@ -15,8 +15,8 @@ use crate::{
         contents::Parts,
         files::spec::Spec,
         plan::{
-            PENDING, Planner, Served, checked, deploy_planned, newly_closed, no_canary, put_row, seconds, stage_row,
-            stage_stamped, unserved_settings,
+            PENDING, Planner, Served, checked, deploy_planned, newly_closed, no_canary, put_row, removed_protection,
+            seconds, stage_row, stage_stamped, unserved_settings,
         },
         protocol::{DEFAULT_SETTINGS, check_stage, reject},
     },
@@ -159,6 +159,7 @@ fn set<T: Tables>(
     let served = || if gets_entries { Served::of(entries) } else { planner.served(after) };
     let mut warnings = unserved_settings(after, before, served);
     warnings.extend(newly_closed(after, before));
+    warnings.extend(removed_protection(after, before));
     if !is_deployed && before.is_some_and(|before| differs(before, after)) {
         // New settings, such as a removed variable, may fit only the API that is about to be deployed automatically.
         let compile_next = |error: Refused| {

@@ -28,7 +28,7 @@ use sluice_compile::Entry;
 use sluice_model::{Digest, match_document};
 use sluice_proto::{
     admin::{Delete, Operation, Patch, Put, operation},
-    model::{Deployment, Diagnostic, Document, Kind, Ref, Stage, document},
+    model::{Deployment, Diagnostic, Document, DomainName, Kind, Ref, Stage, document},
     raft::{PutRow, RowChange, RowRef, Stamp},
 };
 use sluice_state::{Tables, View};
@@ -51,7 +51,7 @@ pub(crate) use auto_deploy::{AutoDeployed, changed_apis};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub(crate) use dry_run::Rehearsal;
-pub(crate) use edge::WafTarget;
+pub(crate) use edge::{WafTarget, removed_protection};
 pub(crate) use iam::ACCESS_KEY;
 pub(crate) use row::{level_fits, put_row, removal};
 pub(crate) use served::Served;
@@ -279,8 +279,10 @@ impl<T: Tables> Planner<'_, T> {
         };
         let layout = KindLayout::from_kind(kind).ok_or_else(|| missing(kind, &key))?;
         rows.push(removal(crate::document::resource_kind::row(layout.table, key.clone()), expected));
+        let domain = (kind == Kind::DomainName).then(|| read::find::<DomainName, _>(&self.view, &key)).flatten();
+        let warnings = Vec::from_iter(domain.and_then(|found| self.unused_acme_certificate(&found.document, None)));
         let name = Ref { kind: kind.into(), ids: key };
-        Ok(Planned { rows, answer: Answer { name, document: None }, warnings: Vec::new() })
+        Ok(Planned { rows, answer: Answer { name, document: None }, warnings })
     }
 
     /// The row that puts `document`, as most kinds write it.

@@ -10,7 +10,7 @@ use sluice_state::{Tables, View};
 
 use super::{
     PENDING, Planned, Planner, Served, checked, edge::protection_refs, level_fits, missing, newly_closed, planned,
-    put_row, row::row_of_document, seconds,
+    put_row, removed_protection, row::row_of_document, seconds,
 };
 use crate::{
     document::{
@@ -57,6 +57,7 @@ impl<T: Tables> Planner<'_, T> {
         }
         warnings.extend(unserved_settings(&stage, before.as_ref(), || self.served(&stage)));
         warnings.extend(newly_closed(&stage, before.as_ref()));
+        warnings.extend(removed_protection(&stage, before.as_ref()));
         let rows = vec![put_row(stage_row(&self.view, &stage, self.callees_of(&stage, &[]), expected)?)];
         Ok(Planned { warnings, ..planned(stage, rows) })
     }

@@ -6,9 +6,9 @@ use sluice_proto::{
     raft::Table,
 };
 use sluice_state::Tables;
-use sluice_x509::{KeyPairPem, Purpose};
+use sluice_x509::Purpose;
 
-use super::pem::{PemFields, non_empty, plain_key};
+use super::pem::{Material, PemFields, non_empty};
 use crate::{
     document::read,
     error::{Refused, fault},
@@ -78,10 +78,8 @@ impl<T: Tables> Planner<'_, T> {
     ) -> Result<Vec<Diagnostic>, Refused> {
         let key = self.tools.secrets.credentials(&self.view)?;
         let open = |sealed| key.certificate_key(&Certificate { private_key: Some(sealed), ..Certificate::default() });
-        let pem = certificate.certificate();
-        let private_key = plain_key(pem, certificate.private_key.as_ref(), before.private_key.as_ref(), open)?;
-        let mut pair = KeyPairPem::parse(pem, certificate.certificate_chain(), &private_key, Purpose::Server)
-            .map_err(|problem| FIELDS.error(problem))?;
+        let materials = (material(certificate), material(before));
+        let mut pair = FIELDS.key_pair(materials, Purpose::Server, seconds(self.now_ms), open)?;
         // The tags of an expired certificate can still change.
         if pair.certificate == before.certificate() && pair.chain == before.certificate_chain() {
             pair.warnings.clear();
@@ -107,6 +105,14 @@ impl<T: Tables> Planner<'_, T> {
         let at = if certificate.acme.is_some() { "acme.domainNames" } else { "certificate" };
         let hint = "use a certificate that includes the domain, or first give the domain another certificate";
         Err(Refused::faults(vec![fault("name-not-covered", at, message, hint)]))
+    }
+}
+
+fn material(certificate: &Certificate) -> Material<'_> {
+    Material {
+        certificate: certificate.certificate(),
+        chain: certificate.certificate_chain.as_deref(),
+        private_key: certificate.private_key.as_deref(),
     }
 }
 

@@ -4,7 +4,7 @@ use sluice_proto::{model::ClientCertificate, raft::Table};
 use sluice_state::Tables;
 use sluice_x509::{KeyPairPem, Purpose};
 
-use super::pem::{PemFields, plain_key};
+use super::pem::{Material, PemFields};
 use crate::{
     document::read,
     error::Refused,
@@ -33,17 +33,18 @@ impl<T: Tables> Planner<'_, T> {
         let before = found.map(|found| found.document).unwrap_or_default();
         let (key, now) = (self.tools.secrets.credentials(&self.view)?, seconds(self.now_ms));
         let pair = match client.pem_encoded_certificate.as_ref().or(before.pem_encoded_certificate.as_ref()) {
-            None if client.private_key.is_none() => KeyPairPem::generate_client(&client.id, now),
+            None if client.private_key.is_none() => {
+                KeyPairPem::generate_client(&client.id, now).map_err(|problem| FIELDS.error(problem))?
+            }
             pem => {
-                let pem = pem.map_or("", String::as_str);
+                let certificate = pem.map_or("", String::as_str);
+                let given = Material { certificate, chain: None, private_key: client.private_key.as_deref() };
                 let open = |sealed| {
                     key.client_certificate_key(&ClientCertificate { private_key: Some(sealed), ..Default::default() })
                 };
-                let private_key = plain_key(pem, client.private_key.as_ref(), before.private_key.as_ref(), open)?;
-                KeyPairPem::parse(pem, "", &private_key, Purpose::Client)
+                FIELDS.key_pair((given, stored_material(&before)), Purpose::Client, now, open)?
             }
         };
-        let pair = pair.map_err(|problem| FIELDS.error(problem))?;
         client.pem_encoded_certificate = Some(format!("{}{}", pair.certificate, pair.chain));
         if client.pem_encoded_certificate != before.pem_encoded_certificate {
             pair.check_validity(now).map_err(|problem| FIELDS.error(problem))?;
@@ -56,4 +57,12 @@ impl<T: Tables> Planner<'_, T> {
         let rows = vec![self.row(&client, Vec::new(), expected)?];
         Ok(Planned { warnings, ..planned(client, rows) })
     }
+}
+
+/// The stored PEM is canonical: the certificate, followed by its chain.
+fn stored_material(client: &ClientCertificate) -> Material<'_> {
+    let pem = client.pem_encoded_certificate();
+    let second_block = pem.match_indices("-----BEGIN ").nth(1).map(|(index, _)| index);
+    let (certificate, chain) = pem.split_at(second_block.unwrap_or(pem.len()));
+    Material { certificate, chain: second_block.map(|_| chain), private_key: client.private_key.as_deref() }
 }

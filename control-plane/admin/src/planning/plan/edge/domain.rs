@@ -2,13 +2,14 @@
 
 use sluice_model::{certificate::id_from_reference, day};
 use sluice_proto::{
-    model::{Certificate, Diagnostic, DomainName, RestApi},
+    model::{Certificate, Diagnostic, DomainName},
     raft::{RowRef, Table},
 };
 use sluice_state::Tables;
 
 use super::{
     certificate::{coverage, is_valid_for},
+    protection::{targets, warning},
     trust_store::trust_store_name,
 };
 use crate::{
@@ -45,7 +46,8 @@ impl<T: Tables> Planner<'_, T> {
             }
         }
         reject(errors)?;
-        warnings.extend(self.mutual_tls_bypasses(&domain, &before));
+        warnings.extend(self.mutual_tls_warnings(&domain, &before));
+        warnings.extend(self.unused_acme_certificate(&before, Some(&domain)));
         let rows = vec![self.row(&domain, refs, expected)?];
         Ok(Planned { warnings, ..planned(domain, rows) })
     }
@@ -148,41 +150,26 @@ impl<T: Tables> Planner<'_, T> {
         targets(domain).map(reference).collect()
     }
 
-    /// Warns of each API that gets mutual TLS through this domain but remains reachable without it.
-    fn mutual_tls_bypasses(&self, domain: &DomainName, before: &DomainName) -> Vec<Diagnostic> {
-        let protected = |domain: &DomainName| -> Vec<String> {
-            let all = targets(domain).filter(|_| domain.mutual_tls_authentication.is_some());
-            all.map(|(_, api_id, _)| api_id.to_owned()).collect()
-        };
-        let (mut known, mut warnings) = (protected(before), Vec::new());
-        for api_id in protected(domain) {
-            let api = if known.contains(&api_id) { None } else { read::by_id::<RestApi, _>(&self.view, &api_id) };
-            if let Some(api) = api.filter(|api| !api.disable_execute_api_endpoint()) {
-                let message =
-                    format!("clients can still call API {} without a certificate at its default endpoint", api.name);
-                let hint = "set disableExecuteApiEndpoint on the API and deploy it";
-                let warning = fault("default-endpoint-enabled", "mutualTlsAuthentication", message, hint);
-                warnings.push(Diagnostic { severity: "warning".to_owned(), ..warning });
-            }
-            known.push(api_id);
+    /// Warns if a domain stops using an ACME certificate that no other domain uses.
+    pub(crate) fn unused_acme_certificate(
+        &self,
+        before: &DomainName,
+        after: Option<&DomainName>,
+    ) -> Option<Diagnostic> {
+        let id = id_from_reference(before.certificate_id.as_ref()?);
+        let is_retained = after.is_some_and(|after| id_from_reference(after.certificate_id()) == id);
+        if is_retained || self.view.refs_to(Table::Certificate, &[id], 2).len() > 1 {
+            return None;
         }
-        warnings
+        read::by_id::<Certificate, _>(&self.view, id)?.acme?;
+        let message =
+            format!("no domain uses certificate {id} after this change, but the cluster continues to renew it");
+        Some(warning("unused-certificate", "", message, format!("to stop that, run `sluice certificate delete {id}`")))
     }
 }
 
 /// A row that a domain refers to, or the reason why it cannot.
 type Reference = Result<RowRef, Box<Diagnostic>>;
-
-/// Returns the field path, API and stage of every mapping and routing rule.
-fn targets(domain: &DomainName) -> impl Iterator<Item = (String, &str, Option<&str>)> {
-    let mappings = domain.mappings.iter().enumerate();
-    let mappings =
-        mappings.map(|(index, one)| (format!("mappings[{index}]"), one.api_id.as_str(), one.stage.as_deref()));
-    let rules = domain.routing_rules.iter().enumerate();
-    mappings.chain(
-        rules.map(|(index, one)| (format!("routingRules[{index}]"), one.api_id.as_str(), Some(one.stage.as_str()))),
-    )
-}
 
 fn normalize(domain: &mut DomainName) {
     domain.domain_name.make_ascii_lowercase();

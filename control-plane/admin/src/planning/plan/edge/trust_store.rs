@@ -8,7 +8,10 @@ use sluice_proto::{
 use sluice_state::{Tables, View};
 use sluice_x509::TrustBundle;
 
-use super::pem::{PemFields, non_empty};
+use super::{
+    pem::{PemFields, non_empty},
+    protection::lost_revocations,
+};
 use crate::{
     document::read,
     error::Refused,
@@ -22,12 +25,15 @@ impl<T: Tables> Planner<'_, T> {
     pub(crate) fn put_trust_store(&mut self, mut store: TrustStore, expected: Option<u64>) -> Result<Planned, Refused> {
         self.leveled(&mut store)?;
         let mut warnings = checked(&store)?;
-        let (_, expected) = self.present(&store, expected)?;
+        let (found, expected) = self.present(&store, expected)?;
         let bundle = TrustBundle::parse(&store.certificates, store.revocation_lists(), seconds(self.now_ms))
             .map_err(|problem| FIELDS.error(problem))?;
         store.certificates = bundle.certificates;
         store.revocation_lists = non_empty(bundle.revocation_lists);
         warnings.extend(bundle.warnings.into_iter().map(|problem| FIELDS.warning(problem)));
+        if let Some(found) = found {
+            warnings.extend(lost_revocations(&found.document, &store, "revocationLists", |_| true));
+        }
         self.check_uri(&store)?;
         let unique = store.uri.as_deref().map(unique_value).unwrap_or_default().into();
         let row = PutRow { unique, expected_version: expected, ..row_of_document(&self.view, &store)? };
