@@ -19,6 +19,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::io::Io;
 use crate::resolve::ResolvedAddress;
 use crate::response::{Asked, Head, HeadReader};
+use crate::tls::explain_alert;
 use crate::upload::{Upload, UploadStopped};
 
 /// Room made before a read of a head, in bytes.
@@ -188,7 +189,9 @@ struct Attempt<'a> {
 impl Attempt<'_> {
     fn ended(&self, error: Option<io::Error>) -> Fault {
         match error.as_ref().or(self.refused.as_ref()) {
-            Some(error) => Fault::new(FaultKind::Reset, format!("connection failed before the response: {error}")),
+            Some(error) => {
+                Fault::new(FaultKind::Reset, explain_alert(format!("connection failed before the response: {error}")))
+            }
             None => Fault::new(FaultKind::Reset, "connection closed before the response"),
         }
     }

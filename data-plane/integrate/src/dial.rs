@@ -124,8 +124,11 @@ impl Dialer {
             None => connector.connect(name, tcp).await,
         };
         let tls = connected.map_err(|error| {
-            let remedy = tls::remedy(&error).map(|remedy| format!("; {remedy}")).unwrap_or_default();
-            Fault::before_sending(FaultKind::Tls, format!("{}:{}: {error}{remedy}", backend.host, backend.port))
+            let remedy = tls::remedy(&error)
+                .map(|remedy| format!("; the gateway rejected the backend's certificate: {remedy}"))
+                .unwrap_or_default();
+            let detail = format!("{}:{}: {error}{remedy}", backend.host, backend.port);
+            Fault::before_sending(FaultKind::Tls, tls::explain_alert(detail))
         })?;
         if let Some(protocol) = alpn.filter(|protocol| tls.get_ref().1.alpn_protocol() != Some(protocol.as_bytes())) {
             let (host, port) = (&backend.host, backend.port);

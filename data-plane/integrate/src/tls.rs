@@ -159,3 +159,28 @@ pub(crate) fn remedy(error: &io::Error) -> Option<&'static str> {
         _ => None,
     }
 }
+
+/// Adds the meaning of a TLS alert from the backend to the description of a failure. In TLS 1.3, such an alert arrives
+/// after the handshake, and HTTP/2 reports it only as text.
+pub(crate) fn explain_alert(detail: String) -> String {
+    let Some((_, rest)) = detail.split_once("received fatal alert: ") else { return detail };
+    let explanation = match rest.split(|character: char| !character.is_ascii_alphanumeric()).next() {
+        Some("CertificateRequired") => {
+            "the backend requires a client certificate, but the gateway presented none; set the stage's clientCertificateId"
+        }
+        Some("UnknownCA") => {
+            "the backend does not trust the gateway's client certificate; make it trust the stage's clientCertificateId"
+        }
+        Some("CertificateExpired" | "CertificateRevoked") => {
+            "the backend rejected the gateway's client certificate; replace the stage's clientCertificateId"
+        }
+        Some("BadCertificate" | "CertificateUnknown" | "UnsupportedCertificate" | "AccessDenied" | "DecryptError") => {
+            "the backend rejected the gateway's client certificate, or requires one; check the stage's clientCertificateId"
+        }
+        Some("HandshakeFailure") => {
+            "the backend rejected the handshake; if it requires a client certificate, set the stage's clientCertificateId"
+        }
+        _ => "the backend rejected the gateway's TLS connection",
+    };
+    format!("{detail}; {explanation}")
+}

@@ -10,6 +10,7 @@ mod keep_alive;
 pub(crate) mod pending_handshakes;
 mod preface;
 mod proxy_protocol;
+pub(crate) mod revocation;
 mod socket;
 mod spelling;
 mod stream;
@@ -45,11 +46,11 @@ use sluice_pipeline::{AnswerBody, Bound, Connection, Gateway, Upgrade};
 use sluice_portal::PortalServer;
 use tracing::debug;
 
-pub(crate) use self::{socket::WatchedSocket, stream::ClientStream};
 use self::{
-    spelling::SpellingRecorder, truncated_body::TruncatedBody, upgrade::DrainPacer, wake_batch::WakeBatch,
-    write_buffer::WriteBuffer,
+    revocation::DomainConnections, spelling::SpellingRecorder, truncated_body::TruncatedBody, upgrade::DrainPacer,
+    wake_batch::WakeBatch, write_buffer::WriteBuffer,
 };
+pub(crate) use self::{socket::WatchedSocket, stream::ClientStream};
 use crate::connection::{
     flood_guard::FloodLimits,
     watchdog::{InFlight, Order, Owed, Watchdog},
@@ -80,6 +81,7 @@ pub(crate) struct Engine {
     builders: Rc<Builders>,
     gateway: Rc<Gateway>,
     portals: Arc<PortalServer>,
+    domain_connections: Rc<DomainConnections>,
     draining: Rc<Cell<bool>>,
     pacer: Rc<DrainPacer>,
     requests_max: u32,
@@ -113,6 +115,7 @@ impl Engine {
     pub(crate) fn new(
         gateway: Rc<Gateway>,
         portals: Arc<PortalServer>,
+        domain_connections: Rc<DomainConnections>,
         bounds: ConnectionLimits,
         draining: Rc<Cell<bool>>,
         drain_timeout: Duration,
@@ -135,6 +138,7 @@ impl Engine {
             builders: Rc::new(Builders { http1, http2 }),
             gateway,
             portals,
+            domain_connections,
             draining,
             pacer,
             requests_max,
@@ -157,11 +161,12 @@ impl Engine {
             },
             agreed => agreed,
         };
-        let Self { builders, gateway, portals, draining, pacer, requests_max, flood_limits } = self;
+        let Self { builders, gateway, portals, domain_connections, draining, pacer, requests_max, flood_limits } = self;
         watch.flood_guard.allow(flood_limits);
         let session = Rc::new(Session {
             gateway,
             portals,
+            domain_connections,
             draining,
             pacer,
             requests_max,
@@ -223,6 +228,7 @@ async fn serve_http2(
 struct Session {
     gateway: Rc<Gateway>,
     portals: Arc<PortalServer>,
+    domain_connections: Rc<DomainConnections>,
     draining: Rc<Cell<bool>>,
     pacer: Rc<DrainPacer>,
     requests_max: u32,
@@ -253,17 +259,18 @@ async fn answer(
             Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
         }
     };
-    if let Some(spelling) = spelling {
-        spelling.recycle(parts.extensions);
-    }
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
         session.upgrade.set(response.body_mut().take_upgrade());
+        session.domain_connections.add_upgraded(&session.watch, &parts, session.client.tls_session());
     } else if session.draining.get() || session.watch.flood_guard.requests() >= session.requests_max {
         if version == Version::HTTP_2 {
             session.watch.tell(Order::Finish);
         } else {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
+    }
+    if let Some(spelling) = spelling {
+        spelling.recycle(parts.extensions);
     }
     let owed = session.watch.owe();
     answering.is_whole = response.body().is_end_stream();

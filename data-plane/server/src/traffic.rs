@@ -9,7 +9,6 @@ pub(crate) mod balancer;
 pub(crate) mod cache;
 pub(crate) mod limits;
 mod listeners;
-mod revocation;
 
 use std::{
     cell::Cell,
@@ -33,12 +32,13 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use self::{listeners::Listeners, revocation::DomainConnections};
+use self::listeners::Listeners;
 use crate::{
     connection::{
         ConnectionLimits, Engine,
         handshake::ProxyHeader,
         pending_handshakes::Handshakes,
+        revocation::DomainConnections,
         watchdog::{ClientTimeouts, Connections, Order},
     },
     listener::ClientSocket,
@@ -173,7 +173,7 @@ async fn run(
     let sweeper = tokio::task::spawn_local(Rc::clone(&core).sweep());
     let supervisor = tokio::task::spawn_local({
         let core = Rc::clone(&core);
-        async move { core.domain_connections.supervise(&*core.shared.source).await }
+        async move { core.domain_connections.supervise().await }
     });
     core.accept(&listeners, &mut sockets.handed, &mut lifecycle).await;
     core.take_waiting(&listeners, &mut sockets.handed);
@@ -194,7 +194,7 @@ struct TrafficCore {
     connections: Rc<Connections>,
     draining: Rc<Cell<bool>>,
     handshakes: Rc<Handshakes>,
-    domain_connections: DomainConnections,
+    domain_connections: Rc<DomainConnections>,
     began: Instant,
 }
 
@@ -225,11 +225,13 @@ impl TrafficCore {
         let gateway =
             Rc::new(gateway.with_web_sockets(shared.web_sockets.clone()).with_firewall(Arc::clone(&shared.firewall)));
         let draining = Rc::new(Cell::new(false));
+        let domain_connections = Rc::new(DomainConnections::new(Arc::clone(&shared.source)));
         Rc::new(Self {
             index,
             engine: Engine::new(
                 Rc::clone(&gateway),
                 Arc::clone(&shared.portals),
+                Rc::clone(&domain_connections),
                 shared.connection,
                 Rc::clone(&draining),
                 shared.drain_timeout,
@@ -239,7 +241,7 @@ impl TrafficCore {
             upstreams,
             draining,
             handshakes: Rc::new(Handshakes::new(shared.handshakes_max)),
-            domain_connections: DomainConnections::default(),
+            domain_connections,
             began: Instant::now(),
             shared,
         })

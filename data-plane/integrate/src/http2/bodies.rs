@@ -23,6 +23,7 @@ use crate::body::Body;
 use crate::fault::{Fault, FaultKind};
 use crate::fields::{self, RequestField};
 use crate::request_body::RequestBody;
+use crate::tls::explain_alert;
 
 /// The caller's handle on an upload. Dropping it aborts the upload, unless it was handed over.
 pub(crate) struct Duplex {
@@ -74,7 +75,10 @@ impl Duplex {
     pub(crate) fn fault(&self, error: &hyper::Error) -> Fault {
         self.shared.client_fault.take().unwrap_or_else(|| {
             let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            Fault::new(FaultKind::Reset, format!("the HTTP/2 request to the backend failed: {error}{cause}"))
+            Fault::new(
+                FaultKind::Reset,
+                explain_alert(format!("the HTTP/2 request to the backend failed: {error}{cause}")),
+            )
         })
     }
 

@@ -20,6 +20,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::pool::Backend;
 use crate::resolve::ResolvedAddress;
 use crate::settings::UpstreamSettings;
+use crate::tls::explain_alert;
 
 /// Concurrent requests on one connection, unless the backend allows fewer.
 const STREAMS_MAX: usize = 100;
@@ -77,7 +78,7 @@ impl Http2Pool {
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .max_header_list_size(u32::try_from(settings.response_head_bytes_max).unwrap_or(u32::MAX));
         let (sender, driver) = builder.handshake::<_, UploadBody>(TokioIo::new(conn)).await.map_err(|error| {
-            Fault::before_sending(FaultKind::Connect, format!("the HTTP/2 handshake failed: {error}"))
+            Fault::before_sending(FaultKind::Connect, explain_alert(format!("the HTTP/2 handshake failed: {error}")))
         })?;
         let running = Rc::new(RefCell::new(driver));
         let driver = Rc::downgrade(&running);

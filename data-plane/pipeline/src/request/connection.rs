@@ -70,6 +70,11 @@ impl Connection {
         Self { tls, ..self }
     }
 
+    /// Returns the TLS session, if this node ends the connection's TLS.
+    pub fn tls_session(&self) -> Option<&Arc<TlsSession>> {
+        self.tls.as_ref()
+    }
+
     /// The TLS session, and the kind of listener that accepted the connection.
     pub(crate) fn transport(&self) -> (Option<&TlsSession>, Exposure) {
         (self.tls.as_deref(), if self.network.is_some() { Exposure::Private } else { Exposure::Public })

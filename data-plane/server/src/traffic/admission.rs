@@ -159,7 +159,7 @@ impl TrafficCore {
         }
         let (stream, version, session) = handshake::handshake(&self.shared.acceptor, socket, caller, watch).await?;
         self.gateway.tally().handshakes.add(1);
-        self.domain_connections.add(watch, &session, &*self.shared.source);
+        self.domain_connections.add_tls(watch, &session);
         Ok(Established { stream, version, caller, seat, tls: Some(session) })
     }
 

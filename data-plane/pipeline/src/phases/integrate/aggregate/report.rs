@@ -89,7 +89,11 @@ impl Drop for CallReport<'_> {
             let (name, outcome, latency) = (&call.name, call.outcome(), call.latency().as_millis());
             let detail = self.detail.as_ref().map(|detail| format!(": {detail}")).unwrap_or_default();
             let text = format!("{name}: {outcome} after {latency} ms{detail}");
-            Explanation::new(text).with("call", name).with("outcome", outcome).with("latencyMs", latency)
+            let explanation = Explanation::new(text).with("call", name).with("outcome", outcome);
+            explanation
+                .with("latencyMs", latency)
+                .with("optional", self.request.aggregate.plan.calls[self.index].is_optional)
+                .with("failed", self.failure.is_some_and(|failure| !matches!(failure, CallFailure::Cancelled)))
         });
         exchange.add_call(call);
     }
