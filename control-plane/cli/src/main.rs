@@ -24,7 +24,10 @@ use clap::CommandFactory as _;
 use crate::{
     cli::{Cli, Command, without_empty_variables},
     client::session::Session,
-    commands::monitoring::{alarm, metrics},
+    commands::{
+        edge,
+        monitoring::{alarm, metrics},
+    },
     error::{CliError, Exit},
     output::{Output, flag_names::Flags},
 };
@@ -85,6 +88,10 @@ impl Command {
         match self {
             Self::Alarm(_) => alarm::FLAGS,
             Self::Metrics(_) => metrics::FLAGS,
+            Self::Domain(_) | Self::Certificate(_) | Self::ClientCertificate(_) | Self::TrustStore(_) => {
+                edge::flags::FLAGS
+            }
+            Self::Account(_) => edge::flags::ACCOUNT_FLAGS,
             _ => &[],
         }
     }

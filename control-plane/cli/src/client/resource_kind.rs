@@ -9,7 +9,7 @@ use sluice_proto::{
 use crate::{
     args::{Confirmation, Page},
     client::session::{Session, ShowValue, id_of_stored},
-    error::CliError,
+    error::{CliError, diagnostic_json},
     output::{Changed, document::stored_json, table::Column},
 };
 
@@ -144,7 +144,7 @@ impl ResourceKind {
         let delete = Delete { target: Some(self.named(ids)), expected_version: None };
         let reply = session.change(vec![operation::Kind::Delete(delete)]).await;
         let reply = reply.map_err(|failure| self.with_list_hint(failure, ids))?;
-        let document = json!({"deleted": {"kind": self.word, "ids": ids}});
+        let document = with_warnings(json!({"deleted": {"kind": self.word, "ids": ids}}), &reply);
         session.output.changed(Changed { verb: "deleted", what, document, revision: reply.revision });
         Ok(())
     }
@@ -177,8 +177,17 @@ impl ResourceKind {
         let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
         // The account's ID equals its kind, so print it once.
         let what = if id == self.word { id } else { format!("{} {id}{name}", self.word) };
+        let document = with_warnings(document, &reply);
         session.output.changed(Changed { verb, what, document, revision: reply.revision });
     }
+}
+
+/// Adds the warnings of a change, if it has any, to its JSON or YAML output.
+fn with_warnings(mut document: Value, reply: &ChangeReply) -> Value {
+    if let Some(fields) = document.as_object_mut().filter(|_| !reply.diagnostics.is_empty()) {
+        fields.insert("diagnostics".to_owned(), reply.diagnostics.iter().map(diagnostic_json).collect());
+    }
+    document
 }
 
 /// Returns the operation that stores `document`. The expected version 0 means that it must not exist yet.

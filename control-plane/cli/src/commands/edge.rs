@@ -4,6 +4,7 @@ mod acme;
 pub(crate) mod certificate;
 pub(crate) mod client_certificate;
 pub(crate) mod domain;
+pub(crate) mod flags;
 mod shared;
 pub(crate) mod trust_store;
 pub(crate) mod waf;

@@ -4,7 +4,7 @@ use sluice_proto::model::Diagnostic;
 
 use crate::error::CliError;
 
-/// Pairs of field name and flag. A name must come before any name that is a prefix of it.
+/// Pairs of field name and flag. A name must come before any name that is a prefix of it. `[]` stands for any index.
 pub(crate) type Flags = &'static [(&'static str, &'static str)];
 
 /// Replaces field names in an error with flags.
@@ -16,12 +16,19 @@ pub(crate) fn in_failure(flags: Flags, failure: &CliError) -> CliError {
 /// Replaces field names in a diagnostic with flags.
 pub(crate) fn in_diagnostic(flags: Flags, diagnostic: &Diagnostic) -> Diagnostic {
     let Diagnostic { at, message, hint, .. } = diagnostic;
+    // A command with flags does not show which of its operations has failed.
+    let in_operation = at.strip_prefix("operations[").and_then(|rest| rest.split_once(']'));
+    let at = in_operation.filter(|_| !flags.is_empty()).map_or(at.as_str(), |(_, rest)| rest.trim_start_matches('.'));
+    let without_indexes = at.replace(|character: char| character.is_ascii_digit(), "");
     let flag = flags.iter().find_map(|(field, flag)| {
+        if field.contains("[]") {
+            return (*field == without_indexes).then(|| (*flag).to_owned());
+        }
         let rest = at.strip_prefix(field)?;
         (rest.is_empty() || rest.starts_with(['[', '.'])).then(|| format!("{flag}{rest}"))
     });
     Diagnostic {
-        at: flag.unwrap_or_else(|| at.clone()),
+        at: flag.unwrap_or_else(|| at.to_owned()),
         message: in_words(flags, message),
         hint: in_words(flags, hint),
         ..diagnostic.clone()

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use sluice_model::{AwsAccount, ids::ACCOUNT_ID};
-use sluice_proto::model::{Account, document};
+use sluice_proto::model::{Account, AcmeIssuer, document};
 
 use crate::{
     args::{
@@ -118,8 +118,9 @@ impl Set {
         let trimmed = |names: Vec<String>| names.iter().map(|name| name.trim().to_owned()).collect();
         let redacted: Option<Vec<_>> = redact.map(trimmed).map(|names| if names == [NONE] { vec![] } else { names });
         operations.extend(redacted.iter().map(|names| patch::replace("redactedNames", names.join(","))));
-        let acme_issuer = acme.issuer()?;
+        let mut acme_issuer = None;
         if acme.is_given() {
+            acme_issuer = acme.issuer(stored_issuer(session).await?)?;
             operations.extend(issuer_operations("acmeIssuer", acme_issuer.as_ref()));
         }
         if operations.is_empty() {
@@ -144,5 +145,16 @@ impl Set {
             }
             Err(failure) => Err(failure),
         }
+    }
+}
+
+/// Returns the account's certificate authority.
+pub(crate) async fn stored_issuer(session: &Session) -> Result<Option<AcmeIssuer>, CliError> {
+    match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
+        Err(failure) if failure.code == "not-found" => Ok(None),
+        stored => Ok(match stored?.document.and_then(|document| document.kind) {
+            Some(document::Kind::Account(account)) => account.acme_issuer,
+            _ => None,
+        }),
     }
 }

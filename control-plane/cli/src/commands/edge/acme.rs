@@ -3,19 +3,17 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use sluice_model::{
-    acme::{HTTP_01, TLS_ALPN_01, status_after_put},
-    ids::ACCOUNT_ID,
-};
+use sluice_model::acme::{HTTP_01, TLS_ALPN_01, status_after_put};
 use sluice_proto::{
     admin::{ChangeReply, GetRequest, RenewAcmeCertificate, Stored, operation},
-    model::{Account, AcmeSettings, AcmeStatus, Certificate, Document, document},
+    model::{AcmeSettings, AcmeStatus, Certificate, Document, document},
 };
 
 use super::{certificate::CERTIFICATE, shared};
 use crate::{
     args::acme::IssuerFlags,
-    client::{kinds::ACCOUNT, resource_kind::put, rollout::Wait, session::Session},
+    client::{resource_kind::put, rollout::Wait, session::Session},
+    commands::access::account::stored_issuer,
     error::{CliError, Exit},
     output::timestamp::utc,
 };
@@ -69,16 +67,18 @@ impl OrderFlags {
         id: &str,
         domain_names: Vec<String>,
     ) -> Result<(Vec<operation::Kind>, Expected), CliError> {
-        let issuer = self.issuer.issuer()?;
-        if issuer.is_none()
-            && shared::read_or_default::<Account>(session, &ACCOUNT, ACCOUNT_ID).await?.0.acme_issuer.is_none()
-        {
-            return Err(CliError::failed(
-                "no certificate authority is configured; run `sluice account set --acme-directory URL \
-                 --acme-accept-terms`, or pass these flags to this command",
-            ));
-        }
         let (stored, version) = shared::read_or_default::<Certificate>(session, &CERTIFICATE, id).await?;
+        let (own, of_account) = (stored.acme.clone().and_then(|acme| acme.issuer), stored_issuer(session).await?);
+        let mut issuer = self.issuer.issuer(own.clone().or_else(|| of_account.clone()))?;
+        if issuer.is_none() && of_account.is_none() {
+            // A repeated command needs no flags.
+            issuer = Some(own.filter(|_| !self.issuer.is_given()).ok_or_else(|| {
+                CliError::failed(
+                    "no certificate authority is configured; run `sluice account set --acme-directory URL \
+                     --acme-accept-terms`, or pass these flags to this command",
+                )
+            })?);
+        }
         if version != 0 && stored.acme.is_none() {
             let message = format!(
                 "an imported certificate is already named {id}; delete it, or use `sluice certificate request --name` \
@@ -152,7 +152,7 @@ impl IssuanceWait {
                 return Ok(Some(ChangeReply {
                     revision: read.revision,
                     results: vec![stored],
-                    diagnostics: Vec::new(),
+                    diagnostics: reply.diagnostics.clone(),
                 }));
             }
             let status = current.acme_status.unwrap_or_default();

@@ -1,13 +1,13 @@
 //! `certificate`: the server certificates of custom domains.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use sluice_proto::model::{Certificate, Kind, document};
 
 use super::{
     acme::{self, Expected, IssuanceWait, OrderFlags},
-    shared::{self, DeleteArgs, GetArgs, read_pem},
+    shared::{self, DeleteArgs, GetArgs, NONE, read_pem},
 };
 use crate::{
     args::Page,
@@ -46,7 +46,8 @@ Examples:
         /// File with the unencrypted private key [default: the key in --certificate, or the stored key]
         #[arg(long, value_name = "FILE")]
         private_key: Option<PathBuf>,
-        /// File with the intermediate certificates
+        /// File with the intermediate certificates; `none` removes the stored ones [default: those in --certificate, or the
+        /// stored ones if they have issued the certificate]
         #[arg(long, value_name = "FILE")]
         chain: Option<PathBuf>,
     },
@@ -91,13 +92,13 @@ impl Command {
             Self::Import { name, certificate, private_key, chain } => {
                 let imported = Certificate {
                     certificate: Some(read_pem(&certificate)?),
-                    certificate_chain: chain.as_deref().map(read_pem).transpose()?,
+                    certificate_chain: chain.as_deref().map(read_chain).transpose()?,
                     private_key: private_key.as_deref().map(read_pem).transpose()?,
                     ..Certificate::default()
                 };
                 let (stored, version) = shared::read_or_default::<Certificate>(session, &CERTIFICATE, &name).await?;
-                let imported = Certificate { id: name, tags: stored.tags, ..imported };
-                shared::write(session, &CERTIFICATE, document::Kind::Certificate(imported), version).await
+                let imported = Certificate { id: name.clone(), tags: stored.tags, ..imported };
+                shared::write(session, &CERTIFICATE, &name, document::Kind::Certificate(imported), version).await
             }
             Self::Request { domains, name, order } => {
                 let domains: Vec<_> =
@@ -118,4 +119,9 @@ impl Command {
             Self::Delete(arguments) => arguments.run(session, &CERTIFICATE).await,
         }
     }
+}
+
+/// An empty chain removes the stored one.
+fn read_chain(path: &Path) -> Result<String, CliError> {
+    if path == Path::new(NONE) { Ok(String::new()) } else { read_pem(path) }
 }

@@ -81,8 +81,8 @@ impl Command {
                 let (stored, version) = shared::read_or_default::<ClientCertificate>(session, kind, &name).await?;
                 let description = description.or_else(|| stored.description.clone());
                 let client =
-                    ClientCertificate { id: name, description, pem_encoded_certificate, private_key, ..stored };
-                shared::write(session, kind, document::Kind::ClientCertificate(client), version).await
+                    ClientCertificate { id: name.clone(), description, pem_encoded_certificate, private_key, ..stored };
+                shared::write(session, kind, &name, document::Kind::ClientCertificate(client), version).await
             }
             Self::List(page) => kind.list(session, &[], &page).await,
             Self::Get { arguments: GetArgs { name, freshness }, pem } => {

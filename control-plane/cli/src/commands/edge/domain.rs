@@ -3,11 +3,12 @@
 mod rule;
 
 use clap::{Args, Subcommand};
-use sluice_model::domain::RoutingMode;
-use sluice_proto::model::{ApiMapping, DomainName, Kind, MutualTlsAuthentication, document};
+use sluice_model::{certificate::id_from_reference, domain::RoutingMode};
+use sluice_proto::model::{ApiMapping, Certificate, DomainName, Kind, MutualTlsAuthentication, document};
 
 use super::{
     acme::{self, OrderFlags},
+    certificate::CERTIFICATE,
     shared::{self, NONE},
 };
 use crate::{
@@ -18,7 +19,10 @@ use crate::{
         session::Session,
     },
     error::CliError,
-    output::table::{column, count},
+    output::{
+        shell::quoted,
+        table::{column, count},
+    },
 };
 
 const DOMAIN: ResourceKind = ResourceKind {
@@ -50,7 +54,8 @@ Examples:
         #[command(flatten)]
         settings: Settings,
         /// Obtain a certificate with ACME, named like the domain, and renew it automatically. The certificate authority is
-        /// the one from `sluice account set --acme-directory`, unless this command has that flag
+        /// the one from `sluice account set --acme-directory`, unless this command has that flag. Repeat the
+        /// command to retry a failed order
         #[arg(long, conflicts_with = "certificate")]
         acme: bool,
         #[command(flatten)]
@@ -98,7 +103,8 @@ Examples:
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Delete a domain with its mappings and routing rules; its certificate is not deleted
+    /// Delete a domain with its mappings and routing rules; its certificate is not deleted, and an ACME
+    /// certificate is still renewed
     #[command(after_help = "Example:\n  sluice domain delete api.example.com --yes")]
     Delete {
         /// Domain name
@@ -157,11 +163,11 @@ impl Command {
                 Err(CliError::usage("the --acme-* flags need --acme"))
             }
             Self::Create { domain, settings, acme, order } => {
+                if acme {
+                    return create_with_acme(session, domain, settings, &order).await;
+                }
                 let mut domain = DomainName { domain_name: domain, ..DomainName::default() };
                 settings.apply(&mut domain);
-                if acme {
-                    return create_with_acme(session, domain, &order).await;
-                }
                 DOMAIN.create(session, document::Kind::DomainName(domain)).await
             }
             Self::Set { settings, .. } if settings == Settings::default() => {
@@ -233,23 +239,45 @@ impl Map {
     }
 }
 
-/// Creates the domain and its certificate in one change.
-async fn create_with_acme(session: &Session, mut domain: DomainName, order: &OrderFlags) -> Result<(), CliError> {
-    let id = acme::certificate_id(&domain.domain_name);
-    let (mut operations, expected) = order.operations(session, &id, vec![domain.domain_name.clone()]).await?;
-    domain.certificate_id = Some(id);
-    operations.push(put(document::Kind::DomainName(domain), Some(0)));
+/// Creates the domain and its certificate in one change. If both exist, retries a failed order and waits for it.
+async fn create_with_acme(
+    session: &Session,
+    name: String,
+    settings: Settings,
+    order: &OrderFlags,
+) -> Result<(), CliError> {
+    let id = acme::certificate_id(&name);
+    let (mut domain, version) = shared::read_or_default::<DomainName>(session, &DOMAIN, &name).await?;
+    if version != 0 && id_from_reference(domain.certificate_id()) != id {
+        let name = quoted(&name);
+        let message = format!(
+            "domain {name} already exists; to give it an ACME certificate, run `sluice certificate request {name}`, \
+             then `sluice domain set {name} --certificate {id}`"
+        );
+        return Err(CliError { code: "conflict".to_owned(), ..CliError::failed(message) });
+    }
+    // The certificate may have been requested for further names.
+    let (certificate, _) = shared::read_or_default::<Certificate>(session, &CERTIFICATE, &id).await?;
+    let names = certificate.acme.map(|acme| acme.domain_names).filter(|names| names.contains(&name));
+    let (mut operations, expected) =
+        order.operations(session, &id, names.unwrap_or_else(|| vec![name.clone()])).await?;
+    settings.apply(&mut domain);
+    (domain.domain_name, domain.certificate_id) = (name, Some(id));
+    operations.push(put(document::Kind::DomainName(domain), Some(version)));
     let mut reply = session.change(operations).await?;
     order.wait.until_served(session, &reply, expected).await?;
     reply.results.reverse();
-    DOMAIN.print_changed(session, "created", reply);
+    DOMAIN.print_changed(session, if version == 0 { "created" } else { "updated" }, reply);
     Ok(())
 }
 
 fn unmap(domain: &mut DomainName, base_path: &str) -> Result<(), CliError> {
     let (name, base_path) = (&domain.domain_name, base_path.trim_matches('/'));
     let index = domain.mappings.iter().position(|mapping| mapping.base_path == base_path).ok_or_else(|| {
-        CliError::not_found(format!("domain {name} has no mapping for /{base_path}; see `sluice domain get {name}`"))
+        CliError::not_found(format!(
+            "domain {name} has no mapping for /{base_path}; see `sluice domain get {}`",
+            quoted(name)
+        ))
     })?;
     domain.mappings.remove(index);
     Ok(())
@@ -263,7 +291,7 @@ async fn edit(
 ) -> Result<(), CliError> {
     let (mut domain, version) = shared::read(session, &DOMAIN, name).await?;
     change(&mut domain)?;
-    shared::write(session, &DOMAIN, document::Kind::DomainName(domain), version).await
+    shared::write(session, &DOMAIN, name, document::Kind::DomainName(domain), version).await
 }
 
 /// Domains are stored in lower case and without the final dot of DNS zone files.

@@ -5,8 +5,8 @@ use std::path::Path;
 use clap::Args;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use sluice_proto::model::document;
-use sluice_x509::CertificateInfo;
+use sluice_proto::{admin::ChangeReply, model::document};
+use sluice_x509::{CertificateInfo, RevocationListInfo};
 
 use crate::{
     args::{Confirmation, freshness::Freshness},
@@ -77,12 +77,35 @@ pub(super) async fn read_or_default<D: DeserializeOwned + Default>(
 pub(super) async fn write(
     session: &Session,
     kind: &ResourceKind,
+    id: &str,
     document: document::Kind,
     version: u64,
 ) -> Result<(), CliError> {
-    let reply = session.change(vec![put(document, Some(version))]).await?;
-    kind.print_changed(session, if version == 0 { "created" } else { "changed" }, reply);
+    let (verb, reply) = commit(session, kind, id, document, version).await?;
+    kind.print_changed(session, verb, reply);
     Ok(())
+}
+
+/// Like [`write`], but returns the result and whether it is `created`, `changed` or `unchanged`.
+pub(super) async fn commit(
+    session: &Session,
+    kind: &ResourceKind,
+    id: &str,
+    document: document::Kind,
+    version: u64,
+) -> Result<(&'static str, ChangeReply), CliError> {
+    let before = match version {
+        0 => None,
+        _ => session.get(kind, &[id], ShowValue::No).await?.document,
+    };
+    let reply = session.change(vec![put(document, Some(version))]).await?;
+    // The leader normalizes a document, so only its result can be compared.
+    let verb = match before {
+        None => "created",
+        before if reply.results.first().is_some_and(|after| after.document == before) => "unchanged",
+        Some(_) => "changed",
+    };
+    Ok((verb, reply))
 }
 
 /// Reads a file as PEM, converting DER.
@@ -98,7 +121,8 @@ pub(super) fn read_pem(path: &Path) -> Result<String, CliError> {
     }
 }
 
-/// Prints a document. A table shows the subject, issuer and expiry of its certificates instead of PEM and keys.
+/// Prints a document. A table shows the subject, issuer and expiry of its certificates and revocation lists
+/// instead of PEM and keys.
 pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
     let is_table = session.output.format() == Format::Table;
     if let Some(fields) = document.as_object_mut().filter(|_| is_table) {
@@ -112,7 +136,7 @@ pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
                     *value = utc(seconds.as_i64().unwrap_or(0)).into()
                 }
                 ("revocationLists", Value::String(pem)) => {
-                    *value = sluice_x509::revocation_lists(pem).unwrap_or_default().len().into();
+                    *value = revocation_summary(pem);
                 }
                 ("certificate" | "certificateChain" | "certificates" | "pemEncodedCertificate", Value::String(pem)) => {
                     *value = summary(pem);
@@ -122,6 +146,11 @@ pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
         }
     }
     session.show(&document);
+}
+
+fn revocation_summary(pem: &str) -> Value {
+    let summarize = |list: RevocationListInfo| json!({"issuer": list.issuer, "nextUpdate": list.next_update.map(utc), "revokedCertificates": list.serials.len()});
+    sluice_x509::describe_revocation_lists(pem).unwrap_or_default().into_iter().map(summarize).collect()
 }
 
 fn summary(pem: &str) -> Value {

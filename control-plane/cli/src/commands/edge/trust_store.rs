@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 use sluice_proto::model::{Kind, TrustStore, document};
+use sluice_x509::describe_revocation_lists;
 
 use super::shared::{self, DeleteArgs, GetArgs, NONE, read_pem};
 use crate::{
     args::Page,
     client::{resource_kind::ResourceKind, session::Session},
-    error::CliError,
+    error::{CliError, Exit},
     output::{
         Format,
         table::{column, count},
@@ -43,13 +44,19 @@ Examples:
         #[command(flatten)]
         fields: Fields,
     },
-    /// Replace the certificates, revocation lists or URI of a trust store
-    #[command(after_help = "Example:\n  sluice trust-store set partners --crl ca.crl")]
+    /// Add, update or remove revocation lists, or replace the certificates or URI of a trust store
+    #[command(after_help = "\
+Examples:
+  sluice trust-store set partners --crl ca.crl
+  sluice trust-store set partners --remove-crl 'O=Example, CN=Old CA'")]
     Set {
         /// Name of the trust store
         name: String,
         #[command(flatten)]
         fields: Fields,
+        /// Remove the revocation lists of this issuer, as `sluice trust-store get` shows it; may be repeated
+        #[arg(long, value_name = "ISSUER")]
+        remove_crl: Vec<String>,
     },
     /// List trust stores
     #[command(after_help = "Example:\n  sluice trust-store list")]
@@ -64,10 +71,11 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct Fields {
-    /// PEM or DER file with the certificates of the trusted authorities; may be repeated
+    /// PEM or DER file with the certificates of the trusted authorities, which replace all stored ones; may be repeated
     #[arg(long, value_name = "FILE")]
     certificates: Vec<PathBuf>,
-    /// PEM or DER file with certificate revocation lists; may be repeated; `none` removes the lists
+    /// PEM or DER file with certificate revocation lists, each of which replaces only the stored list of its issuer; may
+    /// be repeated; `none` removes all stored lists
     #[arg(long, value_name = "FILE")]
     crl: Vec<PathBuf>,
     /// Another name for the trust store, such as the truststoreUri in a Terraform file; Sluice does not download it;
@@ -80,15 +88,22 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, fields } => {
-                let store = fields.apply(TrustStore { name, ..TrustStore::default() })?;
+                let store = fields.apply(TrustStore { name, ..TrustStore::default() }, &[])?;
                 TRUST_STORE.create(session, document::Kind::TrustStore(store)).await
             }
-            Self::Set { name, fields } => {
-                if fields.certificates.is_empty() && fields.crl.is_empty() && fields.uri.is_none() {
-                    return Err(CliError::usage("nothing to change; pass --certificates, --crl or --uri"));
+            Self::Set { name, fields, remove_crl } => {
+                if fields.certificates.is_empty()
+                    && fields.crl.is_empty()
+                    && fields.uri.is_none()
+                    && remove_crl.is_empty()
+                {
+                    return Err(CliError::usage(
+                        "nothing to change; pass --certificates, --crl, --remove-crl or --uri",
+                    ));
                 }
                 let (store, version) = shared::read(session, &TRUST_STORE, &name).await?;
-                shared::write(session, &TRUST_STORE, document::Kind::TrustStore(fields.apply(store)?), version).await
+                let store = fields.apply(store, &remove_crl)?;
+                shared::write(session, &TRUST_STORE, &name, document::Kind::TrustStore(store), version).await
             }
             Self::List(page) if session.output.format() == Format::Table => {
                 TRUST_STORE.list_with(session, &[], &page, with_blocks).await
@@ -105,23 +120,51 @@ impl Command {
 }
 
 impl Fields {
-    fn apply(self, mut store: TrustStore) -> Result<TrustStore, CliError> {
-        let concatenate = |paths: &[PathBuf]| -> Result<String, CliError> {
-            paths.iter().map(|path| Ok(read_pem(path)? + "\n")).collect()
-        };
+    /// `removed` are the issuers whose revocation lists are removed.
+    fn apply(self, mut store: TrustStore, removed: &[String]) -> Result<TrustStore, CliError> {
         if !self.certificates.is_empty() {
-            store.certificates = concatenate(&self.certificates)?;
+            let files = self.certificates.iter().map(|path| Ok(read_pem(path)? + "\n"));
+            store.certificates = files.collect::<Result<_, CliError>>()?;
         }
-        match self.crl.as_slice() {
-            [] => {}
-            [path] if path == Path::new(NONE) => store.revocation_lists = None,
-            paths => store.revocation_lists = Some(concatenate(paths)?),
-        }
+        store.revocation_lists = Some(revocation_lists(&store, &self.crl, removed)?).filter(|pem| !pem.is_empty());
         if let Some(uri) = self.uri {
             store.uri = Some(uri).filter(|uri| uri != NONE);
         }
         Ok(store)
     }
+}
+
+/// Returns the PEM of the lists in `files`, and of the stored lists that are neither replaced by them nor `removed`.
+fn revocation_lists(store: &TrustStore, files: &[PathBuf], removed: &[String]) -> Result<String, CliError> {
+    let mut retained =
+        describe_revocation_lists(store.revocation_lists()).map_err(|error| CliError::failed(error.message))?;
+    for issuer in removed {
+        if retained.iter().all(|list| list.issuer != *issuer) {
+            let name = &store.name;
+            return Err(CliError::not_found(format!(
+                "trust store {name} has no revocation list of {issuer:?}; see `sluice trust-store get {name}`"
+            )));
+        }
+    }
+    retained.retain(|list| !removed.contains(&list.issuer));
+    let mut given = Vec::new();
+    for path in files {
+        if path == Path::new(NONE) {
+            retained.clear();
+            continue;
+        }
+        let invalid =
+            |problem: &str| CliError::new(Exit::Failed, "invalid-crl", format!("{}: {problem}", path.display()));
+        let lists = describe_revocation_lists(&read_pem(path)?).map_err(|error| invalid(&error.message))?;
+        if lists.is_empty() {
+            return Err(invalid("expected a revocation list (-----BEGIN X509 CRL-----), found none"));
+        }
+        given.extend(lists);
+    }
+    // A list that is given again stays in its place.
+    retained.retain(|old| given.contains(old) || !given.iter().any(|new| new.has_same_scope(old)));
+    given.retain(|new| !retained.contains(new));
+    Ok(retained.into_iter().chain(given).map(|list| list.pem).collect())
 }
 
 /// Splits the PEM fields into their blocks, which the table counts.

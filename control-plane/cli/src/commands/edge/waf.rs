@@ -9,15 +9,18 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use serde_json::{Map, Value, json};
-use sluice_proto::model::{Kind, WebAcl, document};
+use sluice_proto::{
+    admin::Stored,
+    model::{Kind, WebAcl, document},
+};
 
-use self::file::{SearchStrings, parse_document, read_spec};
+use self::file::{SearchStrings, Source, parse_document, read_spec};
 use super::shared::{self, DeleteArgs, GetArgs};
 use crate::{
     args::{Page, patch::replace, stage_name},
     client::{
         kinds::{API, STAGE},
-        resource_kind::{ResourceKind, put},
+        resource_kind::ResourceKind,
         rollout::confirm_web_acl,
         session::{Session, ShowValue},
     },
@@ -112,25 +115,27 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, file, search_strings, managed } => {
-                let spec = match &file {
+                let (spec, source) = match &file {
                     Some(file) => read_spec(file, search_strings)?,
-                    None => managed_spec(&managed),
+                    None => (managed_spec(&managed), Source::default()),
                 };
-                let acl = parse_document(session, "WebAcl", &name, file.as_deref(), spec).await?;
-                WEB_ACL.create(session, document::Kind::WebAcl(WebAcl { id: name.clone(), name, ..acl })).await
+                let acl = parse_document(session, "WebAcl", &name, &source, spec).await?;
+                let acl = document::Kind::WebAcl(WebAcl { id: name.clone(), name, ..acl });
+                WEB_ACL.create(session, acl).await.map_err(|error| source.locate(error))
             }
             Self::Set { name, file, search_strings } => {
-                let spec = read_spec(&file, search_strings)?;
+                let (spec, source) = read_spec(&file, search_strings)?;
                 let id = id_of(session, &WEB_ACL, &name).await?;
                 let (stored, version) = shared::read::<WebAcl>(session, &WEB_ACL, &id).await?;
-                let mut acl: WebAcl = parse_document(session, "WebAcl", &stored.name, Some(&file), spec).await?;
+                let mut acl: WebAcl = parse_document(session, "WebAcl", &stored.name, &source, spec).await?;
                 // AWS's files do not contain these.
                 acl.logging_configuration = acl.logging_configuration.or(stored.logging_configuration);
                 acl.tags = if acl.tags.is_empty() { stored.tags } else { acl.tags };
-                let reply =
-                    session.change(vec![put(document::Kind::WebAcl(WebAcl { id, ..acl }), Some(version))]).await?;
+                let acl = document::Kind::WebAcl(WebAcl { id: id.clone(), ..acl });
+                let committed = shared::commit(session, &WEB_ACL, &id, acl, version).await;
+                let (verb, reply) = committed.map_err(|error| source.locate(error))?;
                 confirm_web_acl(session, reply.revision.as_ref(), &[], &format!("web ACL {}", stored.name)).await?;
-                WEB_ACL.print_changed(session, "changed", reply);
+                WEB_ACL.print_changed(session, verb, reply);
                 Ok(())
             }
             Self::Associate { name, api, stage } => {
@@ -165,13 +170,16 @@ fn managed_spec(groups: &[String]) -> Map<String, Value> {
 async fn set_web_acl(session: &Session, api: &str, stage: &str, reference: String) -> Result<(), CliError> {
     let api_id = session.id_of(&API, api).await?;
     let is_removal = reference.is_empty();
+    let web_acl = |stage: &Stored| STAGE.json(stage)["webAclArn"].clone();
+    let before = session.get(&STAGE, &[&api_id, stage], ShowValue::No).await.ok().map(|stage| web_acl(&stage));
     let reply = STAGE.commit_patch(session, &[&api_id, stage], vec![replace("webAclArn", reference)]).await?;
     let confirmed = confirm_web_acl(session, reply.revision.as_ref(), &[&api_id], "").await;
     // After a removal, a report can only concern another stage.
     if !is_removal {
         confirmed?;
     }
-    STAGE.print_changed(session, "changed", reply);
+    let verb = if reply.results.first().map(web_acl) == before { "unchanged" } else { "changed" };
+    STAGE.print_changed(session, verb, reply);
     Ok(())
 }
 

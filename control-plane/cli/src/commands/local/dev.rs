@@ -60,6 +60,9 @@ pub(crate) struct Dev {
     ports: Option<Ports>,
     #[command(flatten)]
     import: Import,
+    /// CA certificates or self-signed certificates (PEM) to trust for https backends, in addition to the system's roots
+    #[arg(long, env = "SLUICE_BACKEND__CA_FILE", value_name = "FILE")]
+    backend_ca_file: Option<PathBuf>,
     /// Log filter for the nodes, such as `info` or `warn,openraft=error`; logs go to stderr
     #[arg(long, env = "SLUICE_LOG", default_value = "warn,openraft=error", value_name = "FILTER")]
     log: String,
@@ -96,7 +99,8 @@ impl Dev {
             sluice_telemetry::init_tracing(sluice_telemetry::LogFormat::Text, &self.log)
                 .map_err(|failure| CliError::usage(failure.to_string()))?;
         }
-        let mut cluster = Cluster { nodes: Vec::new(), mode, log: self.log.clone() };
+        let mut cluster =
+            Cluster { nodes: Vec::new(), mode, log: self.log.clone(), backend_ca_file: self.backend_ca_file.clone() };
         let outcome = tokio::select! {
             // Nothing is lost with either: nodes that were started are in `cluster` and are stopped below.
             outcome = cluster.serve(&layout, &self.import, output) => outcome,
@@ -116,6 +120,7 @@ struct Cluster {
     nodes: Vec<Node>,
     mode: RunMode,
     log: String,
+    backend_ca_file: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -130,7 +135,7 @@ impl Cluster {
                 self.unless_ended(ready::control(&session, self.nodes.len())).await?;
             }
         }
-        for spec in layout.data_nodes() {
+        for spec in layout.data_nodes(self.backend_ca_file.clone()) {
             self.start(spec).await?;
         }
         self.unless_ended(ready::all(&session, layout)).await?;

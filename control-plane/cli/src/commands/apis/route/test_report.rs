@@ -64,10 +64,10 @@ fn reply_text(what: &str, reply: &TestMethodReply) -> String {
     let is_called = reply.steps.iter().any(|step| step.phase == "integrate" && step.what == "request");
     let called = if is_called { "the backend was called" } else { "no backend was called" };
     let refused = refusal(reply).map(|step| format!("rejected by {}: {}; ", step.phase, step.text)).unwrap_or_default();
-    let mut text = format!("{what}: {refused}{called}\n");
+    let mut text = format!("{what}: {refused}{called}{}\n", failed_optional_calls(reply));
     for step in &reply.steps {
         let lines = step.text.lines().map(|line| format!("  {line}\n"));
-        text += &format!("\n{} {}, after {}\n{}", step.phase, step.what, ms(step.at_us), lines.collect::<String>());
+        text += &format!("\n{} {}, after {}\n{}", step.phase, label(step), ms(step.at_us), lines.collect::<String>());
     }
     text += &format!("\nresponse {}, after {}\n", reply.status, ms(reply.latency_us));
     for header in &reply.headers {
@@ -80,6 +80,25 @@ fn reply_text(what: &str, reply: &TestMethodReply) -> String {
         text += &format!("\n{}{cut}\n", body.join("\n"));
     }
     text.trim_end().to_owned()
+}
+
+/// Returns the name of a step in text output. The names in JSON output are a stable interface.
+fn label(step: &TestStep) -> &str {
+    match step.what.as_str() {
+        "answer" => "response",
+        "refused" => "rejected",
+        what => what,
+    }
+}
+
+/// Summarizes the optional calls of an aggregate that have failed.
+fn failed_optional_calls(reply: &TestMethodReply) -> String {
+    let summarize = |step: &TestStep| {
+        let field = |name: &str| step.fields.get(name).map_or("", String::as_str);
+        (step.what == "call finished" && field("optional") == "true" && field("failed") == "true")
+            .then(|| format!("; the optional call {} failed ({})", field("call"), field("outcome")))
+    };
+    reply.steps.iter().filter_map(summarize).collect()
 }
 
 fn ms(micros: u64) -> String {

@@ -13,6 +13,7 @@ use crate::{
     error::CliError,
     output::{
         Format,
+        shell::quoted,
         table::{Column, column},
     },
 };
@@ -28,7 +29,7 @@ const COLUMNS: [Column; 6] = [
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Add a routing rule. A domain without a routing mode gets ROUTING_RULE_THEN_API_MAPPING
+    /// Add a routing rule. If the routing mode was never set, it changes to ROUTING_RULE_THEN_API_MAPPING
     #[command(after_help = "\
 Examples:
   sluice domain rule add api.example.com pets beta --priority 10 --header 'X-Version=beta*'
@@ -131,7 +132,8 @@ fn delete(domain: &mut DomainName, priority: i32) -> Result<(), CliError> {
     let name = &domain.domain_name;
     let index = domain.routing_rules.iter().position(|rule| rule.priority == priority).ok_or_else(|| {
         CliError::not_found(format!(
-            "domain {name} has no rule of priority {priority}; see `sluice domain rule list {name}`"
+            "domain {name} has no rule of priority {priority}; see `sluice domain rule list {}`",
+            quoted(name)
         ))
     })?;
     domain.routing_rules.remove(index);

@@ -46,8 +46,36 @@ pub(crate) struct SearchStrings {
     encoding: Option<Encoding>,
 }
 
+/// The file from which a document was read. The default stands for no file.
+#[derive(Debug, Default)]
+pub(super) struct Source {
+    path: String,
+    /// The document's fields as the file spells them.
+    fields: Vec<String>,
+}
+
+impl Source {
+    /// Replaces the paths in an error with the file's name and its spelling of the fields.
+    pub(super) fn locate(&self, mut error: CliError) -> CliError {
+        let prefix = format!("{}.spec.", self.path);
+        for diagnostic in &mut error.diagnostics {
+            let at = diagnostic.at.strip_prefix(&prefix).unwrap_or(&diagnostic.at);
+            let (first, rest) = at.split_at(at.find(['.', '[']).unwrap_or(at.len()));
+            if let Some(field) = self.fields.iter().find(|field| field.eq_ignore_ascii_case(first)) {
+                let file = if self.path == "-" { "stdin" } else { &self.path };
+                let located = format!("{file}: {field}{rest}");
+                if let Some(problem) = error.message.strip_prefix(&diagnostic.at) {
+                    error.message = format!("{located}{problem}");
+                }
+                diagnostic.at = located;
+            }
+        }
+        error
+    }
+}
+
 /// Returns the fields of the document in a file, with Sluice's names.
-pub(super) fn read_spec(path: &Path, search_strings: SearchStrings) -> Result<Map<String, Value>, CliError> {
+pub(super) fn read_spec(path: &Path, search_strings: SearchStrings) -> Result<(Map<String, Value>, Source), CliError> {
     let problem = |message: String| CliError::failed(format!("{}: {message}", path.display()));
     let text = files::read_text(path)?;
     let mut documents = source::documents(&text).map_err(|error| problem(error.to_string()))?;
@@ -58,7 +86,10 @@ pub(super) fn read_spec(path: &Path, search_strings: SearchStrings) -> Result<Ma
     let Some(value) = Resolver::new(&parameters).resolve(tree, "") else {
         return Err(problem("the file has CloudFormation references, which only `sluice apply` resolves".to_owned()));
     };
-    to_spec(value, search_strings.encoding).map_err(problem)
+    let document = ENVELOPES.into_iter().find_map(|field| value.get(field)).unwrap_or(&value);
+    let fields = document.as_object().into_iter().flat_map(|fields| fields.keys().cloned()).collect();
+    let source = Source { path: path.display().to_string(), fields };
+    Ok((to_spec(value, search_strings.encoding).map_err(problem)?, source))
 }
 
 fn to_spec(mut value: Value, encoding: Option<Encoding>) -> Result<Map<String, Value>, String> {
@@ -122,7 +153,7 @@ pub(super) async fn parse_document<D: DeserializeOwned>(
     session: &Session,
     kind: &str,
     name: &str,
-    path: Option<&Path>,
+    file: &Source,
     spec: Map<String, Value>,
 ) -> Result<D, CliError> {
     let spec = Value::Object(spec);
@@ -130,14 +161,15 @@ pub(super) async fn parse_document<D: DeserializeOwned>(
         Ok(document) => return Ok(document),
         Err(error) => error,
     };
-    let source = path.map(|path| path.display().to_string()).unwrap_or_default();
+    let source = file.path.clone();
     let fallback = CliError::failed(format!("{source}: {error}"));
     let object = Object { kind: kind.into(), name: name.into(), spec_json: spec.to_string(), source, openapi: None };
     let request = ApplyRequest { objects: vec![object], dry_run: true, ..ApplyRequest::default() };
     session
         .client
         .read(session.timeout, request, async |channel, request| config(channel).dry_run(request).await)
-        .await?;
+        .await
+        .map_err(|error| file.locate(error))?;
     Err(fallback)
 }
 

@@ -109,7 +109,7 @@ impl Command {
                 }
                 addresses.extend(add);
                 (set.addresses, set.description) = (distinct(addresses), description.or(set.description));
-                shared::write(session, &IP_SET, document::Kind::IpSet(set), version).await
+                shared::write(session, &IP_SET, &id, document::Kind::IpSet(set), version).await
             }
             Self::List(page) => IP_SET.list(session, &[], &page).await,
             Self::Get(arguments) => get(session, &IP_SET, arguments).await,

@@ -75,7 +75,7 @@ impl Command {
             Self::Set(definition) => {
                 let id = id_of(session, &REGEX_SET, &definition.name).await?;
                 let (set, version) = shared::read(session, &REGEX_SET, &id).await?;
-                shared::write(session, &REGEX_SET, definition.apply(set), version).await
+                shared::write(session, &REGEX_SET, &id, definition.apply(set), version).await
             }
             Self::List(page) => REGEX_SET.list(session, &[], &page).await,
             Self::Get(arguments) => get(session, &REGEX_SET, arguments).await,

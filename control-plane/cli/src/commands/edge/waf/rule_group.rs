@@ -7,7 +7,7 @@ use sluice_proto::model::{Kind, RuleGroup, document};
 
 use super::{
     delete,
-    file::{SearchStrings, parse_document, read_spec},
+    file::{SearchStrings, Source, parse_document, read_spec},
     get, id_of,
 };
 use crate::{
@@ -62,9 +62,9 @@ pub(crate) struct Definition {
 }
 
 impl Definition {
-    async fn document(&self, session: &Session) -> Result<RuleGroup, CliError> {
-        let spec = read_spec(&self.file, self.search_strings)?;
-        parse_document(session, "RuleGroup", &self.name, Some(&self.file), spec).await
+    async fn document(&self, session: &Session) -> Result<(RuleGroup, Source), CliError> {
+        let (spec, source) = read_spec(&self.file, self.search_strings)?;
+        Ok((parse_document(session, "RuleGroup", &self.name, &source, spec).await?, source))
     }
 }
 
@@ -72,18 +72,19 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create(definition) => {
-                let group = RuleGroup { id: definition.name.clone(), ..definition.document(session).await? };
-                RULE_GROUP
-                    .create(session, document::Kind::RuleGroup(RuleGroup { name: definition.name, ..group }))
-                    .await
+                let (group, source) = definition.document(session).await?;
+                let group = RuleGroup { id: definition.name.clone(), name: definition.name, ..group };
+                RULE_GROUP.create(session, document::Kind::RuleGroup(group)).await.map_err(|error| source.locate(error))
             }
             Self::Set(definition) => {
                 let id = id_of(session, &RULE_GROUP, &definition.name).await?;
                 let (stored, version) = shared::read::<RuleGroup>(session, &RULE_GROUP, &id).await?;
-                let mut group = RuleGroup { id, ..definition.document(session).await? };
+                let (mut group, source) = definition.document(session).await?;
+                group.id.clone_from(&id);
                 group.capacity = group.capacity.or(stored.capacity);
                 group.tags = if group.tags.is_empty() { stored.tags } else { group.tags };
-                shared::write(session, &RULE_GROUP, document::Kind::RuleGroup(group), version).await
+                let written = shared::write(session, &RULE_GROUP, &id, document::Kind::RuleGroup(group), version).await;
+                written.map_err(|error| source.locate(error))
             }
             Self::List(page) => RULE_GROUP.list(session, &[], &page).await,
             Self::Get(arguments) => get(session, &RULE_GROUP, arguments).await,

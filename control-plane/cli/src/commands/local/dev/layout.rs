@@ -91,13 +91,12 @@ impl Layout {
     }
 
     /// The data nodes.
-    pub(super) fn data_nodes(&self) -> impl Iterator<Item = Spec> {
+    pub(super) fn data_nodes(&self, backend_ca_file: Option<PathBuf>) -> impl Iterator<Item = Spec> {
         let urls = self.admin_urls();
-        self.stored
-            .data
-            .iter()
-            .enumerate()
-            .map(move |(index, ports)| self.spec("data", index, Role::Data { ports: *ports, control: urls.clone() }))
+        self.stored.data.iter().enumerate().map(move |(index, ports)| {
+            let role = Role::Data { ports: *ports, control: urls.clone(), backend_ca_file: backend_ca_file.clone() };
+            self.spec("data", index, role)
+        })
     }
 
     fn spec(&self, role: &str, index: usize, role_settings: Role) -> Spec {
@@ -196,7 +195,7 @@ mod tests {
             Role::Data { .. } => usize::MAX,
         });
         assert_eq!(joins.collect::<Vec<_>>(), [0, 1, 2]);
-        let names = layout.data_nodes().map(|spec| spec.name).collect::<Vec<_>>();
+        let names = layout.data_nodes(None).map(|spec| spec.name).collect::<Vec<_>>();
         assert_eq!(names, ["data-1"]);
     }
 }

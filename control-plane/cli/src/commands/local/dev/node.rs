@@ -56,6 +56,7 @@ pub(super) enum Role {
     Data {
         ports: DataPorts,
         control: Vec<String>,
+        backend_ca_file: Option<PathBuf>,
     },
 }
 
@@ -97,7 +98,7 @@ impl Spec {
                     flags.extend(["--join".into(), join.join(",").into()]);
                 }
             }
-            Role::Data { ports, control } => {
+            Role::Data { ports, control, backend_ca_file } => {
                 flag("--listen-http", local(ports.http).to_string());
                 flag("--listen-https", local(ports.https.unwrap_or(ANY)).to_string());
                 flag("--listen-operations", local(ports.operations).to_string());
@@ -108,6 +109,9 @@ impl Spec {
                 flag("--follow", control.join(","));
                 flag("--drain-delay", format!("{}ms", DRAIN_DELAY.as_millis()));
                 flag("--limits-functions", FUNCTIONS_MAX.to_string());
+                if let Some(path) = backend_ca_file {
+                    flags.extend(["--backend-ca-file".into(), path.into()]);
+                }
                 flags.push("--development".into());
             }
         }
@@ -131,7 +135,12 @@ impl Spec {
         })
     }
 
-    fn data_settings(&self, ports: DataPorts, control: &[String]) -> sluice_data::Settings {
+    fn data_settings(
+        &self,
+        ports: DataPorts,
+        control: &[String],
+        backend_ca_file: Option<PathBuf>,
+    ) -> sluice_data::Settings {
         sluice_data::Settings {
             data_dir: self.folder.clone(),
             follow: control.to_vec(),
@@ -143,6 +152,7 @@ impl Spec {
             drain_delay: DRAIN_DELAY,
             drain_timeout: DRAIN_TIMEOUT,
             limits_functions: FUNCTIONS_MAX,
+            backend_ca_file,
             development: true,
             ..sluice_data::Settings::default()
         }
@@ -181,8 +191,8 @@ impl Node {
                 let node = ControlNode::start(spec.control_settings(*ports, join)?).await;
                 Running::Control(Box::new(node.map_err(|failure| failed(&failure))?))
             }
-            (RunMode::InProcess, Role::Data { ports, control }) => {
-                let node = DataNode::start(spec.data_settings(*ports, control)).await;
+            (RunMode::InProcess, Role::Data { ports, control, backend_ca_file }) => {
+                let node = DataNode::start(spec.data_settings(*ports, control, backend_ca_file.clone())).await;
                 Running::Data(Box::new(node.map_err(|failure| failed(&failure))?))
             }
         };
@@ -263,10 +273,11 @@ mod tests {
         }
         let ports = DataPorts { http: 5, operations: 6, private: Some(7), peers: Some(8), https: Some(9) };
         let control = vec!["http://127.0.0.1:1".to_owned()];
-        let role = Role::Data { ports, control: control.clone() };
+        let role = Role::Data { ports, control: control.clone(), backend_ca_file: Some("ca.pem".into()) };
         let spec = Spec { name: "data-1".into(), folder: folder.path().join("d"), role };
         let parsed = sluice_data::Settings::try_parse_from(["x".to_owned()].into_iter().chain(words(&spec))).unwrap();
-        let settings = spec.data_settings(ports, &control);
+        let settings = spec.data_settings(ports, &control, Some("ca.pem".into()));
+        assert_eq!(parsed.backend_ca_file, settings.backend_ca_file);
         assert_eq!((parsed.listen_http, parsed.listen_operations), (settings.listen_http, settings.listen_operations));
         assert_eq!((parsed.listen_peer, settings.listen_peer.port()), (settings.listen_peer, 8));
         assert_eq!((parsed.listen_https, settings.listen_https.port()), (settings.listen_https, 9));
