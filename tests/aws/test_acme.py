@@ -155,6 +155,22 @@ def test_a_failed_renewal_is_reported_while_the_certificate_stays_in_service(sta
     assert cluster.pebble.created(NEW_ORDER) == 3
 
 
+@pytest.mark.slow
+def test_a_failed_first_order_succeeds_after_one_setting_is_corrected(start, tmp_path):
+    cluster, name = start(1), "api.example.test"
+    cluster.pebble.resolve(name, HOSTS[0])
+    cluster.cli("account", "set", *cluster.pebble.flags())
+    issuer = cluster.cli("account", "get")["acmeIssuer"]
+    cluster.cli("account", "set", "--acme-ca-file", create_certificate(tmp_path, "wrong")[0])
+    assert cluster.run("domain", "create", name, "--acme").returncode == 5
+    cluster.cli("domain", "map", name, "site", "prod")
+    assert cluster.cli("account", "set", "--acme-ca-file", cluster.pebble.ca_file)["acmeIssuer"] == issuer
+    for _ in range(2):
+        cluster.cli("domain", "create", name, "--acme")
+        cluster.assert_served(name, cluster.cli("certificate", "get", name)["certificate"])
+    assert cluster.pebble.created(NEW_ORDER) == 1
+
+
 def test_nothing_is_ordered_without_a_directory_and_consent(cluster):
     def error(*arguments):
         command = [SLUICE, "--control", cluster.ready["admin"][0], *arguments]

@@ -184,6 +184,8 @@ def test_route_create_builds_an_aggregate_that_route_test_shows(cluster, backend
     report = run(cluster, "route", "test", name, "GET", "/page/7").stdout
     for expected in ("GET /pets/7 ", "GET /owners/GET ", "pet: 200 after", "owner: 200 after", "ads: 503 after"):
         assert expected in report, report
+    assert report.splitlines()[0] == "GET /page/7: the backend was called; the optional call ads failed (503)"
+    assert "\nintegrate response, after" in report and " answer, " not in report
     assert "pet, owner, ads" in run(cluster, "route", "list", name).stdout
     field = "methodIntegration" if protocol == "rest" else "integration"
     cluster.cli("route", "set", name, "GET /page/{id}", f"{field}/aggregation/mode=SEQUENTIAL")

@@ -2,14 +2,17 @@
 
 import contextlib
 import json
+import socket
 import ssl
 import subprocess
 import threading
 import types
+import urllib.parse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from harness import SLUICE, eventually
+from aggregate_support import run
+from harness import SLUICE, eventually, start_cluster
 from http_api_support import echo_backend
 from lambda_support import unique
 from streaming_support import Api, vpc_link
@@ -170,6 +173,35 @@ def test_a_revocation_closes_a_web_socket_connection_and_runs_its_disconnect_rou
         backend.expect_disconnects([1006])
 
 
+def test_requiring_certificates_closes_web_socket_connections_of_other_transports(edge, cluster, partners):
+    def echo(client):
+        with contextlib.suppress(ConnectionClosed):
+            for message in client:
+                client.send(message)
+
+    with contextlib.ExitStack() as stack:
+        backend = stack.enter_context(serve(echo, "127.0.0.1", 0))
+        threading.Thread(target=backend.serve_forever, daemon=True).start()
+        uri = f"http://127.0.0.1:{backend.socket.getsockname()[1]}/"
+        passthrough = Api.rest(cluster, {"/": {"type": "HTTP_PROXY", "httpMethod": "GET", "uri": uri, "webSocketPassthrough": True}})
+        api = WebSocketApi(cluster.ready["admin"][0], cluster.ready["gateway"], {"$default": mock("ping")})
+        both = [{"apiId": api.id, "stage": "prod", "basePath": "api"}, mapping(passthrough, "passthrough")]
+        name, public = edge.domain(mappings=both), edge.domain(mappings=both)
+        plain = ("127.0.0.1", urllib.parse.urlsplit(cluster.gateway).port)
+
+        def open_all(host):
+            transports = [lambda: socket.create_connection(plain, TIMEOUT), lambda: edge.connect(public)]
+            paths = ("api", "passthrough")
+            return [stack.enter_context(connect(f"ws://{host}/{path}", sock=transport())) for transport in transports for path in paths]
+
+        closing, remaining = open_all(name), open_all(public)
+        edge.domain(name, mappings=both, trust={"certificates": partners.pem})
+        for client in closing:
+            with pytest.raises(ConnectionClosed):
+                client.recv(TIMEOUT)
+        assert [call(client, "ping") for client in remaining] == ["ping"] * 4
+
+
 def test_self_signed_certificates_and_those_of_aws_instructions_are_accepted(edge, partners, mappings, tmp_path):
     def sign_with_openssl(issuer):
         """Before OpenSSL 3.2, these commands write a certificate of X.509 version 1."""
@@ -303,3 +335,49 @@ def test_each_stage_presents_its_own_certificate_to_a_shared_backend(edge, clust
         test = ("route", "test", apis[0].id, "GET", "/http1")
         for options, expected in [((), "nobody"), (("--stage", "prod"), "renewed"), (("--client-certificate", second), "two")]:
             assert json.loads(cluster.cli(*test, *options)["body"]) == expected
+
+
+@contextlib.contextmanager
+def tls_backend(server, clients=None, version=ssl.TLSVersion.TLSv1_3):
+    """Yields the integration of a backend. With `clients`, it requires a certificate from that authority."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.maximum_version = version
+    context.load_cert_chain(server.file, server.key_file)
+    if clients:
+        context.load_verify_locations(clients.file)
+        context.verify_mode = ssl.CERT_REQUIRED
+    with ThreadingHTTPServer(("127.0.0.1", 0), WhoAmI) as backend:
+        backend.socket, backend.peers = context.wrap_socket(backend.socket, server_side=True), set()
+        threading.Thread(target=backend.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield {"type": "HTTP_PROXY", "httpMethod": "GET", "uri": f"https://localhost:{backend.server_port}/"}
+        finally:
+            backend.shutdown()
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_a_tls_failure_says_which_side_rejected_what(edge, cluster, partners, version):
+    untrusted = cluster.cli("client-certificate", "create")["id"]
+    with tls_backend(Identity(edge.directory, "localhost"), partners, version) as verified:
+        unverified = verified | {"tlsConfig": {"insecureSkipVerification": True}}
+        for integration, stage, expected in [
+            (verified, {}, "the gateway rejected the backend's certificate"),
+            (unverified, {}, "set the stage's clientCertificateId"),
+            (unverified, {"clientCertificateId": untrusted}, "the backend does not trust the gateway's client certificate"),
+        ]:
+            request_id = Api.rest(cluster, {"/": integration}, stage).get("/").headers["x-amzn-RequestId"]
+
+            def is_explained(request_id=request_id, expected=expected):
+                assert expected in run(cluster, "logs", "request", request_id).stdout
+
+            eventually(is_explained)
+
+
+@pytest.mark.parametrize("from_environment", [False, True])
+def test_a_development_cluster_trusts_a_private_backend_authority(tmp_path, monkeypatch, from_environment):
+    server = Identity(tmp_path, "localhost")
+    if from_environment:
+        monkeypatch.setenv("SLUICE_BACKEND__CA_FILE", str(server.file))
+    flags = ["--processes"] if from_environment else ["--backend-ca-file", server.file]
+    with start_cluster(tmp_path / "dev.log", *flags) as cluster, tls_backend(server) as integration:
+        assert Api.rest(cluster, {"/": integration}).get("/").json() == "nobody"
