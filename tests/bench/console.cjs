@@ -10,7 +10,7 @@ run(async (page) => {
   async function measure(name, action, selector) {
     const start = performance.now();
     await action();
-    await page.waitForFunction(`document.querySelector(${JSON.stringify(selector)}) !== null`);
+    await page.evaluate(`(async () => { while (!document.querySelector(${JSON.stringify(selector)})) await new Promise(requestAnimationFrame); })()`);
     record(`${name}, ms`, performance.now() - start);
   }
 
