@@ -30,7 +30,8 @@ function expandPath(template, values) {
     if (!segment.startsWith("{")) return segment;
     const isGreedy = segment.endsWith("+}");
     const name = segment.slice(1, isGreedy ? -2 : -1);
-    const value = String(values.get(name) ?? "");
+    if ((values.get(name) ?? null) === null) throw new TypeError(`missing required path parameter ${name}; pass it in the method's object argument`);
+    const value = String(values.get(name));
     const parts = isGreedy ? value.split("/") : [value];
     // These values would address another operation.
     if (value === "" || parts.includes(".") || parts.includes("..")) {

@@ -7,7 +7,7 @@ use std::{
 
 use clap::Args;
 use serde_json::{Value, json};
-use sluice_model::{ids::ACCOUNT_ID, portal::BaseUrl, protocol::DEFAULT};
+use sluice_model::{ids::ACCOUNT_ID, nearest::nearest, portal::BaseUrl, protocol::DEFAULT};
 use sluice_proto::{
     admin::{ExportApiRequest, WaitRequest},
     model::Revision,
@@ -133,7 +133,7 @@ impl Sdk {
         let generator = match self.language.as_str() {
             "postman" => Generator::Postman,
             "android" => Generator::BuiltIn(Language::Java),
-            "typescript" => Generator::BuiltIn(Language::JavaScript),
+            "typescript" | "js" | "ts" => Generator::BuiltIn(Language::JavaScript),
             "swift" => Generator::External("swift6"),
             "objectivec" | "objective-c" => Generator::External("objc"),
             name => match Language::AVAILABLE.iter().find(|language| language.id() == name) {
@@ -176,9 +176,11 @@ impl Sdk {
                 }
             }
         }
+        let nearest = nearest(&self.language, Language::AVAILABLE.iter().map(|language| language.id()));
+        let suggestion = nearest.map(|name| format!("; did you mean `{name}`?")).unwrap_or_default();
         Err(CliError::failed(format!(
             "--language {} needs openapi-generator, which is not on PATH; install Java 11 or later and run \
-             `pip install openapi-generator-cli`, or use javascript, python, java, android, ruby or postman",
+             `pip install openapi-generator-cli`, or use javascript, python, java, android, ruby or postman{suggestion}",
             self.language
         )))
     }
