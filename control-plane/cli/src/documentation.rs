@@ -45,7 +45,7 @@ fn a_variable_of_the_operators_means_nothing_else_to_a_daemon() {
     variables(&sluice_control::Settings::command(), &mut daemons);
     variables(&sluice_data::Settings::command(), &mut daemons);
     let shared: Vec<_> = operators.intersection(&daemons).map(String::as_str).collect();
-    assert_eq!(shared, ["SLUICE_LOG"], "which means the same everywhere");
+    assert_eq!(shared, ["SLUICE_BACKEND__CA_FILE", "SLUICE_LOG"], "these mean the same everywhere");
 }
 
 #[test]
