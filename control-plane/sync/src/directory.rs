@@ -5,8 +5,8 @@
 //!
 //! Edge nodes are listed by location, because each location has its own cache.
 //!
-//! Promise: all data nodes of a location are told the same list; one that is not heard any more, or says that it stops, is left out. While
-//! nobody leads, or who does has not heard all yet, data nodes go on with the list that they have. A data node of an earlier
+//! All data nodes of a location receive the same list, which omits nodes that are silent or stopping. While there is no
+//! leader, or the leader has not heard from every node, data nodes use their current list. A data node of an earlier
 //! release does not call, and is not in it; a control node of one does not know the call, which is as if nobody led.
 //! Absent: anything replicated; what data nodes want of each other (`sluice-peer`).
 
@@ -24,7 +24,7 @@ use tonic::{Request, Response, Status};
 
 use crate::{attendance::Attendance, led::Led, source::Source};
 
-/// Data nodes accept no longer location.
+/// The longest location that data nodes accept.
 const LOCATION_CHARS_MAX: usize = 63;
 
 /// Hears data nodes where the cluster is led. Clones share what they know.

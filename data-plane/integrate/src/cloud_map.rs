@@ -64,7 +64,7 @@ struct State {
     due: Option<Instant>,
 }
 
-/// What is known about a service's instances.
+/// The discovery state of a service's instances.
 #[derive(Debug)]
 pub(crate) struct Instances {
     /// The result of the last successful lookup. Empty if Cloud Map lists no instance.

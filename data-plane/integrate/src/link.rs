@@ -97,7 +97,7 @@ pub(crate) struct Owed {
 }
 
 impl Link {
-    /// The link with backends at `places`; what `before` knows of them is kept.
+    /// The link with backends at `places`; they retain their state from `before`.
     pub(crate) fn new(form: Arc<CompiledVpcLink>, places: &[Place], before: Option<&Self>) -> Self {
         let known = |place: &Place| {
             let mut members = before?.members.iter().map(|(_, member)| member);

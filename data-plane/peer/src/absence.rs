@@ -97,7 +97,7 @@ async fn recall(owner: Weak<Member>, own: Cache) {
         match tell(channel.clone(), &missed).await {
             Ok(()) => {
                 if owner.locality == Locality::Local {
-                    // What was kept here in its stead would be the older one when it is away again.
+                    // The local copies would be stale during the owner's next absence.
                     missed.iter().for_each(|key| own.forget(key));
                 }
                 if absence.end() {

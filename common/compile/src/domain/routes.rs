@@ -28,7 +28,7 @@ pub struct DomainTarget<'a> {
     pub stage: Option<&'a str>,
     /// The offset in the request's path at which the API's part starts.
     pub path_start: usize,
-    /// What selected the stage.
+    /// The mapping or rule that selected the stage.
     pub selector: DomainSelector<'a>,
 }
 

@@ -1,4 +1,4 @@
-//! What server and client certificates share: reading their PEM and reporting its problems.
+//! Reads the PEM of server and client certificates, and reports its problems.
 
 use sluice_model::certificate::is_sealed;
 use sluice_proto::model::Diagnostic;
