@@ -113,6 +113,86 @@ async function firstApi(ui) {
   return ui.field("Invoke URL").getByText("http://").innerText();
 }
 
+/** Submits `values`, and expects `message` once, at the field with `label`. */
+async function expectFieldError(ui, button, label, value, message) {
+  await ui.fill({ [label]: value });
+  await ui.press(button);
+  await ui.scope.locator(".field-error").getByText(message).waitFor();
+  await ui.settle();
+  assert.equal(await ui.field(label).getAttribute("aria-invalid"), "true");
+  assert.deepEqual(await ui.page.getByRole("alert").allInnerTexts(), []);
+}
+
+async function corsDialog(ui) {
+  await ui.press("Enable CORS");
+  for (const [origin, message] of [
+    ["https://a.example, https://b.example", "do not accept a list"],
+    ["a.example", "Enter a scheme"],
+    ["https://*.example", "do not accept a pattern"],
+    ["localhost:3000", "Enter a scheme"],
+    ["https://a.example/", "Enter https://a.example,"],
+  ]) await expectFieldError(ui, "Enable CORS", "Allowed origin", origin, message);
+  await expectFieldError(ui, "Enable CORS", "Maximum age in seconds", "soon", "whole number");
+  const values = { "Allowed origin": "https://a.example", "Maximum age in seconds": "600" };
+  await ui.submit("Enable CORS", { ...values, "Default 4XX": true, "Default 5XX": true }, "CORS is enabled");
+  await ui.page.reload();
+  await ui.press("Enable CORS");
+  for (const [label, value] of Object.entries(values)) assert.equal(await ui.field(label).inputValue(), value);
+  assert.ok(await ui.field("Default 4XX").isChecked());
+  await ui.submit("Enable CORS", { "Default 5XX": false }, "CORS is enabled");
+}
+
+async function mockApi(ui) {
+  await ui.open("apis/~new");
+  await ui.submit("Create", { Name: "mock" }, "Created");
+  await ui.follow("Deploy…");
+  await ui.see("This API has no methods");
+  await ui.follow("Create a method");
+  await ui.press("Create resource");
+  await expectFieldError(ui, "Create resource", "Path below /", "hello/{name", /./);
+  await ui.fill({ "Path below /": "hello/{name}" });
+  await ui.press("Create resource");
+  await ui.page.getByRole("heading", { name: "/hello/{name}" }).waitFor();
+  await ui.follow("Create method");
+  await ui.submit("Create", { "HTTP method": "POST", "Integration type": "Mock", "Response body": '"hi"' }, "Created");
+  await ui.follow("/hello/{name}");
+  await corsDialog(ui);
+  await ui.follow("POST /hello/{name}");
+  await ui.follow("Test method");
+  await ui.see("It skips authorization, API keys and limits");
+  await expectFieldError(ui, "Send", "Path and query string", "/hello/{name}", "Replace {name} with a value");
+  await ui.follow("Deploy…");
+  assert.equal(await ui.page.getByText("This API has no methods").count(), 0);
+  await ui.submit("Deploy", {}, "Deployed to prod");
+  const url = await ui.field("Invoke URL").getByText("http://").innerText();
+
+  await ui.open("logs");
+  await ui.see("The access log is off for prod");
+  await ui.follow("prod");
+  await ui.fill({ "Path and method of a new override": "/hello/{name}/POST" });
+  await ui.press("Add override");
+  await ui.see("override /hello/{name}/POST");
+  await ui.submit("Save", { "Write an access log": true }, "Saved");
+  await ui.open("logs");
+  const line = ui.page.getByRole("row").getByText(/^POST \S*\/hello\/Ada · \d+ ms$/);
+  // Requests are logged once the data node has the change.
+  for (let attempt = 0; (await line.count()) === 0; attempt++) {
+    assert.ok(attempt < 10, await ui.scope.innerText());
+    assert.equal((await fetch(`${url}/hello/Ada`, { method: "POST" })).status, 200);
+    await ui.page.waitForResponse(/Logs\/Query$/);
+  }
+  await ui.check("access-log");
+  await ui.open("apis/~new");
+  await ui.fill({ Name: "mock" });
+  await ui.see("An API with this name exists already");
+  return url;
+}
+
+async function portalAddress(ui) {
+  await ui.open("portals/docs");
+  await ui.page.getByRole("link", { name: settings.address, exact: true }).waitFor();
+}
+
 async function tour(ui) {
   const groups = {
     views: VIEWS,
@@ -430,5 +510,5 @@ async function behindProxy(ui) {
   await ui.submit("Create", { Name: "proxied" }, "Created");
 }
 
-const scenarios = { firstApi, tour, inspect, saveUnchanged, editAndRevert, errorsAndConflicts, release, manage, viewer, singleSignOn, behindProxy };
+const scenarios = { firstApi, mockApi, portalAddress, tour, inspect, saveUnchanged, editAndRevert, errorsAndConflicts, release, manage, viewer, singleSignOn, behindProxy };
 run(async (page) => scenarios[settings.scenario](await ConsolePage.from(page)));

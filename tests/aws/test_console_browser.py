@@ -43,6 +43,32 @@ def test_from_an_empty_cluster_to_a_deployed_lambda_api(empty):
 
 
 @pytest.mark.slow
+def test_a_mock_with_cors_is_built_despite_wrong_input(empty):
+    url = run("mockApi", empty)
+
+    def post(content_type):
+        return request(url + "/hello/Ada", method="POST", body=b"{}", headers={"Content-Type": content_type})
+
+    for content_type in ["application/json", "application/x-www-form-urlencoded", "text/plain"]:
+        response = post(content_type)
+        assert (response.status, response.body) == (200, b'"hi"')
+    rejected = post("application/xml")
+    assert (rejected.status, rejected.headers["access-control-allow-origin"]) == (415, "https://a.example")
+    assert b"message" in rejected.body
+    assert request(url + "/hello/Ada", method="OPTIONS").headers["access-control-max-age"] == "600"
+    exported = export_all(empty)["RestApi"]
+    assert "~1hello~1{name}/POST" in exported
+    assert exported.count("gatewayresponse.header.Access-Control-Allow-Origin") == 1
+
+
+@pytest.mark.slow
+def test_a_local_portal_is_linked_at_the_port_of_the_gateway(empty):
+    empty.cli("domain", "create", "portal.localhost")
+    empty.cli("portal", "create", "docs", "--domain", "portal.localhost")
+    run("portalAddress", empty, address=empty.gateway.replace("127.0.0.1", "portal.localhost"))
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("group", ["views", "forms", "creation"])
 def test_every_view_is_accessible_and_shows_markup_as_text(populated, group):
     run("tour", populated, group=group, ids=populated.ids, themes=["light", "dark"])

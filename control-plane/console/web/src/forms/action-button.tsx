@@ -8,9 +8,8 @@ import { useAction } from "../lib/query";
 import { navigate } from "../lib/router";
 import { Button, type Parent } from "../ui/basics";
 import { Dialog } from "../ui/dialog";
-import { ErrorNotice } from "../ui/states";
 import { notify } from "../ui/toasts";
-import { Fields, Form } from "./form";
+import { Fields, Form, RemainingError } from "./form";
 
 interface ActionProps extends Parent {
   label: string;
@@ -35,7 +34,7 @@ function ActionDialog({ label, title = label, description, variant = "primary", 
       <Form draft={draft} setDraft={setDraft} error={action.error} isNew onSubmit={() => action.run(() => perform(draft).then(onClose))}>
         {description && <p>{description}</p>}
         {children && <Fields>{children}</Fields>}
-        <ErrorNotice error={action.error} />
+        <RemainingError error={action.error} />
         <div class="row end">
           <Button onClick={onClose}>Cancel</Button>
           <Button submit variant={variant} busy={action.busy}>{label}</Button>

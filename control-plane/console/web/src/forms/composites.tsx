@@ -125,20 +125,22 @@ interface EntriesProps extends FieldProps {
   initial?: (key: string) => JsonValue;
   /** Keys that the form edits elsewhere. */
   omit?: string[];
+  /** Converts between the keys that users read and type, and the stored ones. */
+  notation?: { display: (stored: string) => string; store: (typed: string) => string };
   children: ComponentChildren;
 }
 
 /** A map of objects or texts. `children` are the fields of one value. */
-export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder, initial, omit = [], children, ...group }: EntriesProps) {
+export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder, initial, omit = [], notation = { display: String, store: String }, children, ...group }: EntriesProps) {
   const { get, set } = useDraft();
   const stored = get(path);
   const map = isObject(stored) ? stored : {};
   const keys = Object.keys(map).filter((key) => !omit.includes(key));
   const [typed, setTyped] = useState<string>();
   const key = typed ?? (Object.hasOwn(map, defaultKey) ? "" : defaultKey);
-  const canAdd = key !== "" && !Object.hasOwn(map, key);
+  const canAdd = key !== "" && !Object.keys(map).map(notation.display).includes(notation.display(notation.store(key)));
   const add = () => {
-    if (canAdd) set(path, { ...map, [key]: initial?.(key) ?? {} });
+    if (canAdd) set(path, { ...map, [notation.store(key)]: initial?.(key) ?? {} });
     setTyped(undefined);
   };
   const removeKey = (removed: string) => {
@@ -153,7 +155,7 @@ export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder,
   return (
     <Group {...group} errors={useErrors(path, "exact")}>
       <Scope path={path}>
-        {keys.map((name) => <Entry key={name} name={name} title={`${item} ${name}`} onRemove={() => removeKey(name)}>{children}</Entry>)}
+        {keys.map((name) => <Entry key={name} name={name} title={`${item} ${notation.display(name)}`} onRemove={() => removeKey(name)}>{children}</Entry>)}
       </Scope>
       {useForm().readOnly ? keys.length === 0 && <p class="muted">None</p> : (
         <div class="row">

@@ -1,12 +1,13 @@
 // A form edits a JSON draft. A control writes only its own path, and only when the user changes it, so a document's other
 // fields always survive.
-import type { JsonObject } from "@bufbuild/protobuf";
+import { create, type JsonObject } from "@bufbuild/protobuf";
+import { DiagnosticSchema } from "@gen/model/v1/document_pb";
 import { createContext, type ComponentChildren } from "preact";
-import { useContext, useEffect, useId, useRef } from "preact/hooks";
+import { useContext, useEffect, useId, useRef, useState } from "preact/hooks";
 import { RpcError } from "../api/rpc";
 import { getAt, parsePath, setAt, type Path, type Value } from "../lib/json";
 import type { Parent } from "../ui/basics";
-import { describe } from "../ui/states";
+import { ErrorNotice, describe, fieldOf } from "../ui/states";
 
 export type DraftUpdate = (update: (draft: JsonObject) => JsonObject) => void;
 
@@ -72,7 +73,24 @@ export function useErrors(path: FieldPath, extent: "exact" | "below"): string[] 
   const own = [...useContext(ScopeContext), ...segments(path)];
   const diagnostics = error instanceof RpcError ? error.diagnostics : [];
   const applies = (at: Path) => own.every((segment, index) => at[index] === segment) && (extent === "below" || at.length === own.length);
-  return diagnostics.filter((one) => one.severity !== "warning" && applies(parsePath(one.at.replace(/^operations\[\d+\]/, "")))).map(describe);
+  return diagnostics.filter((one) => one.severity !== "warning" && applies(parsePath(fieldOf(one)))).map(describe);
+}
+
+/** Throws an error that the form shows at its fields, unless no field has a message. */
+export function rejectFields(messages: Record<string, string | false | undefined>): void {
+  const diagnostics = Object.entries(messages).flatMap(([at, message]) => (message ? [create(DiagnosticSchema, { at, message })] : []));
+  if (diagnostics.length > 0) throw new RpcError("Some fields are invalid", "", diagnostics);
+}
+
+/** Shows an error unless the fields show all of its messages. */
+export function RemainingError({ error }: { error?: Error }) {
+  const [remaining, setRemaining] = useState<Error>();
+  useEffect(() => {
+    const shown = Array.from(document.querySelectorAll(".field-error"), (element) => element.textContent);
+    const messages = error instanceof RpcError ? error.diagnostics.filter((one) => one.severity !== "warning").map(describe) : [];
+    setRemaining(messages.length > 0 && messages.every((message) => shown.includes(message)) ? undefined : error);
+  }, [error]);
+  return <ErrorNotice error={remaining === error ? error : undefined} />;
 }
 
 export interface FieldProps {

@@ -31,8 +31,13 @@ export function describe({ message, hint }: Diagnostic): string {
   return capitalize(message) + (hint && `. ${capitalize(hint)}`);
 }
 
+/** Returns the path of a diagnostic within its document. */
+export function fieldOf({ at }: Diagnostic): string {
+  return at.replace(/^operations\[\d+\]\.?/, "");
+}
+
 export function DiagnosticList({ diagnostics }: { diagnostics: Diagnostic[] }) {
-  return <ul class="diagnostics">{diagnostics.map((one) => <li>{one.at && <code>{one.at}</code>} {describe(one)}</li>)}</ul>;
+  return <ul class="diagnostics">{diagnostics.map((one) => <li>{fieldOf(one) && <code>{fieldOf(one)}</code>} {describe(one)}</li>)}</ul>;
 }
 
 export function ErrorNotice({ error, retry }: { error?: Error; retry?: () => void }) {

@@ -1,4 +1,5 @@
-import { listPage, update, useNames, type Item } from "../api/documents";
+import { listPage, update, useItem, useNames, type Item } from "../api/documents";
+import { useLoopbackGateway } from "../api/gateway";
 import { ActionButton } from "../forms/action-button";
 import { Items, Optional, Pairs, Tags } from "../forms/composites";
 import { Checkbox, Lines, Numeric, Text, TextArea } from "../forms/controls";
@@ -65,7 +66,12 @@ function Subscriptions({ item: { value: portal } }: PortalProps) {
 }
 
 function Summary({ item: { value: portal } }: PortalProps) {
-  const url = portal.url?.match(/^https?:\/\//) ? portal.url : `https://${portal.domainName}`;
+  const domain = useItem("domainName", [portal.domainName]).data?.value;
+  const port = useLoopbackGateway()?.split(":").at(-1);
+  // For other domains without a certificate, a proxy or the data node's own certificate provides TLS.
+  const isPlaintext = domain && !domain.certificateId && /(^|\.)localhost$/.test(domain.domainName);
+  const defaultUrl = isPlaintext ? `http://${portal.domainName}${port ? `:${port}` : ""}` : `https://${portal.domainName}`;
+  const url = portal.url?.match(/^https?:\/\//) ? portal.url : defaultUrl;
   const entries = { Stages: plural(portal.stages.length, "stage"), Plans: plural(portal.plans.length, "plan"), "Sign-in": portal.signIn?.issuer ?? "None" };
   return <Card><Facts entries={{ Address: <a href={url} target="_blank" rel="noreferrer">{url}</a>, ...entries }} /></Card>;
 }

@@ -7,15 +7,18 @@ import { statusTone, TryIt } from "./try-it";
 
 export function OperationView({ api, file, operation }: { api: CatalogApi; file: OpenApi; operation: Operation }) {
   const { method, path, parameters = [], requestBody } = operation;
+  const title = operation.summary || operation.operationId;
   return (
     <div class="operation">
       <div class="document">
-        <Heading>{operation.summary ?? operation.operationId ?? `${method.toUpperCase()} ${path}`}</Heading>
-        <div class="row">
-          <Method name={method} />
-          <code>{path}</code>
-          {operation.deprecated && <Badge tone="warning">Deprecated</Badge>}
-        </div>
+        <Heading>{title || `${method.toUpperCase()} ${path}`}</Heading>
+        {(title || operation.deprecated) && (
+          <div class="row">
+            {title && <Method name={method} />}
+            {title && <code>{path}</code>}
+            {operation.deprecated && <Badge tone="warning">Deprecated</Badge>}
+          </div>
+        )}
         <Prose text={operation.description} />
         {operation.credentials.length > 0 && <Credentials credentials={operation.credentials} />}
         {parameters.length > 0 && (

@@ -35,6 +35,7 @@ export function PlansView() {
       <div class="intro">
         <Heading>Plans</Heading>
         <p class="prose">A plan gives your API keys access to APIs. Its limits apply to each key.</p>
+        {!catalog.hasSignIn && catalog.plans.length > 0 && <p class="prose">This portal does not issue keys. To get one, contact the API's provider and name the plan that you need.</p>}
       </div>
       <Problem message={account.error} retry={account.reload} />
       {catalog.plans.length === 0 && <p class="empty">No plans are offered yet.</p>}

@@ -1,6 +1,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 import { Apis } from "@gen/admin/v1/api_pb";
 import { useState } from "preact/hooks";
+import { useAll } from "../../api/documents";
 import { RpcError, chunks, stream } from "../../api/rpc";
 import { canWrite } from "../../api/session";
 import { Checkbox, Select, Text, TextArea } from "../../forms/controls";
@@ -11,7 +12,7 @@ import { Reference, byName } from "../../forms/references";
 import { plural } from "../../lib/format";
 import { reloadQueries, useAction } from "../../lib/query";
 import { href, navigate, useParameter } from "../../lib/router";
-import { Button } from "../../ui/basics";
+import { Button, Notice } from "../../ui/basics";
 import { Page } from "../../ui/page";
 import { ErrorNotice } from "../../ui/states";
 import { notify } from "../../ui/toasts";
@@ -24,6 +25,7 @@ const TYPES = [
 
 function NewApiFields() {
   const { text, set } = useDraft();
+  const isNameUsed = useAll("restApi").data?.some((api) => api.name === text("name"));
   const choose = (type: string) => {
     set("protocolType", type || undefined);
     set("routeSelectionExpression", type === "WEBSOCKET" ? "$request.body.action" : undefined);
@@ -40,6 +42,7 @@ function NewApiFields() {
       </div>
       <Text path="name" label="Name" required />
       <Text path="description" label="Description" />
+      {isNameUsed && <div class="wide"><Notice tone="warning">An API with this name exists already. If you create another, CLI commands need an ID to select either one.</Notice></div>}
       {text("protocolType") === "WEBSOCKET" && <Text path="routeSelectionExpression" label="Route selection expression" required />}
     </Section>
   );

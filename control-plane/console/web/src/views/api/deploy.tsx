@@ -9,13 +9,14 @@ import { canWrite } from "../../api/session";
 import { Optional, Pairs } from "../../forms/composites";
 import { Numeric, Text } from "../../forms/controls";
 import { Field, Form, Section } from "../../forms/form";
-import { useAction } from "../../lib/query";
+import { useAction, useQuery } from "../../lib/query";
 import { NEW, href, navigate, useParameter } from "../../lib/router";
 import { Button, Card, Dropdown, Notice } from "../../ui/basics";
 import { Empty, ErrorNotice, Loaded } from "../../ui/states";
 import { notify } from "../../ui/toasts";
 import { Changes } from "./changes";
 import { protocolOf, type ApiProps } from "./common";
+import { loadTree } from "./resources";
 
 function operation(apiId: string, stageName: string, stage: Stage | undefined, draft: JsonObject): Operation {
   const target = { apiId, stageName, description: draft.description?.toString() };
@@ -23,6 +24,12 @@ function operation(apiId: string, stageName: string, stage: Stage | undefined, d
   if (stage && canary) return { kind: { case: "deployCanary", value: { ...target, settings: { ...canary, percentTraffic: Number(canary.percentTraffic) } } } };
   // The deployment fails if someone else has deployed since the differences were shown.
   return { kind: { case: "deploy", value: { ...target, expectedDeploymentId: stage?.deploymentId || undefined } } };
+}
+
+function NoMethodsWarning({ api }: { api: RestApi }) {
+  const { data } = useQuery([api.id], (signal) => loadTree(api.id, signal));
+  if (!data || data.some(({ methods }) => methods.length > 0)) return null;
+  return <div class="wide"><Notice tone="warning">This API has no methods, so its deployment rejects every request. <a href={href(["apis", api.id, "resources"])}>Create a method</a> first.</Notice></div>;
 }
 
 function DeployForm({ api, stages }: { api: RestApi; stages: Stage[] }) {
@@ -42,6 +49,7 @@ function DeployForm({ api, stages }: { api: RestApi; stages: Stage[] }) {
     <div class="halves narrow-first">
       <Form draft={draft} setDraft={setDraft} error={action.error} onSubmit={() => action.run(submit)}>
         <Section title={canWrite() ? "Deploy the API" : "Compare with a stage"}>
+          {protocolOf(api) === "REST" && <NoMethodsWarning api={api} />}
           {stages.length > 0 && <Field path="stage" label="Stage" wide>{(attributes) => <Dropdown {...attributes} options={options} value={stage ? selected : NEW} onChange={select} />}</Field>}
           {stage?.autoDeploy ? (
             <div class="wide"><Notice>This stage deploys every change automatically. {stage.lastDeploymentStatusMessage}</Notice></div>

@@ -1,9 +1,10 @@
 // The backend of a method or a route. REST APIs and the other types name the same fields differently.
 import { Items, Pairs } from "../../forms/composites";
-import { Checkbox, Lines, Numeric, Select, Text } from "../../forms/controls";
+import { Checkbox, Code, Lines, Numeric, Select, Text } from "../../forms/controls";
 import { useDraft } from "../../forms/form";
 import { FunctionReference, Reference, byName } from "../../forms/references";
 import { Template } from "../../forms/templates";
+import { isEqual } from "../../lib/json";
 import type { Option } from "../../ui/basics";
 import { HTTP_METHODS, type Protocol } from "./common";
 
@@ -22,6 +23,8 @@ const TYPES: Record<Protocol, string[]> = {
 };
 const REST_NAMES = { type: "type", method: "httpMethod", uri: "uri", credentials: "credentials" };
 const ROUTE_NAMES = { type: "integrationType", method: "integrationMethod", uri: "integrationUri", credentials: "credentialsArn" };
+/** A mock takes its status from the template for the request's content type. */
+const MOCK_TEMPLATES = Object.fromEntries(["application/json", "application/x-www-form-urlencoded", "text/plain"].map((type) => [type, '{"statusCode": 200}']));
 
 export const CONTENT_HANDLING: Option[] = [["CONVERT_TO_BINARY", "Convert to binary"], ["CONVERT_TO_TEXT", "Convert to text"]];
 export const PASSTHROUGH: Option[] = [["WHEN_NO_MATCH", "Pass it through"], ["WHEN_NO_TEMPLATES", "Pass it through if there are no templates"], ["NEVER", "Reject it"]];
@@ -61,10 +64,16 @@ export function BackendFields({ protocol }: { protocol: Protocol }) {
     }
     set("aggregation", next === "AGGREGATE" ? { calls: [{}] } : undefined);
     if (protocol === "HTTP") set("payloadFormatVersion", next === "AWS_PROXY" ? "2.0" : "1.0");
+    if (type === "MOCK" && isEqual(get("requestTemplates"), MOCK_TEMPLATES)) {
+      for (const field of ["requestTemplates", "passthroughBehavior"]) set(field, undefined);
+    }
     if (protocol !== "REST" || !hasMappings(next)) return;
     // Without a response mapping, these types can only fail.
     if (!get("integrationResponses")) set("integrationResponses", { 200: { statusCode: "200" } });
-    if (next === "MOCK" && !get("requestTemplates")) set("requestTemplates", { "application/json": '{"statusCode": 200}' });
+    if (next !== "MOCK" || get("requestTemplates")) return;
+    set("requestTemplates", MOCK_TEMPLATES);
+    // Other content types get status 415 instead of 500.
+    set("passthroughBehavior", "NEVER");
   };
   return (
     <>
@@ -81,6 +90,9 @@ export function BackendFields({ protocol }: { protocol: Protocol }) {
       )}
       {(type === "AWS" || subtype) && <Text path={names.credentials} label="Role ARN" hint="Its last part names a credential." />}
       {type === "AWS_PROXY" && protocol === "HTTP" && <Select path="payloadFormatVersion" label="Payload format" options={["2.0", "1.0"]} />}
+      {type === "MOCK" && protocol === "REST" && get("integrationResponses.200") && (
+        <Code path={["integrationResponses", "200", "responseTemplates", "application/json"]} label="Response body" language="velocity" hint="The JSON template for status 200. Headers and other statuses are in the method's Integration responses." />
+      )}
       {type === "AGGREGATE" && <Aggregation />}
     </>
   );

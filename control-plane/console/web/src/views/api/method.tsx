@@ -54,7 +54,7 @@ function Integration() {
     <Scope path="methodIntegration">
       <Section title="Backend"><BackendFields protocol="REST" /></Section>
       {type !== "AWS_PROXY" && type !== "AGGREGATE" && (
-        <Section title="Request mapping" description="How the client's request becomes the backend's request.">
+        <Section title="Request mapping" description={type === "MOCK" ? "The template for the request's content type selects the mock's status. It is not the response body." : "How the client's request becomes the backend's request."}>
           <Pairs path="requestParameters" label="Parameters" item="mapping" keyPlaceholder="integration.request.path.NAME" valuePlaceholder="method.request.path.NAME" />
           {hasMappings(type) && (
             <>

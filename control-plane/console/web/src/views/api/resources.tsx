@@ -30,7 +30,7 @@ interface Node {
   methods: string[];
 }
 
-async function loadTree(apiId: string, signal: AbortSignal): Promise<Node[]> {
+export async function loadTree(apiId: string, signal: AbortSignal): Promise<Node[]> {
   const { items } = await collect(async (pageToken) => {
     const request = { kind: Kind.RESOURCE, parent: [apiId], pageSize: PAGE_SIZE_MAX, pageToken, methods: MethodDetail.REFS };
     const page = await call(Config.method.list, request, signal);

@@ -10,6 +10,12 @@ const ALL = "*/*";
 const LOGGED = { requestId: "requestId", ip: "identity.sourceIp", method: "httpMethod", path: "path", status: "status", latency: "responseLatency" };
 const LOG_FORMAT = JSON.stringify(Object.fromEntries(Object.entries(LOGGED).map(([name, variable]) => [name, `$context.${variable}`])));
 
+/** A stage stores `/pets/GET` as `~1pets/GET`. A stored path may also omit its leading slash. */
+const METHOD_KEYS = {
+  display: (key: string) => key.replace(/^(?!\*\/)(?:~1)?(.*)(?=\/)/, (_, path: string) => `/${path.replaceAll("~1", "/").replaceAll("~0", "~")}`),
+  store: (key: string) => key.replace(/^\/.*(?=\/)/, (path) => path.replaceAll("~", "~0").replaceAll("/", "~1")),
+};
+
 function MethodSetting({ protocol, at }: { protocol: Protocol; at: string[] }) {
   const hasCache = Boolean(useForm().draft.cacheClusterEnabled);
   const inherited = at.length === 0 ? "As the stage" : undefined;
@@ -48,7 +54,7 @@ export function StageFields({ api }: { api: RestApi }) {
         {protocol !== "WEBSOCKET" && <Checkbox path="cacheClusterEnabled" label="Enable the response cache" wide />}
         <MethodSetting protocol={protocol} at={["methodSettings", ALL]} />
         {protocol === "REST" ? (
-          <Entries path="methodSettings" label="Overrides for single methods" hint="Write each / of the path as ~1." item="override" keyLabel="Path and method" keyPlaceholder="~1pets/GET" omit={[ALL]}><MethodSetting protocol={protocol} at={[]} /></Entries>
+          <Entries path="methodSettings" label="Overrides for single methods" notation={METHOD_KEYS} item="override" keyLabel="Path and method" keyPlaceholder="/pets/GET" omit={[ALL]}><MethodSetting protocol={protocol} at={[]} /></Entries>
         ) : (
           <Entries path="routeSettings" label="Overrides for single routes" item="override" keyLabel="Route key"><MethodSetting protocol={protocol} at={[]} /></Entries>
         )}

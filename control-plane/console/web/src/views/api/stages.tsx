@@ -1,15 +1,13 @@
 import type { JsonObject } from "@bufbuild/protobuf";
-import { Fleet } from "@gen/admin/v1/fleet_pb";
 import type { Deployment } from "@gen/model/v1/deployment_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { Eraser, Rocket } from "lucide";
 import { change, listPage, useAll, useItem, type Item } from "../../api/documents";
-import { call } from "../../api/rpc";
+import { useLoopbackGateway } from "../../api/gateway";
 import { canWrite } from "../../api/session";
 import { ActionButton } from "../../forms/action-button";
 import { Checkbox } from "../../forms/controls";
 import { date } from "../../lib/format";
-import { useQuery } from "../../lib/query";
 import { NEW, href } from "../../lib/router";
 import { Badge, Button, Card, Copyable, Facts, Notice } from "../../ui/basics";
 import { Empty } from "../../ui/states";
@@ -26,11 +24,11 @@ type StageProps = { item: Item<"stage"> };
 /** Returns the URL of a stage, and a hint if the user must complete it. */
 function useInvokeUrl({ apiId, stageName }: Stage): [url: string, hint?: string] {
   const publicUrl = useAll("account").data?.[0]?.executeApiUrl;
-  const address = useQuery([], (signal) => call(Fleet.method.listNodes, { role: "data" }, signal)).data?.items.find((node) => node.state === "serving")?.address;
+  const address = useLoopbackGateway();
   const isWebSocket = useItem("restApi", [apiId]).data?.value.protocolType === "WEBSOCKET";
   const url = (base: string) => `${isWebSocket ? base.replace(/^http/, "ws") : base}${stageName === "$default" ? "" : `/${stageName}`}`;
   if (publicUrl) return [url(publicUrl.replace("://", `://${apiId}.`).replace(/\/$/, ""))];
-  if (address && /^(127\.|\[::1\]|localhost)/.test(address)) return [url(`http://${address}/_aws/execute-api/${apiId}`)];
+  if (address) return [url(`http://${address}/_aws/execute-api/${apiId}`)];
   return [url(`https://${apiId}.execute-api.DOMAIN`), "DOMAIN is any domain whose subdomains point to the data nodes. You can set it in the cluster's settings."];
 }
 

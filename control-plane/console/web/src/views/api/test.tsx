@@ -8,13 +8,13 @@ import { call } from "../../api/rpc";
 import { canWrite } from "../../api/session";
 import { Pairs } from "../../forms/composites";
 import { Checkbox, Code, Select, Text } from "../../forms/controls";
-import { Form, Section } from "../../forms/form";
+import { Form, RemainingError, Section, rejectFields } from "../../forms/form";
 import { Reference } from "../../forms/references";
 import { capitalize, indented, microseconds } from "../../lib/format";
 import { useAction } from "../../lib/query";
 import { setParameters, useRoute } from "../../lib/router";
 import { Badge, Button, Card, Facts, Notice, Pre, StatusBadge } from "../../ui/basics";
-import { Empty, ErrorNotice } from "../../ui/states";
+import { Empty } from "../../ui/states";
 import { HTTP_METHODS, protocolOf, type ApiProps } from "./common";
 
 const PHASES: Record<string, string> = { map_request: "Map the request", map_response: "Map the response" };
@@ -79,6 +79,8 @@ function send(api: RestApi, draft: JsonObject, callsBackend: boolean) {
   const target = { apiId: api.id, stageName: draft.stageName?.toString() };
   if (protocolOf(api) === "WEBSOCKET") return call(Apis.method.matchRoute, { ...target, message: body });
   const request = { ...target, httpMethod: String(draft.httpMethod), path: String(draft.path) };
+  const placeholders = request.path.split("?")[0]?.match(/\{[^{}/]+\}/g);
+  rejectFields({ path: placeholders?.length ? `Replace ${placeholders.join(" and ")} with a value.` : undefined });
   setParameters({ method: request.httpMethod, path: request.path });
   if (!callsBackend) return call(Apis.method.matchRoute, request);
   return call(Apis.method.testMethod, {
@@ -104,10 +106,10 @@ export function Test({ api }: ApiProps) {
   return (
     <div class="halves">
       <Form draft={draft} setDraft={setDraft} error={action.error} onSubmit={() => action.run(submit)}>
-        <Section title={isWebSocket ? "Message" : "Request"} description={callsBackend ? "The test calls the real backend." : "The test shows which route matches. It calls no backend."}>
+        <Section title={isWebSocket ? "Message" : "Request"} description={callsBackend ? "The test calls the real backend. It skips authorization, API keys and limits, unless you select a deployed version and apply them." : "The test shows which route matches. It calls no backend."}>
           <Reference kind="stage" parent={[api.id]} path="stageName" label="Version" option={(stage) => [stage.stageName, `As deployed to ${stage.stageName}`]} none="The current definition" />
           {!isWebSocket && <Select path="httpMethod" label="HTTP method" options={HTTP_METHODS.slice(0, -1)} />}
-          {!isWebSocket && <Text path="path" label="Path and query string" placeholder="/pets/7?color=red" required wide />}
+          {!isWebSocket && <Text path="path" label="Path and query string" placeholder="/pets/7?color=red" required wide hint="Replace each path parameter, such as {id}, with a value." />}
           {callsBackend && <Pairs path="headers" label="Headers" item="header" />}
           {(isWebSocket || (callsBackend && !["GET", "HEAD"].includes(String(draft.httpMethod)))) && <Code path="body" label="Body" language="json" />}
           {callsBackend && <Pairs path="stageVariables" label="Stage variables" item="variable" />}
@@ -116,7 +118,7 @@ export function Test({ api }: ApiProps) {
         </Section>
       </Form>
       <div class="stack" aria-live="polite">
-        <ErrorNotice error={action.error} />
+        <RemainingError error={action.error} />
         {reply ? ("steps" in reply ? <TestResult reply={reply} /> : <MatchResult reply={reply} />) : !action.error && (
           <Card><Empty icon={FlaskConical} title="No result yet">Send a test to see what the gateway does with it.</Empty></Card>
         )}

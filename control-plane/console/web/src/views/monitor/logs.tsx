@@ -1,4 +1,5 @@
 import { Logs as LogService, type LogLine } from "@gen/admin/v1/logs_pb";
+import type { Stage } from "@gen/model/v1/stage_pb";
 import { Log } from "@gen/telemetry/v1/telemetry_pb";
 import { Pause, Play, ScrollText } from "lucide";
 import { useState } from "preact/hooks";
@@ -9,9 +10,10 @@ import { Numeric, Text } from "../../forms/controls";
 import { Section } from "../../forms/form";
 import { byName } from "../../forms/references";
 import { count, date, timestamp } from "../../lib/format";
+import { isObject } from "../../lib/json";
 import { useDebounced } from "../../lib/query";
 import { href, setParameters, useParameter } from "../../lib/router";
-import { Button, Card, Dropdown, SearchBox, StatusBadge } from "../../ui/basics";
+import { Button, Card, Dropdown, Notice, SearchBox, StatusBadge } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
 import { Empty, Loaded } from "../../ui/states";
 import { PagedTable } from "../../ui/table";
@@ -27,6 +29,37 @@ export function lineText({ lost, killed, text }: LogLine): string {
   return lost ? `(${count(lost)} lines were lost)` : killed ? "(The data node was killed; its last lines may be missing)" : text;
 }
 
+/** Returns the method, path and latency of a JSON access log line, if it has at least the first two. */
+function summarize(text: string): string | undefined {
+  try {
+    const fields: unknown = JSON.parse(text);
+    if (!isObject(fields)) return undefined;
+    const [method, path, latency] = [fields.method ?? fields.httpMethod, fields.path ?? fields.resourcePath, Number(fields.latency ?? fields.responseLatency)];
+    if (typeof method !== "string" || typeof path !== "string" || method === "-") return undefined;
+    return `${method} ${path}${Number.isNaN(latency) ? "" : ` · ${count(latency)} ms`}`;
+  } catch {
+    return undefined;
+  }
+}
+
+function Line({ line }: { line: LogLine }) {
+  const summary = summarize(line.text);
+  const text = <code class="line">{lineText(line)}</code>;
+  return summary ? <details><summary>{summary}</summary>{text}</details> : text;
+}
+
+function writesLog(stage: Stage, log: string): boolean {
+  if (log !== "execution") return Boolean(stage.accessLogSettings?.format);
+  return [...Object.values(stage.methodSettings), ...Object.values(stage.routeSettings)].some(({ loggingLevel }) => loggingLevel && loggingLevel !== "OFF");
+}
+
+function DisabledLogs({ stages, log }: { stages: Stage[]; log: string }) {
+  const disabled = stages.filter((stage) => !writesLog(stage, log));
+  if (disabled.length === 0) return null;
+  const links = disabled.map(({ apiId, stageName }, index) => <>{index > 0 && ", "}<a href={href(["apis", apiId, "stages", stageName, "settings"])}>{stageName}</a></>);
+  return <div class="card-body"><Notice>The {log} log is off for {links}. Turn it on in the stage's settings.</Notice></div>;
+}
+
 /** The newest lines of an API's logs. The first page follows new lines unless it is paused. */
 export function LogViewer({ apiId }: { apiId: string }) {
   const [stage, setStage] = useParameter("stage");
@@ -35,7 +68,7 @@ export function LogViewer({ apiId }: { apiId: string }) {
   const [search, setSearch] = useParameter("q");
   const [isLive, setLive] = useState(true);
   const [unreachable, setUnreachable] = useState<string[]>([]);
-  const stages = useAll("stage", [apiId]).data?.map((one) => one.stageName) ?? [];
+  const stages = useAll("stage", [apiId]).data ?? [];
   const text = useDebounced(search.trim());
   const range = useRange();
   const filter = {
@@ -59,13 +92,14 @@ export function LogViewer({ apiId }: { apiId: string }) {
     <Card flush>
       <div class="toolbar">
         <SearchBox label="Text or request ID" value={search} onInput={setSearch} />
-        <Dropdown aria-label="Stage" options={[["", "All stages"], ...stages]} value={stage} onChange={setStage} />
+        <Dropdown aria-label="Stage" options={[["", "All stages"], ...stages.map((one) => one.stageName)]} value={stage} onChange={setStage} />
         <Dropdown aria-label="Log" options={[["access", "Access log"], ["execution", "Execution log"]]} value={log} onChange={setLog} />
         <Dropdown aria-label="Status" options={[["", "Any status"], ["2", "2xx"], ["3", "3xx"], ["4", "4xx"], ["5", "5xx"]]} value={status} onChange={setStatus} />
         <RangePicker />
         <Button icon={isLive ? Pause : Play} onClick={() => setLive(!isLive)}>{isLive ? "Pause" : "Follow"}</Button>
       </div>
       <MissingNodes unreachable={unreachable} />
+      <DisabledLogs stages={stages.filter((one) => !stage || one.stageName === stage)} log={log} />
       <PagedTable
         label="Log lines"
         source={[filter, range]}
@@ -76,7 +110,7 @@ export function LogViewer({ apiId }: { apiId: string }) {
           ["Time", (line) => (line.requestId ? <a href={href(["requests", line.requestId], { api: apiId })} title="Show this request">{timestamp(line.timeMs)}</a> : timestamp(line.timeMs)), "nowrap"],
           ["Stage", (line) => line.stage, "nowrap"],
           ["Status", (line) => <StatusBadge status={line.status} />],
-          ["Line", (line) => <code class="line">{lineText(line)}</code>, "wide"],
+          ["Line", (line) => <Line line={line} />, "wide"],
         ]}
         empty={
           <Empty icon={ScrollText} title="No log lines match" action={REQUEST_ID.test(text) && <Button href={href(["requests", text])}>Look up this request</Button>}>
