@@ -288,3 +288,8 @@ fn any_query_form_is_decoded_whole_or_rejected() {
 fn any_streamed_function_response_is_decoded_or_rejected() {
     mutated("streaming");
 }
+
+#[test]
+fn any_request_is_transformed_and_inspected() {
+    mutated("web_acls");
+}
