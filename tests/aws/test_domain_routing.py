@@ -25,7 +25,7 @@ from tls_support import (
     template,
 )
 from websocket_support import WHOAMI, WebSocketApi, call, error_message, mock
-from websockets.sync.client import connect
+from websocket_tls import connect_over
 
 TLS_12, TLS_13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 ROUTING = "$input.params('rest')|$context.path|$context.customDomain.basePathMatched|$context.customDomain.routingRuleIdMatched"
@@ -145,7 +145,7 @@ def test_a_domain_serves_a_disabled_endpoint_but_does_not_expose_a_private_api(e
 def test_a_web_socket_api_and_its_connections_are_reached_through_a_domain(edge, cluster):
     api = WebSocketApi(cluster.ready["admin"][0], cluster.ready["gateway"], {"$default": WHOAMI}, disableExecuteApiEndpoint=True)
     name = edge.domain(mappings=[{"apiId": api.id, "stage": "prod", "basePath": "chat"}])
-    with connect(f"wss://{name}/chat", sock=edge.socket(), ssl=edge.context(), open_timeout=TIMEOUT) as client:
+    with connect_over(edge.connect(name), name, "/chat") as client:
         assert edge.curl(name, "--data", "pushed", path=f"/chat/@connections/{call(client, 'who')}") == " 2 200"
         assert client.recv(TIMEOUT) == "pushed"
 
@@ -154,7 +154,7 @@ def test_a_web_socket_connection_stays_with_the_stage_of_its_handshake(edge, clu
     api = WebSocketApi(cluster.ready["admin"][0], cluster.ready["gateway"], {"$default": mock("$context.apiId")})
     rule = {"priority": 1, "headers": [{"header": "X-Version", "valueGlob": "2"}], "apiId": api.id, "stage": "prod"}
     name = edge.domain(routingMode="ROUTING_RULE_ONLY", routingRules=[rule])
-    with connect(f"wss://{name}", sock=edge.socket(), ssl=edge.context(), additional_headers={"X-Version": "2"}) as client:
+    with connect_over(edge.connect(name), name, additional_headers={"X-Version": "2"}) as client:
         assert call(client, "hello") == api.id
         edge.domain(name, mappings=[mapping(apis["a"])])
         assert call(client, "hello") == api.id

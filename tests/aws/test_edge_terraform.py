@@ -11,8 +11,8 @@ from harness import start_cluster
 from pebble import Pebble
 from terraform_stack import OVERRIDES, PROVIDER_VERSIONS, Stack, find_tofu
 from tls_support import Edge, outcome
+from websocket_tls import connect_over
 from websockets.exceptions import InvalidStatus
-from websockets.sync.client import connect
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +30,7 @@ def write_wildcard(stack, edge):
 def ping(edge, value):
     """Returns the reply of the WebSocket API, or the status of its handshake."""
     try:
-        with connect(f"wss://{SOCKET}/", sock=edge.socket(), ssl=edge.context(), additional_headers={"x-test": value}) as client:
+        with connect_over(edge.connect(SOCKET), SOCKET, additional_headers={"x-test": value}) as client:
             client.send("ping")
             return client.recv(30)
     except InvalidStatus as error:

@@ -28,6 +28,7 @@ from tls_support import (
     template,
 )
 from websocket_support import WebSocketApi, call, http_proxy, mock, start_backend
+from websocket_tls import connect_over
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 from websockets.sync.server import serve
@@ -165,7 +166,7 @@ def test_a_revocation_closes_a_web_socket_connection_and_runs_its_disconnect_rou
         routes = {"$default": mock(SUBJECT), "$disconnect": http_proxy(backend.url)}
         api = WebSocketApi(cluster.ready["admin"][0], cluster.ready["gateway"], routes)
         name = edge.domain(mappings=[{"apiId": api.id, "stage": "prod"}], trust={"certificates": partners.pem})
-        with connect(f"wss://{name}", sock=edge.socket(), ssl=edge.context(alice), open_timeout=TIMEOUT) as client:
+        with connect_over(edge.connect(name, edge.context(alice)), name) as client:
             assert call(client, "who") == "O=Example,CN=alice"
             set_trust(edge, name, certificates=partners.pem, revocationLists=partners.revocation_list(alice))
             with pytest.raises(ConnectionClosed):
@@ -190,9 +191,11 @@ def test_requiring_certificates_closes_web_socket_connections_of_other_transport
         plain = ("127.0.0.1", urllib.parse.urlsplit(cluster.gateway).port)
 
         def open_all(host):
-            transports = [lambda: socket.create_connection(plain, TIMEOUT), lambda: edge.connect(public)]
-            paths = ("api", "passthrough")
-            return [stack.enter_context(connect(f"ws://{host}/{path}", sock=transport())) for transport in transports for path in paths]
+            transports = [
+                lambda path: connect(f"ws://{host}{path}", sock=socket.create_connection(plain, TIMEOUT), open_timeout=TIMEOUT),
+                lambda path: connect_over(edge.connect(public), host, path),
+            ]
+            return [stack.enter_context(transport(path)) for transport in transports for path in ("/api", "/passthrough")]
 
         closing, remaining = open_all(name), open_all(public)
         edge.domain(name, mappings=both, trust={"certificates": partners.pem})

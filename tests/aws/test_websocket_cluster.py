@@ -24,6 +24,7 @@ from websocket_support import (
     lambda_proxy,
     start_backend,
 )
+from websocket_tls import connect_over
 
 # Posts to the connection in `to`. On $disconnect, it notifies the last recipient.
 HANDLER = """
@@ -100,7 +101,8 @@ def nodes(tmp_path_factory):
 def test_any_node_manages_a_connection_over_tls(nodes):
     api = nodes.deploy({"$default": WHOAMI})
     context = ssl.create_default_context(cafile=nodes.certificate)
-    with api.connect(2, scheme="wss", ssl=context, user_agent_header="agent/1") as client:
+    secure = context.wrap_socket(api.socket(2), server_hostname=api.host)
+    with connect_over(secure, api.host, "/prod", user_agent_header="agent/1") as client:
         connection = {"ConnectionId": call(client, "who")}
         for node, data, expected in [(0, b"local", "local"), (1, b"x" * 131072, "x" * 131072), (1, b"\xff", b"\xff")]:
             api.management(node, nodes.admin).post_to_connection(**connection, Data=data)

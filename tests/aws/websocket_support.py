@@ -79,8 +79,8 @@ class WebSocketApi:
         address = urllib.parse.urlsplit(self.gateways[node])
         return socket.create_connection((address.hostname, address.port), TIMEOUT)
 
-    def connect(self, node=0, query="", headers=None, scheme="ws", **options):
-        url = f"{scheme}://{self.host}/prod{query}"
+    def connect(self, node=0, query="", headers=None, **options):
+        url = f"ws://{self.host}/prod{query}"
         return connect(url, sock=self.socket(node), additional_headers=headers, open_timeout=TIMEOUT, **options)
 
     def rejection(self, **arguments):
