@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# The programs and the empty data folder of the image, in /out; run by Containerfile, whose own shell may be any.
+# Writes the image's programs and its empty data directory to /out. The Containerfile runs it.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
+# shellcheck source=/dev/null
 . deploy/toolchain.sh
 sluice_install_packages ca-certificates
 sluice_rocksdb_archive

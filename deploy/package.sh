@@ -1,0 +1,111 @@
+#!/usr/bin/env bash
+# Builds Sluice and writes a tarball, a Debian package, an OCI image archive and SHA256SUMS.
+#   deploy/package.sh [--output DIRECTORY] [--no-pgo | --programs DIRECTORY] [--development]
+#     --output DIRECTORY    where to write the packages (default: $CARGO_TARGET_DIR/packages)
+#     --no-pgo              build the data node without profile-guided optimization
+#     --programs DIRECTORY  build nothing, and package the three programs in this directory
+#     --development         accept programs that run only on this machine, and compress less; for tests
+# Needs Debian or Ubuntu with Rust, and installs the other tools. After a failure, a second run reuses the finished builds.
+set -euo pipefail
+umask 022
+root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=/dev/null
+. "$root/deploy/toolchain.sh"
+# shellcheck source=/dev/null
+. "$root/deploy/package/common.sh"
+
+output="$CARGO_TARGET_DIR/packages"
+programs=""
+data_node_step=optimized
+export PACKAGE_DEVELOPMENT=no
+while [ $# -gt 0 ]; do
+    case "$1" in
+        --output) output=$(realpath -m "${2:?--output needs a directory}") && shift ;;
+        --programs) programs=$(realpath -m "${2:?--programs needs a directory}") && shift ;;
+        --no-pgo) data_node_step=unprofiled ;;
+        --development) PACKAGE_DEVELOPMENT=yes ;;
+        -h | --help) sed -n '2,8p' "$0" | cut -c3- && exit 0 ;;
+        *) echo "unknown argument $1; see deploy/package.sh --help" >&2 && exit 2 ;;
+    esac
+    shift
+done
+cd "$root"
+version=$(workspace_version)
+
+check_program() {
+    local name=$1 file="$programs/$1" found
+    [ -x "$file" ] || fail "$file does not exist or is not executable"
+    if [ "$PACKAGE_DEVELOPMENT" = no ] && found=$(readelf --dynamic "$file" | grep -E 'NEEDED.*librocksdb'); then
+        fail "$file links the shared RocksDB (${found##* }), which other machines lack; build it after sluice_rocksdb_archive"
+    fi
+    if found=$(LC_ALL=C grep -aoE -m 1 '<h1>The (web console|developer portal) is not included' "$file"); then
+        fail "$file has a placeholder page (\"${found##*>}\"); install Node.js, unset SLUICE_SKIP_WEB_BUILD," \
+            "run \`cargo clean -p sluice-console -p sluice-portal\` with the options of the build, and build again"
+    fi
+    if [ "$PACKAGE_DEVELOPMENT" = no ] && found=$(readelf --dynamic "$file" | grep -E 'RPATH|RUNPATH'); then
+        fail "$file searches for libraries in ${found##* }, a directory of this machine; build it without RUSTFLAGS"
+    fi
+    found=$("$file" --version)
+    [ "$found" = "$name $version" ] || fail "$file is \"$found\", but Cargo.toml has version $version; build it again"
+}
+
+# Writes the files that all packages share, laid out for the prefix /usr/local.
+stage_files() {
+    local prefix=$1 doc="$1/share/doc/sluice" name
+    mkdir -p "$prefix"/bin "$prefix"/share/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
+    for name in sluice sluice-control sluice-data; do
+        strip --remove-section=.comment -o "$prefix/bin/$name" "$programs/$name"
+    done
+    install -D -m 0644 -t "$prefix/lib/systemd/system" deploy/systemd/*.service
+    "$prefix/bin/sluice" completion bash >"$prefix/share/bash-completion/completions/sluice"
+    "$prefix/bin/sluice" completion zsh >"$prefix/share/zsh/site-functions/_sluice"
+    "$prefix/bin/sluice" completion fish >"$prefix/share/fish/vendor_completions.d/sluice.fish"
+    "$prefix/bin/sluice" man "$prefix/share/man/man1" >/dev/null
+    install -D -m 0644 -t "$doc" LICENSE deploy/CHANGELOG.md "$work/THIRD-PARTY-NOTICES"
+    install -D -m 0644 -t "$doc/examples" deploy/etc/*.toml deploy/pets.yaml
+    chmod -R u=rwX,go=rX "$prefix"
+}
+
+if [ -n "$programs" ]; then
+    for name in sluice sluice-control sluice-data; do check_program "$name"; done
+fi
+
+step "tools"
+command -v cargo >/dev/null 2>&1 || fail "cargo is not in PATH; install Rust 1.90 or newer"
+sluice_install_packages busybox ca-certificates dpkg-dev jq python3 umoci xz-utils
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+python3 deploy/package/notices.py >"$work/THIRD-PARTY-NOTICES"
+
+if [ -z "$programs" ]; then
+    deploy/package/build.sh release "$data_node_step"
+    programs="$CARGO_TARGET_DIR/package/programs"
+    for name in sluice sluice-control sluice-data; do check_program "$name"; done
+fi
+
+: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || stat --format=%Y Cargo.toml)}"
+export SOURCE_DATE_EPOCH
+architecture=$(dpkg --print-architecture)
+tarball="sluice-$version-linux-$architecture.tar.gz"
+deb="sluice_${version}_$architecture.deb"
+image="sluice-$version-linux-$architecture.oci.tar"
+prefix="$work/sluice-$version"
+mkdir -p "$output"
+# SHA256SUMS exists only if all packages are complete.
+rm -f "$output/SHA256SUMS"
+
+step "$tarball"
+stage_files "$prefix"
+if [ "$PACKAGE_DEVELOPMENT" = yes ]; then level=-1; else level=-6; fi
+archive --directory "$work" "sluice-$version" | gzip --no-name "$level" >"$output/$tarball"
+
+step "$deb"
+deploy/package/deb.sh "$prefix" "$output/$deb"
+
+step "$image"
+deploy/package/image.sh "$prefix" "$output/$image"
+
+step "packages in $output"
+cd "$output"
+sha256sum "$tarball" "$deb" "$image" >SHA256SUMS
+du -h "$tarball" "$deb" "$image" SHA256SUMS

@@ -1,0 +1,105 @@
+#!/usr/bin/env bash
+# Builds the programs for deploy/package.sh, and copies them, unstripped, to $CARGO_TARGET_DIR/package/programs.
+#   deploy/package/build.sh STEP...
+#     release       sluice and sluice-control
+#     instrumented  only the instrumented data node, which records a profile
+#     profile       the same, then the training run, unless this build already has a profile
+#     optimized     the same, then sluice-data with profile-guided optimization (PGO)
+#     unprofiled    sluice-data without PGO
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+# shellcheck source=/dev/null
+. deploy/toolchain.sh
+. deploy/package/common.sh
+
+# The caller's flags could tie the programs to this machine's processor or libraries.
+unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
+directory=$(realpath -m "$CARGO_TARGET_DIR/package")
+programs="$directory/programs"
+instrumented="$directory/instrumented/sluice-data"
+host=$(rustc -vV | sed -n 's/^host: //p')
+
+# Sets `profdata` to an llvm-profdata of rustc's LLVM version. Other versions use other file formats.
+find_profdata() {
+    local major conda prefix
+    major=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
+    prefix="$SLUICE_CACHE/llvm-tools-$major"
+    for profdata in "$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata" "llvm-profdata-$major" llvm-profdata \
+        "$prefix/bin/llvm-profdata"; do
+        [[ "$("$profdata" merge --version 2>/dev/null)" != *"LLVM version $major."* ]] || return 0
+    done
+    if conda=$(sluice_conda); then
+        echo "installing llvm-tools $major from conda-forge in $prefix"
+        rm -rf "$prefix"
+        "$conda" create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "llvm-tools=$major" >/dev/null &&
+            return 0
+    fi
+    fail "profile-guided optimization needs llvm-profdata of LLVM $major, the version that rustc uses;" \
+        "run \`rustup component add llvm-tools\`, or pass --no-pgo to deploy/package.sh"
+}
+
+# Builds the data node with the rustc flag $1, if any, and copies it to $2.
+#
+# A profile matches functions by symbol name, so the builds must differ only in that flag. With --target, the flag does not apply to
+# build scripts and macros, and the builds share those. The packages are stripped, so line tables would only cost time.
+build_data_node() {
+    CARGO_ENCODED_RUSTFLAGS=$1 CARGO_INCREMENTAL=0 cargo build --locked --profile dist --config profile.dist.debug=false \
+        --target "$host" --target-dir "$directory/target" -p sluice-data --bin sluice-data
+    install -D "$directory/target/$host/dist/sluice-data" "$2"
+}
+
+build_release() {
+    step "building sluice and sluice-control"
+    sluice_rocksdb_archive
+    # The command of deploy/demo.sh, so that both use one cache.
+    cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
+    install -D -t "$programs" "$CARGO_TARGET_DIR"/release/{sluice,sluice-control}
+}
+
+build_instrumented() {
+    step "building the instrumented data node"
+    build_data_node -Cprofile-generate "$instrumented"
+}
+
+# Sets `profile` to the merged profile. The file name depends on the inputs, so that cargo rebuilds exactly when they change.
+record_profile() {
+    local raw="$directory/raw-profiles" count
+    [ -x "$programs/sluice" ] || fail "the training run needs $programs/sluice; run the step \`release\` first"
+    build_instrumented
+    profile="$directory/$(cat "$instrumented" deploy/package/training/*.* | sha256sum | cut -c1-16).profdata"
+    [ ! -f "$profile" ] || return 0
+    step "training run"
+    rm -rf "$raw"
+    LLVM_PROFILE_FILE="$raw/%p.profraw" python3 -B deploy/package/training/train.py "$programs/sluice" "$instrumented"
+    [ -n "$(find "$raw" -name '*.profraw' -size +0 2>/dev/null)" ] || fail "the data node wrote no profile to $raw"
+    "$profdata" merge --output "$profile.partial" "$raw"
+    count=$("$profdata" show "$profile.partial" | sed -n 's/^Maximum function count: //p')
+    [ "${count:-0}" -ge 100000 ] || fail "the profile's busiest function ran only ${count:-0} times, so it does not cover the training run"
+    mv "$profile.partial" "$profile"
+    echo "profile: $profile"
+}
+
+[ $# -gt 0 ] || fail "name at least one step: release, instrumented, profile, optimized or unprofiled"
+for name in "$@"; do
+    case "$name" in
+        release | instrumented | unprofiled) sluice_install_packages ;;
+        profile | optimized) sluice_install_packages nghttp2-client openssl python3 && find_profdata || exit 1 ;;
+        *) fail "unknown step $name; the steps are release, instrumented, profile, optimized and unprofiled" ;;
+    esac
+done
+for name in "$@"; do
+    case "$name" in
+        release) build_release ;;
+        instrumented) build_instrumented ;;
+        profile) record_profile ;;
+        optimized)
+            record_profile
+            step "building the data node with the profile"
+            build_data_node "-Cprofile-use=$profile" "$programs/sluice-data"
+            ;;
+        unprofiled)
+            step "building the data node without a profile"
+            build_data_node "" "$programs/sluice-data"
+            ;;
+    esac
+done

@@ -1,0 +1,209 @@
+#!/usr/bin/env bash
+# Installs the packages of deploy/package.sh, and checks that each serves an API and the web console.
+#   tests/package/check.sh DIRECTORY [CHECK...]    default: checksums deb tarball image lintian
+#   tests/package/check.sh --cargo-install [--debug]
+# The installations need root or sudo. They run in a private mount namespace, so this machine stays unchanged.
+# --cargo-install builds the checkout's last commit with `cargo install --git`, in a temporary prefix.
+set -euo pipefail
+self=$(realpath "$0")
+root=$(dirname "$self")/../..
+# shellcheck source=/dev/null
+. "$root/deploy/package/common.sh"
+version=$(workspace_version)
+system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+servers=()
+
+stop_servers() {
+    local pid status=0
+    for pid in "${servers[@]}"; do
+        kill "$pid" 2>/dev/null || true
+        wait "$pid" || status=$?
+    done
+    servers=()
+    return "$status"
+}
+
+# Starts a command in the background, and sets `ready` to the first line that it prints.
+start_server() {
+    local output="$work/server-${#servers[@]}" deadline=$((SECONDS + 120))
+    : >"$output"
+    "$@" >"$output" &
+    servers+=("$!")
+    until read -r ready <"$output"; do
+        if ! kill -0 "$!" 2>/dev/null || [ "$SECONDS" -ge "$deadline" ]; then fail "\`$*\` did not start"; fi
+        sleep 0.1
+    done
+}
+
+fetch() { curl --fail --silent --show-error --noproxy '*' --max-time 30 "$@"; }
+
+expect_files() {
+    local file
+    for file in "$@"; do [ -s "$file" ] || fail "$file is missing or empty"; done
+}
+
+# Runs `sluice dev` with the OpenAPI file $1, in both of its modes. The other arguments are a command that runs the installed programs.
+expect_service() {
+    local api=$1 name mode backend console script ready
+    shift
+    for name in sluice sluice-control sluice-data; do
+        [ "$("$@" "$name" --version)" = "$name $version" ] || fail "$name does not report version $version"
+    done
+    for mode in "" --processes; do
+        start_server "$@" sluice echo --listen 127.0.0.1:0
+        backend=$(grep -oE '127\.0\.0\.1:[0-9]+' <<<"$ready")
+        start_server "$@" sluice -o json dev --ephemeral --ports auto --import "$api" --backend "http://$backend" ${mode:+"$mode"}
+        [[ "$(fetch "$(jq -r '.api.addresses[1]' <<<"$ready")/pets/7")" == *'"/pets/7"'* ]] || fail "the API did not reach its backend"
+        console=$(jq -r '.console[0]' <<<"$ready")
+        script=$(fetch "$console" | grep -oP '<script type="module" src="\K[^"]+') || fail "$console is not the web console"
+        [[ "$(fetch "$console$script" --output /dev/null --write-out '%{content_type}')" == text/javascript* ]] ||
+            fail "$console$script is not JavaScript"
+        stop_servers || fail "a server did not exit cleanly"
+        echo "sluice dev${mode:+ $mode} serves an API and the web console"
+    done
+}
+
+# Prints the path of the package whose name ends in $1.
+package() { echo "$directory/$(awk '{ print $2 }' "$directory/SHA256SUMS" | grep -- "$1\$")"; }
+
+# Redirects changes of the system directories to memory, and hides the running systemd.
+overlay_system() {
+    local name
+    for name in etc usr var; do
+        mkdir "$work/$name"{,.work}
+        mount -t overlay overlay -o "lowerdir=/$name,upperdir=$work/$name,workdir=$work/$name.work" "/$name"
+    done
+    mount -t tmpfs tmpfs /run
+    # Container images forbid service actions in this file.
+    rm -rf /usr/sbin/policy-rc.d /usr/local/bin/sluice{,-control,-data} /etc/sluice /var/lib/sluice-{control,data}
+}
+
+# Fails unless the calls of systemctl since the last check, apart from queries, are $1.
+expect_systemctl() {
+    local calls
+    calls=$(sed -E '/ is-| show /d; s/--[a-z-]+ //g' "$work/systemctl.log" | paste -sd,)
+    [ "$calls" = "$1" ] || fail "expected the systemctl calls \"$1\", found \"$calls\""
+    : >"$work/systemctl.log"
+}
+
+check_deb() {
+    local install=(dpkg --no-triggers --path-include='*' --install "$(package .deb)") link
+    overlay_system
+    mkdir -p /run/systemd/system
+    rm -f /usr/bin/systemctl
+    printf '#!/bin/sh\necho "$*" >>%s/systemctl.log\n' "$work" >/usr/bin/systemctl
+    chmod +x /usr/bin/systemctl
+
+    "${install[@]}"
+    expect_systemctl daemon-reload
+    [ ! -e /etc/sluice ] || fail "the package created /etc/sluice"
+    expect_files /usr/share/{man/man1/sluice.1.gz,bash-completion/completions/sluice,zsh/vendor-completions/_sluice} \
+        /usr/share/{fish/vendor_completions.d/sluice.fish,doc/sluice/{copyright,THIRD-PARTY-NOTICES.gz,examples/{control,data}.toml}}
+    expect_units /lib/systemd/system /usr/bin
+    expect_service /usr/share/doc/sluice/examples/pets.yaml env
+
+    "${install[@]}"
+    expect_systemctl daemon-reload
+
+    link=/etc/systemd/system/multi-user.target.wants/sluice-data.service
+    mkdir -p /etc/sluice /var/lib/sluice-control "${link%/*}"
+    echo important | tee /etc/sluice/control.toml >/var/lib/sluice-control/cluster.key
+    ln -sf /lib/systemd/system/sluice-data.service "$link"
+    dpkg --no-triggers --purge sluice
+    expect_systemctl "stop sluice-data.service,stop sluice-control.service,daemon-reload"
+    expect_files /etc/sluice/control.toml /var/lib/sluice-control/cluster.key
+    if [ -e /usr/bin/sluice ] || [ -L "$link" ]; then fail "the purge left /usr/bin/sluice or $link"; fi
+}
+
+# Fails unless the units in $1 start the programs in $2.
+expect_units() {
+    local name
+    for name in sluice-control sluice-data; do
+        grep -q "^ExecStart=$2/$name " "$1/$name.service" || fail "$1/$name.service does not start $2/$name"
+    done
+}
+
+check_tarball() {
+    overlay_system
+    tar -xzf "$(package .tar.gz)" -C /usr/local --strip-components=1 --no-overwrite-dir
+    expect_files /usr/local/share/{man/man1/sluice.1,bash-completion/completions/sluice,doc/sluice/{LICENSE,THIRD-PARTY-NOTICES}}
+    expect_units /usr/local/lib/systemd/system /usr/local/bin
+    expect_service /usr/local/share/doc/sluice/examples/pets.yaml env
+}
+
+check_image() {
+    local archive rootfs="$work/bundle/rootfs" config user variables run
+    archive=$(package .oci.tar)
+    skopeo copy --quiet "docker-archive:$archive:sluice:$version" "dir:$work/docker"
+    skopeo copy --quiet "oci-archive:$archive" "oci:$work/layout:sluice"
+    config=$(skopeo inspect --config "oci:$work/layout:sluice")
+    umoci unpack --image "$work/layout:sluice" "$work/bundle"
+    user=$(jq -r .config.User <<<"$config")
+    [ "$user" = 65532:65532 ] || fail "the image runs as user \"$user\" instead of 65532:65532"
+    [ "$(stat --format=%u:%g:%a "$rootfs$(jq -r .config.WorkingDir <<<"$config")")" = "$user:700" ] ||
+        fail "the image's working directory is not private to its user"
+    mapfile -t variables < <(jq -r '.config.Env[]' <<<"$config")
+
+    # The mounts of a container engine. Only the volume is writable.
+    mount --bind "$rootfs" "$rootfs"
+    mount --bind "$rootfs/var/lib/sluice" "$rootfs/var/lib/sluice"
+    mount -o remount,bind,ro "$rootfs"
+    mount -t proc proc "$rootfs/proc"
+    mount --rbind /dev "$rootfs/dev"
+    run=(env -i "${variables[@]}" TMPDIR=/var/lib/sluice chroot --userspec="$user" "$rootfs")
+    # shellcheck disable=SC2016 # the image's shell expands the variable
+    [ "$("${run[@]}" /bin/sh -c 'cat "$SSL_CERT_FILE" | grep -c "BEGIN CERTIFICATE"')" -gt 100 ] || fail "the image lacks root certificates"
+    expect_service /usr/local/share/doc/sluice/pets.yaml "${run[@]}"
+}
+
+check_cargo_install() {
+    local repository
+    repository=$(cd "$root" && pwd)
+    sluice_install_packages jq
+    [ -n "${ROCKSDB_LIB_DIR:-}" ] || sluice_rocksdb
+    cp "$root/deploy/pets.yaml" "$work"
+    cd "$work"
+    cargo install --locked --git "file://$repository" --rev "$(git -C "$repository" rev-parse HEAD)" --root "$work/prefix" "$@" \
+        sluice-cli sluice-control sluice-data
+    expect_files "$work"/prefix/bin/sluice{,-control,-data}
+    expect_service pets.yaml env -i "PATH=$work/prefix/bin" "HOME=$work"
+}
+
+# The script calls itself in new namespaces, where the kernel discards the mounts and processes of a check when it ends.
+if [ "${1:-}" = --isolated ]; then
+    directory=$2 work=$4
+    mount -t tmpfs tmpfs "$work"
+    cd "$work"
+    "check_$3"
+    exit
+fi
+
+[ $# -gt 0 ] || { sed -n '2,6p' "$self" | cut -c3- >&2 && exit 2; }
+# shellcheck source=/dev/null
+. "$root/deploy/toolchain.sh"
+work=$(mktemp -d)
+trap 'stop_servers || true; rm -rf "$work"' EXIT
+if [ "$1" = --cargo-install ]; then
+    check_cargo_install "${@:2}"
+    exit
+fi
+
+directory=$(realpath "$1")
+shift
+[ -f "$directory/SHA256SUMS" ] || fail "$directory has no SHA256SUMS; pass the output directory of deploy/package.sh"
+[ $# -gt 0 ] || set -- checksums deb tarball image lintian
+sluice_install_packages jq skopeo umoci
+if [ "$(id -u)" -eq 0 ]; then sudo=(); else sudo=(sudo); fi
+for check in "$@"; do
+    step "$check"
+    case "$check" in
+        checksums) (cd "$directory" && sha256sum --check --strict SHA256SUMS) ;;
+        lintian) sluice_install_packages lintian && lintian --allow-root --fail-on error "$(package .deb)" || exit 1 ;;
+        deb | tarball | image)
+            "${sudo[@]}" env -i "PATH=$system_path" "HOME=$work" unshare --mount --pid --fork --kill-child --mount-proc \
+                "$self" --isolated "$directory" "$check" "$work"
+            ;;
+        *) fail "unknown check $check; the checks are checksums, deb, tarball, image and lintian" ;;
+    esac
+done
+step "all checks passed"
