@@ -42,9 +42,10 @@ find_profdata() {
 #
 # A profile matches functions by symbol name, so the builds must differ only in that flag. With --target, the flag does not apply to
 # build scripts and macros, and the builds share those. The packages are stripped, so line tables would only cost time.
+# Naming all three packages gives the dependencies the same features as in the release build, but compiles only the data node.
 build_data_node() {
     CARGO_ENCODED_RUSTFLAGS=$1 CARGO_INCREMENTAL=0 cargo build --locked --profile dist --config profile.dist.debug=false \
-        --target "$host" --target-dir "$directory/target" -p sluice-data --bin sluice-data
+        --target "$host" --target-dir "$directory/target" -p sluice-cli -p sluice-control -p sluice-data --bin sluice-data
     install -D "$directory/target/$host/dist/sluice-data" "$2"
 }
 
