@@ -12,8 +12,6 @@ exempt=(
     data-plane/function/src/nodejs.cjs
     deploy/container/build.sh
     deploy/demo.sh
-    deploy/helm/sluice/files/control.sh
-    deploy/helm/sluice/files/data-join.sh
     deploy/toolchain.sh
 )
 

@@ -1,6 +1,6 @@
 # deploy/docs/containers.md describes how to bootstrap a cluster with this chart. Unknown values are rejected.
 
-# Build the image with deploy/container/Containerfile and push it to a registry that your cluster can pull from.
+# Push the image (see deploy/docs/installing.md) to a registry that your cluster can pull from.
 image:
   repository: sluice
   tag: "" # default: the chart's appVersion
@@ -31,6 +31,19 @@ control:
     className: "" # default: the cluster's default class; use a local disk or one with equally fast fsync
   # Whether two control nodes may share a machine: DoNotSchedule (no) or ScheduleAnyway (yes).
   spread: DoNotSchedule
+  # The Service RELEASE-admin: port 7100 for the CLI, and port 7180 for the web console and the AWS management API.
+  service:
+    type: ClusterIP # or LoadBalancer, NodePort
+    annotations: {}
+  # An Ingress for port 7180. Its controller must connect with HTTPS and be listed in networkPolicy.operators.
+  ingress:
+    enabled: false
+    className: ""
+    host: "" # required, such as sluice.example.com
+    tlsSecret: "" # a Secret of type kubernetes.io/tls; default: the controller's own certificate
+    annotations: {}
+    # false: only /console. true: all paths, which adds the AWS management API and the unauthenticated /metrics.
+    awsApi: false
   resources:
     requests: {cpu: 500m, memory: 512Mi}
     limits: {memory: 2Gi}
@@ -55,6 +68,7 @@ data:
     log_format = "json"
     # trusted_proxies = ["10.0.0.0/8"]
   # On shutdown, /readyz fails immediately. The pod accepts clients for the delay, then in-flight requests get the timeout.
+  # WebSocket connections are closed one after another within the first half of the timeout.
   drainDelaySeconds: 10
   drainTimeoutSeconds: 35
   storage:
@@ -67,7 +81,7 @@ data:
   maxUnavailable: 1
   service:
     type: ClusterIP # or LoadBalancer, NodePort
-    port: 80
+    port: 80 # ACME's HTTP-01 challenge needs port 80
     annotations: {}
     externalTrafficPolicy: Cluster # Local preserves the client's address; does not apply to ClusterIP
   tls:
@@ -76,6 +90,17 @@ data:
     # on renewal without a restart.
     secret: ""
     port: 443 # the Service's HTTPS port
+  # Listeners for private APIs, and the Service RELEASE-private. See also networkPolicy.privateClients.
+  private:
+    enabled: false
+    vpc: "" # aws:SourceVpc in resource policies, such as vpc-0a1b2c3d
+    vpcEndpoint: "" # aws:SourceVpce in resource policies, such as vpce-0a1b2c3d
+    service:
+      type: ClusterIP # or LoadBalancer, with the annotation that makes it internal
+      port: 80
+      tlsPort: 443 # only if HTTPS is enabled under `tls`
+      annotations: {}
+      externalTrafficPolicy: Cluster
   resources:
     requests: {cpu: "2", memory: 512Mi}
     limits: {memory: 2Gi}
@@ -87,16 +112,19 @@ data:
   # Additional environment of the node's container, in Kubernetes' format.
   env: [] # - {name: AWS_REGION, value: eu-west-1}
   envFrom: [] # - secretRef: {name: aws-keys}
-  # Additional volumes, such as a backend CA file. The names node, settings, operator and tls are reserved.
+  # Additional volumes, such as a backend CA file. The names node, settings, operator, tls and tmp are reserved.
   extraVolumes: [] # - {name: backend-ca, configMap: {name: backend-ca}}
   extraVolumeMounts: [] # - {name: backend-ca, mountPath: /etc/sluice/backend-ca, readOnly: true}
 
 networkPolicy:
   enabled: true
-  # Sources that may reach port 7100 in addition to this chart's pods, in the format of a NetworkPolicy's `from`.
+  # Sources that may use the CLI (port 7100), the web console and the AWS management API (port 7180). Each list here has the
+  # format of a NetworkPolicy's `from`.
   operators: []
   # Data nodes outside this release, which may reach ports 7100 and 7290.
   dataNodes: [] # - ipBlock: {cidr: 10.8.0.0/16}
-  # Sources that may scrape metrics (ports 7180 and 7280).
+  # Sources that may call private APIs. Empty means all pods in the release's namespace.
+  privateClients: []
+  # Sources that may scrape metrics (ports 7180 and 7280). They also reach the console and the AWS management API.
   monitoring:
     - namespaceSelector: {}

@@ -1,7 +1,7 @@
 #!/bin/sh
-# A control node: founds or joins its cluster where the volume is empty, then is the node.
+# Starts a control node. If the volume is empty, the node first bootstraps or joins a cluster.
 #   CONTROL_NODES  URLs of all control nodes
-#   FOUNDER        the pod that may found a cluster; empty when none may
+#   FOUNDER        the pod that may bootstrap a cluster, if any
 set -eu
 umask 077
 operator=/etc/sluice/operator
@@ -9,17 +9,17 @@ token=/var/lib/sluice/join-token
 
 if [ ! -e "$SLUICE_DATA_DIR/identity/identity.json" ]; then
     if [ -e "$operator/operator.token" ]; then
-        # An attempt that was cut off goes on with the token it began with: it may have been used already.
+        # An interrupted join continues with its original token, which the cluster may have accepted already.
         if [ ! -e "$SLUICE_DATA_DIR/identity/joining.json" ]; then
             sluice --control "$CONTROL_NODES" --token-file "$operator/operator.token" --ca-file "$operator/ca.pem" \
                 --timeout 30s cluster token create --role control --ttl 10m > "$token"
         fi
         export SLUICE_JOIN="$CONTROL_NODES" SLUICE_JOIN_TOKEN_FILE="$token"
-    elif [ -n "$FOUNDER" ] && [ "$FOUNDER" = "$POD_NAME" ]; then
-        # Only without the secret, which says that a cluster was founded: a volume that was lost must not found another.
+    elif [ "${FOUNDER:-}" = "$POD_NAME" ]; then
+        # The Secret proves that a cluster exists, so a pod that lost its volume never bootstraps a second one.
         export SLUICE_BOOTSTRAP=true
     else
-        echo "an empty volume and no operator's token to join with: make the secret, see deploy/docs/containers.md" >&2
+        echo "cannot join the cluster: $operator/operator.token is missing; create the operator Secret, see deploy/docs/containers.md" >&2
         exit 1
     fi
 fi

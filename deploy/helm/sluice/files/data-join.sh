@@ -1,16 +1,16 @@
 #!/bin/sh
-# Gets a join token for a data node whose volume is empty. The node itself never sees the operator's token.
+# Creates a join token for a data node whose volume is empty. The node itself never sees the operator token.
 #   CONTROL_NODES  URLs of all control nodes
 set -eu
 umask 077
 operator=/etc/sluice/operator
 token=/var/lib/sluice/join-token
 
-# A node already; or an attempt that was cut off, which goes on with the token it began with.
+# A node that has joined needs no token, and an interrupted join continues with its original one.
 [ ! -e "$SLUICE_DATA_DIR/identity.json" ] || exit 0
 [ ! -e "$SLUICE_DATA_DIR/joining.json" ] || exit 0
 if [ ! -e "$operator/operator.token" ]; then
-    echo "no operator's token to join with: make the secret, see deploy/docs/containers.md" >&2
+    echo "cannot join the cluster: $operator/operator.token is missing; create the operator Secret, see deploy/docs/containers.md" >&2
     exit 1
 fi
 sluice --control "$CONTROL_NODES" --token-file "$operator/operator.token" --ca-file "$operator/ca.pem" \

@@ -74,3 +74,9 @@ securityContext:
 {{- define "sluice.podHost" -}}
 {{- ternary "[$(POD_IP)]" "$(POD_IP)" (eq "IPv6" (first (.Values.ipFamilies | default (list "IPv4")))) -}}
 {{- end -}}
+
+{{/* The IP families of a Service for clients. */}}
+{{- define "sluice.serviceFamilies" -}}
+ipFamilyPolicy: {{ ternary "RequireDualStack" "SingleStack" (gt (len .) 1) }}
+ipFamilies: {{ toJson . }}
+{{- end -}}

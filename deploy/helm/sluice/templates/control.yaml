@@ -1,4 +1,5 @@
 {{- if not .Values.control.external -}}
+{{- $service := .Values.control.service | default dict -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -153,12 +154,19 @@ metadata:
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
     app.kubernetes.io/component: control
+  {{- with $service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ $service.type | default "ClusterIP" }}
   selector:
     {{- include "sluice.selector" . | nindent 4 }}
     app.kubernetes.io/component: control
   ports:
     - {name: admin, port: 7100, targetPort: admin}
+    # The web console and the AWS management API.
+    - {name: https, port: 7180, targetPort: operations, appProtocol: https}
 ---
 # Preserves a majority while Kubernetes nodes are drained.
 apiVersion: policy/v1

@@ -1,4 +1,6 @@
 {{- $stateful := .Values.data.storage.enabled -}}
+{{- $tls := or .Values.data.tls.enabled .Values.data.tls.secret -}}
+{{- $private := .Values.data.private | default dict -}}
 apiVersion: apps/v1
 kind: {{ ternary "StatefulSet" "Deployment" $stateful }}
 metadata:
@@ -77,7 +79,7 @@ spec:
               value: "{{ include "sluice.podHost" . }}:8080"
             - name: SLUICE_LISTEN__HTTP
               value: "{{ include "sluice.anyHost" . }}:8080"
-            {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
+            {{- if $tls }}
             - name: SLUICE_LISTEN__HTTPS
               value: "{{ include "sluice.anyHost" . }}:8443"
             {{- end }}
@@ -86,6 +88,22 @@ spec:
               value: /etc/sluice/tls/tls.crt
             - name: SLUICE_TLS__KEYS
               value: /etc/sluice/tls/tls.key
+            {{- end }}
+            {{- if $private.enabled }}
+            - name: SLUICE_LISTEN__PRIVATE_HTTP
+              value: "{{ include "sluice.anyHost" . }}:8090"
+            {{- if $tls }}
+            - name: SLUICE_LISTEN__PRIVATE_HTTPS
+              value: "{{ include "sluice.anyHost" . }}:8453"
+            {{- end }}
+            {{- with $private.vpc }}
+            - name: SLUICE_PRIVATE__VPC
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with $private.vpcEndpoint }}
+            - name: SLUICE_PRIVATE__VPC_ENDPOINT
+              value: {{ . | quote }}
+            {{- end }}
             {{- end }}
             - name: SLUICE_LISTEN__OPERATIONS
               value: "{{ include "sluice.anyHost" . }}:7280"
@@ -112,8 +130,14 @@ spec:
           {{- end }}
           ports:
             - {name: http, containerPort: 8080}
-            {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
+            {{- if $tls }}
             - {name: https, containerPort: 8443}
+            {{- end }}
+            {{- if $private.enabled }}
+            - {name: private-http, containerPort: 8090}
+            {{- if $tls }}
+            - {name: private-https, containerPort: 8453}
+            {{- end }}
             {{- end }}
             - {name: operations, containerPort: 7280}
             - {name: peers, containerPort: 7290}
@@ -137,6 +161,8 @@ spec:
           volumeMounts:
             - {name: node, mountPath: /var/lib/sluice}
             - {name: settings, mountPath: /etc/sluice/settings, readOnly: true}
+            # Lambda-compatible functions expect a writable /tmp.
+            - {name: tmp, mountPath: /tmp}
             {{- if .Values.data.tls.secret }}
             # Kubernetes updates the mounted Secret, and the node reloads it.
             - {name: tls, mountPath: /etc/sluice/tls, readOnly: true}
@@ -150,6 +176,8 @@ spec:
         # Mounted only in the container that creates the join token.
         - name: operator
           secret: {secretName: {{ .Values.operatorSecret | quote }}, optional: true, defaultMode: 0440}
+        - name: tmp
+          emptyDir: {}
         {{- with .Values.data.tls.secret }}
         - name: tls
           secret: {secretName: {{ . | quote }}, defaultMode: 0440}
@@ -198,8 +226,7 @@ metadata:
 spec:
   type: {{ .Values.data.service.type }}
   {{- with .Values.ipFamilies }}
-  ipFamilyPolicy: {{ ternary "RequireDualStack" "SingleStack" (gt (len .) 1) }}
-  ipFamilies: {{ toJson . }}
+  {{- include "sluice.serviceFamilies" . | nindent 2 }}
   {{- end }}
   {{- if ne .Values.data.service.type "ClusterIP" }}
   externalTrafficPolicy: {{ .Values.data.service.externalTrafficPolicy }}
@@ -209,7 +236,7 @@ spec:
     app.kubernetes.io/component: data
   ports:
     - {name: http, port: {{ .Values.data.service.port }}, targetPort: http}
-    {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
+    {{- if $tls }}
     - {name: https, port: {{ .Values.data.tls.port }}, targetPort: https}
     {{- end }}
 ---

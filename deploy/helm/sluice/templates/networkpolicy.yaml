@@ -30,11 +30,15 @@ spec:
         {{- with .Values.networkPolicy.dataNodes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-        {{- with .Values.networkPolicy.operators }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
       ports:
         - {port: 7100}
+    {{- with .Values.networkPolicy.operators }}
+    - from:
+        {{- toYaml . | nindent 8 }}
+      ports:
+        - {port: 7100}
+        - {port: 7180}
+    {{- end }}
     {{- with .Values.networkPolicy.monitoring }}
     - from:
         {{- toYaml . | nindent 8 }}
@@ -72,6 +76,16 @@ spec:
         {{- end }}
       ports:
         - {port: 7290}
+    {{- if (.Values.data.private | default dict).enabled }}
+    # An empty `from` would admit every source.
+    - from:
+        {{- toYaml (.Values.networkPolicy.privateClients | default (list (dict "podSelector" dict))) | nindent 8 }}
+      ports:
+        - {port: 8090}
+        {{- if or .Values.data.tls.enabled .Values.data.tls.secret }}
+        - {port: 8453}
+        {{- end }}
+    {{- end }}
     {{- with .Values.networkPolicy.monitoring }}
     - from:
         {{- toYaml . | nindent 8 }}
