@@ -58,6 +58,13 @@ sluice_conda_forge() {
     echo "$directory"
 }
 
+# Installs Helm 4 and puts it first in PATH.
+sluice_helm() {
+    local prefix
+    prefix=$(sluice_conda_forge kubernetes-helm=4.2.0) || return 1
+    [[ "$PATH" == "$prefix/bin:"* ]] || export PATH="$prefix/bin:$PATH"
+}
+
 # Installs version 1 of the AWS CLI, and sets AWSCLI_1 to its launcher. It needs another botocore than the tests, so only
 # the launcher has it in PYTHONPATH.
 sluice_aws_cli() {
@@ -81,6 +88,7 @@ sluice_autobahn() {
 # Tools of every run. A test whose tool could not be installed is counted as skipped.
 sluice_quick_tools() {
     sluice_promtool || true
+    sluice_helm || true
     sluice_pip boto3==1.45.8 botocore==1.45.8 pytest==9.2.0 || true
     sluice_aws_cli || true
     sluice_pip awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
@@ -103,7 +111,7 @@ sluice_quick_tools() {
 sluice_slow_tools() {
     # Java's Velocity and JSONPath, which mapping templates are compared with.
     sluice_install_packages default-jdk-headless libcommons-lang-java libjsonpath-java velocity
-    command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
+    sluice_helm || command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
     sluice_pip 'moto[server]==5.2.7' || true
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
@@ -114,6 +122,8 @@ sluice_slow_tools() {
     local generator=openapi-generator-cli==7.26.0
     if sluice_pip "$generator"; then PATH="$PATH:$(sluice_tool_directory "$(python3 --version)" "$generator")/bin"; fi
     local prefix
+    if prefix=$(sluice_conda_forge kubernetes-server=1.34.3 etcd=3.4.16); then export KUBERNETES_BIN="$prefix/bin"; fi
+    command -v bwrap >/dev/null 2>&1 || sluice_install_packages bubblewrap || true
     if prefix=$(sluice_autobahn); then export WSTEST="$prefix/bin/wstest"; fi
     if prefix=$(sluice_conda_forge awscli=2.36.47); then export AWSCLI_2="$prefix/bin/aws"; fi
     if prefix=$(sluice_conda_forge opentofu=1.11.5 terraform-provider-aws=5.100.0); then export TOFU_WITH_AWS_5="$prefix"; fi

@@ -1,4 +1,4 @@
-"""Two network namespaces, joined by a link with latency. Needs root, `ip` and TUN devices.
+"""Network namespaces, and a link with latency between two of them. Needs root, `ip` and TUN devices.
 
 The test process forwards the link's packets itself, because not every kernel has netem.
 """
@@ -30,12 +30,23 @@ class Namespace:
         self.name, self.address = f"sl{os.getpid()}-{address}", address
         subprocess.run(["ip", "netns", "add", self.name], check=True)
         stack.callback(subprocess.run, ["ip", "netns", "del", self.name], check=False)
-        with self.entered():
-            self.device = os.open("/dev/net/tun", os.O_RDWR)
-            stack.callback(os.close, self.device)
-            fcntl.ioctl(self.device, TUNSETIFF, struct.pack("16sH22x", b"wan", IFF_TUN | IFF_NO_PI))
-        for command in (f"addr add {address}/24 dev wan", "link set wan up", "link set lo up"):
+        self.ip("link set lo up")
+
+    def ip(self, *commands):
+        for command in commands:
             subprocess.run(["ip", "-n", self.name, *command.split()], check=True)
+
+    def assign_address(self, link):
+        self.ip(f"addr add {self.address}/24 dev {link}", f"link set {link} up")
+
+    def open_tunnel(self, stack):
+        """Creates a TUN device with the namespace's address, and returns its file descriptor."""
+        with self.entered():
+            device = os.open("/dev/net/tun", os.O_RDWR)
+            stack.callback(os.close, device)
+            fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"wan", IFF_TUN | IFF_NO_PI))
+        self.assign_address("wan")
+        return device
 
     @contextlib.contextmanager
     def entered(self):
@@ -53,7 +64,8 @@ def distant_namespaces(stack, round_trip):
     if os.geteuid() != 0 or not shutil.which("ip") or not os.path.exists("/dev/net/tun"):
         pytest.skip("network namespaces need root, ip and /dev/net/tun")
     near, far = Namespace(stack, "10.77.0.1"), Namespace(stack, "10.77.0.2")
-    other_end, packets, stop = {near.device: far.device, far.device: near.device}, queue.Queue(), threading.Event()
+    near_device, far_device = near.open_tunnel(stack), far.open_tunnel(stack)
+    other_end, packets, stop = {near_device: far_device, far_device: near_device}, queue.Queue(), threading.Event()
 
     def receive():
         while not stop.is_set():
