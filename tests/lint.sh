@@ -10,7 +10,6 @@ cd "$(dirname "$0")/.."
 # Scripts that are older than these checks.
 exempt=(
     data-plane/function/src/nodejs.cjs
-    deploy/container/build.sh
     deploy/demo.sh
     deploy/toolchain.sh
 )
@@ -21,7 +20,7 @@ select_files() {
     [ ${#files[@]} -gt 0 ]
 }
 
-if select_files '*.sh'; then
+if select_files '*.sh' .ci/release; then
     command -v shellcheck >/dev/null 2>&1 || sluice_install_packages shellcheck
     shellcheck "${files[@]}"
 fi

@@ -119,6 +119,7 @@ sluice_slow_tools() {
     sluice_npm @aws-sdk/client-apigatewaymanagementapi@3.1178.0 || true
     sluice_npm newman@6.2.2 @apidevtools/swagger-parser@12.1.0 || true
     command -v zstd >/dev/null 2>&1 || sluice_install_packages zstd || true
+    command -v h2load >/dev/null 2>&1 || sluice_install_packages nghttp2-client || true
     local generator=openapi-generator-cli==7.26.0
     if sluice_pip "$generator"; then PATH="$PATH:$(sluice_tool_directory "$(python3 --version)" "$generator")/bin"; fi
     local prefix
