@@ -144,14 +144,20 @@ def test_version_2_manages_a_wildcard_domain_with_mappings_and_rules(edge, v2, a
     assert error_of(v2.get_api_mappings, **key)[0] == 404
 
 
-def test_mutual_tls_is_turned_on_and_off(edge, v2, apis):
+def test_mutual_tls_is_turned_on_and_off(edge, cluster, v2, apis):
     (name, arn), clients = certified_name(edge), edge.new_authority("clients")
     uri = f"s3://stores/{name}.pem"
     edge.apply(("TrustStore", name, {"certificates": clients.pem, "uri": uri}))
     trust = {"TruststoreUri": uri, "TruststoreVersion": "1"}
     v2.create_domain_name(DomainName=name, DomainNameConfigurations=[{"CertificateArn": arn}], MutualTlsAuthentication=trust)
     v2.create_api_mapping(DomainName=name, ApiId=apis[0], Stage="prod")
-    updated = v2.update_domain_name(DomainName=name, MutualTlsAuthentication={"TruststoreVersion": "2"})
+    change = {"DomainName": name, "MutualTlsAuthentication": {"TruststoreVersion": "2"}}
+    by_patch = {"domainName": name, "patchOperations": [{"op": "replace", "path": "/mutualTlsAuthentication/truststoreVersion", "value": "2"}]}
+    for refusal in (error_of(v2.update_domain_name, **change), error_of(cluster.client("apigateway").update_domain_name, **by_patch)):
+        assert refusal[0] == 400 and f"sluice trust-store set {name} --certificates FILE --truststore-version 2" in refusal[2]
+    v2.update_domain_name(DomainName=name, MutualTlsAuthentication=trust)
+    cluster.cli("trust-store", "set", name, "--certificates", clients.file, "--truststore-version", "2")
+    updated = v2.update_domain_name(**change)
     assert updated["MutualTlsAuthentication"] == trust | {"TruststoreVersion": "2"}
     assert edge.get(name, "/open", context=edge.context(clients.issue("ann"))).status == 200
     assert outcome(lambda: edge.get(name, "/open")) in ("closed", 403)

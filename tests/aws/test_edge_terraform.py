@@ -79,6 +79,7 @@ def test_the_stack_serves_https_and_each_apply_leaves_an_empty_plan(provider_ver
         check_traffic(edge, contexts, wildcard, paths("/pets", "v1"), ["espresso", "coffee", "SCAN"])
 
         (stack.directory / "terraform.tfvars").write_text("updated = true\n")
+        cluster.cli("trust-store", "set", "partners", "--certificates", clients.file, "--truststore-version", "2")
         wildcard = write_wildcard(stack, edge)
         stack.apply()
         stack.assert_empty_plan()

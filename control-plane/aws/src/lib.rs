@@ -22,3 +22,6 @@ mod protocol;
 mod services;
 
 pub use port::{Authentication, ClientConnection, ManagementApi, RequestGuard};
+
+/// The tag of a trust store that records which `truststoreVersion` its certificates are.
+pub const TRUST_STORE_VERSION_TAG: &str = "truststoreVersion";

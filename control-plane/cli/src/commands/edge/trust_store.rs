@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
+use sluice_aws::TRUST_STORE_VERSION_TAG;
 use sluice_proto::model::{Kind, TrustStore, document};
 use sluice_x509::describe_revocation_lists;
 
@@ -82,6 +83,9 @@ pub(crate) struct Fields {
     /// `none` removes it
     #[arg(long)]
     uri: Option<String>,
+    /// The truststoreVersion that these certificates are. AWS's API changes a domain only to the version that is loaded
+    #[arg(long, value_name = "VERSION", requires = "certificates")]
+    truststore_version: Option<String>,
 }
 
 impl Command {
@@ -125,6 +129,8 @@ impl Fields {
         if !self.certificates.is_empty() {
             let files = self.certificates.iter().map(|path| Ok(read_pem(path)? + "\n"));
             store.certificates = files.collect::<Result<_, CliError>>()?;
+            store.tags.remove(TRUST_STORE_VERSION_TAG);
+            store.tags.extend(self.truststore_version.map(|version| (TRUST_STORE_VERSION_TAG.to_owned(), version)));
         }
         store.revocation_lists = Some(revocation_lists(&store, &self.crl, removed)?).filter(|pem| !pem.is_empty());
         if let Some(uri) = self.uri {
