@@ -20,6 +20,8 @@ use sluice_telemetry::{Counter, Measured, OTHER_KEYS};
 
 /// Bytes of a frame; with more series a second has several.
 const FRAME_BYTES: usize = 256 * 1024;
+/// A series gets its own histograms after this many requests in a second, when listing its times takes as much memory.
+const LISTED_REQUESTS_MAX: u32 = 640;
 
 /// By what series are told apart.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -50,6 +52,14 @@ struct Sum {
     hung_up: u32,
     throttled: [u32; THROTTLED_BY.len()],
     looked_up: [u32; CACHE_RESULTS.len()],
+    /// The times of the requests beyond [`LISTED_REQUESTS_MAX`].
+    histograms: Option<Box<Histograms>>,
+}
+
+#[derive(Debug, Default)]
+struct Histograms {
+    latency: Measured,
+    integration_latency: Measured,
 }
 
 /// All series since the last frame.
@@ -62,7 +72,8 @@ pub(crate) struct Counted {
     integration_latencies: Times,
     targets: HashMap<TargetName, Series, RandomState>,
     waf_rules: HashMap<WafRuleName, Series, RandomState>,
-    measured: Measured,
+    /// Used in turn by the series that have no histograms of their own.
+    shared: Histograms,
     full: Counter,
 }
 
@@ -71,8 +82,8 @@ impl Counted {
     pub(crate) fn new(series_max: usize, full: Counter) -> Self {
         let (stages, series) = (IndexSet::default(), IndexMap::default());
         let (latencies, integration_latencies) = (Times::default(), Times::default());
-        let (targets, waf_rules, measured) = (HashMap::default(), HashMap::default(), Measured::default());
-        Self { series_max, stages, series, latencies, integration_latencies, targets, waf_rules, measured, full }
+        let (targets, waf_rules, shared) = (HashMap::default(), HashMap::default(), Histograms::default());
+        Self { series_max, stages, series, latencies, integration_latencies, targets, waf_rules, shared, full }
     }
 
     /// Adds the requests of a batch.
@@ -152,9 +163,18 @@ impl Counted {
     }
 
     fn count(&mut self, place: usize, event: &Event) {
-        self.series[place].add(event);
-        self.latencies.0.push((place, event.latency));
-        self.integration_latencies.0.extend(event.integration_latency.map(|time| (place, time)));
+        let sum = &mut self.series[place];
+        sum.add(event);
+        if sum.count <= LISTED_REQUESTS_MAX {
+            self.latencies.0.push((place, event.latency));
+            self.integration_latencies.0.extend(event.integration_latency.map(|time| (place, time)));
+            return;
+        }
+        let histograms = sum.histograms.get_or_insert_default();
+        histograms.latency.record(event.latency);
+        if let Some(time) = event.integration_latency {
+            histograms.integration_latency.record(time);
+        }
     }
 
     /// Tells what was counted in this second, in frames, and forgets it. There is at least one; the first has the figures.
@@ -163,10 +183,13 @@ impl Counted {
         let mut latencies = mem::take(&mut self.latencies).sorted();
         let mut integration_latencies = mem::take(&mut self.integration_latencies).sorted();
         let (mut frame, mut bytes) = (Frame { second, figures: Some(figures), ..Frame::default() }, 0);
-        let requests = series.into_iter().enumerate().map(|(place, (name, sum))| Series {
-            latency: latencies.of(place, &mut self.measured),
-            integration_latency: integration_latencies.of(place, &mut self.measured),
-            ..sum.told(name.of, &stages[name.stage])
+        let requests = series.into_iter().enumerate().map(|(place, (name, mut sum))| {
+            let histograms = sum.histograms.as_deref_mut().unwrap_or(&mut self.shared);
+            Series {
+                latency: latencies.of(place, &mut histograms.latency),
+                integration_latency: integration_latencies.of(place, &mut histograms.integration_latency),
+                ..sum.told(name.of, &stages[name.stage])
+            }
         });
         let others = mem::take(&mut self.targets).into_values().chain(mem::take(&mut self.waf_rules).into_values());
         for series in requests.chain(others) {
@@ -238,11 +261,46 @@ impl Times {
 }
 
 impl Sorted {
-    /// Those of the next series; `None` where it has none.
+    /// Adds the times of the next series to `measured` and takes its sketch; `None` if it is empty.
     fn of(&mut self, place: usize, measured: &mut Measured) -> Option<Sketch> {
         while let Some((_, time)) = self.0.next_if(|(of, _)| *of == place) {
             measured.record(time);
         }
         measured.take()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sketches_have_every_time_of_busy_and_quiet_series() {
+        let mut counted = Counted::new(10, Counter::noop());
+        for requests in [3 * LISTED_REQUESTS_MAX, LISTED_REQUESTS_MAX + 1, LISTED_REQUESTS_MAX, 1] {
+            let event = |number: u32| Event {
+                series: 0,
+                is_canary: false,
+                status: Some(StatusCode::OK),
+                throttled: None,
+                looked_up: None,
+                key_id: None,
+                latency: Duration::from_micros(7) * number,
+                integration_latency: number.is_multiple_of(2).then(|| Duration::from_micros(3) * number),
+            };
+            let events: Vec<Event> = (0..requests).map(event).collect();
+            let mut expected = Histograms::default();
+            for event in &events {
+                expected.latency.record(event.latency);
+                event.integration_latency.into_iter().for_each(|time| expected.integration_latency.record(time));
+            }
+            counted.add(&Events { events, series: vec![Default::default()], ..Events::default() });
+            let mut series = Vec::new();
+            counted.tell(1, Figures::default(), |frame| series.extend(frame.series));
+            let [series] = &series[..] else { panic!("{series:?}") };
+            assert_eq!(series.count, u64::from(requests));
+            assert_eq!(series.latency, expected.latency.take());
+            assert_eq!(series.integration_latency, expected.integration_latency.take());
+        }
     }
 }

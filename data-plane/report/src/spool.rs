@@ -12,6 +12,7 @@
 mod files;
 mod lost;
 mod place;
+mod recent;
 mod segment;
 #[cfg(test)]
 mod tests;

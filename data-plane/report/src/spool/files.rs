@@ -20,6 +20,7 @@ use super::{
     COPIES, Taken,
     lost::LostLines,
     place::{Cursor, Place},
+    recent::RecentRecords,
     segment::{Segment, records},
 };
 use crate::meters::Meters;
@@ -47,6 +48,7 @@ pub(super) struct Files {
     pub(super) file: io::Result<File>,
     /// Records that are not written yet. Those that could not be are read from here.
     pending: Vec<u8>,
+    pub(super) recent: RecentRecords,
     lost_lines: LostLines,
     next: u64,
     next_frame: u64,
@@ -122,6 +124,7 @@ impl Files {
             segments: [last].into(),
             file,
             pending: Vec::new(),
+            recent: RecentRecords::default(),
             lost_lines: LostLines::default(),
             next: last.first,
             next_frame: last.frame,
@@ -149,8 +152,11 @@ impl Files {
             frame.number = self.next_frame;
             self.next_frame += 1;
         }
-        let record = Record { sequence: self.next, kind: Some(kind) };
-        record::write(&mut self.pending, self.next, &record.encode_to_vec()).expect("memory takes all records");
+        let payload = Record { sequence: self.next, kind: Some(kind) }.encode_to_vec();
+        let last = self.segments.back().expect("there is one to write to");
+        let start = Cursor { segment: last.first, offset: last.bytes + self.pending.len() as u64 };
+        let stored_bytes = record::write(&mut self.pending, self.next, &payload).expect("memory takes all records");
+        self.recent.push(self.next, start, stored_bytes, payload.into());
         self.next += 1;
     }
 
@@ -173,6 +179,8 @@ impl Files {
         }
         self.fails = written.is_err();
         if self.fails {
+            // The pending records are dropped or move, so their cached positions are wrong.
+            self.recent = RecentRecords::default();
             self.hold_pending();
         } else {
             self.pending.clear();
@@ -253,6 +261,7 @@ impl Files {
             }
         }
         let passed = self.passed();
+        self.recent.remove_through(passed);
         while let Some(after) = self.segments.get(1).map(|second| second.first) {
             let bytes: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
             if after > passed + 1 && bytes <= self.bytes_max {
@@ -305,13 +314,16 @@ impl Files {
         // Where its file was dropped, what follows is read.
         for segment in self.segments.iter().filter(|segment| segment.first >= cursor.segment && segment.bytes > 0) {
             let offset = if segment.first == cursor.segment { cursor.offset } else { 0 };
-            let records = match segment.records(&self.folder, offset) {
-                Ok(records) => records,
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                // For want of a descriptor, say: it is there, and read later.
-                Err(_) => return None,
+            let cursor_at = |offset| Cursor { segment: segment.first, offset };
+            let taken = match self.recent.records(*segment, offset) {
+                Some(records) => Taken::of(records, offset, *passed, cursor_at),
+                None => match segment.records(&self.folder, offset) {
+                    Ok(records) => Taken::of(records, offset, *passed, cursor_at),
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                    // For want of a descriptor, say: it is there, and read later.
+                    Err(_) => return None,
+                },
             };
-            let taken = Taken::of(records, offset, *passed, |offset| Cursor { segment: segment.first, offset });
             if taken.is_some() {
                 return taken;
             }

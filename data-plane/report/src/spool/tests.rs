@@ -64,6 +64,30 @@ fn a_reader_is_given_the_same_until_it_is_done_also_after_a_restart() {
 }
 
 #[test]
+fn cached_records_are_the_same_as_those_in_the_files() {
+    let reports = |evict: fn(&mut Files)| {
+        let folder = tempfile::tempdir().unwrap();
+        let spool = open(&folder, 16 * SMALL);
+        let mut reports = Vec::new();
+        // The larger counts exceed a report, a file and the cache.
+        for count in [1, 3, 70, 2, 300, 1] {
+            fill(&spool, count);
+            // Not written yet, so not readable.
+            spool.append(Kind::Frame(Frame::default()));
+            evict(&mut spool.files.borrow_mut());
+            while let Some(taken) = { spool.files.borrow().read(0) } {
+                spool.done(0, &taken);
+                reports.push(taken.records);
+            }
+        }
+        reports
+    };
+    let cached = reports(|_| {});
+    assert_eq!(cached.iter().map(Vec::len).sum::<usize>(), 377 + 5);
+    assert!(cached == reports(|files| files.recent.remove_through(u64::MAX)));
+}
+
+#[test]
 fn frames_and_records_are_numbered_on_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     for start in 0..3 {

@@ -1,0 +1,64 @@
+//! Caches the newest records, so that readers that keep up do not read and verify the files.
+//!
+//! The cache holds consecutive records up to the newest one, so it returns the same records as the files would.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use prost::Message as _;
+use sluice_proto::telemetry::Record;
+
+use super::{TAKEN_BYTES, place::Cursor, segment::Segment};
+
+/// Enough for one report in flight and the records that arrive meanwhile.
+const BYTES_MAX: u64 = 4 * TAKEN_BYTES;
+
+/// The newest records, oldest first.
+#[derive(Default)]
+pub(super) struct RecentRecords {
+    entries: VecDeque<Entry>,
+    bytes: u64,
+}
+
+struct Entry {
+    sequence: u64,
+    start: Cursor,
+    /// The length in the file, including the header.
+    stored_bytes: u64,
+    payload: Bytes,
+}
+
+impl RecentRecords {
+    /// Adds the record that is about to be written at `start`.
+    pub(super) fn push(&mut self, sequence: u64, start: Cursor, stored_bytes: u64, payload: Bytes) {
+        self.entries.push_back(Entry { sequence, start, stored_bytes, payload });
+        self.bytes += stored_bytes;
+        while self.bytes > BYTES_MAX {
+            self.pop();
+        }
+    }
+
+    /// Removes the records up to and including number `sequence`.
+    pub(super) fn remove_through(&mut self, sequence: u64) {
+        while self.entries.front().is_some_and(|entry| entry.sequence <= sequence) {
+            self.pop();
+        }
+    }
+
+    fn pop(&mut self) {
+        self.bytes -= self.entries.pop_front().map_or(0, |entry| entry.stored_bytes);
+    }
+
+    /// Returns the same as [`Segment::records`], or `None` if the record at `offset` is not cached.
+    pub(super) fn records(&self, segment: Segment, offset: u64) -> Option<impl Iterator<Item = (Record, u64)>> {
+        let position = |entry: &Entry| (entry.start.segment, entry.start.offset);
+        let first = self.entries.binary_search_by_key(&(segment.first, offset), position).ok()?;
+        Some(self.entries.range(first..).map_while(move |entry| {
+            let end = entry.start.offset + entry.stored_bytes;
+            if entry.start.segment != segment.first || end > segment.bytes {
+                return None;
+            }
+            Some((Record::decode(entry.payload.clone()).ok()?, end))
+        }))
+    }
+}
