@@ -33,6 +33,8 @@ use crate::{
 
 /// How often samples of histograms are folded.
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);
+/// The largest HTTP/2 frame on the admin port. Each frame costs both sides a system call, and log reports have about 512 KiB.
+const ADMIN_FRAME_BYTES: u32 = 128 * 1024;
 
 /// The part that fails when the node was removed from its cluster.
 pub(crate) const MEMBERSHIP: &str = "the membership";
@@ -116,7 +118,8 @@ impl Wiring {
             .add_service(keepers.metrics_service())
             .add_service(keepers.logs_service());
         let entry_point = services.entry_point(routes.prepare(), &self.peer_layer(services));
-        let (server, service) = (grpc_server().layer(CallsLayer::new(&self.metrics)), entry_point.clone());
+        let server = grpc_server().max_frame_size(ADMIN_FRAME_BYTES).layer(CallsLayer::new(&self.metrics));
+        let service = entry_point.clone();
         let stop = self.stops.all_but_peers.clone().cancelled_owned();
         let serving = async move { server.serve_with_incoming_shutdown(service, listener.incoming(), stop).await };
         self.start("the admin port", async { serving.await.map_err(|error| error.to_string()) });

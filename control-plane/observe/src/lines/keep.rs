@@ -27,11 +27,15 @@ pub(crate) fn keep(batch: &mut Batch<'_>, spool_id: &[u8], node_id: &str, sequen
     }
     let mut rest = lines.text.clone();
     for heads in close_ones(&lines.heads) {
-        let bytes: usize = heads.iter().map(|head| head.bytes as usize).sum();
-        let text = rest.split_to(bytes.min(rest.len()));
-        let row = Lines { heads: heads.to_vec(), text, ..lines.clone() };
+        let row = if heads.len() == lines.heads.len() {
+            lines.encode_to_vec()
+        } else {
+            let bytes: usize = heads.iter().map(|head| head.bytes as usize).sum();
+            let text = rest.split_to(bytes.min(rest.len()));
+            Lines { heads: heads.to_vec(), text, ..lines.clone() }.encode_to_vec()
+        };
         let first_ms = heads.iter().map(|head| head.time_ms).min().unwrap_or_default();
-        batch.put(family(lines.log()), (&lines.api_id, first_ms, &origin.to_key()), &row.encode_to_vec());
+        batch.put(family(lines.log()), (&lines.api_id, first_ms, &origin.to_key()), &row);
         origin.first += u32::try_from(heads.len()).unwrap_or(u32::MAX);
     }
 }
