@@ -170,6 +170,22 @@ impl<T: Tables> View<T> {
         self.documents(Table::Node)
     }
 
+    /// Returns the node with this ID.
+    pub fn node(&self, id: &str) -> Option<Node> {
+        self.row(&RowId::of_parts(Table::Node, &[id])).map(|stored| rows::decode(stored.bytes))
+    }
+
+    /// Returns the control node with this Raft ID.
+    pub fn control_node(&self, raft_id: u64) -> Option<Node> {
+        let key = self.by_unique(Table::Node, &raft_id.to_be_bytes())?;
+        self.node(key.first()?).filter(|node| node.role == "control")
+    }
+
+    /// Returns the unused join token with this ID.
+    pub fn join_token(&self, id: &str) -> Option<JoinToken> {
+        self.row(&RowId::of_parts(Table::JoinToken, &[id])).map(|stored| rows::decode(stored.bytes))
+    }
+
     /// The nodes that were taken out of the cluster, by id.
     pub fn removed_nodes(&self) -> Vec<RemovedNode> {
         self.documents(Table::RemovedNode)

@@ -67,7 +67,7 @@ pub(super) async fn join<R: Replica>(
         let mut node = new_node(admin, &wanted, role, &request_id);
         let (earlier, time_ms) = {
             let view = admin.replica.view();
-            let earlier = known(&view.nodes(), &node.id);
+            let earlier = view.node(&node.id);
             // Before a signature is made, which is work.
             if earlier.is_none() {
                 join_guard::check(&view, &message, role)?;
@@ -91,7 +91,7 @@ pub(super) async fn join<R: Replica>(
             // Another control node joined at the same moment and took the Raft id.
             Err(refused) if refused.reason == Reason::Conflict => {}
             // The same request, sent at the same moment to another node, has used the token up.
-            Err(_) if known(&admin.replica.view().nodes(), &node.id).is_some() => {}
+            Err(_) if admin.replica.view().node(&node.id).is_some() => {}
             Err(refused) => return Err(refused),
         }
     }
@@ -99,10 +99,6 @@ pub(super) async fn join<R: Replica>(
         Reason::Unavailable,
         "the node could not join, because too many other nodes were joining at the same time; try again",
     ))
-}
-
-fn known(nodes: &[Node], id: &str) -> Option<Node> {
-    nodes.iter().find(|known| known.id == id).cloned()
 }
 
 /// Answers a node that was admitted and asks again, however much later: nothing is proposed but its new certificate. `asked` is who asks.
@@ -135,16 +131,15 @@ fn node_id(request_id: &[u8]) -> String {
 fn new_node<R: Replica>(admin: &Admin<R>, wanted: &Node, role: NodeRole, request_id: &[u8]) -> Node {
     let view = admin.replica.view();
     let id = node_id(request_id);
-    let nodes = view.nodes();
-    if let Some(known) = nodes.iter().find(|known| known.id == id) {
+    if let Some(known) = view.node(&id) {
         return Node { joined_ms: known.joined_ms, raft_id: known.raft_id, id, ..wanted.clone() };
     }
-    let members = admin.replica.standing().members;
-    let removed = view.removed_nodes();
-    let used = nodes.iter().map(|node| node.raft_id).chain(members.iter().map(|member| member.raft_id));
-    let used = used.chain(removed.iter().map(|node| node.raft_id));
     let raft_id = match role {
-        NodeRole::Control => used.max().unwrap_or(0) + 1,
+        NodeRole::Control => {
+            let members = admin.replica.standing().members.into_iter().map(|member| member.raft_id);
+            let used = view.nodes().into_iter().map(|node| node.raft_id).chain(members);
+            used.chain(view.removed_nodes().into_iter().map(|node| node.raft_id)).max().unwrap_or(0) + 1
+        }
         NodeRole::Data => 0,
     };
     Node { id, raft_id, joined_ms: now_ms(view.stamp()), ..wanted.clone() }
@@ -192,8 +187,8 @@ async fn welcome<R: Replica>(
         admin.replica.add_learner(node.raft_id, &node.peer_address, call.deadline).await?;
     }
     info!(node_id = %node.id, role = %node.role, "node joined");
-    let nodes = admin.replica.view().nodes();
-    let controls = nodes.into_iter().filter(|known| known.role == NodeRole::Control.as_str());
+    let (view, members) = (admin.replica.view(), admin.replica.standing().members);
+    let controls = members.iter().filter_map(|member| view.control_node(member.raft_id));
     let control_addresses = controls.map(|known| known.public_address).filter(|address| !address.is_empty());
     Ok(JoinReply {
         cluster_id: cluster.cluster_id,

@@ -74,10 +74,10 @@ fn is_vouched_for<T: Tables>(
     message: &JoinRequest,
     role: NodeRole,
 ) -> Result<bool, Refused> {
-    if view.nodes().iter().any(|known| known.id == node_id) {
+    if view.node(node_id).is_some() {
         return Ok(true);
     }
-    let is_known = view.join_tokens().iter().any(|token| token.id == message.token_id);
+    let is_known = view.join_token(&message.token_id).is_some();
     match judge(view, message, role) {
         Ok(()) => Ok(true),
         // By a token that has expired since it may have joined; then it is answered again.
@@ -94,9 +94,7 @@ pub(super) fn check<T: Tables>(view: &View<T>, message: &JoinRequest, role: Node
 }
 
 fn judge<T: Tables>(view: &View<T>, message: &JoinRequest, role: NodeRole) -> Result<(), JoinRefused> {
-    let tokens = view.join_tokens();
-    let kept = tokens.iter().find(|token| token.id == message.token_id);
-    admit(kept, &message.token_secret, role, now_ms(view.stamp()))
+    admit(view.join_token(&message.token_id).as_ref(), &message.token_secret, role, now_ms(view.stamp()))
 }
 
 fn not_accepted(refused: &JoinRefused) -> Refused {

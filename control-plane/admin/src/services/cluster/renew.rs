@@ -31,7 +31,7 @@ pub(super) async fn renew<R: Replica>(
     barrier(&admin.replica, call.deadline).await?;
     let (cluster, node) = {
         let view = admin.replica.view();
-        let node = view.nodes().into_iter().find(|node| node.id == node_id);
+        let node = view.node(node_id);
         (view.cluster().unwrap_or_default(), node)
     };
     let node = node.ok_or_else(|| Refused::not_found(format!("node {node_id} is not a member of this cluster")))?;

@@ -68,10 +68,10 @@ pub(crate) async fn create<R: Replica>(
     let command = PutJoinToken { stamp: Some(stamp), token: Some(token) };
     here(&admin.replica, Command { kind: Some(command::Kind::PutJoinToken(command)) }, call.deadline).await?;
     // A replay is told when the token that was made first expires; it was made of the key that sealed then.
-    let tokens = admin.replica.view().join_tokens();
+    let view = admin.replica.view();
     let kept = keys.all().into_iter().find_map(|key| {
         let made = of_key(&key, &request_id);
-        Some((tokens.iter().find(|kept| kept.id == made.id)?.clone(), made))
+        Some((view.join_token(&made.id)?, made))
     });
     let (kept, made) = kept.ok_or_else(|| {
         let message = "this request ID already created a join token, which was used or revoked; create another with a \
