@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Ordering,
-    collections::{BTreeMap, btree_map::Range},
+    collections::{BTreeMap, BTreeSet, btree_map::Range},
     iter::Peekable,
 };
 
@@ -21,12 +21,14 @@ pub struct Draft<'a, T: Tables> {
     running: Writes,
     /// Kept between commands of a batch; made from the cluster's row, which is written once.
     pub(crate) hasher: Option<RowHasher>,
+    /// Caches `rows::living`, which reads one row per data node, across consecutive usage reports of known processes.
+    pub(crate) living: Option<BTreeSet<u64>>,
 }
 
 impl<'a, T: Tables> Draft<'a, T> {
     /// A draft without writes.
     pub fn new(base: &'a T) -> Self {
-        Self { base, finished: Writes::new(), running: Writes::new(), hasher: None }
+        Self { base, finished: Writes::new(), running: Writes::new(), hasher: None, living: None }
     }
 
     /// What the finished commands wrote.
@@ -57,6 +59,7 @@ impl<'a, T: Tables> Draft<'a, T> {
     /// The running command is refused: its writes are forgotten.
     pub(crate) fn forget(&mut self) {
         self.running.clear();
+        self.living = None;
     }
 
     fn ranges(&self, from: &[u8], to: &[u8]) -> [Range<'_, Vec<u8>, Option<Vec<u8>>>; 2] {

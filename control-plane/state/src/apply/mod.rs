@@ -106,6 +106,9 @@ pub(crate) fn apply_within<T: Tables>(
     log_index: u64,
     command: &Command,
 ) -> Applied {
+    if !matches!(command.kind, Some(Kind::SettleUsage(_))) {
+        draft.living = None;
+    }
     let progress = rows::progress(draft);
     let before = progress.number;
     let unrecorded =

@@ -4,8 +4,6 @@
 //! one leader after the other; credits are given here and nowhere else. Absent: how many a node should have (`sluice-sync`), the
 //! calendar (`sluice-model`), the arithmetic of one quota (`quota`).
 
-use std::collections::BTreeSet;
-
 use prost::Message;
 use sluice_model::{limits, part};
 use sluice_proto::raft::{
@@ -36,6 +34,9 @@ impl<T: Tables> Run<'_, '_, T> {
         }
         let known: Option<UsageProcess> = self.document(&id);
         let known = known.filter(|known| known.incarnation == batch.incarnation);
+        if known.is_none() {
+            self.draft.living = None;
+        }
         let incarnation = batch.incarnation.clone();
         let process = known.unwrap_or(UsageProcess { incarnation, began: self.version, ..UsageProcess::default() });
         if batch.number == process.number {
@@ -49,8 +50,7 @@ impl<T: Tables> Run<'_, '_, T> {
         let process = UsageProcess { number: batch.number, ..process };
         // Whoever was there before has ended.
         self.keep_document(&id, &process);
-        let living = rows::living(self.draft);
-        let given = batch.settlements.iter().map(|settlement| self.settle_one(process.began, &living, settlement));
+        let given = batch.settlements.iter().map(|settlement| self.settle_one(process.began, settlement));
         let given = given.collect::<Flow<_>>()?;
         for Settlement { plan_id, key_id, day, .. } in batch.settlements.iter().filter(|_| batch.keeps_names) {
             self.keep_names(plan_id, key_id, *day);
@@ -59,8 +59,8 @@ impl<T: Tables> Run<'_, '_, T> {
         Ok(())
     }
 
-    /// What was given.
-    fn settle_one(&mut self, process: u64, living: &BTreeSet<u64>, settlement: &Settlement) -> Flow<GivenCredits> {
+    /// Applies one settlement, and returns the credits that it grants.
+    fn settle_one(&mut self, process: u64, settlement: &Settlement) -> Flow<GivenCredits> {
         let Settlement { plan_id, key_id, used, day, back, period, wanted, quota } = settlement;
         let id = quota_id(plan_id, key_id)?;
         if *period == 0 && quota.is_none() {
@@ -71,7 +71,12 @@ impl<T: Tables> Run<'_, '_, T> {
         if *period != 0 && *period == row.period {
             quota::settle(&mut row, process, *used, *back);
         }
-        let lost = quota::lose(&mut row, living);
+        let lost = if row.holders.iter().all(|holder| holder.process == process) {
+            0
+        } else {
+            let living = self.draft.living.take().unwrap_or_else(|| rows::living(self.draft));
+            quota::lose(&mut row, self.draft.living.insert(living))
+        };
         let (last_day, period_then) = (row.day, row.period);
         let left_then = quota.as_ref().map(|quota| quota::left(&row, quota.limit));
         let follows = quota.as_ref().is_some_and(|now| quota::follow(&mut row, now, self.version));

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use sluice_proto::raft::{Command, Table, row_change::Kind};
+use sluice_proto::raft::{Command, Quota, SettleUsage, Settlement, Stamp, Table, command, row_change::Kind};
 
 use super::cluster::*;
 use crate::{
@@ -52,6 +52,57 @@ fn a_new_key_reads_and_writes_few_rows_and_scans_none() {
     let create = stamped(change(vec![key("new", 200, true)]), cluster.now_ms, Some(request));
     let [gets, scans, _, written] = cost(&cluster, &create);
     assert!(gets <= 16 && scans == 0 && written <= 9, "{gets} gets, {scans} scans, {written} writes");
+}
+
+/// A usage report of one process for one key.
+fn usage(node: u64, incarnation: &str, number: u64, quota: Option<Quota>) -> Command {
+    let wanted = if quota.is_some() { 5 } else { 0 };
+    let settlement =
+        Settlement { plan_id: "p".into(), key_id: "k".into(), day: 1, wanted, quota, ..Settlement::default() };
+    let batch = SettleUsage {
+        stamp: Some(Stamp { actor: "test".into(), time_ms: 1, ..Stamp::default() }),
+        node_id: format!("d{node}"),
+        incarnation: incarnation.into(),
+        number,
+        settlements: vec![settlement],
+        keeps_names: false,
+    };
+    Command { kind: Some(command::Kind::SettleUsage(batch)) }
+}
+
+/// Applies commands in batches of `size`, and returns the number of rows scanned.
+fn apply_in_batches(tables: &mut MemoryTables, first_index: u64, commands: &[Command], size: usize) -> usize {
+    let (mut indexes, mut scanned) = (first_index.., 0);
+    for batch in commands.chunks(size) {
+        let counted = Counted { tables, gets: Cell::new(0), scans: Cell::new(0), scanned: Cell::new(0) };
+        let mut draft = Draft::new(&counted);
+        for command in batch {
+            done(apply_within(Bounds::PRODUCT, &mut draft, indexes.next().unwrap(), command).outcome);
+        }
+        let writes = draft.into_writes();
+        scanned += counted.scanned.get();
+        tables.write(writes);
+    }
+    scanned
+}
+
+#[test]
+fn usage_reports_read_the_data_nodes_once_per_batch_and_only_for_shared_quotas() {
+    let quota = || Some(Quota { limit: 10_000, from_day: 1, until_day: 2, ..Quota::default() });
+    let round = |number, quota: &dyn Fn() -> Option<Quota>| -> Vec<_> {
+        (0..100).map(|node| usage(node, "1", number, quota())).collect()
+    };
+    let mut tables = Cluster::founded().tables;
+    assert_eq!(apply_in_batches(&mut tables, 1_000, &round(1, &|| None), 1), 0);
+    assert_eq!(apply_in_batches(&mut tables, 2_000, &round(2, &quota), 100), 100);
+
+    // A process that restarts within a batch loses its credits, as it does between batches.
+    let mut commands = round(3, &quota);
+    commands.insert(50, usage(7, "2", 1, quota()));
+    let mut one_by_one = tables.clone();
+    apply_in_batches(&mut tables, 3_000, &commands, commands.len());
+    apply_in_batches(&mut one_by_one, 3_000, &commands, 1);
+    assert!(crate::View(&tables).all_rows().eq(crate::View(&one_by_one).all_rows()));
 }
 
 #[test]
