@@ -4,7 +4,7 @@
 //! not heard yet. Absent: clocks, and whether this node still leads.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -18,6 +18,8 @@ pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct Attendance<T> {
     began: Instant,
     nodes: BTreeMap<String, Attendee<T>>,
+    /// The same nodes, ordered by their last heartbeat, so that finding the silent ones needs no scan.
+    heartbeats: BTreeSet<(Instant, String)>,
 }
 
 /// One that is there.
@@ -33,27 +35,42 @@ struct Attendee<T> {
 impl<T: PartialEq> Attendance<T> {
     /// That of a term which begins now.
     pub(crate) fn begin(now: Instant) -> Self {
-        Self { began: now, nodes: BTreeMap::new() }
+        Self { began: now, nodes: BTreeMap::new(), heartbeats: BTreeSet::new() }
     }
 
     /// Hears a data node; whether others are there since, or one says something else of itself.
     pub(crate) fn hear(&mut self, now: Instant, node_id: &str, says: T) -> bool {
         let is_silent = |heard: Instant| now.saturating_duration_since(heard) > SILENCE_MAX;
-        if self.nodes.values().all(|node| is_silent(node.heard)) {
+        if self.heartbeats.last().is_none_or(|(heard, _)| is_silent(*heard)) {
             // It was this node that was cut off: the others will come back too.
             self.began = now;
         }
-        let known = self.nodes.get(node_id);
-        let (is_known, came) = (known.is_some_and(|known| known.says == says), known.map_or(now, |known| known.came));
+        let known = self.remove(node_id);
+        let mut has_changed = known.as_ref().is_none_or(|known| known.says != says);
+        let came = known.map_or(now, |known| known.came);
         self.nodes.insert(node_id.to_owned(), Attendee { came, heard: now, says });
-        let count = self.nodes.len();
-        self.nodes.retain(|_, node| !is_silent(node.heard));
-        !is_known || self.nodes.len() < count
+        self.heartbeats.insert((now, node_id.to_owned()));
+        while let Some((_, silent)) = self.heartbeats.first().filter(|(heard, _)| is_silent(*heard)).cloned() {
+            self.remove(&silent);
+            has_changed = true;
+        }
+        has_changed
     }
 
     /// A data node says that it is about to go; whether it was there.
     pub(crate) fn leave(&mut self, node_id: &str) -> bool {
-        self.nodes.remove(node_id).is_some()
+        self.remove(node_id).is_some()
+    }
+
+    fn remove(&mut self, node_id: &str) -> Option<Attendee<T>> {
+        let (node_id, node) = self.nodes.remove_entry(node_id)?;
+        self.heartbeats.remove(&(node.heard, node_id));
+        Some(node)
+    }
+
+    /// Returns a data node's last report.
+    pub(crate) fn get(&self, node_id: &str) -> Option<&T> {
+        self.nodes.get(node_id).map(|node| &node.says)
     }
 
     /// Whether it is too early to say who is there.

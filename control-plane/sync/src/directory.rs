@@ -13,6 +13,7 @@
 use std::{
     fmt,
     hash::{DefaultHasher, Hash as _, Hasher as _},
+    sync::Arc,
     time::Instant,
 };
 
@@ -49,7 +50,7 @@ impl<S: Source> DirectoryServer<S> {
     /// Returns whether a data node has registered as an edge node.
     pub(crate) fn is_edge(&self, node_id: &str) -> bool {
         let is_edge = |listing: &mut Listing| {
-            listing.attendance.nodes().any(|(id, place)| id == node_id && !place.edge_location.is_empty())
+            listing.attendance.get(node_id).is_some_and(|place| !place.edge_location.is_empty())
         };
         self.listing.ask(&self.source, Listing::begin, is_edge).unwrap_or(false)
     }
@@ -72,8 +73,9 @@ impl<S: Source> directory_server::Directory for DirectoryServer<S> {
             "" => None,
             _ => Some(Place { edge_location, ..Place::read(address, from.is_some_and(|from| from.is_loopback()))? }),
         };
-        let list = |listing: &mut Listing| listing.register(Instant::now(), &node_id, place, known);
-        let registered = self.listing.ask(&self.source, Listing::begin, list).flatten();
+        let list = |listing: &mut Listing| listing.record(Instant::now(), &node_id, place);
+        let registered =
+            self.listing.ask(&self.source, Listing::begin, list).flatten().map(|reply| reply.encode(known));
         Ok(Response::new(RegisterReply { registered }))
     }
 }
@@ -103,37 +105,59 @@ impl Place {
 #[derive(Debug)]
 struct Listing {
     attendance: Attendance<Place>,
+    /// Built when a reply first needs it after a change.
+    list: Option<Arc<NodeList>>,
+}
+
+#[derive(Debug)]
+struct NodeList {
     nodes: Vec<DataNode>,
     digest: u64,
 }
 
+/// The inputs of one reply. The list is copied into the message after the directory's lock is released.
+struct Reply {
+    list: Arc<NodeList>,
+    location: String,
+    listed_ms: Option<u64>,
+}
+
+impl Reply {
+    /// Builds the message for a data node whose list has the digest `known`.
+    fn encode(self, known: Option<u64>) -> Registered {
+        let NodeList { nodes, digest } = &*self.list;
+        let changed = if known == Some(*digest) { &[][..] } else { &nodes[..] };
+        let (nodes, remote_nodes) = changed.iter().cloned().partition(|node| node.edge_location == self.location);
+        Registered { digest: *digest, nodes, listed_ms: self.listed_ms, remote_nodes }
+    }
+}
+
 impl Listing {
     fn begin(now: Instant) -> Self {
-        Self { attendance: Attendance::begin(now), nodes: Vec::new(), digest: digest(&[]) }
+        Self { attendance: Attendance::begin(now), list: None }
     }
 
-    /// Hears that a data node is at a place, or is about to go; what to tell it, unless it is too early for that.
-    fn register(
-        &mut self,
-        now: Instant,
-        node_id: &str,
-        place: Option<Place>,
-        known: Option<u64>,
-    ) -> Option<Registered> {
+    /// Records a data node's address, or its departure. Returns `None` until all nodes have had time to register.
+    fn record(&mut self, now: Instant, node_id: &str, place: Option<Place>) -> Option<Reply> {
         let location = place.as_ref().map(|place| place.edge_location.clone()).unwrap_or_default();
         let is_news = match place {
             Some(place) => self.attendance.hear(now, node_id, place),
             None => self.attendance.leave(node_id),
         };
         if is_news {
-            self.nodes = self.reachable();
-            self.digest = digest(&self.nodes);
+            self.list = None;
         }
-        let changed = if known == Some(self.digest) { &[][..] } else { &self.nodes[..] };
-        let (nodes, remote_nodes) = changed.iter().cloned().partition(|node| node.edge_location == location);
+        if self.attendance.listens(now) {
+            return None;
+        }
+        let list = self.list.take().unwrap_or_else(|| {
+            let nodes = self.reachable();
+            Arc::new(NodeList { digest: digest(&nodes), nodes })
+        });
+        self.list = Some(Arc::clone(&list));
         let listed = self.attendance.present_for(now, node_id);
         let listed_ms = listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
-        (!self.attendance.listens(now)).then_some(Registered { digest: self.digest, nodes, listed_ms, remote_nodes })
+        Some(Reply { list, location, listed_ms })
     }
 
     /// Those that all others reach: an address on loopback means another machine to each, unless all are on one.
@@ -163,6 +187,28 @@ mod tests {
 
     use super::*;
     use crate::attendance::{LISTENS_FOR, SILENCE_MAX};
+
+    impl Listing {
+        fn register(
+            &mut self,
+            now: Instant,
+            node_id: &str,
+            place: Option<Place>,
+            known: Option<u64>,
+        ) -> Option<Registered> {
+            self.record(now, node_id, place).map(|reply| reply.encode(known))
+        }
+    }
+
+    #[test]
+    fn the_list_is_built_once_for_all_nodes_that_register_with_a_new_leader() {
+        let ids: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
+        let nodes: Vec<_> = ids.iter().map(|id| (&**id, here("127.0.0.1:1"))).collect();
+        let (mut listing, now) = settled(&nodes);
+        assert!(listing.list.is_none());
+        let lists: Vec<_> = nodes.into_iter().map(|(id, place)| listing.record(now, id, place).unwrap().list).collect();
+        assert!(lists.iter().all(|list| Arc::ptr_eq(list, &lists[0]) && list.nodes.len() == ids.len()));
+    }
 
     fn here(address: &str) -> Option<Place> {
         Some(Place::read(address.to_owned(), true).unwrap())

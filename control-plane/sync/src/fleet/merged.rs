@@ -29,6 +29,8 @@ pub(crate) struct Merged {
     sessions_of: BTreeMap<String, usize>,
     /// The last session of data nodes that have none now, by node.
     gone: BTreeMap<String, Gone>,
+    /// No entry of `gone` is older than this.
+    oldest_gone: Option<Instant>,
     arrivals: u64,
 }
 
@@ -77,7 +79,11 @@ impl Merged {
         for arrived in lost.into_iter().flat_map(|reporter| reporter.sessions.into_values()) {
             self.leave(arrived.session, now);
         }
-        self.gone.retain(|_, gone| now.duration_since(gone.since) < timing.gone_listed);
+        let has_expired = |since: Instant| now.duration_since(since) >= timing.gone_listed;
+        if self.oldest_gone.is_some_and(has_expired) {
+            self.gone.retain(|_, gone| !has_expired(gone.since));
+            self.oldest_gone = self.gone.values().map(|gone| gone.since).min();
+        }
     }
 
     /// Takes a report.
@@ -137,6 +143,7 @@ impl Merged {
         self.sessions_of.remove(&session.node_id);
         if self.gone.len() < GONE_MAX {
             self.gone.insert(session.node_id.clone(), Gone { session, since: now });
+            self.oldest_gone.get_or_insert(now);
         }
     }
 
@@ -150,6 +157,17 @@ impl Merged {
             }
         }
         newest.into_values().map(|arrived| arrived.session.clone()).collect()
+    }
+
+    /// Returns a session if it is the only one of its data node.
+    pub(crate) fn only_session(&self, session_id: &str) -> Option<&Session> {
+        let session = &self.reporters.values().find_map(|reporter| reporter.sessions.get(session_id))?.session;
+        (self.sessions_of.get(&session.node_id) == Some(&1)).then_some(session)
+    }
+
+    /// Whether a data node left less than `within` ago.
+    pub(crate) fn is_leaving(&self, node_id: &str, within: Duration, now: Instant) -> bool {
+        self.gone.get(node_id).is_some_and(|gone| now.duration_since(gone.since) < within)
     }
 
     /// Control nodes that send their data nodes elsewhere, and how many they still have.
@@ -344,5 +362,19 @@ mod tests {
         merged.refresh(2, 1, &Timing::PRODUCT, now);
         assert!(live(&merged).is_empty() && merged.gone().is_empty());
         assert_eq!(merged.not_heard(&[2]), [2]);
+    }
+
+    #[test]
+    fn departed_nodes_expire_in_order() {
+        let (mut merged, now) = leading();
+        let listed = Timing::PRODUCT.gone_listed;
+        merged.take(report(1, 1, true, vec![session("s", "a", 1), session("t", "b", 1)], &[]), now);
+        merged.take(report(1, 2, false, Vec::new(), &["s"]), now);
+        merged.take(report(1, 3, false, Vec::new(), &["t"]), now + listed / 2);
+        let counts = [listed / 2, listed, listed * 2].map(|elapsed| {
+            merged.refresh(1, 1, &Timing::PRODUCT, now + elapsed);
+            merged.gone().len()
+        });
+        assert_eq!(counts, [2, 1, 0]);
     }
 }

@@ -31,6 +31,32 @@ pub(super) struct Awaited {
 /// Nodes that were connected when asked, with the last that is known of them.
 type Asked = BTreeMap<String, Session>;
 
+/// The data nodes that had not acknowledged the revision at the last evaluation, as node ID and session ID.
+///
+/// An evaluation reads the whole fleet, and every acknowledgement can arrive in its own report. No report can end the wait
+/// while one of these nodes is still behind, so such a report needs no evaluation.
+#[derive(Default)]
+struct Pending(Vec<(String, String)>);
+
+impl Pending {
+    /// Whether one of the nodes is still behind. Forgets the others as it finds them.
+    fn is_any_behind<S: Source>(&mut self, fleet: &Fleet<S>, awaited: &Awaited) -> bool {
+        let term = fleet.inner.source.leadership().borrow().term;
+        let merged = fleet.merged(term);
+        while let Some((node_id, session_id)) = self.0.last() {
+            let is_behind = match merged.only_session(session_id) {
+                Some(session) => standing_of(session, awaited) == Standing::Waiting,
+                None => merged.is_leaving(node_id, fleet.inner.timing.gone_after, Instant::now()),
+            };
+            if is_behind {
+                return true;
+            }
+            self.0.pop();
+        }
+        false
+    }
+}
+
 /// What is known now.
 enum Verdict {
     /// The answer.
@@ -68,7 +94,8 @@ pub(super) async fn wait<S: Source>(fleet: &Fleet<S>, awaited: &Awaited, timeout
         changed.borrow_and_update();
         leadership.borrow_and_update();
         let term = fleet.inner.source.leadership().borrow().term;
-        let reply = match judge(fleet, awaited, &mut asked) {
+        let mut pending = Pending::default();
+        let reply = match judge(fleet, awaited, &mut asked, &mut pending) {
             Verdict::Final(reply) if !reply.served || is_confirmed(fleet, term, deadline).await => return reply,
             Verdict::Final(reply) | Verdict::Open(reply) => WaitReply { served: false, ..reply },
         };
@@ -77,9 +104,19 @@ pub(super) async fn wait<S: Source>(fleet: &Fleet<S>, awaited: &Awaited, timeout
             return reply;
         }
         let look = deadline.min(now + fleet.inner.timing.look_every);
+        let progress = async {
+            loop {
+                if changed.changed().await.is_err() {
+                    return false;
+                }
+                if !pending.is_any_behind(fleet, awaited) {
+                    return true;
+                }
+            }
+        };
         // Cancel-safe: everything is judged anew after each. Ended channels belong to a node that stops.
         tokio::select! {
-            changed = changed.changed() => if changed.is_err() { return reply },
+            is_running = progress => if !is_running { return reply },
             changed = leadership.changed() => if changed.is_err() { return reply },
             () = sleep_until(look) => {}
         }
@@ -188,7 +225,7 @@ impl Seen {
     }
 }
 
-fn judge<S: Source>(fleet: &Fleet<S>, awaited: &Awaited, asked: &mut Option<Asked>) -> Verdict {
+fn judge<S: Source>(fleet: &Fleet<S>, awaited: &Awaited, asked: &mut Option<Asked>, pending: &mut Pending) -> Verdict {
     let leadership = *fleet.inner.source.leadership().borrow();
     if !leadership.this {
         // Another leads, and is asked by whoever asks again.
@@ -203,7 +240,9 @@ fn judge<S: Source>(fleet: &Fleet<S>, awaited: &Awaited, asked: &mut Option<Aske
     let none = Asked::new();
     let all = asked.as_ref().unwrap_or(&none);
     let reply = seen.reply(all, awaited);
-    let is_open = seen.has(all, Standing::Waiting, awaited) || !all.keys().any(|id| seen.live.contains_key(id));
+    let waiting = all.iter().filter(|(id, _)| seen.standing(id, awaited) == Standing::Waiting);
+    pending.0 = waiting.map(|(id, last)| (id.clone(), seen.live.get(id).unwrap_or(last).session_id.clone())).collect();
+    let is_open = !pending.0.is_empty() || !all.keys().any(|id| seen.live.contains_key(id));
     let is_broken = seen.has(all, Standing::Broken, awaited);
     if seen.is_partial {
         // Those that are not seen yet are asked too.
@@ -232,4 +271,41 @@ fn diagnostics_of(session: &Session) -> Vec<String> {
     });
     let rejected = (!session.rejected.is_empty()).then(|| session.rejected.clone());
     session.not_compiled.iter().cloned().chain(broken).chain(rejected).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::raft::SessionReport;
+
+    use super::*;
+    use crate::testing::{Cluster, quick};
+
+    #[tokio::test]
+    async fn only_the_last_acknowledgement_causes_an_evaluation() {
+        let cluster = Cluster::start(1, quick());
+        let (fleet, revision) = (&cluster.fleets[0], cluster.revision(1));
+        let session = |id: u64, applied_number| Session {
+            session_id: format!("s{id}"),
+            node_id: format!("d{id}"),
+            generation: revision.generation.clone(),
+            applied_number,
+            ..Session::default()
+        };
+        let report = |sequence: u64, sessions| {
+            fleet.take_report(SessionReport {
+                from: 2,
+                sequence,
+                full: sequence == 1,
+                sessions,
+                ..SessionReport::default()
+            });
+        };
+        report(1, (0..100).map(|id| session(id, 0)).collect());
+        let (awaited, mut pending) = (Awaited { revision: revision.clone(), api_ids: Vec::new() }, Pending::default());
+        assert!(matches!(judge(fleet, &awaited, &mut None, &mut pending), Verdict::Open(_)));
+        for turn in 0..100 {
+            report(turn + 2, vec![session(turn * 37 % 100, 1)]);
+            assert_eq!(pending.is_any_behind(fleet, &awaited), turn < 99);
+        }
+    }
 }

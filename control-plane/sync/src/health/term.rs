@@ -28,6 +28,8 @@ pub(super) struct Term {
     nodes: Attendance<(Prober, Vec<DiscoveredTarget>)>,
     /// Links or nodes have changed since targets were given to nodes.
     is_stale: bool,
+    /// The nodes among which the targets were last assigned.
+    candidates: BTreeSet<String>,
 }
 
 /// The kinds of data node, in ascending order of preference.
@@ -56,7 +58,13 @@ struct Target {
 
 impl Term {
     pub(super) fn begin(now: Instant) -> Self {
-        Self { revision: None, links: BTreeMap::new(), nodes: Attendance::begin(now), is_stale: true }
+        Self {
+            revision: None,
+            links: BTreeMap::new(),
+            nodes: Attendance::begin(now),
+            is_stale: true,
+            candidates: BTreeSet::new(),
+        }
     }
 
     /// These links have health checks now; what is known of their targets is kept.
@@ -95,13 +103,21 @@ impl Term {
         request: ReportRequest,
     ) -> Option<Told> {
         let ReportRequest { targets: found, discovered } = request;
+        // Nodes with the same configuration report the same services, so a joining node rarely changes the targets.
+        let has_new_service = |service: &DiscoveredTarget| {
+            self.links.get(&service.vpc_link_id).is_some_and(|link| !link.targets.contains_key(&service.target))
+        };
+        let adds_targets = discovered.iter().any(has_new_service);
         if self.nodes.hear(now, node_id, (kind, discovered)) {
             self.is_stale = true;
-            self.update_targets();
+            if adds_targets {
+                self.update_targets();
+            }
         }
         let listens = self.nodes.listens(now);
         if self.is_stale && !listens {
             self.is_stale = false;
+            self.update_targets();
             self.share_out();
         }
         for TargetHealth { vpc_link_id, target, addresses } in found {
@@ -114,18 +130,28 @@ impl Term {
         (!listens).then(|| self.told(node_id))
     }
 
-    /// Gives each target to a data node.
-    fn share_out(&mut self) {
+    /// Assigns each target to a data node. A target whose prober remains is compared with the added nodes only.
+    ///
+    /// Returns the number of weights that were computed.
+    fn share_out(&mut self) -> usize {
         let preferred = self.nodes.nodes().map(|(_, (kind, _))| kind).max();
         let nodes = self.nodes.nodes().filter(|(_, (kind, _))| Some(kind) == preferred);
-        let nodes: Vec<_> = nodes.map(|(id, _)| (hash(id), id)).collect();
+        let candidates: BTreeSet<String> = nodes.map(|(id, _)| id.clone()).collect();
+        let all: Vec<_> = candidates.iter().map(|id| (hash(id), id)).collect();
+        let added: Vec<_> = all.iter().copied().filter(|(_, id)| !self.candidates.contains(*id)).collect();
+        let mut weights = 0;
         for (id, link) in &mut self.links {
             for (text, target) in &mut link.targets {
                 let own = hash(&(id, text));
-                let prober = nodes.iter().max_by_key(|(node, _)| hash(&(node, own)));
-                target.prober = prober.map(|(_, id)| (*id).clone());
+                let current = target.prober.as_ref().and_then(|prober| candidates.get(prober));
+                let others = if current.is_some() { &added } else { &all };
+                let rivals = others.iter().copied().chain(current.map(|id| (hash(id), id)));
+                let prober = rivals.inspect(|_| weights += 1).max_by_key(|(node, _)| hash(&(node, own)));
+                target.prober = prober.map(|(_, id)| id.clone());
             }
         }
+        self.candidates = candidates;
+        weights
     }
 
     fn told(&self, node_id: &str) -> Told {
@@ -323,5 +349,17 @@ mod tests {
             Some(Told::default()),
             "nothing is checked any more"
         );
+    }
+
+    #[test]
+    fn a_joining_node_costs_two_weights_per_target_and_gives_the_same_assignment() {
+        let ids: Vec<String> = (0..100).map(|number| number.to_string()).collect();
+        let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
+        let (mut term, now) = settled(vec![link(200)], &ids[1..]);
+        assert_eq!(term.share_out(), 200 * 99);
+        term.nodes.hear(now, ids[0], (Prober::Regional, Vec::new()));
+        assert_eq!(term.share_out(), 200 * 2);
+        let (mut fresh, later) = settled(vec![link(200)], &ids);
+        assert_eq!(shares(&mut term, now, &ids), shares(&mut fresh, later, &ids));
     }
 }

@@ -2,10 +2,13 @@
 //!
 //! INVARIANT: nothing is said unless a quorum has confirmed this leader so lately that none of them has elected another.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::Duration,
+};
 
 use sluice_limit::{Node, timing::SHARE_EVERY};
-use sluice_proto::limit::{FromCoordinator, Welcome, Words, from_coordinator};
+use sluice_proto::limit::{FromCoordinator, Hello, Welcome, Words, from_coordinator};
 use tokio::{
     sync::mpsc,
     time::{Instant, MissedTickBehavior, interval},
@@ -17,6 +20,9 @@ use crate::source::Source;
 
 /// Between two looks for data nodes that were taken out of the cluster.
 const RELEASE_EVERY: Duration = Duration::from_secs(1);
+/// Data nodes that store the member list for the next leader, which needs one copy to stop waiting for absent nodes.
+/// Sending it to all nodes would cost the square of their number whenever one of them starts or stops.
+const LIST_HOLDERS_MAX: usize = 16;
 
 /// Until it is dropped, which it may be at any time.
 pub(super) async fn run<S: Source>(source: S, mut events: mpsc::Receiver<Event>) {
@@ -53,6 +59,8 @@ struct Coordinator<'s, S> {
     number: u64,
     term: Term,
     streams: HashMap<Node, Outgoing>,
+    /// The streams that receive the member list. The others are welcomed with an empty list, so none holds an outdated one.
+    list_holders: BTreeSet<Node>,
     began: Instant,
 }
 
@@ -60,7 +68,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
     fn begin(source: &'s S, (previous, number): (u64, u64), began: Instant) -> Self {
         let joined = source.view().nodes().into_iter().filter(|node| node.role == "data").map(|node| node.id);
         let term = Term::begin(began.elapsed().as_secs_f64(), previous, joined.collect());
-        Self { source, number, term, streams: HashMap::new(), began }
+        Self { source, number, term, streams: HashMap::new(), list_holders: BTreeSet::new(), began }
     }
 
     /// Ends when no stream can begin any more.
@@ -95,26 +103,57 @@ impl<'s, S: Source> Coordinator<'s, S> {
             // Whose stream ends here begins another one, here or elsewhere, and says all again.
             Event::Joined { .. } if !self.source.leads_for_sure() => {}
             Event::Joined { node_id, hello, out, number } => {
-                debug!(node_id, "data node connected to the limit coordinator");
-                let Some(node) = self.term.joined(now, node_id, hello) else { return };
-                let welcome = Welcome { term: self.number, members: self.term.members() };
-                let welcome = from_coordinator::Kind::Welcome(welcome);
-                // A stream that has ended is found out with the next word.
-                let _ = out.try_send((Ok(FromCoordinator { kind: Some(welcome) }), None));
-                self.streams.insert(node, out);
-                let _ = number.send(node);
+                if let Some(node) = self.join(now, node_id, hello, out) {
+                    let _ = number.send(node);
+                }
             }
             Event::Asked { limits, held } => {
                 // Who asked may have gone.
                 let _ = held.send(limits.into_iter().map(|limit| self.term.held(now, limit)).collect());
             }
-            Event::Said { node, batch, turn } => {
+            Event::Said { stream, .. } if stream.strong_count() == 0 => {}
+            Event::Said { node, batch, turn, .. } => {
                 let words = if self.source.leads_for_sure() { self.term.said(now, node, batch) } else { None };
                 match words {
                     Some(words) => self.send(now, node, Words { words, ..Words::default() }, Some(turn)),
                     None => drop(self.streams.remove(&node)),
                 }
             }
+        }
+    }
+
+    /// Opens a data node's stream, and returns the node's number.
+    fn join(&mut self, now: f64, node_id: String, hello: Hello, out: Outgoing) -> Option<Node> {
+        debug!(node_id, "data node connected to the limit coordinator");
+        let Some(node) = self.term.joined(now, node_id, hello) else {
+            // Each start of a data node uses one number. All nodes reconnect and report their tokens, as after an election.
+            info!("restarting the limit coordinator, because it has used all its session numbers");
+            *self = Self::begin(self.source, (self.number, self.number), self.began);
+            return None;
+        };
+        if self.list_holders.len() < LIST_HOLDERS_MAX {
+            self.list_holders.insert(node);
+        }
+        let members = if self.list_holders.contains(&node) { self.term.members() } else { Vec::new() };
+        let welcome = from_coordinator::Kind::Welcome(Welcome { term: self.number, members });
+        // A closed stream is noticed with the next message.
+        let _ = out.try_send((Ok(FromCoordinator { kind: Some(welcome) }), None));
+        self.streams.insert(node, out);
+        Some(node)
+    }
+
+    /// Forgets streams that have ended, and sends the member list to its holders, replacing those that have gone.
+    fn send_members(&mut self, now: f64, members: &[String]) {
+        self.streams.retain(|node, out| self.term.has(*node) && !out.is_closed());
+        self.list_holders.retain(|node| self.streams.contains_key(node));
+        for node in self.streams.keys() {
+            if self.list_holders.len() >= LIST_HOLDERS_MAX {
+                break;
+            }
+            self.list_holders.insert(*node);
+        }
+        for node in self.list_holders.clone() {
+            self.send(now, node, Words { members: members.to_vec(), ..Words::default() }, None);
         }
     }
 
@@ -127,10 +166,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
             self.send(now, node, words, None);
         }
         if let Some(members) = self.term.changed_members() {
-            let all: Vec<Node> = self.streams.keys().copied().collect();
-            for node in all {
-                self.send(now, node, Words { members: members.clone(), ..Words::default() }, None);
-            }
+            self.send_members(now, &members);
         }
     }
 
@@ -142,5 +178,61 @@ impl<'s, S: Source> Coordinator<'s, S> {
         if out.try_send((Ok(FromCoordinator { kind }), turn)).is_err() {
             self.streams.remove(&node);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        limits::Told,
+        testing::{Cluster, Node as ControlNode, quick},
+    };
+
+    type Stream = mpsc::Receiver<Told>;
+
+    fn join(coordinator: &mut Coordinator<'_, ControlNode>, id: usize, incarnation: usize) -> Option<Stream> {
+        let (out, stream) = mpsc::channel(8);
+        let hello = Hello { incarnation: incarnation.to_string(), ..Hello::default() };
+        coordinator.join(0.0, id.to_string(), hello, out).map(|_| stream)
+    }
+
+    /// Returns the lengths of the member lists that the streams have received.
+    fn lists(streams: &mut [Stream]) -> Vec<usize> {
+        let messages = streams.iter_mut().flat_map(|stream| std::iter::from_fn(move || stream.try_recv().ok()));
+        let lengths = messages.map(|(message, _)| match message.unwrap().kind.unwrap() {
+            from_coordinator::Kind::Welcome(welcome) => welcome.members.len(),
+            from_coordinator::Kind::Words(words) => words.members.len(),
+            from_coordinator::Kind::NotCoordinator(_) => 0,
+        });
+        lengths.filter(|length| *length > 0).collect()
+    }
+
+    #[tokio::test]
+    async fn the_member_list_goes_to_a_fixed_number_of_nodes_and_lost_holders_are_replaced() {
+        let cluster = Cluster::start(1, quick());
+        let mut coordinator = Coordinator::begin(&cluster.nodes[0], (0, 1), Instant::now());
+        let mut streams: Vec<_> = (0..100).map(|id| join(&mut coordinator, id, 0).unwrap()).collect();
+        assert_eq!(lists(&mut streams).len(), LIST_HOLDERS_MAX);
+        coordinator.look();
+        assert_eq!(lists(&mut streams), [100; LIST_HOLDERS_MAX]);
+        streams.drain(..LIST_HOLDERS_MAX);
+        streams.push(join(&mut coordinator, 100, 0).unwrap());
+        coordinator.look();
+        assert_eq!(lists(&mut streams), [101; LIST_HOLDERS_MAX]);
+    }
+
+    #[tokio::test]
+    async fn data_nodes_can_restart_more_often_than_there_are_session_numbers() {
+        let cluster = Cluster::start(1, quick());
+        let mut coordinator = Coordinator::begin(&cluster.nodes[0], (0, 1), Instant::now());
+        let bystander = join(&mut coordinator, 0, 0).unwrap();
+        for incarnation in 0..usize::from(u16::MAX) {
+            assert!(join(&mut coordinator, 1, incarnation).is_some());
+            coordinator.streams.retain(|_, out| !out.is_closed());
+        }
+        assert_eq!(coordinator.term.nodes(), 2);
+        assert!(join(&mut coordinator, 2, 0).is_none() && bystander.is_closed(), "all nodes must reconnect");
+        assert!(join(&mut coordinator, 2, 0).is_some());
     }
 }

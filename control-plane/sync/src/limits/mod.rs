@@ -45,7 +45,13 @@ enum Event {
     /// An operator asks who holds what of these limits.
     Asked { limits: Vec<u128>, held: oneshot::Sender<Vec<Vec<Held>>> },
     /// A data node has said something, to which there is one answer.
-    Said { node: sluice_limit::Node, batch: Batch, turn: Turn },
+    Said {
+        node: sluice_limit::Node,
+        /// Dead once the coordinator has closed the stream. `node` may then denote another process.
+        stream: mpsc::WeakSender<Told>,
+        batch: Batch,
+        turn: Turn,
+    },
 }
 
 /// What is held of a limit.
@@ -74,6 +80,7 @@ type Outgoing = mpsc::Sender<Told>;
 pub struct LimitServer<S: Source = Raft> {
     fleet: Fleet<S>,
     events: mpsc::Sender<Event>,
+    reachable: Arc<settle::ReachableProcesses>,
 }
 
 impl<S: Source> std::fmt::Debug for LimitServer<S> {
@@ -89,7 +96,7 @@ impl<S: Source> LimitServer<S> {
         let fleet = fleet.for_task();
         let running = lead::run(fleet.inner.source.clone(), said);
         fleet.inner.tasks.spawn(fleet.inner.stop.clone().run_until_cancelled_owned(running));
-        Self { fleet, events }
+        Self { fleet, events, reachable: Arc::default() }
     }
 
     /// Who holds what of these limits; nothing of those that are not in use, or where this node does not lead.
@@ -124,6 +131,6 @@ impl<S: Proposer> Coordinator for LimitServer<S> {
 
     async fn settle(&self, request: Request<SettleRequest>) -> Result<Response<SettleReply>, Status> {
         let node_id = Peer::data_node(&request)?;
-        settle::settle(&self.fleet, node_id, request.into_inner()).await.map(Response::new)
+        settle::settle(&self.fleet, &self.reachable, node_id, request.into_inner()).await.map(Response::new)
     }
 }

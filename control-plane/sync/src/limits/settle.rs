@@ -5,6 +5,7 @@
 
 use std::{
     collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -16,7 +17,7 @@ use sluice_proto::{
     raft::{Command, GivenCredits, Quota, SettleUsage, Settlement, Stamp, Table, command, outcome},
 };
 use sluice_raft::ProposeFailure;
-use sluice_state::{Tables, View};
+use sluice_state::{Processes, Tables, View};
 use tonic::Status;
 
 use super::stream::of_this_cluster;
@@ -31,6 +32,30 @@ const PART_AHEAD: u64 = 10;
 const NODES_MAX: usize = 8;
 /// For a batch to be committed.
 const COMMIT_MAX: Duration = Duration::from_secs(2);
+/// How long [`ReachableProcesses`] are cached, per data node: 250 ms for 1,000 nodes, and hardly at all for a few.
+const CACHED_PER_NODE: Duration = Duration::from_micros(250);
+
+/// Caches the processes of connected data nodes, with their expiry. Reading them scans the fleet, and every node needs them
+/// every second while a quota is used up.
+#[derive(Default)]
+pub(super) struct ReachableProcesses(Mutex<Option<(Instant, Arc<Processes>)>>);
+
+impl ReachableProcesses {
+    fn get<S: Proposer>(&self, fleet: &Fleet<S>) -> Arc<Processes> {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, processes)) = cached.as_ref().filter(|(expiry, _)| Instant::now() < *expiry) {
+            return Arc::clone(processes);
+        }
+        let all = fleet.inner.source.view().usage_processes();
+        let expiry = Instant::now() + CACHED_PER_NODE.mul_f64(all.count() as f64);
+        let processes = Arc::new(match fleet.here() {
+            Some(here) => all.split(&here).0,
+            None => all,
+        });
+        *cached = Some((expiry, Arc::clone(&processes)));
+        processes
+    }
+}
 
 /// For each usage of a batch: its settlement, and the most credits that the node should hold in reserve.
 type Planned = (Vec<Settlement>, Vec<Option<u64>>);
@@ -42,6 +67,7 @@ type Planned = (Vec<Settlement>, Vec<Option<u64>>);
 /// `FailedPrecondition` for one that cannot be.
 pub(super) async fn settle<S: Proposer>(
     fleet: &Fleet<S>,
+    reachable: &ReachableProcesses,
     node_id: String,
     request: SettleRequest,
 ) -> Result<SettleReply, Status> {
@@ -75,27 +101,24 @@ pub(super) async fn settle<S: Proposer>(
         Status::unavailable("another process with this data node's identity has reported API key usage in the meantime")
     })?;
     let mut settled = response(now_ms, &given, reserves);
-    say_who_has_some(fleet, wanting, &mut settled.credits);
+    say_who_has_some(fleet, reachable, wanting, &mut settled.credits);
     Ok(SettleReply { settled: Some(settled) })
 }
 
 /// Tells a quota that is used up from one of which data nodes hold the rest: they give back what they do not need. One that is gone
 /// gives nothing back.
-fn say_who_has_some<S: Proposer>(fleet: &Fleet<S>, wanting: Vec<(usize, Settlement)>, credits: &mut [Credits]) {
+fn say_who_has_some<S: Proposer>(
+    fleet: &Fleet<S>,
+    reachable: &ReachableProcesses,
+    wanting: Vec<(usize, Settlement)>,
+    credits: &mut [Credits],
+) {
     let mut known = None;
     for (at, Settlement { plan_id, key_id, quota, .. }) in wanting {
         let (Some(credits), Some(quota)) = (credits.get_mut(at).filter(|credits| credits.count == 0), quota) else {
             continue;
         };
-        let (view, processes) = known.get_or_insert_with(|| {
-            let view = fleet.inner.source.view();
-            let all = view.usage_processes();
-            let in_reach = match fleet.here() {
-                Some(here) => all.split(&here).0,
-                None => all,
-            };
-            (view, in_reach)
-        });
+        let (view, processes) = known.get_or_insert_with(|| (fleet.inner.source.view(), reachable.get(fleet)));
         credits.others_have_some = view.left(&plan_id, &key_id, &quota, processes) > 0;
     }
 }
@@ -104,7 +127,7 @@ fn say_who_has_some<S: Proposer>(fleet: &Fleet<S>, wanting: Vec<(usize, Settleme
 async fn planned<S: Proposer>(source: &S, usages: Vec<Usage>, day: u32) -> Result<Planned, Status> {
     let view = source.view();
     let plan = move || {
-        let nodes = view.usage_processes().count().min(NODES_MAX);
+        let nodes = view.list::<&str>(Table::UsageProcess, &[], None, NODES_MAX).items.len();
         Plans { view, day, nodes, known: HashMap::new() }.settlements(usages)
     };
     match source.blocking() {

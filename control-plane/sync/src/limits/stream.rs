@@ -42,6 +42,7 @@ where
         return;
     }
     let (number, known) = oneshot::channel();
+    let stream = out.downgrade();
     let joined = Event::Joined { node_id, hello, out, number };
     if server.events.send(joined).await.is_err() {
         return;
@@ -57,7 +58,8 @@ where
         tokio::select! {
             (said, turn) = heard => {
                 let Some(Ok(FromNode { kind: Some(from_node::Kind::Batch(batch)) })) = said else { return };
-                if server.events.send(Event::Said { node, batch, turn }).await.is_err() {
+                let said = Event::Said { node, stream: stream.clone(), batch, turn };
+                if stream.strong_count() == 0 || server.events.send(said).await.is_err() {
                     return;
                 }
             }
@@ -90,7 +92,6 @@ pub(super) fn of_this_cluster<S: Source>(source: &S, cluster_id: &str) -> Result
 
 /// Where data nodes reach the leader; nothing when that is not known.
 fn leader_address<S: Source>(source: &S, leader: Option<u64>) -> String {
-    let nodes = source.view().nodes();
-    let node = nodes.into_iter().find(|node| node.role == "control" && Some(node.raft_id) == leader);
+    let node = leader.and_then(|raft_id| source.view().control_node(raft_id));
     node.map(|node| node.public_address).unwrap_or_default()
 }

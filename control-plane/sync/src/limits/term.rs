@@ -2,7 +2,7 @@
 //!
 //! Absent: clocks, and whether this node still leads (`lead`). `now` is seconds of this node's monotonic clock.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use ahash::AHashMap;
 use sluice_limit::{Isolation, Ledger, Level, Node, Report, Rule, Sessions, Word};
@@ -16,6 +16,8 @@ const SHARDS: usize = 64;
 /// The limits of the cluster, as of one term.
 pub(super) struct Term {
     sessions: Sessions,
+    /// `sessions.count()`, which is a scan and is needed for every message.
+    nodes: u32,
     processes: HashMap<String, Process>,
     keys: [AHashMap<u128, Key>; SHARDS],
     /// Keys of which something was heard since the last look, each once.
@@ -49,6 +51,7 @@ impl Term {
         let process = |(number, node_id)| (node_id, Process { node: Node(number), incarnation: None });
         Self {
             sessions: Sessions::elected(now, now, expected),
+            nodes: expected.into(),
             processes: (0..expected).zip(joined).map(process).collect(),
             keys: std::array::from_fn(|_| AHashMap::new()),
             news: Vec::new(),
@@ -71,16 +74,19 @@ impl Term {
                 self.sessions.rejoined(now, process.node);
                 return Some(process.node);
             }
-            self.sessions.ended(process.node);
+            let replaced = process.node;
+            self.end(replaced);
         }
         self.has_changed = true;
         let node = self.sessions.joined(now)?;
+        self.nodes += 1;
         self.processes.insert(node_id, Process { node, incarnation: Some(incarnation) });
         Some(node)
     }
 
     /// These shared limits under the leader before: nobody else holds what it gave out.
     fn were(&mut self, members: &[String]) {
+        let members: HashSet<&String> = members.iter().collect();
         let sessions = &mut self.sessions;
         self.processes.retain(|node_id, process| {
             let may_hold = process.incarnation.is_some() || members.contains(node_id);
@@ -89,12 +95,18 @@ impl Term {
             }
             may_hold
         });
+        self.nodes = self.sessions.count();
+    }
+
+    fn end(&mut self, node: Node) {
+        self.nodes -= u32::from(self.sessions.has(node));
+        self.sessions.ended(node);
     }
 
     /// Takes in what a data node says; what to answer. `None`: it has left, or was silent for so long that nothing is known of it.
     pub(super) fn said(&mut self, now: f64, node: Node, batch: Batch) -> Option<Vec<wire::Word>> {
         if batch.leaving {
-            self.sessions.ended(node);
+            self.end(node);
         }
         if !self.sessions.has(node) {
             return None;
@@ -113,7 +125,7 @@ impl Term {
     fn entry(&mut self, now: f64, node: Node, entry: Entry, words: &mut Vec<wire::Word>) {
         let id = <[u8; 16]>::try_from(entry.id.as_ref()).map(u128::from_le_bytes);
         let (Ok(id), Some(rule)) = (id, entry.rule) else { return };
-        let (nodes, sessions) = (self.sessions.count(), &self.sessions);
+        let (nodes, sessions) = (self.nodes, &self.sessions);
         let key = self.keys[shard(id)].entry(id).or_insert_with(|| {
             let isolation = Isolation::from(rule);
             let ledger = Ledger::with_isolation(now, &Rule::new(rule.rate, rule.burst, nodes), sessions, isolation);
@@ -137,11 +149,12 @@ impl Term {
     /// Looks at who should have which part of each rate, and who is to remember what is left; what to tell whom.
     pub(super) fn look(&mut self, now: f64) -> HashMap<Node, Words> {
         self.sessions.look(now);
+        self.nodes = self.sessions.count();
         self.looks = self.looks.wrapping_add(1);
         let known = self.processes.len();
         self.processes.retain(|_, process| self.sessions.has(process.node));
         self.has_changed |= self.processes.len() < known;
-        let (nodes, sessions) = (self.sessions.count(), &self.sessions);
+        let (nodes, sessions) = (self.nodes, &self.sessions);
         let mut words: HashMap<Node, Words> = HashMap::new();
         let mut share = |id: u128, key: &mut Key| {
             let rule = key.rule(nodes);
@@ -166,9 +179,10 @@ impl Term {
     /// Who holds what of a limit, the coordinator first.
     pub(super) fn held(&self, now: f64, id: u128) -> Vec<Held> {
         let Some(key) = self.keys[shard(id)].get(&id) else { return Vec::new() };
-        let rule = key.rule(self.sessions.count());
+        let rule = key.rule(self.nodes);
         let (level, holders) = key.ledger.holdings(&rule, &self.sessions);
-        let name = |node| self.processes.iter().find(|(_, process)| process.node == node).map(|(id, _)| id.clone());
+        let names: HashMap<Node, &String> = self.processes.iter().map(|(id, process)| (process.node, id)).collect();
+        let name = |node: Node| names.get(&node).copied().cloned();
         let held = holders.filter_map(|(node, rate, tokens)| {
             let kept_back_for = self.sessions.kept_back_for(now, node);
             Some(Held { node_id: Some(name(node)?), rate, tokens, kept_back_for })
@@ -181,6 +195,12 @@ impl Term {
         for (_, process) in self.processes.iter().filter(|(node_id, _)| is_removed(node_id)) {
             self.sessions.ended(process.node);
         }
+        self.nodes = self.sessions.count();
+    }
+
+    /// Whether a node's session is still open.
+    pub(super) fn has(&self, node: Node) -> bool {
+        self.sessions.has(node)
     }
 
     /// Ids of the data nodes that share the limits.
@@ -195,7 +215,7 @@ impl Term {
 
     /// How many there are.
     pub(super) fn nodes(&self) -> u32 {
-        self.sessions.count()
+        self.nodes
     }
 }
 
