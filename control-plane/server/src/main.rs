@@ -34,8 +34,19 @@ fn run(settings: Settings) -> anyhow::Result<()> {
     sluice_telemetry::init_tracing(settings.log_format.into(), &settings.log).map_err(StartFailure::from)?;
     // Settings name the files of secrets, never hold one: there is nothing to redact.
     info!(?settings, "starting");
+    raise_descriptors();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("the runtime")?;
     runtime.block_on(serve(settings))
+}
+
+/// Raises the limit on open files, which is often 1,024. The leader has about two connections per data node.
+fn raise_descriptors() {
+    use nix::sys::resource::{Resource, getrlimit, setrlimit};
+    let raised =
+        getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most));
+    if let Err(errno) = raised {
+        warn!(%errno, "cannot raise the open file limit");
+    }
 }
 
 async fn serve(settings: Settings) -> anyhow::Result<()> {
