@@ -1,6 +1,9 @@
 //! This node's copy of the directory of data nodes, grouped by the cache that they share.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use sluice_cache::Key;
 use sluice_identity::Channel;
@@ -18,6 +21,8 @@ pub(crate) struct Members {
     local: Vec<Arc<Member>>,
     /// The nodes of the other caches, by location. They only exchange invalidations with this node.
     remote: BTreeMap<String, Vec<Arc<Member>>>,
+    /// All of them, by node ID.
+    by_id: HashMap<String, Arc<Member>>,
 }
 
 /// Whether a node shares this node's cache.
@@ -54,20 +59,19 @@ impl Members {
         dial: impl Fn(&DataNode) -> Option<Channel>,
     ) -> Self {
         let member = |node: DataNode, locality| {
-            let is_same = |known: &&Arc<Member>| {
-                known.node_id == node.node_id && known.address == node.address && known.locality == locality
-            };
-            self.all().find(is_same).cloned().unwrap_or_else(|| {
+            let is_same = |known: &&Arc<Member>| known.address == node.address && known.locality == locality;
+            self.by_id.get(&node.node_id).filter(is_same).cloned().unwrap_or_else(|| {
                 let way = dial(&node).map(|channel| Way { channel, absence: Absence::default() });
                 let DataNode { node_id, address, .. } = node;
                 Arc::new(Member { seed: Seed::of(&node_id), node_id, address, locality, way })
             })
         };
         let local = local.into_iter().map(|node| member(node, Locality::Local)).collect();
-        let mut members = Self { local, remote: BTreeMap::new() };
+        let mut members = Self { local, ..Self::default() };
         for node in remote {
             members.remote.entry(node.edge_location.clone()).or_default().push(member(node, Locality::Remote));
         }
+        members.by_id = members.all().map(|member| (member.node_id.clone(), Arc::clone(member))).collect();
         members
     }
 
@@ -83,12 +87,12 @@ impl Members {
 
     /// Returns whether a node shares this node's cache.
     pub(crate) fn has(&self, node_id: &str) -> bool {
-        self.local.iter().any(|member| member.node_id == node_id)
+        self.by_id.get(node_id).is_some_and(|member| member.locality == Locality::Local)
     }
 
     /// Returns whether a node is listed in any location.
     pub(crate) fn has_anywhere(&self, node_id: &str) -> bool {
-        self.all().any(|member| member.node_id == node_id)
+        self.by_id.contains_key(node_id)
     }
 
     /// Returns the number of nodes that share this node's cache.
