@@ -87,7 +87,7 @@ struct Node {
 impl Node {
     /// Looks after the keys by itself until there is a coordinator.
     async fn alone(&mut self, way: &mut Way) -> Stream {
-        let mut found = std::pin::pin!(way.coordinator());
+        let mut found = std::pin::pin!(way.coordinator(self.known.count));
         // A process that has just started tries to connect before it falls back to its equal share.
         let startup = Duration::from_secs_f64((request_timeout(0.0) - self.clock.now()).max(0.0));
         if let Ok(stream) = timeout(startup, &mut found).await {
@@ -129,7 +129,7 @@ impl Node {
                     way.are_members(words.members);
                     false
                 }
-                _ = watches.tick() => {
+                _ = watches.tick(), if sharing.is_asking() => {
                     sharing.watch(clock.now());
                     false
                 }

@@ -241,6 +241,11 @@ impl Sharing {
         now - self.link.heard
     }
 
+    /// Whether a token request is waiting for its response.
+    pub(super) fn is_asking(&self) -> bool {
+        !self.asking.is_empty()
+    }
+
     pub(super) fn is_quiet(&self) -> bool {
         self.outgoing.is_empty()
     }

@@ -2,7 +2,7 @@
 //!
 //! Promise: who says that it leads is believed unless a newer term was heard.
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use rand::seq::SliceRandom as _;
 use sluice_identity::{Channel, Dialer, NodeRole, Purpose};
@@ -20,6 +20,11 @@ use crate::compiler::Held;
 const WELCOME_MAX: Duration = Duration::from_secs(1);
 /// Between two rounds over all control nodes.
 const PAUSE: Duration = Duration::from_millis(100);
+/// All data nodes search at once while the control nodes elect a leader. Each adds a random delay of up to this much per
+/// data node to its pauses, so that a large fleet does not overload the control nodes.
+const SPREAD_PER_NODE: Duration = Duration::from_micros(500);
+/// The limit on that delay: a new leader waits 1.5 s for the nodes' reports of slow buckets.
+const SPREAD_MAX: Duration = Duration::from_millis(500);
 /// Messages that wait to be sent.
 const OUTGOING_MAX: usize = 64;
 
@@ -62,26 +67,32 @@ impl Way {
     }
 
     /// A stream to the coordinator, as soon as there is one. Cancel-safe: a search that is given up begins anew.
-    pub(super) async fn coordinator(&mut self) -> Stream {
+    ///
+    /// `nodes` is the last known number of data nodes, or `u32::MAX`.
+    pub(super) async fn coordinator(&mut self, nodes: u32) -> Stream {
+        // Connections to control nodes that responded. Reusing them saves a TLS handshake per node and round.
+        let mut open = HashMap::new();
         loop {
             for address in self.candidates() {
-                if let Some(stream) = self.ask(&address).await {
+                if let Some(stream) = self.ask(&address, &mut open).await {
                     return stream;
                 }
                 // Who was hinted at goes first.
                 if let Some(hint) = self.hint.take()
-                    && let Some(stream) = self.ask(&hint).await
+                    && let Some(stream) = self.ask(&hint, &mut open).await
                 {
                     return stream;
                 }
             }
-            sleep(PAUSE).await;
+            let spread = if nodes == u32::MAX { Duration::ZERO } else { (SPREAD_PER_NODE * nodes).min(SPREAD_MAX) };
+            sleep(PAUSE + spread.mul_f64(rand::random())).await;
         }
     }
 
-    async fn ask(&mut self, address: &str) -> Option<Stream> {
+    async fn ask(&mut self, address: &str, open: &mut HashMap<String, Channel>) -> Option<Stream> {
         let dialed = Instant::now();
-        let channel = self.dialer.channel(address, NodeRole::Control, Purpose::Sync).ok()?;
+        let channel =
+            open.remove(address).or_else(|| self.dialer.channel(address, NodeRole::Control, Purpose::Sync).ok())?;
         let (out, outgoing) = mpsc::channel(OUTGOING_MAX);
         out.try_send(FromNode { kind: Some(from_node::Kind::Hello(self.hello.clone())) }).ok()?;
         let mut coordinator = CoordinatorClient::new(channel.clone());
@@ -96,6 +107,7 @@ impl Way {
             }
             from_coordinator::Kind::NotCoordinator(other) => {
                 self.hint = Some(other.leader).filter(|leader| !leader.is_empty() && leader != address);
+                open.insert(address.to_owned(), channel);
                 None
             }
             _ => None,
