@@ -19,6 +19,7 @@ mod instructions;
 mod keys;
 mod limits;
 mod load;
+mod nodes;
 mod outage;
 mod peers;
 mod report;
@@ -52,6 +53,7 @@ const USAGE: &str = "usage: sluice-bench NAME [RUNS]
   scrape        requests of 10,000 routes, with and without a scrape of /metrics every second
   outage        10 minutes without control nodes at 1,000 rps: what waits on a data node, delivered afterwards
   telemetry-fill  15 days of one API, reported as data nodes do, and questions about them
+  nodes [COUNT] 100 and 1,000 simulated data nodes, or COUNT, on 3 control nodes; one run
   failover      the leader killed 20 times a run: until the client's next acknowledged write";
 
 fn main() -> Result<()> {
@@ -81,6 +83,7 @@ fn main() -> Result<()> {
             "scrape" => scrape::run(runs).await,
             "outage" => outage::run(runs).await,
             "telemetry-fill" => telemetry::run(runs).await,
+            "nodes" => nodes::run(arguments.get(1).map(|_| runs)).await,
             "failover" => failover::run(runs).await,
             _ => bail!("{USAGE}"),
         }

@@ -1,0 +1,244 @@
+//! A simulated data node.
+//!
+//! The data node's own code joins the cluster, follows, compiles, saves and acknowledges the configuration, leases rate
+//! tokens and reports usage (`sluice-identity`, `sluice-follow`). This module makes the remaining calls at the data node's
+//! intervals: peer registration, health reports, and metric frames to two control nodes.
+//!
+//! Not simulated: HTTP listeners, access logs, the cache ring (peer lists are decoded and dropped), TLS and network delay.
+
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+
+use anyhow::{Context as _, Result};
+use sluice_compile::{KeyId, KeyUsage, Throttle, ThrottleId};
+use sluice_follow::{ControlNodes, CorePurses, Counted, FollowSettings, Follower, Taken};
+use sluice_identity::{Channel, Dialer, Identity, Join, NodeRole, Plaintext, join};
+use sluice_proto::{
+    health,
+    peer::RegisterRequest,
+    raft::Node,
+    telemetry::{Figures, Frame, Record, ReportRequest, record},
+};
+use sluice_rpc::{
+    health::health_client::HealthClient, peer::directory_client::DirectoryClient,
+    telemetry::telemetry_client::TelemetryClient,
+};
+use sluice_telemetry::Metrics;
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Interval, MissedTickBehavior, interval, timeout},
+};
+
+/// Requests per second on each node while there is traffic.
+pub(super) const REQUESTS_PER_SECOND: u32 = 10;
+/// The interval of a data node's periodic calls, and their timeout.
+const SECOND: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Requests with one API key on all nodes.
+#[derive(Clone)]
+pub(super) struct Traffic {
+    pub(super) throttle: Throttle,
+    pub(super) plan_id: Arc<str>,
+    pub(super) key_id: KeyId,
+    pub(super) quota: Option<u64>,
+}
+
+/// The settings and counters that all simulated nodes share.
+pub(super) struct Shared {
+    pub(super) control: Vec<String>,
+    /// The benchmark's listener, which every node advertises.
+    pub(super) address: String,
+    pub(super) directory: PathBuf,
+    pub(super) traffic: watch::Sender<Option<Traffic>>,
+    pub(super) requests: AtomicU64,
+    pub(super) throttled: AtomicU64,
+    pub(super) metrics: Metrics,
+}
+
+/// One running node.
+pub(super) struct SimulatedNode {
+    index: usize,
+    identity: Identity,
+    follower: Follower,
+    /// The length of the last peer list.
+    peers: Arc<AtomicU64>,
+    tasks: JoinSet<()>,
+}
+
+impl SimulatedNode {
+    /// Joins the cluster with a new identity, and starts the node.
+    pub(super) async fn join(shared: Arc<Shared>, index: usize) -> Result<Self> {
+        let node = Node {
+            role: NodeRole::Data.as_str().to_owned(),
+            public_address: shared.address.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            level: sluice_model::LEVEL,
+            ..Node::default()
+        };
+        let request = Join {
+            control: &shared.control,
+            token: None,
+            role: NodeRole::Data,
+            node,
+            folder: &shared.directory.join(index.to_string()),
+            plaintext: Plaintext::LoopbackOnly,
+            patience: JOIN_TIMEOUT,
+        };
+        let identity = join(request, |_| Ok(())).await?.identity;
+        Self::start(&shared, index, identity).await
+    }
+
+    async fn start(shared: &Arc<Shared>, index: usize, identity: Identity) -> Result<Self> {
+        let settings = FollowSettings {
+            data_dir: shared.directory.join(index.to_string()),
+            control: shared.control.clone(),
+            cluster_id: identity.cluster_id.clone(),
+            node_id: identity.node_id.clone(),
+            address: shared.address.clone(),
+            private_address: None,
+            edge_location: None,
+            runs_functions: false,
+            waf_databases: Default::default(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            fail_compile: None,
+        };
+        let dialer = Dialer::of_node(&identity, Plaintext::LoopbackOnly)?;
+        let follower = Follower::start(settings, dialer, None, &shared.metrics)?;
+        timeout(JOIN_TIMEOUT, follower.configured()).await.context("a simulated node received no configuration")?;
+        let (peers, mut tasks) = (Arc::<AtomicU64>::default(), JoinSet::new());
+        tasks.spawn(register(follower.leader(), shared.address.clone(), Arc::clone(&peers)));
+        tasks.spawn(report_health(follower.leader()));
+        let purses = follower.purses().context("the follower does not share limits")?;
+        tasks.spawn(admit_requests(CorePurses::new(purses), Arc::clone(shared)));
+        let control = follower.control_nodes().context("the follower knows no control nodes")?;
+        for reader in 0..2 {
+            tasks.spawn(report_metrics(control.clone(), shared.control.clone(), index + reader));
+        }
+        Ok(Self { index, identity, follower, peers, tasks })
+    }
+
+    /// Returns the connection to the leader, which changes whenever the limit stream opens or closes.
+    pub(super) fn leader(&self) -> watch::Receiver<Option<Channel>> {
+        self.follower.leader()
+    }
+
+    /// Returns the length of the node's peer list.
+    pub(super) fn peers(&self) -> usize {
+        self.peers.load(Relaxed) as usize
+    }
+
+    /// Stops the node gracefully.
+    pub(super) async fn stop(mut self) {
+        self.tasks.shutdown().await;
+        let leader = self.follower.leader().borrow().clone();
+        if let Some(leader) = leader {
+            // An empty address withdraws the registration.
+            let _ = timeout(SECOND, DirectoryClient::new(leader).register(RegisterRequest::default())).await;
+        }
+        self.follower.stop().await;
+    }
+
+    /// Stops the node and starts it again from its data directory. Returns once it has reached the leader.
+    pub(super) async fn restart(self, shared: Arc<Shared>) -> Result<Self> {
+        let (index, identity) = (self.index, self.identity.clone());
+        self.stop().await;
+        let node = Self::start(&shared, index, identity).await?;
+        let mut leader = node.leader();
+        let connected = async { leader.wait_for(Option::is_some).await.map(drop) };
+        timeout(JOIN_TIMEOUT, connected).await.context("a restarted node did not reach the leader")??;
+        Ok(node)
+    }
+}
+
+fn every(period: Duration) -> Interval {
+    let mut ticks = interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+async fn register(leader: watch::Receiver<Option<Channel>>, address: String, peers: Arc<AtomicU64>) {
+    let (mut ticks, mut known) = (every(SECOND), None);
+    loop {
+        ticks.tick().await;
+        let Some(channel) = leader.borrow().clone() else { continue };
+        let request = RegisterRequest { address: address.clone(), known, ..RegisterRequest::default() };
+        let Ok(Ok(reply)) = timeout(SECOND, DirectoryClient::new(channel).register(request)).await else { continue };
+        if let Some(list) = reply.into_inner().registered.filter(|list| known != Some(list.digest)) {
+            known = Some(list.digest);
+            peers.store(list.nodes.len() as u64, Relaxed);
+        }
+    }
+}
+
+async fn report_health(leader: watch::Receiver<Option<Channel>>) {
+    let mut ticks = every(SECOND);
+    loop {
+        ticks.tick().await;
+        let Some(channel) = leader.borrow().clone() else { continue };
+        let _ = timeout(SECOND, HealthClient::new(channel).report(health::ReportRequest::default())).await;
+    }
+}
+
+/// Sends a frame without request series every second, and moves to the next control node after a failure.
+async fn report_metrics(control: ControlNodes, addresses: Vec<String>, first: usize) {
+    let spool_id = [&uuid::Uuid::now_v7().into_bytes()[..], &[0]].concat();
+    let (mut ticks, mut number) = (every(SECOND), 1);
+    for address in addresses.iter().cycle().skip(first) {
+        let Ok(channel) = control.channel(address) else { return };
+        let mut client = TelemetryClient::new(channel);
+        loop {
+            ticks.tick().await;
+            let second = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+            let frame = Frame { second, number, series: Vec::new(), figures: Some(Figures::default()) };
+            let request = ReportRequest {
+                cluster_id: control.cluster_id().to_owned(),
+                spool_id: spool_id.clone().into(),
+                records: vec![Record { sequence: number, kind: Some(record::Kind::Frame(frame)) }],
+            };
+            if !matches!(timeout(REPORT_TIMEOUT, client.report(request)).await, Ok(Ok(_))) {
+                break;
+            }
+            number += 1;
+        }
+    }
+}
+
+/// Takes a token and counts usage for each request, as a traffic core does.
+async fn admit_requests(core: CorePurses, shared: Arc<Shared>) {
+    let mut traffic = shared.traffic.subscribe();
+    let mut ticks = every(SECOND / REQUESTS_PER_SECOND);
+    loop {
+        let Some(Traffic { throttle, plan_id, key_id, quota }) = traffic.borrow_and_update().clone() else {
+            if traffic.changed().await.is_err() {
+                return;
+            }
+            continue;
+        };
+        ticks.tick().await;
+        let taken = core.take(Instant::now(), &throttle);
+        let has_token = match taken {
+            Taken::Yes => true,
+            Taken::No => false,
+            Taken::Waits(waiting) => waiting.taken().await,
+        };
+        let id = ThrottleId(throttle.id.0 + 1 + u128::from(quota.is_some()));
+        let counted =
+            core.count(Instant::now(), &KeyUsage { id, plan_id: &plan_id, key_id, quota, admits_alone: false });
+        let has_credit = match counted {
+            Counted::Yes => true,
+            Counted::No(_) => false,
+            Counted::Waits(waiting) => waiting.counted().await.is_ok(),
+        };
+        shared.requests.fetch_add(1, Relaxed);
+        shared.throttled.fetch_add(u64::from(!(has_token && has_credit)), Relaxed);
+    }
+}
