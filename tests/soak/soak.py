@@ -35,6 +35,8 @@ def main():
     options = parse_arguments()
     # The modules in tests/aws read this variable when they are imported.
     os.environ["SLUICE_BINARY"] = str(options.sluice.resolve())
+    # Functions use this interpreter too. A version manager's wrapper can take seconds to start on a busy machine.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     sys.path.append(str(Path(__file__).resolve().parents[1] / "aws"))
     from scenario import run
 
