@@ -1,7 +1,10 @@
 """The @connections API, TLS and drains, on two data nodes that verify signatures."""
 
+import concurrent.futures
 import contextlib
 import json
+import pathlib
+import signal
 import ssl
 import subprocess
 
@@ -197,6 +200,54 @@ def test_a_drain_runs_disconnect_for_every_connection(nodes):
         stack.callback(nodes.control.cli, "node", "drain", nodes.data[1].addresses["http"], "--undo")
         assert [close_code(client) for client in clients] == [1001] * 20
         backend.expect_disconnects([1001] * 20)
+
+
+def test_a_post_in_flight_when_the_node_dies_gets_410(nodes):
+    api, owner = nodes.deploy({"$default": WHOAMI}), nodes.data[1]
+    management, peer_port = api.management(0, nodes.admin), int(owner.addresses["peer"].split(":")[1])
+
+    def post_has_arrived():
+        sockets = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
+        unread_bytes = [int(fields[4].split(":")[1], 16) for fields in sockets if fields[1].endswith(f":{peer_port:04X}")]
+        assert max(unread_bytes) >= 10_000
+
+    with api.connect(1) as client, concurrent.futures.ThreadPoolExecutor() as threads:
+        connection = {"ConnectionId": call(client, "who")}
+        management.get_connection(**connection)
+        owner.process.send_signal(signal.SIGSTOP)
+        try:
+            error = threads.submit(error_of, management.post_to_connection, **connection, Data=bytes(10_000))
+            eventually(post_has_arrived)
+        finally:
+            owner.kill()
+        status = error.result()[0]
+    owner.start().wait_until_ready()
+    assert status == 410
+
+
+def test_a_restarted_node_is_reachable_before_it_is_listed_again(tmp_path):
+    with contextlib.ExitStack() as stack:
+        nodes = TwoDataNodes(stack, tmp_path)
+        api = nodes.deploy({"$default": WHOAMI})
+        management = api.management(0, nodes.admin)
+
+        def has_members(count):
+            assert f"sluice_cache_members {count}" in request(nodes.data[0].urls["operations"] + "/metrics").body.decode()
+
+        with api.connect(1) as client:
+            old_id = call(client, "who")
+            management.get_connection(ConnectionId=old_id)
+        eventually(lambda: has_members(2))
+        nodes.data[1].process.terminate()
+        nodes.data[1].process.wait(TIMEOUT)
+        eventually(lambda: has_members(1))
+        assert error_of(management.get_connection, ConnectionId=old_id)[0] == 410
+        # Without a leader, the list does not change again.
+        nodes.control.kill()
+        nodes.data[1].start().wait_until_ready()
+        with api.connect(1) as client:
+            management.post_to_connection(ConnectionId=call(client, "who"), Data=b"hello")
+            assert client.recv(TIMEOUT) == "hello"
 
 
 def test_management_works_without_the_control_plane_even_after_a_restart(nodes):

@@ -13,8 +13,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use sluice_identity::{Channel, Dialer, NodeRole, Peer, Purpose, status_text};
-use sluice_proto::peer::{DataNode, ManageConnectionReply, ManageConnectionRequest};
+use sluice_proto::peer::{
+    ConnectionAction, ConnectionOutcome, DataNode, ManageConnectionReply, ManageConnectionRequest,
+};
 use sluice_rpc::peer::{connections_client::ConnectionsClient, connections_server};
 use tokio::{sync::watch, time::timeout};
 use tonic::{Code, Request, Response, Status};
@@ -24,6 +27,10 @@ use tracing::warn;
 pub(crate) const REQUEST_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// How long to wait for the node that holds the connection.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long to spend on finding out whether that node has died, after a request to it has failed.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// A dying process closes its sockets one by one, so a probe can still connect and then be reset.
+const PROBE_ATTEMPTS: usize = 3;
 /// How long to wait for an unknown node to appear in the directory. A new leader sends its first list after 3 s.
 const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(6);
 /// A running node is in the directory within this many replies of the leader, which come once per second.
@@ -83,7 +90,7 @@ struct Directory {
 struct KnownNode {
     /// `None` for a node that was never listed.
     listed_as: Option<DataNode>,
-    /// `None` if the node is known to be gone, or may not be called.
+    /// `None` if the node has left the directory and does not respond, or may not be called.
     channel: Option<Channel>,
     departed: Option<Instant>,
 }
@@ -167,11 +174,24 @@ impl ConnectionRouter {
         request: ManageConnectionRequest,
     ) -> Result<ManageConnectionReply, ForwardError> {
         let mut client = ConnectionsClient::new(self.channel(node).await?);
+        let probe =
+            ManageConnectionRequest { action: ConnectionAction::Get.into(), data: Bytes::new(), ..request.clone() };
         let status = match timeout(FORWARD_TIMEOUT, client.manage(request)).await {
             Ok(Ok(reply)) => return Ok(reply.into_inner()),
             Ok(Err(status)) => status,
             Err(_) => Status::deadline_exceeded("the data node did not respond in time"),
         };
+        // A refusal is immediate, so it is not cached: a restarted node has connections before it is listed again.
+        // A node that was downgraded to a release without WebSocket APIs has no connections either.
+        if is_refused(&status) || status.code() == Code::Unimplemented {
+            return Err(ForwardError::NodeGone);
+        }
+        // The node may have died during the request. Repeating the request could deliver a message twice.
+        if status.code() != Code::PermissionDenied
+            && timeout(PROBE_TIMEOUT, is_connection_gone(client, probe)).await == Ok(true)
+        {
+            return Err(ForwardError::NodeGone);
+        }
         let mut has_departed = false;
         self.directory.send_if_modified(|directory| {
             let departed = directory.nodes.get_mut(&node).filter(|known| known.departed.is_some());
@@ -180,11 +200,7 @@ impl ConnectionRouter {
             }
             false
         });
-        // A node that was downgraded to a release without WebSocket APIs has no connections either.
-        if has_departed || is_refused(&status) || status.code() == Code::Unimplemented {
-            return Err(ForwardError::NodeGone);
-        }
-        Err(ForwardError::Unreachable(status_text(&status)))
+        Err(if has_departed { ForwardError::NodeGone } else { ForwardError::Unreachable(status_text(&status)) })
     }
 
     /// Returns the channel to a node. An unknown node may have just started, so this waits for the directory.
@@ -246,6 +262,18 @@ impl connections_server::Connections for ConnectionRouter {
         // A node that is still starting has no connections.
         Ok(Response::new(self.local.get().map(|local| local.manage(request.into_inner())).unwrap_or_default()))
     }
+}
+
+/// Whether the node has stopped, or has restarted without the connection. `probe` must have no effect.
+async fn is_connection_gone(mut client: ConnectionsClient<Channel>, probe: ManageConnectionRequest) -> bool {
+    for _ in 0..PROBE_ATTEMPTS {
+        match client.manage(probe.clone()).await {
+            Ok(reply) => return reply.get_ref().outcome() == ConnectionOutcome::Gone,
+            Err(status) if is_refused(&status) => return true,
+            Err(_) => {}
+        }
+    }
+    false
 }
 
 /// Whether no process listens at the node's address.
