@@ -46,6 +46,28 @@ def test_builds_an_api_without_a_file(cluster, apigateway, tmp_path):
     assert (response.status, response.body) == (201, b"/pets")
 
 
+def test_a_mock_responds_to_requests_that_are_not_json(cluster, apigateway):
+    api_id = apigateway.create_rest_api(name="mocked", binaryMediaTypes=["multipart/form-data"])["id"]
+    cluster.cli("route", "create", api_id, "POST /", "--mock", '{"ok": true}')
+    cluster.cli("api", "deploy", api_id, "--stage", "prod")
+    for media_type in ("application/x-www-form-urlencoded", "text/plain; charset=utf-8", "multipart/form-data; boundary=a"):
+        response = cluster.invoke(api_id, "/prod/", "POST", b"{}", {"Content-Type": media_type})
+        assert (response.status, response.json()) == (200, {"ok": True}), media_type
+    assert cluster.invoke(api_id, "/prod/", "POST", b"{}", {"Content-Type": "video/mp4"}).status == 415
+
+
+def test_portal_commands_print_the_url_and_name_a_missing_flag(cluster):
+    cluster.cli("domain", "create", "flags.localhost")
+    cluster.cli("portal", "create", "flags", "--domain", "flags.localhost")
+    url = "http://flags.localhost:8080"
+    assert failure(cluster, "portal", "set", "flags", "--url", url) == (0, f"portal URL: {url}\n")
+    for flag, value, missing in [("--issuer", "https://id.example.com", "--client-id"), ("--client-id", "portal", "--issuer")]:
+        status, message = failure(cluster, "portal", "set", "flags", flag, value)
+        assert status != 0 and missing in message, message
+    cluster.cli("portal", "delete", "flags", "--yes")
+    cluster.cli("domain", "delete", "flags.localhost", "--yes")
+
+
 @pytest.mark.parametrize(
     ("arguments", "status", "message"),
     [

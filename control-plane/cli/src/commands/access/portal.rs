@@ -15,8 +15,24 @@ use crate::{
         session::{Session, ShowValue},
     },
     error::CliError,
-    output::table::{column, count},
+    output::{
+        flag_names::Flags,
+        table::{column, count},
+    },
 };
+
+/// The flags that set the fields of a portal.
+pub(crate) const FLAGS: Flags = &[
+    ("signIn.issuer", "--issuer"),
+    ("signIn.clientId", "--client-id"),
+    ("signIn.clientSecret", "--client-secret-file"),
+    ("signIn.scopes", "--scope"),
+    ("signIn.allowedEmailDomains", "--allow-email-domain"),
+    ("signIn.requiredClaims", "--require-claim"),
+    ("signIn.sessionMinutes", "--session-minutes"),
+    ("domainName", "--domain"),
+    ("url", "--url"),
+];
 
 const PORTAL: ResourceKind = ResourceKind {
     kind: Kind::Portal,
@@ -145,7 +161,9 @@ impl Command {
             Self::Create { name, domain, settings } => {
                 let mut portal = Portal { name, domain_name: domain, ..Portal::default() };
                 settings.apply(&mut portal)?;
-                PORTAL.create(session, document::Kind::Portal(portal)).await
+                PORTAL.create(session, document::Kind::Portal(portal.clone())).await?;
+                note_url(session, &portal);
+                Ok(())
             }
             Self::Set { portal, domain, settings } => {
                 update(session, &portal, |portal| {
@@ -205,9 +223,22 @@ async fn update(
         return Err(CliError::not_found(format!("portal {name} does not exist")));
     };
     change(&mut portal)?;
-    let reply = session.change(vec![put(document::Kind::Portal(portal), Some(stored.version))]).await?;
+    let reply = session.change(vec![put(document::Kind::Portal(portal.clone()), Some(stored.version))]).await?;
     PORTAL.print_changed(session, "changed", reply);
+    note_url(session, &portal);
     Ok(())
+}
+
+fn note_url(session: &Session, portal: &Portal) {
+    let domain = &portal.domain_name;
+    let url = match &portal.url {
+        Some(url) => url.clone(),
+        None if domain.ends_with(".localhost") => {
+            format!("http://{domain}:PORT (the gateway's HTTP port, 8080 by default)")
+        }
+        None => format!("https://{domain}"),
+    };
+    session.output.note(&format!("portal URL: {url}"));
 }
 
 fn upsert<T: Clone>(list: &mut Vec<T>, new: &T, is_same: impl Fn(&T) -> bool) -> Result<(), CliError> {

@@ -68,6 +68,11 @@ impl Settings {
         }
         sign_in.required_claims.extend(self.require_claim);
         sign_in.required_claims.retain(|_, value| value != NONE);
+        if !sign_in.issuer.is_empty() && sign_in.client_id.is_empty() {
+            return Err(CliError::usage(
+                "--issuer requires --client-id, the ID that the provider issued for the portal",
+            ));
+        }
         // Any sign-in flag creates the settings, so that the cluster reports a missing issuer.
         portal.sign_in = (sign_in != Default::default()).then_some(sign_in);
         Ok(())

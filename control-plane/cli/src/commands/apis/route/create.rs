@@ -1,7 +1,5 @@
 //! `route create`: adds a method with its integration, and its missing resources, in one change.
 
-use std::collections::BTreeMap;
-
 use clap::{ArgGroup, Args};
 use ring::digest::{SHA256, digest};
 use sluice_model::{
@@ -36,6 +34,20 @@ use crate::{
 
 const AUTHORIZER: ResourceKind =
     ResourceKind { kind: Kind::Authorizer, word: "authorizer", id_chars: None, columns: &[], absent: &[] };
+
+/// The request media types that `--mock` accepts. A REST API's request templates have no wildcard.
+const MOCK_MEDIA_TYPES: [&str; 10] = [
+    "application/json",
+    "application/json-patch+json",
+    "application/merge-patch+json",
+    "application/octet-stream",
+    "application/x-www-form-urlencoded",
+    "application/xml",
+    "multipart/form-data",
+    "text/csv",
+    "text/plain",
+    "text/xml",
+];
 
 #[derive(Debug, Args)]
 #[command(
@@ -250,15 +262,19 @@ fn check_placeholders(url: &str, route: &RouteKey) -> Result<(), CliError> {
 }
 
 fn mock(body: &str) -> Integration {
-    let templates = |template: &str| BTreeMap::from([("application/json".to_owned(), template.to_owned())]);
+    let request_template = |media_type: &str| (media_type.to_owned(), r#"{"statusCode": 200}"#.to_owned());
     let response = IntegrationResponse {
         status_code: "200".to_owned(),
-        response_templates: templates(body),
+        response_templates: [("application/json".to_owned(), body.to_owned())].into(),
         ..IntegrationResponse::default()
     };
     Integration {
         r#type: "MOCK".to_owned(),
-        request_templates: templates(r#"{"statusCode": 200}"#),
+        request_templates: MOCK_MEDIA_TYPES.map(request_template).into(),
+        // Any other media type gets 415. Passing it through would fail with 500.
+        passthrough_behavior: Some("NEVER".to_owned()),
+        // Templates reject requests with one of the API's binary media types unless they are converted.
+        content_handling: Some("CONVERT_TO_TEXT".to_owned()),
         integration_responses: [("200".to_owned(), response)].into(),
         ..Integration::default()
     }
