@@ -13,9 +13,10 @@ use crate::{
         apply,
         backends::{credential, function, vpc_link},
         edge::{certificate, client_certificate, domain, trust_store, waf},
-        local::{completion, context, dev, echo, template},
+        local::{completion, context, dev, echo, man, template},
         migrate,
         monitoring::{alarm, logs, metrics, top},
+        setup::{init, join, join_command},
     },
 };
 
@@ -174,12 +175,20 @@ pub(crate) enum Command {
     /// Switch between clusters by selecting a context, a named set of connection settings
     #[command(subcommand)]
     Context(context::Command),
+    /// Create a production cluster on this machine, and print the `sluice join` commands for the other machines
+    Init(init::Init),
+    /// Add this machine to a cluster
+    Join(join::Join),
+    /// Print the `sluice join` commands that add machines to the cluster
+    JoinCommand(join_command::JoinCommand),
     /// Run a local development cluster until it is interrupted
     Dev(dev::Dev),
     /// Run a test backend that returns each request as JSON
     Echo(echo::Echo),
     /// Print a shell completion script
     Completion(completion::Completion),
+    /// Write the man pages of sluice, sluice-control and sluice-data to a directory
+    Man(man::Man),
 }
 
 #[cfg(test)]

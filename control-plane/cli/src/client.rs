@@ -11,6 +11,7 @@ mod credential;
 pub(crate) mod kinds;
 mod name_lookup;
 mod probe;
+pub(crate) mod readiness;
 pub(crate) mod resource_kind;
 mod retry;
 pub(crate) mod rollout;

@@ -9,3 +9,4 @@ pub(crate) mod edge;
 pub(crate) mod local;
 pub(crate) mod migrate;
 pub(crate) mod monitoring;
+pub(crate) mod setup;

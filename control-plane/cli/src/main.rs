@@ -2,7 +2,7 @@
 //!
 //! Commands, flags, exit statuses and JSON output are stable interfaces. A command that changes something prints the
 //! resulting revision, and can be retried with its request ID if the outcome is unknown. All state is read from a
-//! control node over gRPC; only `dev` starts nodes.
+//! control node over gRPC; only `dev`, `init` and `join` start nodes.
 //!
 //! Layers, each of which imports only later ones: `cli`, `commands`, `client`, `input`, `args`, `output`, `error`.
 
@@ -25,6 +25,7 @@ use crate::{
     cli::{Cli, Command, without_empty_variables},
     client::session::Session,
     commands::{
+        access::portal,
         edge,
         monitoring::{alarm, metrics},
     },
@@ -72,6 +73,9 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
                 command.run(Cli::command(), output);
                 Ok(Exit::Done)
             }
+            Command::Man(command) => command.run(Cli::command(), output).map(|()| Exit::Done),
+            Command::Init(command) => command.run(&cli.global, output).await.map(|()| Exit::Done),
+            Command::Join(command) => command.run(&cli.global, output).await.map(|()| Exit::Done),
             Command::Context(command) => command.run(output).map(|()| Exit::Done),
             Command::Template(command) => command.run(output).map(|()| Exit::Done),
             command => {
@@ -92,6 +96,7 @@ impl Command {
                 edge::flags::FLAGS
             }
             Self::Account(_) => edge::flags::ACCOUNT_FLAGS,
+            Self::Portal(_) => portal::FLAGS,
             _ => &[],
         }
     }
@@ -121,6 +126,7 @@ impl Command {
             Self::Iam(command) => command.run(session).await?,
             Self::Node(command) => command.run(session).await?,
             Self::Cluster(command) => command.run(session).await?,
+            Self::JoinCommand(command) => command.run(session).await?,
             Self::Operator(command) => command.run(session).await?,
             Self::Audit(command) => command.run(session).await?,
             Self::Usage(command) => command.run(session).await?,
@@ -129,8 +135,15 @@ impl Command {
             Self::Get(command) => command.run(session).await?,
             Self::Migrate(command) => return command.run(session).await,
             Self::Diff(command) => return command.run(session).await,
-            Self::Dev(_) | Self::Echo(_) | Self::Completion(_) | Self::Context(_) | Self::Template(_) => {
-                unreachable!("these ask no cluster")
+            Self::Dev(_)
+            | Self::Echo(_)
+            | Self::Completion(_)
+            | Self::Context(_)
+            | Self::Template(_)
+            | Self::Man(_)
+            | Self::Init(_)
+            | Self::Join(_) => {
+                unreachable!("these commands need no session")
             }
         }
         Ok(Exit::Done)

@@ -2,12 +2,13 @@
 
 use std::{
     io::{IsTerminal as _, Write as _},
+    path::Path,
     rc::Rc,
     time::{Duration, SystemTime},
 };
 
 use serde_json::Value;
-use sluice_identity::{Channel, Dialer, OperatorProof, Plaintext, ServerTrust};
+use sluice_identity::{Channel, Dialer, OperatorProof, Plaintext, ServerTrust, read_secret};
 use sluice_model::{limits::PAGE_SIZE_MAX, protocol::Protocol};
 use sluice_proto::{
     admin::{ChangeReply, ChangeRequest, GetReply, GetRequest, ListReply, ListRequest, Operation, Stored, operation},
@@ -81,7 +82,28 @@ impl Session {
     pub(crate) fn local(urls: &[String], output: Output, timeout: Duration) -> Result<Self, CliError> {
         let dialer = Dialer::of_operator(&ServerTrust::None, OperatorProof::None, Plaintext::LoopbackOnly)
             .map_err(|failure| CliError::usage(failure.to_string()))?;
-        let client = Rc::new(Client::new(&dialer, urls)?);
+        Self::with_dialer(&dialer, urls, output, timeout)
+    }
+
+    /// A session with one control node that ignores the connection flags and contexts.
+    ///
+    /// # Errors
+    /// A file is unreadable or invalid.
+    pub(crate) fn with_token(
+        url: &str,
+        ca_file: &Path,
+        token_file: &Path,
+        output: Output,
+        timeout: Duration,
+    ) -> Result<Self, CliError> {
+        let token = read_secret(token_file).map_err(|error| CliError::failed(error.to_string()))?;
+        let dialer = Dialer::of_operator(&trusted(ca_file)?, OperatorProof::Token(&token), Plaintext::LoopbackOnly)
+            .map_err(|error| CliError::failed(error.to_string()))?;
+        Self::with_dialer(&dialer, &[url.to_owned()], output, timeout)
+    }
+
+    fn with_dialer(dialer: &Dialer, urls: &[String], output: Output, timeout: Duration) -> Result<Self, CliError> {
+        let client = Rc::new(Client::new(dialer, urls)?);
         let requests = Rc::new(RequestIds::new(None));
         Ok(Self { client, output, timeout, freshness: Freshness::default(), requests })
     }

@@ -4,4 +4,5 @@ pub(crate) mod completion;
 pub(crate) mod context;
 pub(crate) mod dev;
 pub(crate) mod echo;
+pub(crate) mod man;
 pub(crate) mod template;

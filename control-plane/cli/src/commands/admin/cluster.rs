@@ -9,7 +9,8 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use sluice_proto::admin::{
-    CreateTokenRequest, ListTokensRequest, Member, RevokeTokenRequest, StatusReply, StatusRequest, TokenLine,
+    CreateTokenReply, CreateTokenRequest, ListTokensRequest, Member, RevokeTokenRequest, StatusReply, StatusRequest,
+    TokenLine,
 };
 use sluice_rpc::admin::cluster_client::ClusterClient;
 
@@ -218,15 +219,20 @@ fn member_json(member: &Member) -> Value {
     })
 }
 
-async fn create_token(session: &Session, role: Role, ttl: Duration) -> Result<(), CliError> {
+/// Creates a join token for a `control` or `data` node.
+pub(crate) async fn new_join_token(session: &Session, role: &str, ttl: Duration) -> Result<CreateTokenReply, CliError> {
     let ttl_seconds = Some(ttl.as_secs().max(1));
-    let message = CreateTokenRequest { request_id: session.requests.next(), role: role.name(), ttl_seconds };
-    let reply = session
+    let message = CreateTokenRequest { request_id: session.requests.next(), role: role.to_owned(), ttl_seconds };
+    session
         .client
         .call(session.timeout, message, async |channel, request| {
             ClusterClient::new(channel).create_token(request).await
         })
-        .await?;
+        .await
+}
+
+async fn create_token(session: &Session, role: Role, ttl: Duration) -> Result<(), CliError> {
+    let reply = new_join_token(session, &role.name(), ttl).await?;
     let value = json!({"id": reply.id, "token": reply.token, "expiresDate": reply.expires_ms / 1000});
     let expires = crate::output::timestamp::utc(i64::try_from(reply.expires_ms / 1000).unwrap_or(i64::MAX));
     session.output.note(&format!("created token {} for one {} node, valid until {expires}", reply.id, role.name()));

@@ -2,18 +2,12 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use http_body_util::Empty;
-use hyper_util::rt::TokioIo;
 use sluice_proto::admin::ListNodesRequest;
-use tokio::{
-    net::TcpStream,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 use super::layout::Layout;
 use crate::{
-    client::session::Session,
+    client::{readiness::is_ready, session::Session},
     commands::admin::{cluster::cluster_status, node::list_nodes},
     error::CliError,
 };
@@ -21,8 +15,6 @@ use crate::{
 /// How long a cluster may take to serve: generous, for a machine that does other things too.
 const START: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
-/// Timeout of one readiness probe.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Waits until the cluster has `voters` control nodes.
 pub(super) async fn control(session: &Session, voters: usize) -> Result<(), CliError> {
@@ -33,7 +25,10 @@ pub(super) async fn control(session: &Session, voters: usize) -> Result<(), CliE
 pub(super) async fn all(session: &Session, layout: &Layout) -> Result<(), CliError> {
     let (voters, data_nodes) = layout.counts();
     for port in layout.readiness_ports() {
-        until(&format!("the node with port {port} is ready"), async || is_ready(port).await).await?;
+        until(&format!("the node with port {port} is ready"), async || {
+            is_ready((Ipv4Addr::LOCALHOST, port).into()).await
+        })
+        .await?;
     }
     control(session, voters).await?;
     until("all data nodes are serving", async || has_serving(session, data_nodes).await).await
@@ -60,20 +55,4 @@ async fn has_serving(session: &Session, data_nodes: usize) -> bool {
         ListNodesRequest { role: Some("data".to_owned()), page_size: Some(500), ..ListNodesRequest::default() };
     let Ok(reply) = list_nodes(session, message).await else { return false };
     reply.items.iter().filter(|node| node.state == "serving").count() >= data_nodes
-}
-
-/// Whether `/readyz` on this loopback port returns 200.
-async fn is_ready(port: u16) -> bool {
-    timeout(PROBE_TIMEOUT, ask(port)).await.ok().flatten() == Some(http::StatusCode::OK)
-}
-
-async fn ask(port: u16) -> Option<http::StatusCode> {
-    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.ok()?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.ok()?;
-    // The connection task is aborted when this probe ends.
-    let mut driver = JoinSet::new();
-    driver.spawn(connection);
-    let request = http::Request::get("/readyz").header(http::header::HOST, "localhost");
-    let request = request.body(Empty::<bytes::Bytes>::new()).ok()?;
-    Some(sender.send_request(request).await.ok()?.status())
 }

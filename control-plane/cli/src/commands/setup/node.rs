@@ -1,0 +1,197 @@
+//! Checks, starts and awaits one node on this machine.
+
+use std::{
+    net::TcpListener,
+    path::PathBuf,
+    time::{Duration, SystemTime},
+};
+
+use serde_json::{Value, json};
+use sluice_identity::{Dialer, Identity, JoinToken, NodeRole, Plaintext, Purpose, write_secret};
+use tokio::time::{Instant, sleep, timeout};
+use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient};
+
+use super::{
+    machine::{Machine, create_public, read_existing, remove_existing},
+    service::Service,
+    settings::NodeSettings,
+};
+use crate::{
+    client::readiness::is_ready,
+    error::{CliError, Exit},
+    output::Output,
+};
+
+/// Well below the units' `RestartSec`, so that no exit of a daemon goes unnoticed.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// How a node gets into its cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Admission<'a> {
+    Bootstrap,
+    Token(&'a JoinToken),
+    /// The node is a member already.
+    Member,
+}
+
+#[derive(Debug)]
+pub(super) struct Node<'a> {
+    machine: &'a Machine,
+    service: Service,
+    settings_path: PathBuf,
+    pub(super) settings: NodeSettings,
+    pub(super) data_directory: PathBuf,
+    /// Set if the node already belonged to a cluster when it was inspected.
+    pub(super) identity: Option<Identity>,
+}
+
+impl<'a> Node<'a> {
+    /// Finds the node's unit and data directory, without changing anything.
+    pub(super) fn inspect(machine: &'a Machine, settings: NodeSettings) -> Result<Self, CliError> {
+        let service = Service::new(settings.role);
+        let data_directory = service.data_directory()?;
+        let settings_path = machine.settings_path(&format!("{}.toml", settings.role));
+        let node = Self { machine, service, settings_path, settings, data_directory, identity: None };
+        Ok(Self { identity: node.read_identity()?, ..node })
+    }
+
+    fn read_identity(&self) -> Result<Option<Identity>, CliError> {
+        let identity = Identity::of_folder(&self.data_directory, self.settings.role);
+        identity.map_err(|error| CliError::failed(error.to_string()))
+    }
+
+    /// Fails if the node belongs to a cluster other than `cluster_id`, or its files or ports are in the way.
+    pub(super) fn check(&self, cluster_id: Option<&str>) -> Result<(), CliError> {
+        let (role, name, directory) = (self.settings.role, &self.service.name, self.data_directory.display());
+        let problem = match &self.identity {
+            Some(identity) if Some(identity.cluster_id.as_str()) != cluster_id => {
+                Some(format!("already holds a {role} node of cluster {}", identity.cluster_id))
+            }
+            None if self.data_directory.join("raft").exists() => Some("holds the data of an earlier node".to_owned()),
+            _ => None,
+        };
+        if let Some(problem) = problem {
+            let fix = format!("to discard that node, run `systemctl stop {name}` and empty the directory");
+            return Err(CliError::new(Exit::Failed, "conflict", format!("{directory} {problem}; {fix}")));
+        }
+        if let Some(text) = read_existing(&self.settings_path)? {
+            self.settings.check_existing(&self.settings_path, &text, self.identity.is_some())?;
+        }
+        if self.service.is_active() {
+            return Ok(());
+        }
+        for (listener, address) in &self.settings.listeners {
+            TcpListener::bind(address).map_err(|error| {
+                CliError::failed(format!(
+                    "the {role} node cannot listen on {address}: {error}; choose another port with --set \
+                     {role}.listen.{listener}=PORT"
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Writes the settings, enables and starts the service, and waits until the node is ready.
+    ///
+    /// If the node fails before it is a member, its service is disabled and a new settings file is deleted, so that the
+    /// command can be repeated with other flags.
+    pub(super) async fn start(&self, admission: Admission<'_>, output: Output) -> Result<Identity, CliError> {
+        let is_new_file = !self.settings_path.exists();
+        if is_new_file {
+            create_public(&self.settings_path, &self.settings.to_toml())?;
+            output.note(&format!("wrote {}", self.settings_path.display()));
+        }
+        output.note(&format!("waiting for {} to become ready", self.service.name));
+        let started = SystemTime::now();
+        let result = match self.start_service(if self.identity.is_some() { Admission::Member } else { admission }) {
+            Ok(()) => self.wait_until_ready(started).await,
+            Err(error) => Err(error),
+        };
+        if result.is_err() && matches!(self.read_identity(), Ok(None)) {
+            // The first error is the one to report.
+            drop(self.service.systemctl(&["disable", "--now"]));
+            if is_new_file && matches!(self.read_identity(), Ok(None)) {
+                drop(remove_existing(&self.settings_path));
+            }
+        }
+        result
+    }
+
+    fn start_service(&self, admission: Admission<'_>) -> Result<(), CliError> {
+        let token_path = self.machine.settings_path(&format!("{}.join-token", self.settings.role));
+        let bootstrap_path = self.machine.bootstrap_path();
+        let remove_files = || remove_existing(&token_path).and_then(|()| remove_existing(&bootstrap_path));
+        // An interrupted run may have left them.
+        remove_files()?;
+        self.service.systemctl(&["enable"])?;
+        let written = match admission {
+            Admission::Member => return self.service.systemctl(&["start"]).map(drop),
+            Admission::Bootstrap => write_secret(&bootstrap_path, "SLUICE_BOOTSTRAP=true\n"),
+            Admission::Token(token) => write_secret(&token_path, token.to_text().expose()),
+        };
+        written.map_err(|error| CliError::failed(error.to_string()))?;
+        // With `Type=exec`, systemd has read both files when `restart` returns.
+        let restarted = self.service.systemctl(&["restart"]);
+        remove_files()?;
+        restarted.map(drop)
+    }
+
+    async fn wait_until_ready(&self, started: SystemTime) -> Result<Identity, CliError> {
+        let (name, begin) = (&self.service.name, Instant::now());
+        let next_step = format!("See `journalctl -u {name}`, fix the problem and run this command again");
+        loop {
+            if !self.service.is_active() {
+                let reason = self.service.last_error(started).map(|error| format!(": {error}")).unwrap_or_default();
+                return Err(CliError::failed(format!("{name} has exited{reason}\n{next_step}")));
+            }
+            let identity = self.read_identity()?;
+            let progress = if identity.is_some() { "is a member but is not ready" } else { "has not joined" };
+            if let Some(identity) = identity
+                && timeout(PROBE_TIMEOUT, self.is_ready(&identity)).await == Ok(true)
+            {
+                return Ok(identity);
+            }
+            if begin.elapsed() >= self.machine.wait_timeout {
+                let message = format!(
+                    "{name} {progress} after {} s; check that this machine and the control nodes can reach each \
+                     other's ports\n{next_step}",
+                    self.machine.wait_timeout.as_secs()
+                );
+                return Err(CliError::new(Exit::Unknown, "not-ready", message));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// A ready control node has caught up with the leader, which then makes it a voter.
+    async fn is_ready(&self, identity: &Identity) -> bool {
+        if self.settings.role == NodeRole::Data {
+            return is_ready(self.settings.local_address("operations")).await;
+        }
+        let address = self.settings.local_address("admin").to_string();
+        let channel = Dialer::of_node(identity, Plaintext::LoopbackOnly)
+            .and_then(|dialer| dialer.channel(&address, NodeRole::Control, Purpose::Admin));
+        let Ok(channel) = channel else { return false };
+        let response = HealthClient::new(channel).check(HealthCheckRequest::default()).await;
+        response.is_ok_and(|response| response.get_ref().status() == ServingStatus::Serving)
+    }
+
+    pub(super) fn ca_path(&self) -> PathBuf {
+        Identity::ca_path(&self.settings.role.identity_folder(&self.data_directory))
+    }
+
+    /// Describes the started node, for scripts and for people.
+    pub(super) fn summary(&self, identity: &Identity) -> (Value, String) {
+        let (role, is_new) = (self.settings.role, self.identity.is_none());
+        let value = json!({
+            "role": role.as_str(),
+            "nodeId": identity.node_id,
+            "created": is_new,
+            "settingsFile": self.settings_path.display().to_string(),
+            "dataDirectory": self.data_directory.display().to_string(),
+        });
+        let existing = if is_new { "" } else { " (already a member)" };
+        (value, format!("{role} node {} of cluster {} is ready{existing}", identity.node_id, identity.cluster_id))
+    }
+}

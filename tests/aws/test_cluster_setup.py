@@ -1,0 +1,212 @@
+"""`sluice init`, `join` and `join-command`. Each machine is a loopback address, a directory and a stand-in for systemd."""
+
+import contextlib
+import json
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import fake_systemd
+import pytest
+from harness import SLUICE, eventually, request
+from secure_cluster import free_addresses
+
+UNITS = Path(__file__).parents[2] / "deploy/systemd"
+LISTENERS = [f"control.listen.{name}" for name in ("admin", "peer", "http")]
+LISTENERS += [f"data.listen.{name}" for name in ("http", "https", "operations", "peer")]
+
+
+class Machine:
+    """A machine on which Sluice is installed but not set up."""
+
+    def __init__(self, root, address):
+        self.root, self.address, self.etc = root, address, root / "etc/sluice"
+        self.services = {role: fake_systemd.Service(root, f"sluice-{role}") for role in ("control", "data")}
+        shutil.copytree(UNITS, root / "etc/systemd/system")
+        (root / "run").mkdir()
+        self.bin = root / "usr/local/bin"
+        self.bin.mkdir(parents=True)
+        for name in ("sluice", "sluice-control", "sluice-data"):
+            (self.bin / name).symlink_to(Path(SLUICE).resolve().with_name(name))
+        for name in ("systemctl", "journalctl"):
+            command = shlex.join([sys.executable, "-S", fake_systemd.__file__, str(root), name])
+            (self.bin / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+            (self.bin / name).chmod(0o755)
+
+    def run(self, line, status=0, stdin=""):
+        """Runs a command line in a shell with a strict umask."""
+        if line.split()[1] in ("init", "join"):
+            line += f" --root {self.root}"
+        environment = {"PATH": str(self.bin), "HOME": str(self.root)}
+        done = subprocess.run(
+            line, shell=True, env=environment, umask=0o077, input=stdin, capture_output=True, text=True, timeout=300, check=False
+        )
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stderr if status else done.stdout
+
+    def json(self, line, **options):
+        return json.loads(self.run(f"{line} -o json", **options))
+
+    def enabled(self):
+        return [role for role, service in self.services.items() if service.enabled.exists()]
+
+    def files(self):
+        return {path.name: path.stat().st_mode & 0o777 for path in self.etc.glob("*")}
+
+    def power_off(self):
+        for service in self.services.values():
+            service.stop(signal.SIGKILL)
+
+    def reboot(self):
+        self.power_off()
+        for role in self.enabled():
+            self.services[role].start()
+
+
+@pytest.fixture
+def machines(tmp_path):
+    with contextlib.ExitStack() as stack:
+        created = [Machine(tmp_path / f"machine-{number}", f"127.0.0.{number}") for number in range(1, 5)]
+        for machine in created:
+            stack.callback(machine.power_off)
+        yield created
+
+
+@pytest.fixture
+def ports():
+    return {name: int(address.split(":")[1]) for name, address in zip(LISTENERS, free_addresses(len(LISTENERS)), strict=True)}
+
+
+@pytest.fixture
+def flags(ports):
+    return " ".join(f"--set {name}={port}" for name, port in ports.items()) + " --set data.cores=1"
+
+
+def wait_for_voters(machine, count):
+    def check():
+        states = sorted(member["state"] for member in machine.json("sluice cluster status")["members"])
+        assert states == ["leader"] + ["voter"] * (count - 1)
+
+    eventually(check)
+
+
+def test_the_printed_commands_form_a_cluster_that_serves_an_api(machines, ports, flags):
+    first, second, third, fourth = machines
+    flags += " --set data.trusted_proxies=192.0.2.0/24,198.51.100.0/24"
+    printed = first.run(f"sluice init --address 127.0.0.1 --machine 127.0.0.2 --machine 127.0.0.3 {flags}")
+    commands = [line for line in printed.splitlines() if line.startswith("sluice join ")]
+    with ThreadPoolExecutor() as pool:
+        assert all("is ready" in output for output in pool.map(Machine.run, [third, second], reversed(commands)))
+    wait_for_voters(first, 3)
+    for name in ("cluster.key", "operator.token"):
+        secret = first.root / "var/lib/sluice-control" / name
+        assert str(secret) in printed and secret.read_text().strip() not in printed
+
+    (added,) = first.json(f"sluice join-command --data-machine 127.0.0.4 {flags}")["joinCommands"]
+    (token,) = added["tokens"]
+    joined = fourth.json(added["command"].replace(token, "--join-token-file -"), stdin=token)
+    assert [(node["role"], node["created"]) for node in joined["nodes"]] == [("data", True)]
+    assert (fourth.enabled(), fourth.files()) == (["data"], {"data.toml": 0o644, "ca.pem": 0o644})
+    assert first.json("sluice cluster token list")["items"] == []
+
+    api_id = first.json("sluice api create shop")["id"]
+    first.run("sluice route create shop 'GET /' --mock '{\"open\": true}'")
+    first.run("sluice api deploy shop --stage prod")
+
+    def check_serving():
+        for machine in machines:
+            url = f"http://{machine.address}:{ports['data.listen.http']}/prod/"
+            try:
+                assert request(url, headers={"Host": f"{api_id}.execute-api.localhost"}).json() == {"open": True}
+            except ConnectionError as error:
+                raise AssertionError(url) from error
+
+    eventually(check_serving)
+    tokens = [word for command in commands for word in command.split() if word.startswith("sluice-join-")]
+    assert len(tokens) == 4
+    for machine in (first, second, third):
+        assert machine.etc.stat().st_mode & 0o777 == 0o755
+        assert machine.files() == {"control.toml": 0o644, "data.toml": 0o644, "ca.pem": 0o644}
+        logs = "".join(service.log.read_text() for service in machine.services.values())
+        assert not any(token in logs for token in tokens)
+        machine.reboot()
+    eventually(check_serving)
+    first.run("sluice cluster status --timeout 60s")
+    wait_for_voters(first, 3)
+
+
+def test_a_failed_join_is_resumed_and_existing_nodes_are_never_replaced(machines, flags):
+    first, second, other, _ = machines
+    init = f"sluice init --address 127.0.0.1 --machine 127.0.0.2 --context prod {flags}"
+    created = first.json(init)
+    (join,) = created["joinCommands"]
+    (data_token,) = [token for token in first.json("sluice cluster token list")["items"] if token["role"] == "data"]
+    first.run(f"sluice cluster token revoke {data_token['id']} --yes")
+    assert "sluice-data has exited: " in (error := second.run(join["command"], status=1)) and "revoked" in error
+    assert (second.enabled(), list(second.files())) == (["control"], ["control.toml"])
+
+    edited = (first.etc / "data.toml").read_text().replace('"json"', '"text"')
+    (first.etc / "data.toml").write_text(edited)
+    repeated = first.json(init)
+    assert (repeated["clusterId"], [node["created"] for node in repeated["nodes"]]) == (created["clusterId"], [False, False])
+    assert "sets cores to 1" in first.run(f"{init} --set data.cores=2", status=1)
+    assert (first.etc / "data.toml").read_text() == edited
+    assert [context["name"] for context in first.json("sluice context list")["items"]] == ["prod"]
+    resumed = second.json(repeated["joinCommands"][0]["command"])
+    assert [(node["role"], node["created"]) for node in resumed["nodes"]] == [("control", False), ("data", True)]
+    wait_for_voters(first, 2)
+
+    assert "already belongs to cluster" in second.run(f"sluice init --address 127.0.0.2 {flags}", status=1)
+    drop_in = Path(f"{other.services['control'].unit}.d/directory.conf")
+    drop_in.parent.mkdir()
+    drop_in.write_text("[Service]\nStateDirectory=moved\nEnvironment=SLUICE_DATA_DIR=%S/moved\n")
+    foreign = other.json(f"sluice init --address 127.0.0.3 --control-only --data-machine 127.0.0.2 {flags}")
+    assert (other.enabled(), foreign["clusterKeyFile"]) == (["control"], f"{other.root}/var/lib/moved/cluster.key")
+    assert f"data node of cluster {created['clusterId']}" in second.run(foreign["joinCommands"][0]["command"], status=1)
+    assert "cannot listen on 192.0.2.1" in other.run(join["command"].replace("127.0.0.2", "192.0.2.1", 1), status=2)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("--machine 127.0.0.1", "listed more than once"),
+        ("--machine 127.0.0.2:7100", "without a port"),
+        ("--control 127.0.0.2", "--machine"),
+        ("--set cores=1", "expected control.KEY=VALUE"),
+        ("--set data.coers=1", "did you mean cores?"),
+        ("--set data.cores=many", "setting cores in --set for the data node"),
+        ("--set data.listen.http=0", "expected a port"),
+        ("--set control.plaintext=true", "cannot be changed with --set"),
+        ("--ttl 8d", "--ttl"),
+    ],
+)
+def test_invalid_flags_change_nothing(machines, flags, arguments, message):
+    machine = machines[0]
+    assert message in machine.run(f"sluice init --address 127.0.0.1 {flags} {arguments}", status=2)
+    assert (machine.etc.exists(), machine.enabled()) == (False, [])
+
+
+def test_an_unprepared_machine_is_left_unchanged(machines, ports, flags):
+    machine, init = machines[0], f"sluice init --address 127.0.0.1 {flags}"
+    with socket.create_server(("127.0.0.1", ports["data.listen.https"])):
+        assert "--set data.listen.https=PORT" in machine.run(init, status=1)
+    machine.services["data"].unit.unlink()
+    assert "sluice-data.service as not-found" in machine.run(init, status=1)
+    (machine.root / "var/lib/sluice-control/raft").mkdir(parents=True)
+    assert "holds the data of an earlier node" in machine.run(init, status=1)
+    (machine.bin / "systemctl").unlink()
+    assert "needs systemd" in machine.run(init, status=1)
+    assert (machine.etc.exists(), machine.enabled()) == (False, [])
+
+
+def test_man_pages_cover_all_programs_and_subcommands(machines):
+    machine = machines[0]
+    pages = machine.json(f"sluice man {machine.root}/man1")["pages"]
+    assert sorted(pages) == sorted(path.name for path in (machine.root / "man1").iterdir())
+    assert {"sluice.1", "sluice-init.1", "sluice-cluster-token-create.1", "sluice-control.1"} <= set(pages)
+    assert "SLUICE_FOLLOW" in (machine.root / "man1/sluice-data.1").read_text()
