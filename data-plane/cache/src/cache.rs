@@ -17,6 +17,11 @@ pub trait Answers: Send + Sync {
     /// Finds an answer, or who is to fetch it. Waits for the fetch of another: the caller says for how long, and leaves its place by
     /// dropping the future.
     fn ask(&self, question: Question, now: Instant) -> BoxFuture<'_, Asked>;
+
+    /// Returns the hit that [`Answers::ask`] would return without waiting. After `None`, call `ask`.
+    fn local_hit(&self, _question: Question, _now: Instant) -> Option<Arc<Entry>> {
+        None
+    }
 }
 
 /// What somebody asks for.
@@ -62,9 +67,7 @@ impl Cache {
 
     /// Finds an answer, or who is to fetch it; see [`Answers::ask`].
     pub async fn ask(&self, question: Question, now: Instant) -> Asked {
-        if question.freshness == Freshness::Kept
-            && let Some(entry) = self.0.kept.find(&question.key, question.epoch, now)
-        {
+        if let Some(entry) = self.local_hit(question, now) {
             return Asked::Hit(entry);
         }
         match self.0.join(question, now) {
@@ -103,6 +106,13 @@ impl Cache {
 impl Answers for Cache {
     fn ask(&self, question: Question, now: Instant) -> BoxFuture<'_, Asked> {
         Box::pin(Self::ask(self, question, now))
+    }
+
+    fn local_hit(&self, question: Question, now: Instant) -> Option<Arc<Entry>> {
+        match question.freshness {
+            Freshness::Kept => self.0.kept.find(&question.key, question.epoch, now),
+            Freshness::New => None,
+        }
     }
 }
 

@@ -13,24 +13,39 @@ impl std::fmt::Debug for Key {
 }
 
 /// What a key is made from, part by part.
-#[derive(Debug, Clone, Default)]
-pub struct KeyParts(blake3::Hasher);
+///
+/// The parts are collected and hashed at once, which is much faster than updating a hasher with a few bytes at a time.
+#[derive(Clone, Default)]
+pub struct KeyParts(Vec<u8>);
+
+/// Omits the parts, which may be credentials.
+impl std::fmt::Debug for KeyParts {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("KeyParts").finish_non_exhaustive()
+    }
+}
 
 impl KeyParts {
+    /// Enough for most keys.
+    const INITIAL_BYTES: usize = 256;
+
     /// Adds a part. Where it ends counts too: `ab` and `c` are other parts than `a` and `bc`.
     pub fn add(&mut self, part: &[u8]) {
-        self.0.update(&(part.len() as u64).to_be_bytes());
-        self.0.update(part);
+        if self.0.is_empty() {
+            self.0.reserve(Self::INITIAL_BYTES);
+        }
+        self.0.extend_from_slice(&(part.len() as u64).to_be_bytes());
+        self.0.extend_from_slice(part);
     }
 
     /// Adds a part that is not there, which is another one than any that is.
     pub fn add_absent(&mut self) {
-        self.0.update(&u64::MAX.to_be_bytes());
+        self.0.extend_from_slice(&u64::MAX.to_be_bytes());
     }
 
     /// The key of these parts.
     pub fn key(&self) -> Key {
-        Key(*self.0.finalize().as_bytes())
+        Key(*blake3::hash(&self.0).as_bytes())
     }
 }
 
@@ -47,6 +62,13 @@ mod tests {
             }
         }
         key.key()
+    }
+
+    /// Nodes of different releases share entries by key.
+    #[test]
+    fn key_is_the_hash_of_length_prefixed_parts() {
+        let bytes = b"\0\0\0\0\0\0\0\x02ab\xff\xff\xff\xff\xff\xff\xff\xff";
+        assert_eq!(key(&[Some("ab"), None]).0, *blake3::hash(bytes).as_bytes());
     }
 
     #[test]

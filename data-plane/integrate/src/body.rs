@@ -1,6 +1,6 @@
 //! The body of a backend's answer on its way to the client.
 //!
-//! Promise: a body that was there with its head is one slice of what was read, and its connection is idle again before
+//! Promise: a small body that was there with its head is one slice of what was read, and its connection is idle again before
 //! the client sees the answer; a longer one streams, and never is more of it held than one read. A body that ends too
 //! early is an error, never a shorter body. Its end does not wait for the end of the request: see `remainder`.
 //! Dropping it closes its connection.
@@ -25,10 +25,8 @@ use crate::response::Framing;
 use crate::stall::Stall;
 use crate::streaming::tunnel::Tunnel;
 
-/// Room made for a read of a body of unknown length, in bytes: it doubles while reads fill it.
-const ROOM_BYTES_MIN: usize = 8 * 1024;
-/// Most room made for a read, in bytes: a body of 100 KB then takes two reads.
-const ROOM_BYTES_MAX: usize = 64 * 1024;
+/// The largest body that becomes a [`Body::Full`]. Those do not count toward the memory limit for buffered bodies.
+const FULL_BYTES_MAX: usize = 8 * 1024;
 
 /// An answer's body. Its errors are faults of the backend, or of the client's upload that was still running.
 #[derive(Debug, Default)]
@@ -126,7 +124,7 @@ impl http_body::Body for Body {
 #[derive(Debug)]
 pub struct Download {
     /// `None` once the exchange is over.
-    conn: Option<Conn>,
+    conn: Option<Box<Conn>>,
     backend: Rc<Backend>,
     framing: Framing,
     /// Data that was read ahead.
@@ -137,14 +135,12 @@ pub struct Download {
     /// The request was given up because the client did not send it in time.
     client_was_late: bool,
     persistent: bool,
-    /// Room for the next read of a body of unknown length, in bytes.
-    room: usize,
     stall: Stall,
 }
 
 /// What a response's body needs to begin.
 pub(crate) struct Beginning {
-    pub(crate) conn: Conn,
+    pub(crate) conn: Box<Conn>,
     pub(crate) backend: Rc<Backend>,
     pub(crate) framing: Framing,
     pub(crate) persistent: bool,
@@ -163,7 +159,7 @@ impl Beginning {
         let whole = is_whole(&mut self.framing, &mut self.conn.buffer);
         Ok(match first {
             Decoded::End(None) => self.ended(Body::Empty),
-            Decoded::Data(data) if whole => self.ended(Body::Full(data)),
+            Decoded::Data(data) if whole && data.len() <= FULL_BYTES_MAX => self.ended(Body::Full(data)),
             Decoded::Data(data) => self.streaming(Some(data), None),
             Decoded::End(trailers) => self.streaming(None, trailers),
             Decoded::NeedsMore => self.streaming(None, None),
@@ -185,7 +181,6 @@ impl Beginning {
             upload: self.upload,
             client_was_late: false,
             persistent: self.persistent,
-            room: ROOM_BYTES_MIN,
             stall: Stall::new(self.stall_after),
         }))
     }
@@ -263,11 +258,8 @@ impl Download {
     /// Reads once.
     fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
         let Some(conn) = &mut self.conn else { return Poll::Ready(Ok(())) };
-        let room = match self.framing {
-            Framing::Length { left } => usize::try_from(left).unwrap_or(usize::MAX).clamp(1, ROOM_BYTES_MAX),
-            Framing::Chunked(_) | Framing::UntilClose => self.room,
-        };
-        match conn.poll_read(cx, room) {
+        conn.release_buffer();
+        match conn.poll_fill(cx) {
             Poll::Pending => self.poll_stall(cx).map(Err),
             Poll::Ready(Ok(0)) if self.framing == Framing::UntilClose => {
                 self.framing = Framing::Length { left: 0 };
@@ -281,12 +273,7 @@ impl Download {
                 FaultKind::Reset,
                 format!("connection failed before the end of the body: {error}"),
             ))),
-            Poll::Ready(Ok(count)) => {
-                if count >= self.room {
-                    self.room = (self.room * 2).min(ROOM_BYTES_MAX);
-                }
-                Poll::Ready(Ok(()))
-            }
+            Poll::Ready(Ok(_)) => Poll::Ready(Ok(())),
         }
     }
 
@@ -303,9 +290,7 @@ impl Download {
     fn end(&mut self) {
         if let Some(mut conn) = self.conn.take() {
             // What a long body was read into is not kept while the connection is idle.
-            if conn.buffer.is_empty() {
-                conn.buffer = BytesMut::new();
-            }
+            conn.release_buffer();
             part(&self.backend, conn, self.upload.take(), self.persistent);
         }
     }
@@ -325,7 +310,7 @@ impl Download {
 
 /// Lets go of the connection of an exchange whose answer is whole. What follows the answer would be taken for the next
 /// one (RFC 9112, section 9.3); a request that is not whole is finished first, where the backend keeps the connection.
-fn part(backend: &Rc<Backend>, conn: Conn, upload: Option<Box<Remainder>>, persistent: bool) {
+fn part(backend: &Rc<Backend>, conn: Box<Conn>, upload: Option<Box<Remainder>>, persistent: bool) {
     if !persistent || !conn.buffer.is_empty() {
         return;
     }

@@ -4,15 +4,18 @@
 //! are read past; dropping the future of an exchange closes the connection.
 //! Absent: pipelining, and passing interim responses on: the HTTP engine towards clients cannot send them.
 
+use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
-use tokio::time::Instant;
+use tokio::task::coop::unconstrained;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::counters::{Counters, add, less};
 use crate::fault::{Fault, FaultKind};
@@ -22,12 +25,19 @@ use crate::response::{Asked, Head, HeadReader};
 use crate::tls::explain_alert;
 use crate::upload::{Upload, UploadStopped};
 
-/// Room made before a read of a head, in bytes.
-const HEAD_READ_BYTES: usize = 8 * 1024;
+/// The size of one read. A response up to this size can be relayed with one read and one write.
+const READ_BYTES: usize = 128 * 1024;
+/// A read up to this size is copied, so that a slow client of a small response does not retain a whole read buffer.
+const COPIED_READ_BYTES_MAX: usize = 32 * 1024;
 /// Most interim responses before a final one.
 const INTERIM_MAX: u32 = 16;
 /// How long before a backend's announced keep-alive timeout its connection is retired; at most half of that timeout.
 const KEEP_ALIVE_MARGIN: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// All connections of a core read into this buffer, so it stays in the CPU cache and a waiting connection needs none.
+    static READ_BUFFER: RefCell<BytesMut> = RefCell::default();
+}
 
 /// A connection that is busy with at most one exchange.
 #[derive(Debug)]
@@ -42,6 +52,8 @@ pub(crate) struct Conn {
     pub(crate) expires: Option<Instant>,
     /// `None` if the address did not come from the backend's host name.
     peer: Option<ResolvedAddress>,
+    /// The deadline of the latest exchange. Postponing a timer is much cheaper than registering and removing one.
+    timer: Option<Pin<Box<Sleep>>>,
     _open: Open,
 }
 
@@ -62,6 +74,7 @@ impl Conn {
             reused: false,
             expires: None,
             peer,
+            timer: None,
             _open: open,
         }
     }
@@ -78,19 +91,29 @@ impl Conn {
             && self.io.is_quiet()
     }
 
-    /// Sends what it can of `upload`, and returns the head of the final response as soon as it is there.
-    pub(crate) async fn exchange(
+    /// Sends what it can of `upload`, and returns the head of the final response as soon as it is there. Returns `None`
+    /// if `deadline` passes first.
+    pub(crate) fn exchange(
         &mut self,
         upload: &mut Upload,
         asked: Asked,
         head_bytes_max: usize,
-    ) -> Result<Head, Failed> {
+        deadline: Instant,
+    ) -> impl Future<Output = Option<Result<Head, Failed>>> {
         let mut attempt = Attempt { upload, refused: None, interim: 0, received: 0 };
-        std::future::poll_fn(|cx| {
-            let polled = self.poll_exchange(cx, &mut attempt, asked, head_bytes_max);
-            polled.map_err(|fault| Failed { fault, received: attempt.received })
+        poll_fn(move |cx| match self.poll_exchange(cx, &mut attempt, asked, head_bytes_max) {
+            Poll::Ready(head) => Poll::Ready(Some(head.map_err(|fault| Failed { fault, received: attempt.received }))),
+            Poll::Pending => self.poll_deadline(cx, deadline).map(|()| None),
         })
-        .await
+    }
+
+    fn poll_deadline(&mut self, cx: &mut Context<'_>, deadline: Instant) -> Poll<()> {
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline)));
+        if timer.deadline() != deadline {
+            timer.as_mut().reset(deadline);
+        }
+        // An upload that uses the task's whole budget in every poll must still time out.
+        pin!(unconstrained(timer.as_mut())).poll(cx)
     }
 
     fn poll_exchange(
@@ -109,7 +132,7 @@ impl Conn {
             }
         }
         loop {
-            let count = match self.poll_read(cx, HEAD_READ_BYTES) {
+            let count = match self.poll_fill(cx) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Ok(0)) => return Poll::Ready(Err(attempt.ended(None))),
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(attempt.ended(Some(error)))),
@@ -142,11 +165,27 @@ impl Conn {
         Ok(None)
     }
 
-    /// Reads into the buffer's end, at least `room` bytes where so many are there.
-    pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>, room: usize) -> Poll<io::Result<usize>> {
-        self.buffer.reserve(room);
-        let read = pin!(self.io.read_buf(&mut self.buffer));
-        read.poll(cx)
+    /// Reads once, and appends the bytes to `buffer`.
+    pub(crate) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        READ_BUFFER.with_borrow_mut(|shared| {
+            // This reuses the allocation unless a previous read is still on its way to a client.
+            shared.reserve(READ_BYTES);
+            let count = ready!(pin!(self.io.read_buf(shared)).poll(cx))?;
+            if count > COPIED_READ_BYTES_MAX && self.buffer.is_empty() {
+                self.buffer = shared.split();
+            } else {
+                self.buffer.extend_from_slice(shared);
+                shared.clear();
+            }
+            Poll::Ready(Ok(count))
+        })
+    }
+
+    /// Releases the allocation of `buffer` if it is empty.
+    pub(crate) fn release_buffer(&mut self) {
+        if self.buffer.is_empty() {
+            self.buffer = BytesMut::new();
+        }
     }
 }
 

@@ -44,7 +44,8 @@ pub(crate) struct Backend {
     pub(crate) server_name: Option<ServerName<'static>>,
     /// The certificate that its connections present. Callers with different certificates never share a connection.
     pub(crate) certificate: Option<Arc<CompiledCertificate>>,
-    idle: RefCell<Vec<Conn>>,
+    #[expect(clippy::vec_box, reason = "every request moves a connection several times")]
+    idle: RefCell<Vec<Box<Conn>>>,
     shared: Rc<Shared>,
 }
 
@@ -136,7 +137,7 @@ impl Backend {
     }
 
     /// An idle connection that still lives, the one used last.
-    pub(crate) fn take(&self) -> Option<Conn> {
+    pub(crate) fn take(&self) -> Option<Box<Conn>> {
         let mut idle = self.idle.borrow_mut();
         let counters = &self.shared.counters;
         while let Some(mut conn) = idle.pop() {
@@ -151,7 +152,7 @@ impl Backend {
     }
 
     /// Keeps a connection whose exchange has ended well; closes it when there are enough.
-    pub(crate) fn put(&self, mut conn: Conn) {
+    pub(crate) fn put(&self, mut conn: Box<Conn>) {
         debug_assert!(conn.buffer.is_empty(), "a connection with bytes left over is not kept");
         let mut idle = self.idle.borrow_mut();
         let Shared { settings, counters } = &*self.shared;

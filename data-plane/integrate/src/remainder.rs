@@ -24,9 +24,6 @@ use crate::pool::Backend;
 use crate::settings::UpstreamSettings;
 use crate::upload::{Upload, UploadStopped};
 
-/// Room for what a backend must not say, in bytes.
-const WATCH_BYTES: usize = 16;
-
 /// The remainders of one core.
 #[derive(Debug)]
 pub(crate) struct Remainders {
@@ -127,7 +124,7 @@ impl Remainder {
     }
 
     /// Goes on after the answer, beside whatever the core does next, and keeps the connection if all of it was taken.
-    pub(crate) fn outlive_its_answer(mut self: Box<Self>, backend: Rc<Backend>, mut conn: Conn) {
+    pub(crate) fn outlive_its_answer(mut self: Box<Self>, backend: Rc<Backend>, mut conn: Box<Conn>) {
         // Ends within its time; `Remainders` counts it, and `none` waits for it.
         tokio::task::spawn_local(async move {
             if let Ended::Taken = poll_fn(|cx| self.poll_alone(cx, &mut conn)).await {
@@ -141,6 +138,6 @@ impl Remainder {
             return Poll::Ready(ended);
         }
         // Its answer was whole: an end, and anything else it says, ends the exchange.
-        conn.poll_read(cx, WATCH_BYTES).map(|_| Ended::Refused)
+        conn.poll_fill(cx).map(|_| Ended::Refused)
     }
 }

@@ -287,8 +287,7 @@ impl Core {
             (backend, conn, head) = exchanged.await?;
         } else {
             backend = self.pool.backend(proxy, call.values, None)?;
-            let exchanged = timeout_at(deadline, self.exchange(&backend, method, &mut upload, Duration::MAX)).await;
-            (conn, head) = exchanged.unwrap_or_else(|_| Err(out_of_time(&upload)))?;
+            (conn, head) = self.exchange(&backend, method, &mut upload, Duration::MAX, deadline).await?;
         }
         let upload = (!upload.is_complete()).then(|| self.answered_early(upload, &mut head)).flatten();
         let body = Beginning {
@@ -326,19 +325,21 @@ impl Core {
         })
     }
 
-    /// Sends a request to `backend`, on a new connection if need be: that is opened `within` a time.
+    /// Sends a request to `backend`, on a new connection if need be: that is opened `within` a time. The response
+    /// head must arrive before `deadline`.
     async fn exchange(
         &self,
         backend: &Backend,
         method: &Method,
         upload: &mut Upload,
         within: Duration,
-    ) -> Result<(Conn, Head), Fault> {
+        deadline: Instant,
+    ) -> Result<(Box<Conn>, Head), Fault> {
         let other = if upload.is_upgrade { Asked::Upgrade } else { Asked::Other };
         let asked = if *method == Method::HEAD { Asked::Head } else { other };
         let head_bytes_max = self.settings.response_head_bytes_max.min(usize::from(u16::MAX));
         if let Some(mut conn) = backend.take() {
-            match conn.exchange(upload, asked, head_bytes_max).await {
+            match conn.exchange(upload, asked, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
                 Ok(head) => return Ok((conn, head)),
                 Err(failed) => {
                     give_up_or_rewind(method, upload, failed, conn.reused)?;
@@ -347,8 +348,9 @@ impl Core {
             }
         }
         // In a box: it is rare, and most of what this future would be.
-        let mut conn = Box::pin(self.dialer.dial(backend, within)).await?;
-        match conn.exchange(upload, asked, head_bytes_max).await {
+        let dialed = Box::pin(timeout_at(deadline, self.dialer.dial(backend, within))).await;
+        let mut conn = Box::new(dialed.map_err(|_| out_of_time(upload))??);
+        match conn.exchange(upload, asked, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
             Ok(head) => Ok((conn, head)),
             Err(failed) => Err(Fault { retry: retry(upload), ..failed.fault }),
         }

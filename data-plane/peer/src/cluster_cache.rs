@@ -40,6 +40,12 @@ impl Answers for ClusterCache {
     fn ask(&self, question: Question, now: Instant) -> BoxFuture<'_, Asked> {
         Box::pin(self.find(question, now))
     }
+
+    fn local_hit(&self, question: Question, now: Instant) -> Option<Arc<Entry>> {
+        let is_remote = self.members.load().owner(&question.key).is_some_and(|owner| owner.way.is_some());
+        let cache = if is_remote { &self.near } else { &self.own };
+        cache.local_hit(question, now)
+    }
 }
 
 impl ClusterCache {

@@ -28,7 +28,7 @@ pub(crate) struct Fault {
     /// For logs; never sent to the caller.
     pub(crate) detail: Cow<'static, str>,
     /// The rate limit headers of the response, if the stage sends them.
-    pub(crate) limited: Option<RateLimitStatus>,
+    pub(crate) limited: Option<Box<RateLimitStatus>>,
     /// Details for the client, in addition to the kind's default message.
     pub(crate) said: Option<Box<ErrorDetails>>,
 }
@@ -81,7 +81,7 @@ impl Fault {
 
     /// Adds rate limit headers.
     pub(crate) fn with_rate_limit(self, limited: Option<RateLimitStatus>) -> Self {
-        Self { limited, ..self }
+        Self { limited: limited.map(Box::new), ..self }
     }
 
     /// Adds request-specific details.

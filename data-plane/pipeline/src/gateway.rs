@@ -198,8 +198,8 @@ impl Gateway {
         let connection = forwarded.as_deref().unwrap_or(connection);
         let started = Instant::now();
         let id = self.core.ids.draw(self.core.clock.epoch_ms(started));
-        let mut completion = CompletionGuard(Exchange::new(id, started, client, Rc::clone(&self.core)));
-        let exchange = &mut completion.0;
+        let mut completion = CompletionGuard(Box::new(Exchange::new(id, started, client, Rc::clone(&self.core))));
+        let exchange = &mut *completion.0;
         if let Some(trace) = trace {
             trace.hide_those_of(parts, &RedactedNames::default());
             exchange.watch(trace.clone());
@@ -211,7 +211,7 @@ impl Gateway {
         let received = Received::read(parts, body, connection, is_rest_api);
         let outcome = match received {
             Ok(received) => {
-                // Pinned in place: the future has about 4 KiB, which `catch_unwind` and `await` would move.
+                // Pinned in place: the future is large, and `catch_unwind` and `await` would move it.
                 let mut outcome =
                     AssertUnwindSafe(pin!(self.pipeline.run(received, view.as_deref(), exchange))).catch_unwind().await;
                 if let Ok(Err(Halt::Fault(fault))) = &mut outcome {

@@ -8,7 +8,7 @@ use http::Method;
 use sluice_compile::{CompiledVpcLink, HttpProxy};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Core, out_of_time};
+use super::Core;
 use crate::call::Values;
 use crate::conn::Conn;
 use crate::counters::add;
@@ -32,7 +32,7 @@ impl Core {
         method: &Method,
         upload: &mut Upload,
         deadline: Instant,
-    ) -> Result<(Rc<Backend>, Conn, Head), Fault> {
+    ) -> Result<(Rc<Backend>, Box<Conn>, Head), Fault> {
         let resolved = timeout_at(deadline, self.links.link(link, &self.dialer.names)).await;
         let slow =
             |_| Err(Fault::before_sending(FaultKind::Resolve, "timed out resolving the targets of the VPC link"));
@@ -45,8 +45,7 @@ impl Core {
             let is_last = tried.len() + 1 >= link.len().min(TRIED_MAX);
             let within = if is_last { Duration::MAX } else { CONNECT_WITHIN };
             let departures = upload.departures();
-            let exchanged = timeout_at(deadline, self.exchange(&backend, method, upload, within)).await;
-            let fault = match exchanged.unwrap_or_else(|_| Err(out_of_time(upload))) {
+            let fault = match self.exchange(&backend, method, upload, within, deadline).await {
                 Ok((conn, head)) => {
                     if head.status.is_server_error() {
                         owed.answered_failure();

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use http::{HeaderValue, Method, StatusCode, header};
 use sluice_compile::{HttpProxy, Transfer};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::{Core, Upstreams, out_of_time};
+use super::{Core, Upstreams};
 use crate::body::{Beginning, Body};
 use crate::call::{Answer, Call};
 use crate::fault::Fault;
@@ -74,8 +74,7 @@ impl Core {
             self.exchange_linked(link, (proxy, call.values), method, &mut upload, deadline).await?
         } else {
             let backend = self.pool.backend(proxy, call.values, None)?;
-            let exchanged = timeout_at(deadline, self.exchange(&backend, method, &mut upload, Duration::MAX)).await;
-            let (conn, head) = exchanged.unwrap_or_else(|_| Err(out_of_time(&upload)))?;
+            let (conn, head) = self.exchange(&backend, method, &mut upload, Duration::MAX, deadline).await?;
             (backend, conn, head)
         };
         let idle_timeout = self.settings.body_stall;
@@ -83,7 +82,7 @@ impl Core {
             head.headers.remove(REMAPPED_CONNECTION);
             head.headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
             head.headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
-            Body::Upgraded(Box::new(Tunnel { backend: conn, idle_timeout }))
+            Body::Upgraded(Box::new(Tunnel { backend: *conn, idle_timeout }))
         } else {
             // Servers often stop serving HTTP on a connection whose handshake they rejected.
             let framing = head.framing;

@@ -150,7 +150,7 @@ pub(crate) fn trace_id(core: &Core, sent: &HeaderMap, exchange: &Exchange, phase
         Some(RequestSpan { span, record: Some(_), .. }) => span.of_phase(phase).trace_id_header(),
         Some(traced) => traced.span.trace_id_header(),
         None => sent.get(&TRACE_ID).cloned().unwrap_or_else(|| {
-            let epoch_s = epoch_ms(SystemTime::now()) / 1_000;
+            let epoch_s = core.clock.epoch_ms(exchange.started()) / 1_000;
             core.ids.render_trace(exchange.id(), epoch_s)
         }),
     }

@@ -15,7 +15,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::limits::headers::RateLimitStatus;
 use crate::limits::{Demands, Throttled};
 use crate::phases::authorize::{Authorized, Caller};
-use crate::phases::guard::{Guarded, explain_limits};
+use crate::phases::guard::explain_limits;
 use crate::phases::phase::{Flow, Phase};
 use crate::telemetry::counters::ThrottledBy;
 use crate::telemetry::phase_name;
@@ -53,7 +53,7 @@ impl<'v> Phase<'v> for Admit {
         let demands = Demands::new(of_method, of_plan);
         let limits = &self.core.limits;
         if let Err(Throttled(id)) = limits.take(exchange.started(), &demands).done().await {
-            limits.give_back(&authorized.guarded.held);
+            limits.give_back(&authorized.guarded.tokens());
             exchange.throttled(ThrottledBy::Plan);
             let limited = RateLimitStatus::refused("plan", routed.stage, &**limits, (&demands, id));
             let fault = Fault::new(FaultKind::Throttled, "the usage plan's rate limit was exceeded");
@@ -65,7 +65,7 @@ impl<'v> Phase<'v> for Admit {
         let usage = plan.usage(key);
         if let Err(shortage) = limits.count(exchange.started(), &usage).done().await {
             limits.give_back(&demands);
-            limits.give_back(&authorized.guarded.held);
+            limits.give_back(&authorized.guarded.tokens());
             exchange.throttled(ThrottledBy::Quota);
             let is_told = routed.stage.rate_limit_headers;
             let limited = is_told.then(|| RateLimitStatus::by_quota(plan, SystemTime::now(), shortage)).flatten();
@@ -86,11 +86,12 @@ impl<'v> Phase<'v> for Admit {
 impl Admit {
     /// Reports the limit with the fewest tokens left, if the stage sends rate limit headers.
     fn set_rate_limit(&self, authorized: &Authorized<'_>, of_plan: &Demands, exchange: &mut Exchange) {
-        let Guarded { routed, held } = &authorized.guarded;
+        let routed = &authorized.guarded.routed;
         if !routed.stage.rate_limit_headers {
             return;
         }
         let account = routed.view.snapshot.account.map(|account| account.id);
+        let held = authorized.guarded.tokens();
         let of_all = held.iter().map(|rate| (if account == Some(rate.id) { "account" } else { "stage" }, rate));
         let limits = of_all.chain(of_plan.iter().map(|rate| ("plan", rate)));
         let limits = limits.map(|(policy, rate)| (policy, rate, self.core.limits.left(exchange.started(), rate)));

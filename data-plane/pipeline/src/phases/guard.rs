@@ -30,8 +30,13 @@ pub(crate) struct Guard {
 #[derive(Debug)]
 pub(crate) struct Guarded<'v> {
     pub(crate) routed: Box<Routed<'v>>,
-    /// The tokens taken; returned if a later limit rejects the request.
-    pub(crate) held: Demands,
+}
+
+impl Guarded<'_> {
+    /// The tokens that this phase takes; they are returned if a later limit rejects the request.
+    pub(crate) fn tokens(&self) -> Demands {
+        Demands::new(self.routed.view.snapshot.account, self.routed.route.throttle)
+    }
 }
 
 impl<'v> Phase<'v> for Guard {
@@ -40,27 +45,29 @@ impl<'v> Phase<'v> for Guard {
     const NAME: &'static str = phase_name::GUARD;
 
     async fn run(&self, routed: Box<Routed<'v>>, exchange: &mut Exchange) -> Flow<Guarded<'v>> {
-        let account = routed.view.snapshot.account;
-        let held = Demands::new(account, routed.route.throttle);
         exchange.explain(Self::NAME, "limits", || {
-            explain_limits([("account", account), ("stage", routed.route.throttle)], None)
+            explain_limits([("account", routed.view.snapshot.account), ("stage", routed.route.throttle)], None)
         });
-        if let Err(Throttled(id)) = self.core.limits.take(exchange.started(), &held).done().await {
+        let guarded = Guarded { routed };
+        let routed = &guarded.routed;
+        let taking = self.core.limits.take(exchange.started(), &guarded.tokens());
+        if let Err(Throttled(id)) = taking.done().await {
+            let account = routed.view.snapshot.account;
             let (by, policy, detail) = match account.filter(|account| account.id == id) {
                 Some(_) => (ThrottledBy::Account, "account", "the account-level rate limit was exceeded"),
                 None => (ThrottledBy::Method, "stage", "the stage's rate limit for this method was exceeded"),
             };
             exchange.throttled(by);
-            let limited = RateLimitStatus::refused(policy, routed.stage, &*self.core.limits, (&held, id));
+            let limited = RateLimitStatus::refused(policy, routed.stage, &*self.core.limits, (&guarded.tokens(), id));
             return Err(Fault::new(FaultKind::Throttled, detail).with_rate_limit(limited).into());
         }
-        if account.is_some() {
+        if routed.view.snapshot.account.is_some() {
             self.core.tally.let_in(ThrottledBy::Account);
         }
         if routed.route.throttle.is_some() {
             self.core.tally.let_in(ThrottledBy::Method);
         }
-        Ok(Guarded { routed, held })
+        Ok(guarded)
     }
 }
 

@@ -49,7 +49,7 @@ impl<'v> Phase<'v> for Inspect {
                 Ok(Some(head)) => resolved.received.parts = changed_head.get_or_init(|| head),
                 Err(fault) => {
                     // The method's metrics, execution log and redacted path variables apply to a rejected request too.
-                    drop(Route.run(resolved, exchange).await);
+                    drop(Route::find(resolved, exchange));
                     return Err(fault.into());
                 }
             }

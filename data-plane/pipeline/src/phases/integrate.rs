@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::HeaderMap;
+use sluice_cache::Entry;
 use sluice_compile::{HttpProxy, Scheme as UriScheme};
 use sluice_integrate::{Answer, Body, Call, Passed, RequestBody, answer_mock};
 use sluice_model::protocol::Protocol;
@@ -18,16 +19,18 @@ use sluice_model::protocol::Protocol;
 use self::reverse_proxy::rewrite_location;
 use crate::context::exchange::{Exchange, IntegrationStatus};
 use crate::context::per_core::Core;
-use crate::context::request_span::RequestSpan;
+use crate::context::request_span::{RequestSpan, trace_id};
+use crate::context::values::RequestValues;
 use crate::fault::Fault;
 use crate::fault::integration::{call_fault, response_fault};
 use crate::phases::map_request::{Mapped, Target};
 use crate::phases::phase::{Flow, Phase};
 use crate::phases::shared::cache::cacheability::without_conditions;
-use crate::phases::shared::cache::{CacheContext, look_up};
+use crate::phases::shared::cache::{self, CacheContext, Lookup};
 use crate::phases::shared::mapping::{Next, call_with};
 use crate::phases::shared::{function, mapping};
 use crate::redact::RedactionReason;
+use crate::request::headers::TRACE_ID;
 use crate::telemetry::phase_name;
 use crate::telemetry::step_recorder::{Depth, message, texts, with_body, without_constants, without_credentials};
 use crate::util::text::lossy;
@@ -46,7 +49,7 @@ pub(crate) struct Integrated<'v> {
     pub(crate) answer: Answer,
     /// The request, if the response needs mapping, conversion or compression.
     pub(crate) mapped: Option<Box<Mapped<'v>>>,
-    /// Set only for methods with caching.
+    /// Set only if the cache may have to store the response or add a warning to it.
     pub(crate) cached: Option<Box<CacheContext>>,
 }
 
@@ -60,9 +63,13 @@ impl<'v> Phase<'v> for Integrate {
         let reverse_proxy = ReverseProxy::new(&self.core, &mapped, exchange);
         let reverse_proxy = reverse_proxy.as_deref();
         if let Some(caching) = mapped.routed.route.caching {
+            let query = match cache::look_up(&self.core, &mapped, reverse_proxy, caching, exchange)? {
+                Lookup::Hit(entry) => return Ok(from_cache(&entry, mapped, None, reverse_proxy)),
+                Lookup::Undecided(query) => query,
+            };
             // Boxed, to keep the future small for other requests.
-            match Box::pin(look_up(&self.core, &mapped, reverse_proxy, caching, exchange)).await? {
-                (Some(answer), found) => return Ok(from_cache(answer, mapped, found, reverse_proxy)),
+            match Box::pin(query.finish(&self.core, &mapped, caching, exchange)).await? {
+                (Some(entry), found) => return Ok(from_cache(&entry, mapped, Some(found), reverse_proxy)),
                 (None, looked_up) => cached = Some(looked_up),
             }
         }
@@ -78,17 +85,15 @@ impl<'v> Phase<'v> for Integrate {
         let outcome = match &mapped.target {
             Target::Mock(mock) => answer_mock(mock, values.request.headers, &values)
                 .inspect_err(|fault| self.core.upstreams.counters().failed(fault.kind)),
-            Target::HttpProxy { proxy, trace_id } => {
+            Target::HttpProxy { proxy } => {
                 let proxy = reverse_proxy.map_or(*proxy, |reverse_proxy| &reverse_proxy.integration);
+                let sent = values.request.headers;
                 let is_for_all = cached.as_ref().is_some_and(|cached| cached.is_fetching());
-                let unconditional = is_for_all.then(|| without_conditions(values.request.headers)).flatten();
-                let headers = unconditional.as_ref().unwrap_or(values.request.headers);
-                let query = values.request.uri.query().unwrap_or_default();
-                let traceparent = exchange.traced().map(RequestSpan::traceparent);
-                let call = call_with(headers, body, &mapped.routed, &values);
-                let passed = if exchange.protocol() == Protocol::Http { Passed::HttpApi } else { Passed::All };
-                let mut call = Call { query, passed, trace_id: trace_id.as_ref(), traceparent, ..call };
-                note_call(exchange, proxy, &mut call);
+                let unconditional = is_for_all.then(|| without_conditions(sent).map(Box::new)).flatten();
+                let needs_trace_id = exchange.traced().is_some() || !sent.contains_key(&TRACE_ID);
+                let trace_id = needs_trace_id.then(|| trace_id(&self.core, sent, exchange, Self::NAME));
+                let call = call_with(unconditional.as_deref().unwrap_or(sent), body, &mapped.routed, &values, began);
+                let call = proxy_call(Call { trace_id: trace_id.as_ref(), ..call }, proxy, &values, exchange);
                 let settings = (mapped.routed.route.method.transfer, values.request.version);
                 if settings.0.is_default() {
                     self.core.upstreams.call(proxy, call).await
@@ -100,8 +105,8 @@ impl<'v> Phase<'v> for Integrate {
                 return Box::pin(aggregate::integrate(calls, mapped, body.is_undone(), cached, exchange)).await;
             }
             Target::Prepared(prepared) => {
-                let call = call_with(values.request.headers, body, &mapped.routed, &values);
-                self.call_prepared(&prepared.next, call, exchange).await
+                let call = call_with(values.request.headers, body, &mapped.routed, &values, began);
+                Box::pin(self.call_prepared(&prepared.next, call, exchange)).await
             }
             Target::Function(invoked) => {
                 Box::pin(function::call(&self.core, invoked, body, (&mapped.routed, &values, exchange))).await
@@ -159,16 +164,31 @@ impl Integrate {
     }
 }
 
+/// Completes and records the call of an HTTP proxy integration.
+fn proxy_call<'a>(
+    mut call: Call<'a>,
+    proxy: &HttpProxy,
+    values: &'a RequestValues<'_>,
+    exchange: &'a Exchange,
+) -> Call<'a> {
+    call.query = values.request.uri.query().unwrap_or_default();
+    call.passed = if exchange.protocol() == Protocol::Http { Passed::HttpApi } else { Passed::All };
+    call.traceparent = exchange.traced().map(RequestSpan::traceparent);
+    note_call(exchange, proxy, &mut call);
+    call
+}
+
 /// A response from the stage's cache.
 fn from_cache<'v>(
-    mut answer: Answer,
+    entry: &Entry,
     mapped: Mapped<'v>,
-    found: Box<CacheContext>,
+    cached: Option<Box<CacheContext>>,
     reverse_proxy: Option<&ReverseProxy>,
 ) -> Integrated<'v> {
+    let mut answer = cache::response(entry);
     rewrite_location(reverse_proxy, &mut answer.headers);
     let mapped = (!mapped.is_passthrough()).then(|| Box::new(mapped));
-    Integrated { answer, mapped, cached: Some(found) }
+    Integrated { answer, mapped, cached }
 }
 
 /// The status of what was called, as the access log names it.

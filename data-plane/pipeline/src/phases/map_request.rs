@@ -7,13 +7,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use http::{HeaderValue, Method};
+use http::Method;
 use sluice_compile::{Aggregate, CompiledIntegration, HttpProxy, Invocation, Mock, Signing};
 use sluice_integrate::RequestBody;
 
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
-use crate::context::request_span::trace_id;
 use crate::context::values::{BufferedBody, Captured, RequestValues, RouteView, StageView};
 use crate::fault::integration::call_fault;
 use crate::fault::{Fault, FaultKind};
@@ -24,7 +23,6 @@ use crate::phases::shared::function::Invoked;
 use crate::phases::shared::mapping::{Callee, Prepared};
 use crate::phases::shared::{function, mapping, payload};
 use crate::phases::validate::Validated;
-use crate::request::headers::TRACE_ID;
 use crate::telemetry::phase_name;
 use crate::telemetry::spans::Callee as TracedCallee;
 
@@ -49,8 +47,6 @@ pub(crate) enum Target<'v> {
     HttpProxy {
         /// The backend and its mappings.
         proxy: &'v HttpProxy,
-        /// For a request that came without one, or whose stage has tracing.
-        trace_id: Option<HeaderValue>,
     },
     /// The gateway itself.
     Mock(&'v Mock),
@@ -83,10 +79,7 @@ impl<'v> Phase<'v> for MapRequest {
                     let body = std::mem::replace(&mut routed.received.body, RequestBody::empty());
                     routed.received.body = Box::pin(payload::convert(&self.core, body, conversion)).await?;
                 }
-                let sent = &routed.received.parts.headers;
-                let is_sent = exchange.traced().is_none() && sent.contains_key(&TRACE_ID);
-                let trace_id = || trace_id(&self.core, sent, exchange, "integrate");
-                Target::HttpProxy { proxy, trace_id: (!is_sent).then(trace_id) }
+                Target::HttpProxy { proxy }
             }
             CompiledIntegration::Mock(mock) => {
                 payload::check_transformable(&routed)?;
@@ -134,7 +127,7 @@ impl Target<'_> {
     /// The backend or Invoke endpoint; `None` for a mock or an aggregate.
     fn backend(&self) -> Option<&HttpProxy> {
         match self {
-            Self::HttpProxy { proxy, .. } => Some(proxy),
+            Self::HttpProxy { proxy } => Some(proxy),
             Self::Mock(_) | Self::Aggregate(_) => None,
             Self::Function(invoked) => Some(&invoked.invocation.backend),
             Self::Prepared(prepared) => prepared.backend(),

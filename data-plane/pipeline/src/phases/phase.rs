@@ -28,19 +28,24 @@ impl From<Fault> for Halt {
     }
 }
 
-/// One phase of the pipeline; `'v` is the lifetime of the request's snapshot view.
+/// A phase that may wait; `resolve` and `route` never do, and are plain functions. `'v` is the lifetime of the request's snapshot view.
 pub(crate) trait Phase<'v> {
     /// The result of the previous phase.
     type In;
     /// The result that only this phase produces.
     type Out;
-    /// The phase's name, for logs.
+    /// The phase's name in logs, faults and spans; one of `phase_name::ALL`.
     const NAME: &'static str;
-    /// The name in faults and spans; one of `phase_name::ALL`.
-    const REPORTED_NAME: &'static str = Self::NAME;
 
     /// Runs the phase.
     async fn run(&self, input: Self::In, exchange: &mut Exchange) -> Flow<Self::Out>;
+}
+
+/// Records the start of a phase.
+#[inline]
+pub(crate) fn enter(name: &'static str, exchange: &mut Exchange) {
+    exchange.enter(name);
+    debug!(request_id = %exchange.id().uuid(), phase = name, "phase started");
 }
 
 /// Starts one phase.
@@ -49,8 +54,7 @@ pub(crate) fn step<'v, P: Phase<'v>>(
     input: P::In,
     exchange: &mut Exchange,
 ) -> impl Future<Output = Flow<P::Out>> {
-    exchange.enter(P::REPORTED_NAME);
-    debug!(request_id = %exchange.id().uuid(), phase = P::NAME, "phase started");
+    enter(P::NAME, exchange);
     // The phase's own future: any wrapper would move its input and result once more.
     phase.run(input, exchange)
 }

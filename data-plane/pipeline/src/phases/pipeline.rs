@@ -5,8 +5,6 @@ mod web_socket;
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-use futures_util::FutureExt as _;
-
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::context::snapshot::SnapshotView;
@@ -63,7 +61,7 @@ impl Pipeline {
         exchange: &mut Exchange,
     ) -> Flow<Reply> {
         let changed_head = OnceCell::new();
-        let mut resolved = step(&self.resolve, (received, view), exchange).await?;
+        let mut resolved = self.resolve.run(received, view, exchange)?;
         if resolved.stage.web_acl.is_some() {
             // Boxed, to keep the future small for other stages.
             resolved = Box::pin(step(&self.inspect, (resolved, &changed_head), exchange)).await?;
@@ -72,7 +70,7 @@ impl Pipeline {
             // Boxed, to keep the future small for other APIs.
             return Box::pin(self.serve_web_socket(resolved, exchange)).await;
         }
-        let routed = step(&self.route, resolved, exchange).await?;
+        let routed = self.route.run(resolved, exchange)?;
         let guarded = step(&self.guard, routed, exchange).await?;
         let authorized = step(&self.authorize, guarded, exchange).await?;
         let admitted = step(&self.admit, authorized, exchange).await?;
@@ -86,9 +84,9 @@ impl Pipeline {
     /// it.
     #[cold]
     pub(crate) fn attribute(&self, received: Received<'_>, view: Option<&SnapshotView>, exchange: &mut Exchange) {
-        // Neither phase waits, and the request is rejected whatever they return.
-        if let Some(Ok(resolved)) = step(&self.resolve, (received, view), exchange).now_or_never() {
-            drop(step(&self.route, resolved, exchange).now_or_never());
+        // The request is rejected whatever the phases return.
+        if let Ok(resolved) = self.resolve.run(received, view, exchange) {
+            drop(self.route.run(resolved, exchange));
         }
     }
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use http::{HeaderMap, HeaderName, request};
 use sluice_compile::{ApiUnit, CompiledStage, CompiledVariant, Exposure, TlsRequirements};
 use sluice_model::protocol::{DEFAULT, Protocol};
+use tracing::debug;
 
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
@@ -19,7 +20,7 @@ use crate::context::request_span::RequestSpan;
 use crate::context::snapshot::SnapshotView;
 use crate::context::values::{RetainedRequest, Variant};
 use crate::fault::{Fault, FaultKind};
-use crate::phases::phase::{Flow, Halt, Phase};
+use crate::phases::phase::{Flow, Halt};
 use crate::phases::shared::acme::acme_response;
 use crate::phases::shared::http_api::cors;
 use crate::request::address;
@@ -51,14 +52,17 @@ pub(crate) struct Resolved<'v> {
     pub(crate) path_start: usize,
 }
 
-impl<'v> Phase<'v> for Resolve {
-    /// The view is `None` until the node has a configuration.
-    type In = (Received<'v>, Option<&'v SnapshotView>);
-    type Out = Resolved<'v>;
-    const NAME: &'static str = "resolve";
-    const REPORTED_NAME: &'static str = phase_name::ROUTE;
-
-    async fn run(&self, (received, view): Self::In, exchange: &mut Exchange) -> Flow<Resolved<'v>> {
+impl Resolve {
+    /// Runs the phase. `view` is `None` until the node has a configuration.
+    pub(crate) fn run<'v>(
+        &self,
+        received: Received<'v>,
+        view: Option<&'v SnapshotView>,
+        exchange: &mut Exchange,
+    ) -> Flow<Resolved<'v>> {
+        // Faults and spans report this phase as a part of `route`.
+        exchange.enter(phase_name::ROUTE);
+        debug!(request_id = %exchange.id().uuid(), phase = "resolve", "phase started");
         let view = view.ok_or_else(|| {
             Fault::new(FaultKind::NoConfiguration, "this data node has not loaded a configuration yet")
         })?;
@@ -97,9 +101,7 @@ impl<'v> Phase<'v> for Resolve {
         }
         Ok(Resolved { received, view, stage, variant, path_start })
     }
-}
 
-impl Resolve {
     /// Finds the stage that the request addresses, and the length of its base path.
     fn locate<'v>(
         &self,

@@ -10,7 +10,7 @@ use crate::context::snapshot::SnapshotView;
 use crate::context::values::{BufferedBody, RetainedRoute};
 use crate::fault::{Fault, FaultKind};
 use crate::phases::authorize::no_method;
-use crate::phases::phase::{Flow, Phase};
+use crate::phases::phase::{Flow, enter};
 use crate::phases::resolve::Resolved;
 use crate::request::received::Received;
 use crate::telemetry::phase_name;
@@ -35,13 +35,15 @@ pub(crate) struct Routed<'v> {
     pub(crate) held: Option<Box<BufferedBody>>,
 }
 
-impl<'v> Phase<'v> for Route {
-    type In = Resolved<'v>;
-    /// Boxed, because it is large and every later phase moves it.
-    type Out = Box<Routed<'v>>;
-    const NAME: &'static str = phase_name::ROUTE;
+impl Route {
+    /// Runs the phase. The result is boxed, because it is large and every later phase moves it.
+    pub(crate) fn run<'v>(&self, resolved: Resolved<'v>, exchange: &mut Exchange) -> Flow<Box<Routed<'v>>> {
+        enter(phase_name::ROUTE, exchange);
+        Self::find(resolved, exchange)
+    }
 
-    async fn run(&self, resolved: Resolved<'v>, exchange: &mut Exchange) -> Flow<Box<Routed<'v>>> {
+    /// Finds the method without starting the phase.
+    pub(crate) fn find<'v>(resolved: Resolved<'v>, exchange: &mut Exchange) -> Flow<Box<Routed<'v>>> {
         let Resolved { received, view, stage, variant, path_start } = resolved;
         let unknown = || match variant.api.protocol {
             Protocol::Http => Fault::new(FaultKind::NotFound, "no route matches, and the API has no $default route"),
@@ -58,7 +60,7 @@ impl<'v> Phase<'v> for Route {
         }
         let variables = route.method.resource.variables.iter().enumerate();
         exchange.hide_variables(variables.filter_map(|(at, name)| Some((&**name, captures.text(at, path)?))));
-        exchange.explain(Self::NAME, "method", || {
+        exchange.explain(phase_name::ROUTE, "method", || {
             let variables = route.method.resource.variables.iter().enumerate();
             let variables =
                 variables.map(|(at, name)| format!("\n{name} = {}", captures.text(at, path).unwrap_or_default()));

@@ -8,13 +8,14 @@ use std::time::Instant;
 use crate::context::exchange::Exchange;
 use crate::reporting::{access_log, execution_log, waf_log};
 
-/// Owns the exchange of a request, and reports it when dropped.
+/// Owns the exchange of a request, and reports it when dropped. The exchange is boxed, because the guard moves with
+/// the response.
 #[derive(Debug)]
-pub(crate) struct CompletionGuard(pub(crate) Exchange);
+pub(crate) struct CompletionGuard(pub(crate) Box<Exchange>);
 
 impl Drop for CompletionGuard {
     fn drop(&mut self) {
-        let exchange = &mut self.0;
+        let exchange = &mut *self.0;
         let ended = Instant::now();
         exchange.count(ended);
         let waf_record = exchange.take_waf_log_record();

@@ -121,8 +121,8 @@ fn api_of_host(host: &str) -> Option<&str> {
     if !suffix.eq_ignore_ascii_case(EXECUTE_API) || !dotted || !named || label.is_empty() || is_vpc_endpoint(label) {
         return None;
     }
-    let by_endpoint = label.split_once('-').filter(|(_, endpoint)| is_vpc_endpoint(endpoint));
-    Some(by_endpoint.map_or(label, |(api_id, _)| api_id))
+    let dash = place_of(b'-', label).filter(|dash| is_vpc_endpoint(&label[dash + 1..]));
+    Some(dash.map_or(label, |dash| &label[..dash]))
 }
 
 fn is_vpc_endpoint(label: &str) -> bool {

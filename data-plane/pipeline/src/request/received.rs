@@ -110,8 +110,16 @@ fn check_host(parts: &request::Parts) -> Result<(), &'static str> {
 }
 
 fn is_host(bytes: &[u8]) -> bool {
-    let plain = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-');
-    let name = bytes.iter().position(|byte| !plain(byte)).unwrap_or(bytes.len());
+    /// The bytes of a usual host name. A table needs no branches.
+    const IS_PLAIN: [bool; 256] = {
+        let (mut table, mut byte) = ([false; 256], 0_u8);
+        while byte < 128 {
+            table[byte as usize] = byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-');
+            byte += 1;
+        }
+        table
+    };
+    let name = bytes.iter().position(|byte| !IS_PLAIN[usize::from(*byte)]).unwrap_or(bytes.len());
     // The usual host needs no parser.
     match &bytes[name..] {
         [] => true,

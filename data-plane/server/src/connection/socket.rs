@@ -1,10 +1,11 @@
 //! A client socket that reports its activity to the connection's watchdog, below any TLS layer.
 //!
-//! It adds a store or two per call and no copy. A client that always has more data yields to other connections. Closing
+//! It adds a store or two per call, and copies only small writes. A client that always has more data yields to other connections. Closing
 //! is lingering, so that the client can read the last response: the write side closes first, and the read side when the
 //! client closes or times out.
 
 use std::{
+    cell::RefCell,
     io::{self, IoSlice},
     pin::{Pin, pin},
     rc::Rc,
@@ -21,6 +22,15 @@ use crate::connection::watchdog::Watchdog;
 
 /// Bytes that are read at once to be thrown away.
 const DISCARDED_BYTES: usize = 8 * 1024;
+
+/// A vectored write up to this size is joined and sent with `send`. The copy costs less than the file system layer that
+/// `writev` passes through.
+const JOINED_BYTES_MAX: usize = 4 * 1024;
+
+thread_local! {
+    /// The core's buffer for joined writes.
+    static JOINED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// A socket with its watch.
 #[derive(Debug)]
@@ -108,7 +118,18 @@ impl AsyncWrite for WatchedSocket {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
+        let socket = Pin::new(&mut self.socket);
+        let outcome = match bufs {
+            [only] => socket.poll_write(cx, only),
+            _ if bufs.iter().map(|buf| buf.len()).sum::<usize>() <= JOINED_BYTES_MAX => {
+                JOINED.with_borrow_mut(|joined| {
+                    joined.clear();
+                    bufs.iter().for_each(|buf| joined.extend_from_slice(buf));
+                    socket.poll_write(cx, joined)
+                })
+            }
+            _ => socket.poll_write_vectored(cx, bufs),
+        };
         self.written(outcome)
     }
 

@@ -42,7 +42,7 @@ struct UrlMapping {
 impl ReverseProxy {
     /// `None` unless the integration is an HTTP proxy on a stage with the setting.
     pub(super) fn new(core: &Core, mapped: &Mapped<'_>, exchange: &Exchange) -> Option<Box<Self>> {
-        let Target::HttpProxy { proxy, .. } = &mapped.target else { return None };
+        let Target::HttpProxy { proxy } = &mapped.target else { return None };
         if !mapped.routed.stage.reverse_proxy || proxy.signing.is_some() {
             return None;
         }

@@ -11,6 +11,7 @@
 pub(crate) mod cacheability;
 mod key;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -69,51 +70,92 @@ struct Fetching {
     entry: Option<Entry>,
 }
 
-/// Looks up the response, and waits if another request is already fetching it.
-pub(crate) async fn look_up(
+/// The result of looking in this node's memory.
+#[derive(Debug)]
+pub(crate) enum Lookup {
+    /// The entry for the request; see [`response`].
+    Hit(Arc<Entry>),
+    /// [`Query::finish`] decides.
+    Undecided(Query),
+}
+
+/// A lookup that may have to wait for another request or node.
+#[derive(Debug)]
+pub(crate) struct Query {
+    /// `None` if the request bypasses the cache.
+    question: Option<Question>,
+    is_ignored: bool,
+}
+
+/// Starts a lookup. Most hits end here, without a future or a timer.
+pub(crate) fn look_up(
     core: &Core,
     mapped: &Mapped<'_>,
     reverse_proxy: Option<&ReverseProxy>,
     caching: &Caching,
     exchange: &mut Exchange,
-) -> Result<(Option<Answer>, Box<CacheContext>), Fault> {
+) -> Result<Lookup, Fault> {
     let (freshness, is_ignored) = wanted(mapped, caching, exchange)?;
-    let mut cached = Box::new(CacheContext { fetching: None, is_ignored });
-    let Some(answers) = &core.answers else { return Ok((None, cached)) };
-    let epoch = mapped.routed.stage.cache_epoch;
+    let undecided = |question| Ok(Lookup::Undecided(Query { question, is_ignored }));
+    let Some(answers) = &core.answers else { return undecided(None) };
     let Some(key) = key(mapped, reverse_proxy, exchange) else {
-        exchange.looked_up(CacheResult::Miss);
         let why = "miss: not cacheable, because the backend may read values that the cache key does not cover";
-        exchange.explain(LOOKUP_PHASE, "cache", || {
-            Explanation::new(why.to_owned()).with("result", CacheResult::Miss.as_str())
-        });
-        return Ok((None, cached));
+        record(exchange, CacheResult::Miss, || why.to_owned());
+        return undecided(None);
     };
-    let mut question = Question { key, epoch, freshness };
-    let mut asked = ask(&**answers, question, mapped).await?;
-    if let Asked::Hit(entry) = &asked
-        && !is_for(entry, mapped, caching)
-    {
-        question.freshness = Freshness::New;
-        asked = ask(&**answers, question, mapped).await?;
+    let (question, now) = (Question { key, epoch: mapped.routed.stage.cache_epoch, freshness }, Instant::now());
+    match answers.local_hit(question, now) {
+        Some(entry) if !is_ignored && is_for(&entry, mapped, caching, now) => {
+            record(exchange, CacheResult::Hit, || why(&Asked::Hit(Arc::clone(&entry)), freshness));
+            Ok(Lookup::Hit(entry))
+        }
+        _ => undecided(Some(question)),
     }
-    let result = if let Asked::Hit(_) = asked { CacheResult::Hit } else { CacheResult::Miss };
+}
+
+impl Query {
+    /// Looks up the response, and waits if another request is already fetching it.
+    pub(crate) async fn finish(
+        self,
+        core: &Core,
+        mapped: &Mapped<'_>,
+        caching: &Caching,
+        exchange: &mut Exchange,
+    ) -> Result<(Option<Arc<Entry>>, Box<CacheContext>), Fault> {
+        let mut cached = Box::new(CacheContext { fetching: None, is_ignored: self.is_ignored });
+        let Some((answers, mut question)) = core.answers.as_deref().zip(self.question) else {
+            return Ok((None, cached));
+        };
+        let mut asked = ask(answers, question, mapped).await?;
+        if let Asked::Hit(entry) = &asked
+            && !is_for(entry, mapped, caching, Instant::now())
+        {
+            question.freshness = Freshness::New;
+            asked = ask(answers, question, mapped).await?;
+        }
+        let result = if let Asked::Hit(_) = asked { CacheResult::Hit } else { CacheResult::Miss };
+        record(exchange, result, || why(&asked, question.freshness));
+        match asked {
+            Asked::Hit(entry) => Ok((Some(entry), cached)),
+            Asked::Fetch(lease) => {
+                cached.fetching = Some(Fetching { lease, epoch: question.epoch, ttl: caching.ttl, entry: None });
+                Ok((None, cached))
+            }
+            Asked::Pass(_) => Ok((None, cached)),
+        }
+    }
+}
+
+/// Returns the integration response that an entry stores.
+pub(crate) fn response(entry: &Entry) -> Answer {
+    let mut headers = entry.headers.clone();
+    headers.remove(VARIANT);
+    Answer { status: entry.status, headers, body: Body::of(entry.body.clone()) }
+}
+
+fn record(exchange: &mut Exchange, result: CacheResult, why: impl FnOnce() -> String) {
     exchange.looked_up(result);
-    exchange.explain(LOOKUP_PHASE, "cache", || {
-        Explanation::new(why(&asked, question.freshness)).with("result", result.as_str())
-    });
-    match asked {
-        Asked::Hit(entry) => {
-            let mut headers = entry.headers.clone();
-            headers.remove(VARIANT);
-            Ok((Some(Answer { status: entry.status, headers, body: Body::of(entry.body.clone()) }), cached))
-        }
-        Asked::Fetch(lease) => {
-            cached.fetching = Some(Fetching { lease, epoch, ttl: caching.ttl, entry: None });
-            Ok((None, cached))
-        }
-        Asked::Pass(_) => Ok((None, cached)),
-    }
+    exchange.explain(LOOKUP_PHASE, "cache", || Explanation::new(why()).with("result", result.as_str()));
 }
 
 /// Queries the cache, for at most the integration timeout.
@@ -125,9 +167,9 @@ async fn ask(answers: &dyn Answers, question: Question, mapped: &Mapped<'_>) -> 
 }
 
 /// Whether an entry has this request's variant and is within the stage's current TTL.
-fn is_for(entry: &Entry, mapped: &Mapped<'_>, caching: &Caching) -> bool {
+fn is_for(entry: &Entry, mapped: &Mapped<'_>, caching: &Caching, now: Instant) -> bool {
     let chosen = variant(&entry.headers, &mapped.routed.received.parts.headers);
-    entry.age(Instant::now()) < caching.ttl && chosen.as_ref() == entry.headers.get(VARIANT)
+    entry.age(now) < caching.ttl && chosen.as_ref() == entry.headers.get(VARIANT)
 }
 
 /// Explains a hit or a miss.

@@ -78,10 +78,12 @@ pub(crate) fn compress(reply: &mut Reply, least: u64, asked: &HeaderMap) {
 
 /// Whether the client accepts a coding (RFC 9110, section 12.5.3).
 pub(crate) fn accepts(asked: &HeaderMap, coding: &str) -> bool {
-    let fields = asked.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
-    let items: Vec<_> =
-        fields.flat_map(|value| value.split(',')).map(|item| item.split_once(';').unwrap_or((item, ""))).collect();
-    let named = |wanted: &str| items.iter().find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted));
+    let named = |wanted: &str| {
+        let fields = asked.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+        let mut items =
+            fields.flat_map(|value| value.split(',')).map(|item| item.split_once(';').unwrap_or((item, "")));
+        items.find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted))
+    };
     // `*` matches the codings that are not listed.
     named(coding).or_else(|| named("*")).is_some_and(|(_, weight)| {
         weight.trim().strip_prefix("q=").and_then(|weight| weight.parse::<f32>().ok()) != Some(0.0)

@@ -15,7 +15,7 @@ mod stream;
 mod web_socket_event;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
@@ -101,7 +101,7 @@ pub(crate) async fn call(
     event: RequestBody,
     (routed, values, exchange): (&Routed<'_>, &RequestValues<'_>, &Exchange),
 ) -> Result<Answer, sluice_integrate::Fault> {
-    let mut call = mapping::call_with(headers, event, routed, values);
+    let mut call = mapping::call_with(headers, event, routed, values, Instant::now());
     note(exchange, invocation, &invocation.backend, &mut call);
     if !routed.route.method.transfer.is_streamed {
         return invoke(core, invocation, &invocation.backend, call).await;

@@ -81,7 +81,7 @@ async fn send(request: &AggregateRequest<'_>, index: usize) -> Result<Buffered, 
         trace_id: Some(&trace_id),
         traceparent: traceparent.as_ref(),
         began,
-        ..call_with(headers, RequestBody::full(body), routed, &values)
+        ..call_with(headers, RequestBody::full(body), routed, &values, Instant::now())
     };
     let response = match backend.invocation() {
         None => {

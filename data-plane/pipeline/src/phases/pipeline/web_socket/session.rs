@@ -25,7 +25,6 @@ use crate::context::per_core::Core;
 use crate::context::snapshot::SnapshotView;
 use crate::context::web_socket::{BINARY_TYPE, ConnectionDetails, ConnectionRoutes, WebSocketEvent, WebSocketMessage};
 use crate::fault::{Fault, FaultKind};
-use crate::limits::Demands;
 use crate::limits::address_rate::client_network;
 use crate::phases::admit::Admitted;
 use crate::phases::authorize::{KeyCheck, authorize_disconnect, authorize_message};
@@ -99,8 +98,9 @@ impl Session {
         let (core, started) = (&self.core, Instant::now());
         let view = core.pin.view();
         let id = core.ids.draw(core.clock.epoch_ms(started));
-        let mut completion = CompletionGuard(Exchange::new(id, started, self.details.source_ip, Rc::clone(core)));
-        let exchange = &mut completion.0;
+        let mut completion =
+            CompletionGuard(Box::new(Exchange::new(id, started, self.details.source_ip, Rc::clone(core))));
+        let exchange = &mut *completion.0;
         let (mut parts, body) = self.request(&event.message);
         if let Some(domain) = self.domain.as_deref() {
             exchange.set_domain(domain.clone());
@@ -147,7 +147,7 @@ impl Session {
     ) -> Flow<Outcome> {
         let pipeline = Pipeline::new(&self.core);
         let received = Received::read(parts, Ok(body), &self.connection, |_| false)?;
-        let resolved = step(&pipeline.resolve, (received, view), exchange).await?;
+        let resolved = pipeline.resolve.run(received, view, exchange)?;
         let (api_id, stage) = &self.details.stage;
         if resolved.stage.api_id != *api_id || resolved.stage.name != *stage {
             return Err(Fault::new(FaultKind::UnknownApi, "the connection's address leads to another stage").into());
@@ -219,7 +219,7 @@ impl Pipeline {
         let method = routed.route.method;
         if *method.resource.id == *DISCONNECT {
             // No limit applies: the application could not recover a lost disconnect, and the handshake was limited.
-            let authorized = authorize_disconnect(Guarded { routed, held: Demands::default() }, key_check, exchange);
+            let authorized = authorize_disconnect(Guarded { routed }, key_check, exchange);
             return self.invoke_event(Validated { admitted: Admitted { authorized } }, exchange).await;
         }
         let guarded = step(&self.guard, routed, exchange).await?;

@@ -28,7 +28,8 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
     if let Target::HttpProxy { .. } = mapped.target {
         // The backend receives `Accept-Encoding` and chooses from it.
         let asked = &routed.received.parts.headers;
-        parts.add(&CODINGS.map(|coding| u8::from(content_coding::accepts(asked, coding))));
+        let has_header = asked.contains_key(header::ACCEPT_ENCODING);
+        parts.add(&CODINGS.map(|coding| u8::from(has_header && content_coding::accepts(asked, coding))));
     }
     if exchange.client_certificate().is_some() {
         // Other endpoints of the stage must not serve a response that required this domain's client certificate.
@@ -38,7 +39,6 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
     if let Some(reverse_proxy) = reverse_proxy {
         reverse_proxy.add_to_cache_key(&mut parts);
     }
-    let values = mapped.values(exchange);
     let parameters = key.map(|key| &*key.parameters).unwrap_or_default();
     // Some backends split a query string at semicolons.
     let mut is_plain =
@@ -51,7 +51,7 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
     for parameter in parameters {
         // A new deployment may use different key parameters.
         parts.add(parameter.name.as_bytes());
-        values.each(&parameter.source, &mut |value| {
+        mapped.values(exchange).each(&parameter.source, &mut |value| {
             // The replacement character stands for any invalid bytes.
             is_plain &= !value.contains(char::REPLACEMENT_CHARACTER);
             parts.add(value.as_bytes());

@@ -135,6 +135,7 @@ pub(crate) fn call_with<'a>(
     body: RequestBody,
     routed: &'a Routed<'_>,
     values: &'a RequestValues<'_>,
+    began: Instant,
 ) -> Call<'a> {
     let connection = routed.received.connection;
     Call {
@@ -152,6 +153,6 @@ pub(crate) fn call_with<'a>(
             port: &connection.port,
             proto: connection.scheme.as_str(),
         },
-        began: Instant::now(),
+        began,
     }
 }
