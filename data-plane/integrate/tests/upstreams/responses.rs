@@ -434,3 +434,35 @@ fn long_bodies_stream_whole_in_every_framing() {
         }
     });
 }
+
+#[test]
+fn responses_that_share_the_read_buffer_do_not_overwrite_each_other() {
+    on_a_core(async {
+        let backend = Backend::start().await;
+        let (upstreams, proxy) = (upstreams(), proxy(backend.port));
+        let sizes = [1, 8_192, 8_193, 32_768, 40_000, 102_400, 131_072, 300_000, 5];
+        let bodies: Vec<String> =
+            sizes.into_iter().zip('a'..).map(|(size, letter)| letter.to_string().repeat(size)).collect();
+        let serve = async {
+            let mut peer = backend.accept().await;
+            for body in &bodies {
+                peer.answer(&format!("HTTP/1.1 200 OK\r\nETag: {0}\r\nContent-Length: {0}\r\n\r\n{body}", body.len()))
+                    .await;
+            }
+            peer
+        };
+        let receive = async {
+            let mut responses = Vec::new();
+            for _ in sizes {
+                responses.push(whole(get(&upstreams, &proxy).await).await.unwrap());
+            }
+            responses
+        };
+        let (responses, _peer) = tokio::join!(receive, serve);
+        for (response, body) in responses.iter().zip(&bodies) {
+            assert_eq!(response.headers["etag"], body.len().to_string());
+            assert!(response.body == *body, "the body of {} bytes differs", body.len());
+        }
+        assert_eq!(upstreams.counters().opened.get(), 1);
+    });
+}

@@ -175,3 +175,29 @@ fn connecting_has_a_time_of_its_own() {
         assert_eq!(upstreams.counters().open.get(), 0);
     });
 }
+
+#[test]
+fn each_call_on_a_reused_connection_has_its_own_timeout() {
+    on_a_core(async {
+        // The first timeout is shorter, longer, or has expired while the connection was idle.
+        for (first_s, idle_s, second_s) in [(1, 0, 4), (20, 0, 2), (1, 2, 3)] {
+            let backend = Backend::start().await;
+            let (upstreams, mut proxy) = (upstreams(), proxy(backend.port));
+            proxy.timeout = Duration::from_secs(first_s);
+            let serve = async {
+                let mut peer = backend.accept().await;
+                peer.answer("HTTP/1.1 204 No Content\r\n\r\n").await;
+                peer
+            };
+            let (response, _peer) = tokio::join!(get(&upstreams, &proxy), serve);
+            assert_eq!(text(response).await, Ok((204, String::new())));
+            tokio::time::advance(Duration::from_secs(idle_s)).await;
+
+            proxy.timeout = Duration::from_secs(second_s);
+            let started = Instant::now();
+            assert_eq!(passing_time(get(&upstreams, &proxy)).await.unwrap_err().kind, FaultKind::Timeout);
+            assert!((second_s..second_s + 2).contains(&started.elapsed().as_secs()), "{:?}", started.elapsed());
+            assert_eq!(upstreams.counters().reused.get(), 1);
+        }
+    });
+}

@@ -80,8 +80,7 @@ async fn send(request: &AggregateRequest<'_>, index: usize) -> Result<Buffered, 
         passed: Passed::ContentType,
         trace_id: Some(&trace_id),
         traceparent: traceparent.as_ref(),
-        began,
-        ..call_with(headers, RequestBody::full(body), routed, &values, Instant::now())
+        ..call_with(headers, RequestBody::full(body), routed, &values, began)
     };
     let response = match backend.invocation() {
         None => {
