@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use ahash::{AHashMap, AHashSet};
+use ahash::AHashMap;
 use prost::Message;
 use sluice_model::part::LookupHash;
 use sluice_proto::raft::KeyView;
@@ -56,6 +56,9 @@ type Branch = Arc<[Leaf]>;
 
 /// Keys whose hashes begin with the same 12 bits, sorted by hash.
 type Leaf = Arc<[KeyEntry]>;
+
+/// The new entry for each hash that changes in a leaf; `None` removes the key.
+type LeafChanges = BTreeMap<LookupHash, Option<KeyEntry>>;
 
 /// A key that has gone, changed or come: what it was and what it is.
 pub(crate) struct KeyChange {
@@ -128,25 +131,22 @@ impl KeyTable {
 
     /// The table after `changes`, which `reader` has read; leaves that none of them touches are shared.
     pub(crate) fn with(&self, changes: Vec<KeyChange>, reader: KeyReader) -> Self {
-        let mut gone: AHashSet<LookupHash> = AHashSet::new();
-        let mut touched: BTreeMap<usize, BTreeMap<usize, Vec<KeyEntry>>> = BTreeMap::new();
+        let mut touched: BTreeMap<usize, BTreeMap<usize, LeafChanges>> = BTreeMap::new();
         for change in changes {
             for hash in change.before.iter().chain(change.after.as_ref().map(|entry| &entry.hash)) {
                 let (branch, leaf) = place(hash);
-                touched.entry(branch).or_default().entry(leaf).or_default();
-                gone.insert(*hash);
+                touched.entry(branch).or_default().entry(leaf).or_default().entry(*hash).or_default();
             }
             if let Some(entry) = change.after {
                 let (branch, leaf) = place(&entry.hash);
-                touched.entry(branch).or_default().entry(leaf).or_default().push(entry);
+                touched.entry(branch).or_default().entry(leaf).or_default().insert(entry.hash, Some(entry));
             }
         }
         let (mut branches, mut count) = (self.branches.clone(), self.count);
         for (branch, fresh) in touched {
             let mut leaves = branches[branch].to_vec();
             for (at, fresh) in fresh {
-                let kept = leaves[at].iter().filter(|entry| !gone.contains(&entry.hash)).cloned();
-                let leaf = sorted(kept.chain(fresh).collect());
+                let leaf = merged(&leaves[at], fresh);
                 count = count - leaves[at].len() + leaf.len();
                 leaves[at] = leaf;
             }
@@ -154,6 +154,19 @@ impl KeyTable {
         }
         Self { branches, count, lists: reader.lists }
     }
+}
+
+/// Copies the unchanged runs of a leaf without comparing their keys: an import changes most leaves with each commit.
+fn merged(mut leaf: &[KeyEntry], changes: LeafChanges) -> Leaf {
+    let mut entries = Vec::with_capacity(leaf.len() + changes.len());
+    for (hash, entry) in changes {
+        let (before, rest) = leaf.split_at(leaf.partition_point(|known| known.hash < hash));
+        entries.extend_from_slice(before);
+        entries.extend(entry);
+        leaf = &rest[usize::from(rest.first().is_some_and(|known| known.hash == hash))..];
+    }
+    entries.extend_from_slice(leaf);
+    entries.into()
 }
 
 fn sorted(mut entries: Vec<KeyEntry>) -> Leaf {
@@ -242,6 +255,18 @@ mod tests {
     fn an_id_that_is_too_long_admits_no_one() {
         let view = KeyView { key_id: "k".repeat(15), hash: vec![1; 16].into(), ..KeyView::default() };
         assert!(KeyReader::default().read(&view.encode_to_vec()).is_none());
+    }
+
+    #[test]
+    fn a_leaf_stays_sorted_when_keys_are_added_replaced_and_removed() {
+        let template = KeyReader::default().read(&row(1, true)).unwrap();
+        let key = |byte: u8, enabled| KeyEntry { hash: LookupHash([byte; 16]), enabled, ..template.clone() };
+        let changes = [(1, Some(true)), (2, None), (3, None), (6, Some(false)), (9, Some(true))];
+        let changes =
+            changes.map(|(byte, enabled)| (LookupHash([byte; 16]), enabled.map(|enabled| key(byte, enabled))));
+        let leaf = merged(&[2, 4, 6, 8].map(|byte| key(byte, true)), changes.into());
+        let found: Vec<_> = leaf.iter().map(|entry| (entry.hash.0[0], entry.enabled)).collect();
+        assert_eq!(found, [(1, true), (4, true), (6, false), (8, true), (9, true)]);
     }
 
     proptest! {
