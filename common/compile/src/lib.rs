@@ -127,7 +127,7 @@ pub use stage::{
     CompiledCanary, CompiledIntegration, CompiledStage, CompiledVariant, Route, Staging,
     access_log::{AccessLogFormat, LogPiece, Place},
     caching::{Caching, Renewal, Unauthorized},
-    callees::{Callees, callees_needed},
+    callees::{Callees, callees_needed, functions_needed},
     execution_log::{ExecutionLog, ExecutionLogs, LogLevel},
     redacted_names::RedactedNames,
     web_socket_limits::WebSocketLimits,

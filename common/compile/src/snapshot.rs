@@ -16,7 +16,7 @@ use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
 use crate::{
     auth::iam::Identities,
     domain::Domains,
-    integration::function::version::LocalFunction,
+    integration::function::{FunctionNames, version::LocalFunction},
     portal::Portals,
     stage::{CompiledStage, callees::Callees, redacted_names::RedactedNames},
     throttle::{Throttle, ThrottleId},
@@ -58,6 +58,8 @@ pub struct Snapshot {
 pub struct ApiUnit {
     /// Sorted by name.
     pub(crate) stages: Box<[(Arc<str>, StageUnit)]>,
+    /// The functions whose changes require compiling the stages again. May include some that they have stopped calling.
+    pub(crate) functions: FunctionNames,
 }
 
 /// A stage and its compilation errors, if any.

@@ -5,6 +5,7 @@ pub(crate) mod caching;
 pub(crate) mod callees;
 pub(crate) mod execution_log;
 pub(crate) mod redacted_names;
+pub(crate) mod reuse;
 pub(crate) mod settings;
 pub(crate) mod web_socket_limits;
 
@@ -34,6 +35,7 @@ use crate::{
         callees::Callees,
         execution_log::ExecutionLogs,
         redacted_names::RedactedNames,
+        reuse::{Reuse, Unchanged},
         settings::{MethodSettings, check_stage},
         web_socket_limits::WebSocketLimits,
     },
@@ -222,7 +224,7 @@ impl CompiledStage {
 
     /// Compiles a stage from its document, its deployment and the canary's deployment, if any.
     ///
-    /// What answers is taken over from the `previous` form, where deployment and variables are the same.
+    /// Unchanged methods share their integrations with the `previous` version, if the variables are the same.
     ///
     /// Problems of single methods (a variable that is not there) make these methods answer with an error; the stage's own
     /// are errors of the whole.
@@ -230,7 +232,7 @@ impl CompiledStage {
         Staging { stage, callees }: Staging<'_>,
         api: Arc<CompiledApi>,
         canary: Option<Arc<CompiledApi>>,
-        previous: Option<&Self>,
+        previous: Option<(&Self, Reuse)>,
         problems: &mut Diagnostics,
     ) -> Option<Self> {
         check_stage(stage, problems);
@@ -247,10 +249,10 @@ impl CompiledStage {
                 (&by_method, callees, decisions),
                 // AWS: a canary has a cache of its own, unless it uses the stage's.
                 if settings.use_stage_cache == Some(true) { hash } else { hash128(&hash.to_be_bytes()) },
-                previous.and_then(|previous| Some(&previous.canary.as_ref()?.variant)),
+                previous.and_then(|(previous, reuse)| Some((&previous.canary.as_ref()?.variant, reuse))),
             ),
         });
-        let before = previous.map(|previous| &previous.main);
+        let before = previous.map(|(previous, reuse)| (&previous.main, reuse));
         let cluster = (&by_method, callees, decisions);
         let main = CompiledVariant::new(&stage.deployment_id, stage.variables.iter(), api, cluster, hash, before);
         (!problems.has_errors()).then(|| Self {
@@ -281,21 +283,21 @@ impl CompiledVariant {
         api: Arc<CompiledApi>,
         (by_method, callees, stage_hash): (&MethodSettings<'_>, &Callees, u128),
         cache_id: u128,
-        previous: Option<&Self>,
+        previous: Option<(&Self, Reuse)>,
     ) -> Self {
         // Later ones win: overrides come last.
         let variables: Variables = variables.collect::<BTreeMap<_, _>>().into_iter().collect();
-        let same = previous.filter(|previous| Arc::ptr_eq(&previous.api, &api) && previous.variables == variables);
+        let previous = previous.filter(|(previous, _)| previous.variables == variables);
+        let unchanged = previous.map(|(previous, reuse)| Unchanged::new(previous, api.methods(), reuse));
         let methods = api.methods().iter().enumerate().map(|(place, method)| {
             let found = by_method.limits.method(method);
             let served = || {
                 serve(method, &variables, callees)
                     .unwrap_or_else(|problem| CompiledIntegration::Misconfigured(problem.message.into()))
             };
-            // VPC links and functions may have changed, so integrations that use them are resolved again.
-            let same = same.filter(|_| !method.integration.is_linked());
+            let reused = unchanged.as_ref().and_then(|unchanged| unchanged.integration(api.methods(), place));
             StageMethod {
-                integration: same.map_or_else(served, |same| same.methods[place].integration.clone()),
+                integration: reused.unwrap_or_else(served),
                 throttle: found.all,
                 verb_throttles: found.verbs,
                 caching: by_method.caching.as_ref().map(|caching| caching.method(method)).unwrap_or_default(),

@@ -4,6 +4,7 @@ mod access;
 mod authorizers;
 mod caching;
 mod functions;
+mod route_index;
 mod vpc_links;
 
 use std::sync::Arc;

@@ -8,7 +8,11 @@
 pub(crate) mod policy;
 pub(crate) mod version;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message as _;
@@ -66,7 +70,13 @@ struct CompiledFunction {
 
 /// All functions of a cluster, by name. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Functions(Arc<BTreeMap<Box<str>, CompiledFunction>>);
+pub struct Functions {
+    by_name: Arc<BTreeMap<Arc<str>, Arc<CompiledFunction>>>,
+    /// Records every name that is looked up, whether or not the function exists.
+    lookups: Option<Arc<Mutex<FunctionNames>>>,
+}
+
+pub(crate) type FunctionNames = BTreeSet<Box<str>>;
 
 /// The call of a function by an integration.
 #[derive(Debug, Clone, PartialEq)]
@@ -133,23 +143,46 @@ impl Functions {
             let local = function.code.is_some().then(|| Versions::new(&function, account));
             let policies = Policies::new(&function, account);
             let role = function.lambda_settings.and_then(|settings| settings.role);
-            Some((name, CompiledFunction { uri, timeout, local, policies, credential, role }))
+            Some((name, Arc::new(CompiledFunction { uri, timeout, local, policies, credential, role })))
         });
-        Self(Arc::new(functions.collect()))
+        Self { by_name: Arc::new(functions.collect()), lookups: None }
+    }
+
+    /// Returns these functions without those in `names`, and with those of `changed`.
+    pub(crate) fn replacing(&self, names: &FunctionNames, changed: &Self) -> Self {
+        let mut by_name = (*self.by_name).clone();
+        for name in names {
+            by_name.remove(&**name);
+        }
+        by_name.extend((*changed.by_name).clone());
+        Self { by_name: Arc::new(by_name), lookups: None }
+    }
+
+    /// Returns the same functions, which record their lookups for [`Self::take_lookups`].
+    pub(crate) fn recording(&self) -> Self {
+        Self { by_name: Arc::clone(&self.by_name), lookups: Some(Arc::default()) }
+    }
+
+    pub(crate) fn take_lookups(&self) -> FunctionNames {
+        let Some(lookups) = &self.lookups else { return FunctionNames::new() };
+        std::mem::take(&mut *lookups.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Returns every version of the functions that run on data nodes.
     pub fn local(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
-        self.0.values().filter_map(|function| function.local.as_ref()).flat_map(Versions::all)
+        self.by_name.values().filter_map(|function| function.local.as_ref()).flat_map(Versions::all)
     }
 
     /// Returns the name of a function's execution role.
     pub(crate) fn role_name(&self, function: &str) -> Option<&str> {
-        self.0.get(function)?.role.as_deref()?.rsplit('/').next()
+        self.by_name.get(function)?.role.as_deref()?.rsplit('/').next()
     }
 
     fn find(&self, name: &str) -> Result<&CompiledFunction, Diagnostic> {
-        self.0.get(name).ok_or_else(|| {
+        if let Some(lookups) = &self.lookups {
+            lookups.lock().unwrap_or_else(PoisonError::into_inner).insert(name.into());
+        }
+        self.by_name.get(name).map(|function| &**function).ok_or_else(|| {
             let hint = format!(
                 "create it with `sluice function create {name} --endpoint URL`, or use --directory to \
                      supply its code"

@@ -23,7 +23,7 @@ use crate::{
         gateway_response::CompiledGatewayResponse,
         invalid_integration::OnInvalidIntegration,
         method::{CompiledMethod, MethodIntegration, method_path},
-        part::CompiledPart,
+        part::{CompiledPart, CompiledResource},
         routes::{self, web_socket::WebSocketApi},
         tls::TlsRequirements,
         validator::validated,
@@ -73,6 +73,8 @@ pub struct CompiledApi {
     gateway_responses: BTreeMap<Box<str>, Arc<CompiledGatewayResponse>>,
     /// Empty for a WebSocket API.
     routes: RouteIndex,
+    /// The warnings from building `routes`, which a deployment that shares the index repeats.
+    route_problems: Diagnostics,
     /// The methods whose route key has no path, such as `$default`, by that key.
     keyed_routes: AHashMap<Box<str>, MethodIndex>,
     methods: Box<[Arc<CompiledMethod>]>,
@@ -171,8 +173,8 @@ impl CompiledApi {
         let cors = cors.and_then(|cors| Cors::compile(cors, &mut problems)).map(Arc::new);
         let payloads = Payloads::of(settings);
         warn_of_binary_mocks(payloads.as_deref(), &parts, &mut problems);
-        let previous = previous.and_then(|previous| previous.schemas.as_ref());
-        let (methods, schemas) = validated(&parts, models, previous, &mut problems);
+        let previous_schemas = previous.and_then(|previous| previous.schemas.as_ref());
+        let (methods, schemas) = validated(&parts, models, previous_schemas, &mut problems);
         let web_socket = (protocol == Protocol::WebSocket)
             .then(|| Box::new(WebSocketApi::compile(settings, &methods, models, &mut problems)));
         let key_source = match (settings.api_key_source.as_deref(), settings.api_key_selection_expression.as_deref()) {
@@ -187,7 +189,11 @@ impl CompiledApi {
         let policy = settings.policy.as_deref().filter(|text| !text.is_empty());
         let policy = policy.and_then(|text| resource_policy::compile(text, &arn, &mut problems));
         let keyed_routes = keyed_routes(protocol, &methods, &mut problems);
-        let routes = build_routes(protocol, &parts, &methods, &mut problems);
+        let (routes, route_problems) = match previous.filter(|api| api.has_same_routes(protocol, &parts, &methods)) {
+            Some(previous) => (previous.routes.clone(), previous.route_problems.clone()),
+            None => build_routes(protocol, &parts, &methods),
+        };
+        problems.absorb("", route_problems.clone());
         if problems.has_errors() {
             return Err(problems);
         }
@@ -212,11 +218,31 @@ impl CompiledApi {
             authorizers,
             gateway_responses: responses.collect(),
             routes,
+            route_problems,
             keyed_routes,
             methods,
             schemas,
             parts: parts.into(),
         }))
+    }
+
+    /// Returns whether these parts and methods have the same paths and verbs in the same order, and so the same index.
+    fn has_same_routes(
+        &self,
+        protocol: Protocol,
+        parts: &[Arc<CompiledPart>],
+        methods: &[Arc<CompiledMethod>],
+    ) -> bool {
+        let same_path =
+            |old: &Arc<CompiledResource>, new: &Arc<CompiledResource>| Arc::ptr_eq(old, new) || old.path == new.path;
+        let same_route = |(old, new): (&Arc<CompiledMethod>, &Arc<CompiledMethod>)| {
+            Arc::ptr_eq(old, new) || (old.verb == new.verb && same_path(&old.resource, &new.resource))
+        };
+        self.protocol == protocol
+            && self.methods.len() == methods.len()
+            && self.methods.iter().zip(methods).all(same_route)
+            && resources(&self.parts).count() == resources(parts).count()
+            && resources(&self.parts).zip(resources(parts)).all(|(old, new)| same_path(old, new))
     }
 
     /// Merges all parts into one, so that methods can be reused when the new entries are not divided into parts.
@@ -291,6 +317,9 @@ fn keyed_routes(
     problems: &mut Diagnostics,
 ) -> AHashMap<Box<str>, MethodIndex> {
     let mut keyed = AHashMap::new();
+    if protocol == Protocol::Rest {
+        return keyed;
+    }
     for (index, method) in methods.iter().enumerate() {
         let Some(route) = method.route.as_ref().filter(|_| !is_indexed(protocol, &method.resource.path)) else {
             continue;
@@ -303,16 +332,18 @@ fn keyed_routes(
     keyed
 }
 
+fn resources(parts: &[Arc<CompiledPart>]) -> impl Iterator<Item = &Arc<CompiledResource>> {
+    parts.iter().flat_map(|part| &part.resources)
+}
+
 fn build_routes(
     protocol: Protocol,
     parts: &[Arc<CompiledPart>],
     methods: &[Arc<CompiledMethod>],
-    problems: &mut Diagnostics,
-) -> RouteIndex {
-    let mut builder = RouteBuilder::new();
-    let resources = parts.iter().flat_map(|part| &part.resources);
+) -> (RouteIndex, Diagnostics) {
+    let (mut builder, mut problems) = (RouteBuilder::new(), Diagnostics::new());
     let mut nodes: AHashMap<&str, u32> = AHashMap::new();
-    for resource in resources.filter(|resource| is_indexed(protocol, &resource.path)) {
+    for resource in resources(parts).filter(|resource| is_indexed(protocol, &resource.path)) {
         let path = segments(&resource.path).expect("a resource whose path cannot be read is not compiled");
         let (node, other_name) = builder.path(&path);
         nodes.insert(&resource.id, node);
@@ -335,5 +366,5 @@ fn build_routes(
             );
         }
     }
-    builder.build()
+    (builder.build(), problems)
 }

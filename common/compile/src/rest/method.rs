@@ -218,7 +218,7 @@ pub(crate) fn authorizer_of(method: &Method) -> Option<&str> {
 }
 
 /// The authorizer of a method that has no authorization type. Release 0.1.0 stored such methods; they fail closed.
-fn implied_authorizer(method: &Method) -> Option<&str> {
+pub(crate) fn implied_authorizer(method: &Method) -> Option<&str> {
     method.authorizer_id.as_deref().filter(|id| method.authorization_type.is_none() && !id.is_empty())
 }
 

@@ -18,7 +18,7 @@ mod captures;
 mod http_api;
 mod path;
 
-use std::num::NonZeroU32;
+use std::{num::NonZeroU32, sync::Arc};
 
 use ahash::RandomState;
 
@@ -49,16 +49,16 @@ impl MethodIndex {
     }
 }
 
-/// Finds methods by verb and path.
-#[derive(Debug)]
+/// Finds methods by verb and path. Clones share the tables.
+#[derive(Debug, Clone)]
 pub struct RouteIndex {
-    nodes: Box<[Node]>,
+    nodes: Arc<[Node]>,
     /// Which method answers each verb, of nodes at which a path ends.
-    leaves: Box<[Leaf]>,
+    leaves: Arc<[Leaf]>,
     /// Open addressing, at most half full.
-    literals: Box<[Slot]>,
+    literals: Arc<[Slot]>,
     /// The literals' text, one after the other.
-    text: Box<str>,
+    text: Arc<str>,
     hasher: RandomState,
 }
 

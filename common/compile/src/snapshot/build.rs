@@ -22,6 +22,7 @@ use crate::{
     auth::iam::Identities,
     domain::Domains,
     input::rows::{Changed, RowChange, Rows},
+    integration::function::FunctionNames,
     portal::Portals,
     rest::{
         api::CompiledApi,
@@ -30,7 +31,7 @@ use crate::{
     },
     schema::ModelTable,
     snapshot::{ApiUnit, Snapshot, StageUnit, acme::AcmeChallenges, catch_panic::caught},
-    stage::{CompiledStage, Staging, callees::Callees, redacted_names::RedactedNames, web_acl_id},
+    stage::{CompiledStage, Staging, callees::Callees, redacted_names::RedactedNames, reuse::Reuse, web_acl_id},
     throttle::Throttle,
     usage::{
         api_key::{KeyChange, KeyReader, KeyTable, hash_of_row},
@@ -80,7 +81,8 @@ fn compile_all(
     let stages = stages_by_api(rows, |_| true);
     let compiled = stages.into_iter().map(|(api_id, stages)| {
         let before = previous.and_then(|previous| previous.apis.get(&*api_id));
-        let unit = compile_api(rows, (credentials, &callees), &api_id, &stages, before.map(|unit| &**unit));
+        let unit =
+            compile_api(rows, (credentials, &callees), &api_id, &stages, before.map(|unit| &**unit), Reuse::Unlinked);
         (api_id, Arc::new(unit))
     });
     Snapshot {
@@ -106,9 +108,15 @@ fn compile_changes(
     changes: &[RowChange],
     previous: &Snapshot,
 ) -> Snapshot {
-    let mut touched = touched_apis(changes, previous);
-    let callees =
-        if changes.iter().any(is_of_callee) { Callees::of(rows, credentials) } else { previous.callees.clone() };
+    let changed = ChangedCallees::new(changes);
+    let mut touched = touched_apis(changes, &changed, previous);
+    let (callees, reuse) = match &changed {
+        ChangedCallees::Nothing => (previous.callees.clone(), Reuse::All),
+        ChangedCallees::Functions(names) => {
+            (previous.callees.with_functions(rows, credentials, names), Reuse::Unlinked)
+        }
+        ChangedCallees::Any => (Callees::of(rows, credentials), Reuse::Unlinked),
+    };
     if callees.account != previous.callees.account {
         // Every stage has the account ID in its `$context`.
         touched.extend(previous.apis.keys().map(ToString::to_string));
@@ -121,7 +129,7 @@ fn compile_changes(
                 Some(stages) => {
                     let api_id: Arc<str> = api_id.into();
                     let before = previous.apis.get(&api_id).map(|unit| &**unit);
-                    let unit = compile_api(rows, (credentials, &callees), &api_id, &stages, before);
+                    let unit = compile_api(rows, (credentials, &callees), &api_id, &stages, before, reuse);
                     apis.insert(api_id, Arc::new(unit));
                 }
                 None => {
@@ -168,9 +176,29 @@ fn compile_changes(
     }
 }
 
-fn is_of_callee(change: &RowChange) -> bool {
-    // The account document holds the custom issuers of user pools.
-    Callees::TABLES.contains(&change.table) || change.table == Table::Account
+/// The changes to the cluster-wide resources that stages refer to.
+enum ChangedCallees {
+    Nothing,
+    Functions(FunctionNames),
+    Any,
+}
+
+impl ChangedCallees {
+    fn new(changes: &[RowChange]) -> Self {
+        let mut names = FunctionNames::new();
+        for change in changes {
+            match change.table {
+                Table::Function => {
+                    names.insert(String::from_utf8_lossy(&change.key).into());
+                }
+                // The account holds the custom issuers of user pools, and a setting holds the key that opens secrets.
+                Table::Account | Table::Setting => return Self::Any,
+                table if Callees::TABLES.contains(&table) => return Self::Any,
+                _ => {}
+            }
+        }
+        if names.is_empty() { Self::Nothing } else { Self::Functions(names) }
+    }
 }
 
 /// Reads the account-level throttle and redacted names.
@@ -196,7 +224,7 @@ fn changed_keys(rows: &dyn Rows, changes: &[RowChange], previous: &KeyTable) -> 
 
 /// Returns the APIs that the changes may affect. Parts and documents are immutable, so only changes to stages,
 /// deployments, VPC links, functions and credentials matter, and APIs that were missing a row.
-fn touched_apis(changes: &[RowChange], previous: &Snapshot) -> BTreeSet<String> {
+fn touched_apis(changes: &[RowChange], callees: &ChangedCallees, previous: &Snapshot) -> BTreeSet<String> {
     let mut touched = BTreeSet::new();
     for change in changes.iter().filter(|change| matches!(change.table, Table::Stage | Table::Deployment)) {
         if let Some((api_id, _)) = std::str::from_utf8(&change.key).ok().and_then(|key| key.split_once('/')) {
@@ -207,13 +235,16 @@ fn touched_apis(changes: &[RowChange], previous: &Snapshot) -> BTreeSet<String> 
         let broken = previous.apis.iter().filter(|(_, unit)| unit.stages().any(|(_, stage)| stage.broken.is_some()));
         touched.extend(broken.map(|(api_id, _)| api_id.to_string()));
     }
-    if changes.iter().any(is_of_callee) {
-        let is_linked = |unit: &ApiUnit| {
-            let mut served = unit.stages().filter_map(|(_, stage)| stage.serving.as_ref());
-            served.any(|stage| stage.is_linked())
-        };
-        let linked = previous.apis.iter().filter(|(_, unit)| is_linked(unit));
-        touched.extend(linked.map(|(api_id, _)| api_id.to_string()));
+    let is_affected = |unit: &ApiUnit| match callees {
+        ChangedCallees::Nothing => false,
+        ChangedCallees::Functions(names) => !unit.functions.is_disjoint(names),
+        ChangedCallees::Any => {
+            unit.stages().filter_map(|(_, stage)| stage.serving.as_ref()).any(|stage| stage.is_linked())
+        }
+    };
+    if !matches!(callees, ChangedCallees::Nothing) {
+        let affected = previous.apis.iter().filter(|(_, unit)| is_affected(unit));
+        touched.extend(affected.map(|(api_id, _)| api_id.to_string()));
     }
     touched
 }
@@ -241,7 +272,9 @@ fn compile_api(
     api_id: &str,
     stages: &StageRows,
     previous: Option<&ApiUnit>,
+    reuse: Reuse,
 ) -> ApiUnit {
+    let callees = &Callees { functions: callees.functions.recording(), ..callees.clone() };
     let mut deployments =
         Deployments { rows, credentials, account: &callees.account, api_id, previous, compiled: AHashMap::new() };
     let compiled = stages.iter().map(|(name, stage)| {
@@ -251,7 +284,7 @@ fn compile_api(
                 return (name.as_str().into(), StageUnit { serving: None, broken: None });
             }
             // A panic leaves no partial deployment behind: each is recorded only once it is complete.
-            Ok(stage) => caught(|| compile_stage(Staging { stage, callees }, &mut deployments, &mut problems))
+            Ok(stage) => caught(|| compile_stage(Staging { stage, callees }, &mut deployments, reuse, &mut problems))
                 .unwrap_or_else(|message| {
                     let message = format!("internal error while compiling the stage: {message}");
                     let hint = "roll the stage back to an earlier deployment and report this bug";
@@ -275,12 +308,17 @@ fn compile_api(
         };
         (name.as_str().into(), unit)
     });
-    ApiUnit { stages: compiled.collect() }
+    let stages = compiled.collect();
+    let mut functions = callees.functions.take_lookups();
+    // Reused integrations did not look up their functions.
+    functions.extend(previous.filter(|_| reuse == Reuse::All).iter().flat_map(|unit| &unit.functions).cloned());
+    ApiUnit { stages, functions }
 }
 
 fn compile_stage(
     staging: Staging<'_>,
     deployments: &mut Deployments<'_>,
+    reuse: Reuse,
     problems: &mut Diagnostics,
 ) -> Option<CompiledStage> {
     let stage = staging.stage;
@@ -289,7 +327,11 @@ fn compile_stage(
         Some(canary) if !canary.deployment_id.is_empty() => Some(deployments.get(&canary.deployment_id, problems)?),
         _ => None,
     };
-    let previous = deployments.previous.and_then(|unit| unit.stage(&stage.stage_name)?.serving.as_deref());
+    let previous = deployments.previous.and_then(|unit| {
+        let StageUnit { serving, broken } = unit.stage(&stage.stage_name)?;
+        // A version that stayed in service after a failure has missed the changes since then.
+        Some((serving.as_deref()?, if broken.is_some() { Reuse::Unlinked } else { reuse }))
+    });
     CompiledStage::compile(staging, api?, canary, previous, problems)
 }
 

@@ -14,9 +14,17 @@ use crate::{
     expression::stage_variables::Variables,
     input::{entry::Entry, rows::Rows},
     integration::{
-        credential, credential::Credentials, function, function::Functions, service, vpc_link, vpc_link::VpcLinks,
+        credential,
+        credential::Credentials,
+        function,
+        function::{FunctionNames, Functions},
+        service, vpc_link,
+        vpc_link::VpcLinks,
     },
-    rest::{method::authorizer_of, routes::lowered_routes},
+    rest::{
+        method::{authorizer_of, implied_authorizer},
+        routes::lowered_routes,
+    },
 };
 
 /// The cluster-wide resources that stages refer to. Cheap to clone.
@@ -54,18 +62,39 @@ impl Callees {
             account,
         }
     }
+
+    /// Reads the functions in `names` again, and shares everything else.
+    pub(crate) fn with_functions(&self, rows: &dyn Rows, key: &CredentialKey, names: &FunctionNames) -> Self {
+        let documents = names.iter().filter_map(|name| rows.get(Table::Function, name.as_bytes()));
+        let changed = Functions::open(documents, key, &self.account);
+        Self { functions: self.functions.replacing(names, &changed), ..self.clone() }
+    }
 }
 
 /// Returns the table and ID of each row that a deployment of `entries` refers to on `stage`. Invalid documents are
 /// skipped.
 pub fn callees_needed(entries: &[Entry], stage: &Stage) -> BTreeSet<(Table, String)> {
+    referenced(entries, stage, authorizer_of)
+}
+
+/// Returns the name of every function that compiling a deployment of `entries` for `stage` looks up.
+pub fn functions_needed(entries: &[Entry], stage: &Stage) -> impl Iterator<Item = String> + use<> {
+    let rows = referenced(entries, stage, |method| authorizer_of(method).or_else(|| implied_authorizer(method)));
+    rows.into_iter().filter(|(table, _)| *table == Table::Function).map(|(_, name)| name)
+}
+
+fn referenced(
+    entries: &[Entry],
+    stage: &Stage,
+    authorizer_id: fn(&Method) -> Option<&str>,
+) -> BTreeSet<(Table, String)> {
     let variables: Variables = stage.variables.iter().collect();
     let mut needed = BTreeSet::new();
     let mut authorizers = BTreeSet::new();
     let methods = entries.iter().filter(|entry| entry.table == Table::Method);
     let methods = methods.filter_map(|entry| Method::decode(&*entry.bytes).ok());
     for method in methods.chain(lowered_routes(entries).into_iter().map(|(_, method)| method)) {
-        authorizers.extend(authorizer_of(&method).map(str::to_owned));
+        authorizers.extend(authorizer_id(&method).map(str::to_owned));
         let Some(integration) = method.method_integration else { continue };
         let calls = integration.aggregation.iter().flat_map(|aggregation| &aggregation.calls);
         needed.extend(calls.filter_map(|call| called_with(&variables, &call_integration(call))));

@@ -181,3 +181,62 @@ fn a_new_account_id_reaches_stages_that_call_no_function() {
     let (second, _) = next(&rows, changes, &first);
     assert_eq!(second.stage("api1", "prod").unwrap().serving.as_ref().unwrap().account.id(), "123456789012");
 }
+
+/// The address of the invocation that `GET path` resolves to.
+fn invocation_at(snapshot: &Snapshot, path: &str) -> *const Invocation {
+    let stage = snapshot.stage("api1", "prod").unwrap().serving.as_ref().unwrap();
+    match stage.route(&stage.main, Verb::Get, path, &mut Captures::new()).unwrap().integration {
+        CompiledIntegration::Function(invocation) => Arc::as_ptr(invocation),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// An API whose `GET /pets` calls the function `one`, its rows and their snapshot.
+fn calling_one() -> (ApiFixture, MapRows, Arc<Snapshot>) {
+    let mut api = ApiFixture::pets();
+    api.method("/pets", "GET").method_integration = Some(integration("AWS_PROXY", "one"));
+    let mut rows = MapRows::default();
+    rows.put(Table::Function, b"one", function("one", "http://b:1", None));
+    rows.deploy(&api.entries(), &crate::fixture::stage("prod", "d1"));
+    let (snapshot, _) = full(&rows);
+    (api, rows, snapshot)
+}
+
+#[test]
+fn a_changed_function_recompiles_only_the_apis_that_call_it() {
+    let (_, mut rows, first) = calling_one();
+    let changes = vec![rows.put(Table::Function, b"other", function("other", "http://b:2", None))];
+    let (second, _) = next(&rows, changes, &first);
+    assert!(std::ptr::eq(first.api("api1").unwrap(), second.api("api1").unwrap()));
+    let changes = vec![rows.remove(Table::Function, b"one")];
+    assert!(called(&next(&rows, changes, &second).0).unwrap_err().contains("is not registered"));
+}
+
+#[test]
+fn a_deployment_resolves_only_its_changed_methods_and_still_follows_their_functions() {
+    let (mut api, mut rows, mut snapshot) = calling_one();
+    // The new methods land on both sides of the old one.
+    for number in 2..20 {
+        let path = format!("/new{number}");
+        api.add(&path, &["GET"]);
+        let changes = rows.deploy(&api.entries(), &crate::fixture::stage("prod", &format!("d{number}")));
+        let (after, _) = next(&rows, changes, &snapshot);
+        assert_eq!(invocation_at(&after, "/pets"), invocation_at(&snapshot, "/pets"));
+        assert_eq!(served(&after, "prod", Verb::Get, &path), Some("backend.example:80".into()));
+        snapshot = after;
+    }
+    let changes = vec![rows.put(Table::Function, b"one", function("one", "http://b:2", None))];
+    assert_eq!(called(&next(&rows, changes, &snapshot).0).unwrap().backend.uri.origin.port, 2);
+}
+
+#[test]
+fn a_repaired_stage_calls_the_function_that_changed_while_it_was_broken() {
+    let (_, mut rows, first) = calling_one();
+    let changes = vec![rows.put_stage(&crate::fixture::stage("prod", "missing"))];
+    let (second, problems) = next(&rows, changes, &first);
+    assert_eq!(problems.len(), 1);
+    let changes = vec![rows.put(Table::Function, b"one", function("one", "http://b:2", None))];
+    let (third, _) = next(&rows, changes, &second);
+    let changes = vec![rows.put_stage(&crate::fixture::stage("prod", "d1"))];
+    assert_eq!(called(&next(&rows, changes, &third).0).unwrap().backend.uri.origin.port, 2);
+}

@@ -1,6 +1,6 @@
 //! Building a route index.
 
-use std::num::NonZeroU32;
+use std::{num::NonZeroU32, sync::Arc};
 
 use ahash::{AHashMap, RandomState};
 
@@ -100,10 +100,11 @@ impl<'a> RouteBuilder<'a> {
         let mut index = RouteIndex {
             nodes: self.nodes.iter().map(|built| built.node).collect(),
             leaves,
-            literals: vec![Slot::default(); slots].into(),
-            text: Box::default(),
+            literals: Arc::default(),
+            text: Arc::default(),
             hasher: RandomState::with_seeds(SEEDS[0], SEEDS[1], SEEDS[2], SEEDS[3]),
         };
+        let mut table = vec![Slot::default(); slots];
         let mut literals: Vec<_> = self.literals.into_iter().collect();
         literals.sort_unstable_by_key(|(_, child)| *child);
         let mut text = String::with_capacity(literals.iter().map(|((_, literal), _)| literal.len()).sum());
@@ -113,17 +114,17 @@ impl<'a> RouteBuilder<'a> {
                 Slot { child: Some(child), parent, text_start: length(text.len()), text_len: length(literal.len()) };
             text.push_str(literal);
             let mut at = index.hash(parent, literal.as_bytes()) & (slots - 1);
-            while index.literals[at].child.is_some() {
+            while table[at].child.is_some() {
                 at = (at + 1) & (slots - 1);
             }
-            index.literals[at] = slot;
+            table[at] = slot;
         }
-        index.text = text.into();
+        (index.literals, index.text) = (table.into(), text.into());
         index
     }
 
     /// Gives ANY's method to the verbs that have none of their own.
-    fn fold_any(&mut self) -> Box<[Leaf]> {
+    fn fold_any(&mut self) -> Arc<[Leaf]> {
         let mut leaves = Vec::new();
         for built in &mut self.nodes {
             let leaf: Leaf = built.exact.map(|method| method.or(built.any));

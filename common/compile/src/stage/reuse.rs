@@ -1,0 +1,55 @@
+//! Finds the resolved integrations that a stage can share with its previous version.
+
+use std::sync::Arc;
+
+use super::{CompiledIntegration, CompiledVariant};
+use crate::rest::method::CompiledMethod;
+
+/// The integrations of a previous version that are still valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reuse {
+    /// No VPC link, function or credential has changed.
+    All,
+    /// Only those that use none of these.
+    Unlinked,
+}
+
+/// Pairs the methods of a deployment with those of the previous one.
+///
+/// Deployments list their methods in the same order, so one change leaves the start and the end of the list in common.
+pub(super) struct Unchanged<'a> {
+    previous: &'a CompiledVariant,
+    reuse: Reuse,
+    /// The length of the common start.
+    start: usize,
+    /// The length of the common end.
+    end: usize,
+}
+
+impl<'a> Unchanged<'a> {
+    pub(super) fn new(previous: &'a CompiledVariant, methods: &[Arc<CompiledMethod>], reuse: Reuse) -> Self {
+        let before = previous.api.methods();
+        let start = before.iter().zip(methods).take_while(|(old, new)| is_same(old, new)).count();
+        let from_end = before[start..].iter().rev().zip(methods[start..].iter().rev());
+        Self { previous, reuse, start, end: from_end.take_while(|(old, new)| is_same(old, new)).count() }
+    }
+
+    /// Returns the previous integration of `methods[index]`, if it is still valid.
+    pub(super) fn integration(&self, methods: &[Arc<CompiledMethod>], index: usize) -> Option<CompiledIntegration> {
+        if self.reuse == Reuse::Unlinked && methods[index].integration.is_linked() {
+            return None;
+        }
+        let (before, from_end) = (&self.previous.methods, methods.len() - index);
+        let index = (index < self.start).then_some(index);
+        let index = index.or_else(|| (from_end <= self.end).then(|| before.len() - from_end))?;
+        Some(before[index].integration.clone())
+    }
+}
+
+/// A method with a request validator is copied for each deployment, so its address alone does not identify it.
+fn is_same(old: &Arc<CompiledMethod>, new: &Arc<CompiledMethod>) -> bool {
+    Arc::ptr_eq(old, new)
+        || (old.digest == new.digest
+            && Arc::ptr_eq(&old.resource, &new.resource)
+            && old.integration_error == new.integration_error)
+}
