@@ -78,7 +78,6 @@ impl Publisher {
         let before = self.cell.shared.served.swap(Some(Arc::new(served)));
         self.cell.shared.version.fetch_add(1, Ordering::Release);
         self.retired.extend(before.map(|before| before.snapshot.clone()));
-        self.collect();
     }
 
     /// Drops what only this publisher still has.
@@ -123,6 +122,7 @@ mod tests {
         let weak = Arc::downgrade(&reader.snapshot);
         publisher.publish(served(2));
         publisher.publish(served(3));
+        publisher.collect();
         assert_eq!(publisher.retired(), 1);
         drop(reader);
         assert!(weak.upgrade().is_some(), "a reader's drop frees nothing");

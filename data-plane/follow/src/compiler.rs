@@ -165,7 +165,11 @@ impl Compiler {
     pub(crate) async fn run(mut self, mut queue: mpsc::Receiver<Work>) {
         loop {
             match timeout(COLLECT_EVERY, queue.recv()).await {
-                Ok(Some(work)) => self.work(work),
+                Ok(Some(work)) => {
+                    self.work(work);
+                    // Freeing a large API takes milliseconds, so it follows the acknowledgement.
+                    self.publisher.collect();
+                }
                 Ok(None) => break,
                 Err(_) => self.idle(),
             }

@@ -9,7 +9,7 @@ use std::{
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicUsize, Ordering},
-        mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
+        mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
     thread::JoinHandle,
     time::{Duration, Instant},
@@ -26,8 +26,13 @@ use crate::{
     threads::Threads,
 };
 
-/// Changes that wait for the disk; each is shared with the node's memory, so that they cost little.
-const QUEUE_MAX: usize = 64;
+/// The bytes of changes that may wait for the disk. The queue must outlast the writing of a large base: otherwise a
+/// steady stream of changes overflows it each time, and the base is rewritten without end.
+const QUEUE_MAX: usize = 64 * 1024 * 1024;
+/// The memory of a queued delta in addition to its encoded length.
+const DELTA_OVERHEAD: usize = 1024;
+/// The share of the queue that a base takes. Its rows are shared with the node's memory.
+const BASE_COST: usize = QUEUE_MAX / 16;
 /// How long a delta may be only in the system's memory.
 const SYNC_EVERY: Duration = Duration::from_secs(1);
 /// A base smaller than this is not folded: writing it often would cost more than it saves.
@@ -44,12 +49,22 @@ pub(crate) enum DiskWork {
     Delta(Arc<Delta>),
 }
 
+impl DiskWork {
+    /// The bytes that it counts for in the queue.
+    fn cost(&self) -> usize {
+        match self {
+            Self::Base(_) => BASE_COST,
+            Self::Delta(delta) => delta.encoded_len() + DELTA_OVERHEAD,
+        }
+    }
+}
+
 /// The way to the disk's thread.
 #[derive(Debug)]
 pub(crate) struct Disk {
     way: Way,
     wants_base: Arc<AtomicBool>,
-    /// Changes that are not written yet.
+    /// The cost of the changes that are not written yet.
     waiting: Arc<AtomicUsize>,
     full: Counter,
 }
@@ -58,7 +73,7 @@ pub(crate) struct Disk {
 #[derive(Debug)]
 enum Way {
     /// The disk's thread.
-    Thread(SyncSender<DiskWork>, JoinHandle<()>),
+    Thread(Sender<DiskWork>, JoinHandle<()>),
     /// Whoever hands a change over, at once.
     Here(Mutex<Writer>),
 }
@@ -86,6 +101,7 @@ impl Disk {
             deltas: None,
             base_bytes,
             delta_bytes: 0,
+            fold_requested: false,
             wants_base: wants_base.clone(),
             waiting: waiting.clone(),
             unsynced_since: None,
@@ -93,7 +109,7 @@ impl Disk {
         };
         let way = match threads {
             Threads::Own => {
-                let (work, queue) = sync_channel(QUEUE_MAX);
+                let (work, queue) = channel();
                 let thread = std::thread::Builder::new().name("last-good".to_owned());
                 Way::Thread(work, thread.spawn(move || writer.run(&queue))?)
             }
@@ -120,8 +136,8 @@ impl Disk {
         };
         match &self.way {
             Way::Thread(work, _) => {
-                self.waiting.fetch_add(1, Ordering::AcqRel);
-                work.try_send(item).expect("no more than QUEUE_MAX wait, and the thread lives as long as its sender");
+                self.waiting.fetch_add(item.cost(), Ordering::AcqRel);
+                work.send(item).expect("the thread lives as long as its sender");
             }
             Way::Here(writer) => {
                 let mut writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
@@ -157,6 +173,8 @@ struct Writer {
     deltas: Option<File>,
     base_bytes: u64,
     delta_bytes: u64,
+    /// Whether a new base is on its way. The deltas that are queued before it must not request another.
+    fold_requested: bool,
     wants_base: Arc<AtomicBool>,
     waiting: Arc<AtomicUsize>,
     unsynced_since: Option<Instant>,
@@ -169,15 +187,15 @@ impl Writer {
             let wait = self.unsynced_since.map_or(SYNC_EVERY, |since| SYNC_EVERY.saturating_sub(since.elapsed()));
             let received = queue.recv_timeout(wait);
             let ended = matches!(received, Err(RecvTimeoutError::Disconnected));
-            let written = received.is_ok();
+            let cost = received.as_ref().ok().map(DiskWork::cost);
             let done = received.map_or(Ok(()), |work| self.write(work));
             let due = ended || self.unsynced_since.is_some_and(|since| since.elapsed() >= SYNC_EVERY);
             let done = done.and_then(|()| if due { self.sync() } else { Ok(()) });
             if let Err(failure) = done {
                 self.fail(&failure);
             }
-            if written {
-                self.waiting.fetch_sub(1, Ordering::AcqRel);
+            if let Some(cost) = cost {
+                self.waiting.fetch_sub(cost, Ordering::AcqRel);
             } else {
                 sluice_trim::when_asked();
             }
@@ -198,6 +216,7 @@ impl Writer {
                 self.unsynced_since = None;
                 self.base_bytes = self.copy.write_base(&base)?;
                 self.delta_bytes = 0;
+                self.fold_requested = false;
                 self.failed_at = None;
                 Ok(())
             }
@@ -223,7 +242,8 @@ impl Writer {
         file.write_all(&bytes)?;
         self.deltas = Some(file);
         self.unsynced_since.get_or_insert_with(Instant::now);
-        if self.delta_bytes > self.base_bytes.max(FOLD_BYTES_MIN) {
+        if !self.fold_requested && self.delta_bytes > self.base_bytes.max(FOLD_BYTES_MIN) {
+            self.fold_requested = true;
             self.wants_base.store(true, Ordering::Release);
         }
         Ok(())

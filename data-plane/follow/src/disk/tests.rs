@@ -132,3 +132,37 @@ fn a_copy_that_cannot_be_written_is_written_whole_when_it_can() {
     disk.stop();
     assert!(LastGood::open(folder.path()).unwrap().load("cluster").is_none());
 }
+
+/// A disk whose queue the test reads itself.
+fn stalled_disk() -> (Disk, Receiver<DiskWork>) {
+    let (work, queue) = channel();
+    let way = Way::Thread(work, std::thread::spawn(|| ()));
+    (Disk { way, wants_base: Arc::default(), waiting: Arc::default(), full: Counter::noop() }, queue)
+}
+
+#[test]
+fn thousands_of_changes_wait_for_a_slow_base_without_causing_another() {
+    let (disk, queue) = stalled_disk();
+    let mut node = node();
+    assert!((0..5_000).all(|_| !node.change(&disk, 100)));
+    assert_eq!(queue.try_iter().count(), 5_000);
+    assert!(!disk.wants_base.load(Ordering::Acquire));
+}
+
+#[test]
+fn deltas_that_are_queued_before_a_fold_do_not_request_another() {
+    let folder = tempfile::tempdir().unwrap();
+    let copy = LastGood::open(folder.path()).unwrap();
+    let disk = Disk::start(copy, Start::Base(0), Counter::noop(), Threads::Shared).unwrap();
+    let Way::Here(writer) = &disk.way else { panic!("the disk has a thread") };
+    let ((stalled, queue), mut node) = (stalled_disk(), node());
+    for _ in 0..100 {
+        node.change(&stalled, 8 * 1024);
+    }
+    let mut requests = 0;
+    for work in queue.try_iter() {
+        writer.lock().unwrap().write(work).unwrap();
+        requests += usize::from(disk.wants_base.swap(false, Ordering::AcqRel));
+    }
+    assert_eq!(requests, 1);
+}
