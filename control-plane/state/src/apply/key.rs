@@ -10,7 +10,7 @@ use super::{
     refusal::{Flow, invalid, refuse_row},
     run::{Run, referenced},
 };
-use crate::{keys, keys::RowId, tables::Tables};
+use crate::{keys, keys::RowId, rows, tables::Tables};
 
 /// Bytes of the lookup hash of a key's value.
 pub(super) const HASH_BYTES: usize = 16;
@@ -34,7 +34,9 @@ impl<T: Tables> Run<'_, '_, T> {
     pub(super) fn put_plan_key(&mut self, id: &RowId, put: &PutRow) -> Flow {
         let (plan, key) = members(id);
         self.put_plain(id, put, &[plan.to_ref(), key.to_ref()])?;
-        let plans = self.plans_of(&key);
+        // A scan seeks in every level of the store, which makes an import slower as the state grows.
+        let view = self.stored(&view_of(&key)).map(|stored| rows::decode::<KeyView>(stored.document));
+        let plans = if view.is_some_and(|view| view.plan_ids.is_empty()) { plan.parts() } else { self.plans_of(&key) };
         self.write_key_view(&key, plans)
     }
 

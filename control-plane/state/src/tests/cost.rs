@@ -122,3 +122,37 @@ fn one_changed_method_among_a_thousand_touches_its_part_only() {
     // 64 parts are counted twice at most, and the thirty or so entries of one part.
     assert!(gets <= 400 && scanned <= 4 && written <= 150, "{gets} gets, {scans} scans, {written} writes");
 }
+
+#[test]
+fn importing_keys_into_a_plan_scans_nothing() {
+    let mut cluster = Cluster::founded();
+    cluster.done(vec![plan("gold", &[])]);
+    let ids: Vec<String> = (0..100).map(|n| format!("k{n}")).collect();
+    let keys = ids.iter().zip(0..).map(|(id, n)| key(id, n, true));
+    let members = ids.iter().map(|id| put(Table::PlanKey, &["gold", id], b"member"));
+    let [_, scans, ..] = cost(&cluster, &stamped(change(keys.chain(members).collect()), cluster.now_ms, None));
+    assert_eq!(scans, 0);
+}
+
+#[test]
+fn pages_of_a_large_api_list_each_entry_once_and_in_order() {
+    let mut cluster = Cluster::founded();
+    let ids: Vec<String> = (0..500).map(|number| format!("r{number:03}")).collect();
+    let mut rows = vec![put(Table::RestApi, &["a1"], b"api")];
+    for id in &ids {
+        rows.extend([
+            put(Table::Resource, &["a1", id], id.as_bytes()),
+            put(Table::Method, &["a1", id, "GET"], b"method"),
+        ]);
+    }
+    cluster.done(rows);
+    let (mut after, view) = (None::<Vec<String>>, cluster.view());
+    for (number, expected) in ids.chunks(100).enumerate() {
+        let page = view.entries("a1", Table::Resource, after.as_deref(), 100);
+        assert!(page.items.iter().map(|(key, _)| &key[1]).eq(expected));
+        assert_eq!(page.more, number < 4);
+        after = page.items.last().map(|(key, _)| key.clone());
+    }
+    assert_eq!(view.entry(Table::Resource, &["a1", "r250"]).unwrap().bytes, "r250");
+    assert_eq!(view.entry(Table::Method, &["a1", "r250", "DELETE"]), None);
+}

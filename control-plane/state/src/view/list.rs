@@ -1,10 +1,12 @@
 //! Lists, a page at a time, in the order of keys.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use sluice_model::{Digest, part};
 use sluice_proto::raft::{StoredRow, Table};
 
-use super::{Stored, View};
+use super::{Stored, View, encoded_part::EncodedPart};
 use crate::{
     keys::{self, RowId},
     rows,
@@ -57,18 +59,19 @@ impl<T: Tables> View<T> {
     /// Entries of one kind of an API, after the key `after`, at most `limit`.
     pub fn entries(&self, api: &str, table: Table, after: Option<&[String]>, limit: usize) -> EntryPage {
         let Some((version, row)) = self.api_row(api) else { return Page { items: Vec::new(), more: false } };
-        let mut found: Vec<(Vec<String>, Bytes)> = Vec::new();
-        for digest in &row.parts {
-            let part = rows::part(&self.0, digest).unwrap_or_default();
-            let wanted = part
-                .entries
-                .into_iter()
-                .filter(|entry| entry.table() == table && after.is_none_or(|after| entry.key.as_slice() > after));
-            found.extend(wanted.map(|entry| (entry.key, entry.content)));
+        // Merges the sorted parts, so that a page decodes only its own entries. No key is in two parts.
+        let mut heads = BTreeMap::new();
+        for part in row.parts.iter().filter_map(|digest| EncodedPart::read(&self.0, digest)) {
+            let mut rest = part.entries_from(table, |key| after.is_some_and(|after| key <= after));
+            heads.extend(rest.next().map(|entry| (entry.key, (entry.content, rest))));
         }
-        found.sort();
-        let more = found.len() > limit;
-        found.truncate(limit);
+        let mut found: Vec<(Vec<String>, Bytes)> = Vec::new();
+        while found.len() < limit {
+            let Some((key, (content, mut rest))) = heads.pop_first() else { break };
+            found.push((key, content));
+            heads.extend(rest.next().map(|entry| (entry.key, (entry.content, rest))));
+        }
+        let more = !heads.is_empty();
         let stored = |(key, content): (Vec<String>, Bytes)| {
             let bytes = self.content(&Digest::from_slice(&content)?)?;
             let name = if table == Table::RestApi { row.name.clone() } else { String::new() };

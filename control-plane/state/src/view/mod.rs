@@ -5,6 +5,7 @@
 
 mod audit;
 mod delta;
+mod encoded_part;
 mod list;
 mod usage;
 
@@ -110,8 +111,10 @@ impl<T: Tables> View<T> {
     pub fn entry<S: AsRef<str>>(&self, table: Table, key: &[S]) -> Option<Stored> {
         let owner = part::entry_owner(table, key)?;
         let (version, api) = self.api_row(key[0].as_ref())?;
-        let part = rows::part(&self.0, api.parts.get(part::part_of(owner))?)?;
-        let content = part::entry_content(&part, table, key)?;
+        let part = encoded_part::EncodedPart::read(&self.0, api.parts.get(part::part_of(owner))?)?;
+        let key: Vec<String> = key.iter().map(|part| part.as_ref().to_owned()).collect();
+        let entry = part.entries_from(table, |other| other < key.as_slice()).next().filter(|entry| entry.key == key)?;
+        let content = Digest::from_slice(&entry.content)?;
         let name = if table == Table::RestApi { api.name } else { String::new() };
         Some(Stored { version, number: 0, name, bytes: self.content(&content)? })
     }
