@@ -181,6 +181,7 @@ pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: Adm
         secrets: Secrets::new(settings.keys),
         compiler: Compiler::default(),
         api_indexes: Default::default(),
+        route_lists: Default::default(),
         function_hosts: FunctionHosts(Arc::clone(&sessions)),
     };
     let about = Arc::new(About { node_id: settings.node_id, certificate_lifetime: settings.certificate_lifetime });

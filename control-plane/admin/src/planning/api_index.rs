@@ -1,4 +1,4 @@
-//! Finds the resources and authorizers of an API without reading all of its documents for every edit.
+//! Finds the resources, routes and authorizers of an API without reading all of its documents for every edit.
 //!
 //! The state machine has no index of an API's entries. This one is cached per part, by the part's digest, so it cannot be
 //! stale, and an edit invalidates only the part that it rewrites.
@@ -10,7 +10,7 @@ use std::{
 
 use sluice_model::Digest;
 use sluice_proto::{
-    model::{Authorizer, Resource},
+    model::{Authorizer, Resource, Route},
     raft::Table,
 };
 use sluice_state::{Tables, View};
@@ -24,7 +24,7 @@ const APIS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct ApiIndexCache(Mutex<VecDeque<(String, Arc<ApiIndex>)>>);
 
-/// The resources and authorizers of one version of an API, by the digest of their part.
+/// The resources, routes and authorizers of one version of an API, by the digest of their part.
 #[derive(Debug, Default)]
 pub(crate) struct ApiIndex(HashMap<Digest, Arc<PartIndex>>);
 
@@ -32,6 +32,7 @@ pub(crate) struct ApiIndex(HashMap<Digest, Arc<PartIndex>>);
 struct PartIndex {
     /// Sorted by parent ID and path part.
     resources: Vec<Resource>,
+    routes: Vec<Route>,
     authorizers: Vec<Authorizer>,
 }
 
@@ -70,6 +71,16 @@ impl ApiIndex {
         children
     }
 
+    /// Returns all resources except the root, in no order.
+    pub(crate) fn resources(&self) -> impl Iterator<Item = &Resource> {
+        self.0.values().flat_map(|part| &part.resources)
+    }
+
+    /// Returns the routes of an HTTP or WebSocket API, in no order.
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Route> {
+        self.0.values().flat_map(|part| &part.routes)
+    }
+
     pub(crate) fn authorizers(&self) -> impl Iterator<Item = &Authorizer> {
         self.0.values().flat_map(|part| &part.authorizers)
     }
@@ -83,6 +94,9 @@ impl PartIndex {
             match entry.table() {
                 table @ Table::Resource => {
                     index.resources.extend(content().and_then(|bytes| read::decode::<Resource>(table, &bytes)));
+                }
+                table @ Table::Route => {
+                    index.routes.extend(content().and_then(|bytes| read::decode::<Route>(table, &bytes)));
                 }
                 table @ Table::Authorizer => {
                     index.authorizers.extend(content().and_then(|bytes| read::decode::<Authorizer>(table, &bytes)));

@@ -9,3 +9,4 @@ pub(crate) mod function_hosts;
 pub(crate) mod function_variables;
 pub(crate) mod plan;
 pub(crate) mod protocol;
+pub(crate) mod route_lists;

@@ -1,6 +1,6 @@
 //! What stages call by its name, beside their own API: VPC links, functions and credentials.
 
-use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed};
+use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed, functions_needed};
 use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
 use sluice_proto::{
     model::Stage,
@@ -34,16 +34,21 @@ impl<T: Tables> Planner<'_, T> {
     }
 }
 
-/// All of the cluster, whose secrets `key` opens.
-pub(super) fn callees<T: Tables>(view: &View<T>, key: &CredentialKey) -> Callees {
+/// Returns the VPC links and credentials of the cluster, and the functions that `entries` call on `stage`. `key` opens
+/// their secrets.
+pub(super) fn callees<T: Tables>(view: &View<T>, key: &CredentialKey, entries: &[Entry], stage: &Stage) -> Callees {
     let rows = |table: Table| view.list::<&str>(table, &[], None, usize::MAX - 1).items;
-    let (links, functions, credentials) = (rows(Table::VpcLink), rows(Table::Function), rows(Table::Credential));
+    let (links, credentials) = (rows(Table::VpcLink), rows(Table::Credential));
+    // Finding the names decodes every method.
+    let has_functions = !view.list::<&str>(Table::Function, &[], None, 1).items.is_empty();
+    let names = has_functions.then(|| functions_needed(entries, stage)).into_iter().flatten();
+    let functions: Vec<_> = names.filter_map(|name| view.get(Table::Function, &[name])).collect();
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
     let aws_account = AwsAccount::from_row(account.as_deref());
     let credentials = Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key);
     Callees {
         links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)).with_cloud_map(&credentials, &aws_account),
-        functions: Functions::open(functions.iter().map(|(_, stored)| &*stored.bytes), key, &aws_account),
+        functions: Functions::open(functions.iter().map(|stored| &*stored.bytes), key, &aws_account),
         pools: UserPools::of(account.as_deref()),
         account: aws_account,
         credentials,

@@ -44,7 +44,9 @@ use crate::{
         secrets::Secrets,
     },
     error::Refused,
-    planning::{api_index::ApiIndexCache, compiler::Compiler, function_hosts::FunctionHosts},
+    planning::{
+        api_index::ApiIndexCache, compiler::Compiler, function_hosts::FunctionHosts, route_lists::RouteListCache,
+    },
 };
 
 pub(crate) use auto_deploy::{AutoDeployed, changed_apis};
@@ -70,6 +72,7 @@ pub(crate) struct Tools {
     pub(crate) secrets: Secrets,
     pub(crate) compiler: Compiler,
     pub(crate) api_indexes: ApiIndexCache,
+    pub(crate) route_lists: RouteListCache,
     pub(crate) function_hosts: FunctionHosts,
 }
 

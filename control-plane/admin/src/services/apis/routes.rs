@@ -17,7 +17,7 @@ use crate::{
     document::read,
     error::Refused,
     node::{blocking::run_blocking, replica::Replica},
-    planning::compiler::Compiler,
+    planning::{compiler::Compiler, plan::Tools},
     proposal::view::fresh_view,
     services::{admin::Admin, pagination::PageToken},
 };
@@ -41,17 +41,34 @@ pub(super) async fn list<R: Replica>(
             .about(Kind::Deployment, &[api_id, id]));
     }
     let (stale, number, tools) = (message.stale, view.number(), admin.tools.clone());
-    let reply = run_blocking(move || page(&view, &tools.compiler, &message, after, size)).await?;
+    let reply = run_blocking(move || page(&view, &tools, &message, after, size)).await?;
     Ok(admin.answer(stale, number, reply))
 }
 
 fn page<T: Tables>(
     view: &View<T>,
-    compiler: &Compiler,
+    tools: &Tools,
     message: &ListRoutesRequest,
     after: Option<Vec<String>>,
     size: usize,
 ) -> ListRoutesReply {
+    let parts = match &message.deployment_id {
+        Some(id) => view.deployment(&message.api_id, id).map(|(_, row)| row.parts),
+        None => view.api_row(&message.api_id).map(|(_, row)| row.parts),
+    };
+    let parts = parts.unwrap_or_default();
+    let lines = tools.route_lists.take(&parts).unwrap_or_else(|| sorted_lines(view, &tools.compiler, message).into());
+    let start = after.map_or(0, |after| lines.partition_point(|line| place(line) <= after));
+    let items: Vec<RouteLine> = lines[start..].iter().take(size).cloned().collect();
+    let last = items.last().filter(|_| start + items.len() < lines.len());
+    let next_page_token = last.map(|line| PageToken(place(line)).to_text()).unwrap_or_default();
+    if last.is_some() {
+        tools.route_lists.put(parts, lines);
+    }
+    ListRoutesReply { items, next_page_token }
+}
+
+fn sorted_lines<T: Tables>(view: &View<T>, compiler: &Compiler, message: &ListRoutesRequest) -> Vec<RouteLine> {
     let entries = match &message.deployment_id {
         Some(id) => compiler.entries_of_deployment(view, &message.api_id, id),
         None => compiler.entries_of_api(view, &message.api_id),
@@ -68,12 +85,7 @@ fn page<T: Tables>(
         .collect();
     lines.extend(route_lines(&entries));
     lines.sort_by_cached_key(place);
-    lines.retain(|line| after.as_deref().is_none_or(|after| place(line).as_slice() > after));
-    let more = lines.len() > size;
-    lines.truncate(size);
-    let last = lines.last().filter(|_| more);
-    let next_page_token = last.map(|line| PageToken(place(line)).to_text()).unwrap_or_default();
-    ListRoutesReply { items: lines, next_page_token }
+    lines
 }
 
 fn place(line: &RouteLine) -> Vec<String> {

@@ -87,6 +87,26 @@ async fn an_import_makes_an_api_that_can_be_deployed() {
     admin.done(deploy(&result.api_id, "prod")).await;
 }
 
+#[tokio::test]
+async fn the_pages_of_a_route_list_share_one_sorted_list_until_the_last() {
+    let admin = founded();
+    let api_id = run(&admin, start(), PETS.as_bytes()).await.unwrap().0.api_id;
+    let parts = crate::node::replica::Replica::view(&admin.replica).api_row(&api_id).unwrap().1.parts;
+    let page = async |page_token| {
+        let request =
+            ListRoutesRequest { api_id: api_id.clone(), page_size: Some(2), page_token, ..Default::default() };
+        Admin::list_routes(&admin, Request::new(request)).await.unwrap().into_inner()
+    };
+    let first = page(None).await;
+    let mut cached = admin.tools.route_lists.take(&parts).unwrap().to_vec();
+    assert_eq!((cached.len(), &cached[..2]), (3, &first.items[..]));
+    cached[2].operation_name = "from the cache".into();
+    admin.tools.route_lists.put(parts.clone(), cached.clone().into());
+    let last = page(Some(first.next_page_token)).await;
+    assert_eq!((&last.items[..], last.next_page_token.as_str()), (&cached[2..], ""));
+    assert!(admin.tools.route_lists.take(&parts).is_none());
+}
+
 async fn diff(admin: &Admin, api_id: &str, from: Option<&str>, to: Option<&str>) -> Result<DiffReply, Status> {
     let [from, to] = [from, to].map(|id| id.map(str::to_owned));
     let request = DiffRequest { api_id: api_id.into(), from, to, stale: false };

@@ -19,7 +19,10 @@ use crate::{
         blocking::run_blocking,
         replica::{PEER_MESSAGE_BYTES_MAX, Replica},
     },
-    planning::{function_variables::VariableReader, plan::without_secrets},
+    planning::{
+        function_variables::VariableReader,
+        plan::{Tools, without_secrets},
+    },
     proposal::view::fresh_view,
     services::{admin::Admin, config::methods, pagination::PageToken},
 };
@@ -55,10 +58,13 @@ pub(crate) async fn list<R: Replica>(
     let (revision, number) = (view.revision(), view.number());
     let (parent, name) = (message.parent, message.name);
     let variables = VariableReader::for_caller(call, &admin.tools.secrets, &view);
+    let tools = admin.tools.clone();
     // Some pages are found only by reading all that an API holds.
     let read = run_blocking(move || {
         let (items, next) = match &name {
-            Some(name) => named(&view, kind, layout, &parent, name, after.as_deref(), size),
+            Some(name) => {
+                page_of_keys(&view, kind, named(&view, &tools, (kind, layout), &parent, name), after.as_deref(), size)
+            }
             None if kind == Kind::Deployment => newest_first(&view, &parent, after.as_deref(), size),
             None => all(&view, kind, layout, &parent, after.as_deref(), size),
         };
@@ -132,27 +138,39 @@ fn newest_first<T: Tables>(view: &View<T>, parent: &[String], after: Option<&[St
     (placed.into_iter().map(|(_, item)| item).collect(), next)
 }
 
-/// Documents of one name: by the index where there is one, else by looking at all that the API holds.
+/// Returns the sorted keys of the documents with this name. Without an index, it reads all documents of the kind.
 fn named<T: Tables>(
     view: &View<T>,
-    kind: Kind,
-    layout: KindLayout,
+    tools: &Tools,
+    (kind, layout): (Kind, KindLayout),
     parent: &[String],
     name: &str,
-    after: Option<&[String]>,
-    size: usize,
-) -> Paged {
+) -> Vec<Vec<String>> {
     // What stands by itself has an index, but for the account, of which there is one.
     let indexed = layout.parent_len == 0 && layout.table != Table::Account;
-    let mut keys: Vec<Vec<String>> = if indexed {
+    if indexed {
         view.by_name(layout.table, name)
+    } else if kind == Kind::Resource && name != "/" {
+        let index = tools.api_indexes.get(view, &parent[0]);
+        let mut keys: Vec<_> = index.resources().filter(|one| one.path == name).map(|one| one.key()).collect();
+        keys.sort();
+        keys
     } else {
         let page = view.list(layout.table, parent, None, usize::MAX - 1);
         let is_named = |stored: &sluice_state::Stored| {
             read::enveloped(kind, stored).is_some_and(|document| name_of(&document) == Some(name))
         };
         page.items.into_iter().filter(|(_, stored)| is_named(stored)).map(|(key, _)| key).collect()
-    };
+    }
+}
+
+fn page_of_keys<T: Tables>(
+    view: &View<T>,
+    kind: Kind,
+    mut keys: Vec<Vec<String>>,
+    after: Option<&[String]>,
+    size: usize,
+) -> Paged {
     keys.retain(|key| after.is_none_or(|after| key.as_slice() > after));
     let next = keys.get(size).and_then(|_| keys.get(size - 1)).cloned();
     keys.truncate(size);

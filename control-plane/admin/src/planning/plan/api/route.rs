@@ -59,7 +59,8 @@ impl<T: Tables> Planner<'_, T> {
     }
 
     pub(super) fn find_route(&self, api_id: &str, matches: impl Fn(&Route) -> bool) -> Option<Route> {
-        self.all::<Route>(api_id).into_iter().map(|found| found.document).find(matches)
+        let index = self.tools.api_indexes.get(&self.view, api_id);
+        index.routes().filter(|route| matches(route)).min_by_key(|route| &route.id).cloned()
     }
 
     /// Rejects the deletion of `what` if a route `uses` it.

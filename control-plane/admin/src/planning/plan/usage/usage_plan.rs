@@ -7,7 +7,7 @@ use sluice_proto::{
     model::{ApiStage, Diagnostic, Stage, UsagePlan},
     raft::{RowRef, Table},
 };
-use sluice_state::Tables;
+use sluice_state::{Tables, View};
 
 use super::usage_plan_key::shared_stage;
 use crate::{
@@ -15,6 +15,9 @@ use crate::{
     error::{Refused, fault},
     planning::plan::{Planned, Planner, check_id, checked, newly_closed, planned},
 };
+
+/// The keys of a plan whose other plans are looked up one by one; see [`shared_keys`].
+const KEY_LOOKUPS_MAX: usize = 1_000;
 
 impl<T: Tables> Planner<'_, T> {
     /// Creates or replaces a usage plan.
@@ -108,17 +111,35 @@ impl<T: Tables> Planner<'_, T> {
         if others.is_empty() {
             return Ok(());
         }
-        for key in read::keys_of_plan(&self.view, &plan.id) {
-            for other in read::plans_of_key(&self.view, &key).into_iter().filter(|other| others.contains(other)) {
-                if let Some(other) = read::find::<UsagePlan, _>(&self.view, &[other])
-                    && let Some(refused) = shared_stage(&key, plan, &other.document)
-                {
-                    return Err(refused);
-                }
+        let mut shared = shared_keys(&self.view, &plan.id, &others, KEY_LOOKUPS_MAX);
+        let conflict =
+            shared.find_map(|(key, other)| shared_stage(&key, plan, &read::plan(&self.view, &other)?.document));
+        conflict.map_or(Ok(()), Err)
+    }
+}
+
+/// Returns each key of a plan that is also in one of `others`, with that plan's ID.
+///
+/// The first `lookups_max` keys are looked up one by one. For the rest, merging the plans' sorted key lists is faster.
+fn shared_keys<'a, T: Tables>(
+    view: &'a View<T>,
+    plan_id: &'a str,
+    others: &'a BTreeSet<String>,
+    lookups_max: usize,
+) -> impl Iterator<Item = (String, String)> {
+    let mut members: Vec<_> = others.iter().map(|other| (other, read::keys_of_plan(view, other).peekable())).collect();
+    read::keys_of_plan(view, plan_id).enumerate().flat_map(move |(index, key)| {
+        let mut plans = Vec::new();
+        if index < lookups_max {
+            plans.extend(read::plans_of_key(view, &key).into_iter().filter(|other| others.contains(other)));
+        } else {
+            for (other, keys) in &mut members {
+                while keys.next_if(|earlier| *earlier < key).is_some() {}
+                plans.extend(keys.next_if_eq(&key).map(|_| String::clone(other)));
             }
         }
-        Ok(())
-    }
+        plans.into_iter().map(move |other| (key.clone(), other))
+    })
 }
 
 /// Whether two entries name the same stage.
@@ -130,4 +151,36 @@ pub(super) fn same(left: &ApiStage, right: &ApiStage) -> bool {
 pub(super) fn plan_refs(plan: &UsagePlan) -> Vec<RowRef> {
     let stages: BTreeSet<_> = plan.api_stages.iter().map(|stage| (&stage.api_id, &stage.stage)).collect();
     stages.into_iter().map(|(api, stage)| row(Table::Stage, vec![api.clone(), stage.clone()])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::{ApiKey, UsagePlanKey};
+
+    use super::*;
+    use crate::{
+        node::replica::Replica as _,
+        testing::{founded, id_of, put},
+    };
+
+    #[tokio::test]
+    async fn lookups_and_merging_find_the_same_shared_keys() {
+        let admin = founded();
+        let mut plans = Vec::new();
+        for name in ["all", "even", "thirds"] {
+            plans.push(id_of(&admin.done(put(UsagePlan { name: name.into(), ..UsagePlan::default() })).await));
+        }
+        for number in 0..24 {
+            let key_id = id_of(&admin.done(put(ApiKey { name: format!("k{number}"), ..ApiKey::default() })).await);
+            for (plan_id, _) in plans.iter().zip(1..).filter(|(_, divisor)| number % divisor == 0) {
+                let (plan_id, key_id) = (plan_id.clone(), key_id.clone());
+                admin.done(put(UsagePlanKey { plan_id, key_id, ..UsagePlanKey::default() })).await;
+            }
+        }
+        let (view, others) = (admin.replica.view(), BTreeSet::from([plans[0].clone(), plans[2].clone()]));
+        let [merged, mixed, looked_up] =
+            [0, 5, 24].map(|lookups_max| shared_keys(&view, &plans[1], &others, lookups_max).collect::<Vec<_>>());
+        assert_eq!(looked_up.len(), 12 + 4);
+        assert_eq!((&merged, &mixed), (&looked_up, &looked_up));
+    }
 }
