@@ -114,7 +114,9 @@ class Cluster:
 
     def _add_control_node(self):
         # Frequent snapshots make nodes restart from a snapshot and a log, as in a cluster that has run for long.
-        node = self._create_node(f"control-{len(self.control)}", "control", ("admin", "peer", "http"), "--raft-snapshot-interval=1m")
+        # The smallest telemetry store has 8 MiB of write buffers instead of 32, which therefore fill during the warm-up.
+        flags = ("--raft-snapshot-interval=1m", "--telemetry-bytes=64MiB")
+        node = self._create_node(f"control-{len(self.control)}", "control", ("admin", "peer", "http"), *flags)
         node.start(*(self._join_flags(node) if self.control else ["--bootstrap"]))
 
         def has_ca():

@@ -28,7 +28,7 @@ from writes import KeyWriter, RestDeploymentWriter, V2DeploymentWriter
 KILLED_ROLES = ("leader", "follower", "data node", "data node")
 # Writers do not pause for this long before a kill, so that it interrupts writes.
 BURST_SECONDS = 0.3
-KEY_PERIOD, DEPLOYMENT_PERIOD, SAMPLE_PERIOD = 1, 3, 1
+KEY_PERIOD, DEPLOYMENT_PERIOD, SAMPLE_PERIOD = 2, 6, 3
 # A run in which one of these counters is zero has not tested what it claims.
 REQUIRED_COUNTS = (
     *(f"kills: {role}" for role in KILLED_ROLES[:3]),

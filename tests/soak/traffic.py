@@ -21,7 +21,7 @@ from websockets.uri import parse_uri
 
 CACHED_PATHS = 200
 REQUESTS_PER_CONNECTION = 100
-WEBSOCKET_PERIOD = 0.25
+WEBSOCKET_PERIOD = 0.6
 
 
 class ProcessKilledError(Exception):

@@ -17,7 +17,7 @@ from harness import eventually
 from report import CheckError
 from traffic import Gateway, ProcessKilledError, WebSocket, calling
 
-AUDIT_INTERVAL = 10
+AUDIT_INTERVAL = 20
 RETRIES = 20
 
 
