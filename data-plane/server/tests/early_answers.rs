@@ -42,6 +42,24 @@ async fn a_client_has_the_whole_of_an_early_answer_before_it_has_sent_its_body()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rejection_announces_the_close_only_if_the_body_is_incomplete() {
+    let unused = TcpListener::bind("127.0.0.1:0").unwrap();
+    let node = node(settings(), unused.local_addr().unwrap()).await;
+    let address = node.http();
+    blocking(move || {
+        let head = "POST /no-such-stage/x HTTP/1.1\r\nHost: pets.execute-api.localhost\r\nContent-Length: 4\r\n\r\n";
+        let mut client = Client::connect(address);
+        for (body, connection) in [("four", None), ("", Some("close"))] {
+            let response = client.request(&format!("{head}{body}"));
+            assert_eq!((response.status, field(&response.head, "connection").as_deref()), (403, connection));
+        }
+        assert!(client.is_closed());
+    })
+    .await;
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_connection_lives_on_when_the_rest_of_its_request_is_taken_after_the_answer() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let node = node(settings(), listener.local_addr().unwrap()).await;
