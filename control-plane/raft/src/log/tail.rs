@@ -5,6 +5,9 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+use openraft::EntryPayload;
+
 use crate::types::Entry;
 
 #[derive(Debug, Default)]
@@ -31,7 +34,11 @@ impl Tail {
     }
 
     /// Adds the next entry, `size` bytes on disk. After a gap (a snapshot was installed) the tail begins anew.
-    pub(crate) fn push(&mut self, entry: Entry, size: usize) {
+    pub(crate) fn push(&mut self, mut entry: Entry, size: usize) {
+        // A replicated command is a slice of a receive buffer of at least 8 KiB, which `size` does not count.
+        if let EntryPayload::Normal(command) = &mut entry.payload {
+            command.0 = Bytes::copy_from_slice(&command.0);
+        }
         let index = entry.log_id.index;
         if self.next().is_some_and(|next| next != index) {
             self.entries.clear();
@@ -94,10 +101,10 @@ impl Tail {
 
 #[cfg(test)]
 mod tests {
-    use openraft::{EntryPayload, impls::leader_id_adv::LeaderId};
+    use openraft::impls::leader_id_adv::LeaderId;
 
     use super::*;
-    use crate::types::LogId;
+    use crate::types::{EncodedCommand, LogId};
 
     fn entry(index: u64) -> Entry {
         Entry { log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, index), payload: EntryPayload::Blank }
@@ -105,6 +112,15 @@ mod tests {
 
     fn indexes(entries: &[Entry]) -> Vec<u64> {
         entries.iter().map(|entry| entry.log_id.index).collect()
+    }
+
+    #[test]
+    fn a_command_does_not_retain_its_receive_buffer() {
+        let (mut tail, buffer) = (Tail::new(100), Bytes::from(vec![7; 8_192]));
+        tail.push(Entry { payload: EntryPayload::Normal(EncodedCommand(buffer.slice(..10))), ..entry(1) }, 10);
+        assert!(buffer.is_unique());
+        let stored = tail.read(1, 2, usize::MAX);
+        assert!(matches!(&stored[0].payload, EntryPayload::Normal(command) if command.0[..] == [7; 10]));
     }
 
     #[test]
