@@ -141,7 +141,8 @@ class Soak:
     def sample(self):
         for process in running(self.cluster.control + self.cluster.data):
             try:
-                self.samples[process.node].append(take_sample(time.monotonic() - self.start, process.pid, process.node.directory))
+                samples = self.samples[process.node]
+                samples.append(take_sample(time.monotonic() - self.start, process.pid, process.node.directory, samples))
             except (OSError, KeyError) as error:
                 if not process.is_killed:
                     raise CheckError(f"cannot sample {process.node.name}; exit status: {process.node.process.poll()}") from error
@@ -151,16 +152,16 @@ class Soak:
             rows = [(node.name, *sample) for node, samples in self.samples.items() for sample in samples]
             csv.writer(file).writerows([("node", *Sample._fields), *rows])
         print("\nMedians of the three thirds of the run; * was never killed")
-        print(f"{'':11}{'anonymous RSS, MiB':>21}{'write buffers, MiB':>21}{'open files':>21}{'threads':>21}")
+        print(f"{'':11}{'anonymous RSS, MiB':>21}{'Raft log, MiB':>21}{'open files':>21}{'threads':>21}")
         problems = []
         for node, samples in self.samples.items():
             thirds = medians_of_thirds(samples, self.options.seconds)
             is_long_lived = node in (self.cluster.control[0], self.cluster.data[0])
-            columns = (("memory", 1), ("write_buffers", 1), ("files", 0), ("threads", 0))
+            columns = (("memory", 1), ("raft_log", 1), ("files", 0), ("threads", 0))
             figures = "".join(f"{getattr(third, name):7.{digits}f}" for name, digits in columns for third in thirds)
             print(f"{node.name + ' *' * is_long_lived:11}{figures}")
             if is_long_lived:
-                problems += [f"{node.name}: {problem}" for problem in growth_problems(*thirds[1:])]
+                problems += [f"{node.name}: {problem}" for problem in growth_problems(*thirds[1:], self.options.seconds)]
         for problem in problems:
             self.report.fail(problem)
 
