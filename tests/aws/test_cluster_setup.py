@@ -147,7 +147,9 @@ def test_a_failed_join_is_resumed_and_existing_nodes_are_never_replaced(machines
     (join,) = created["joinCommands"]
     (data_token,) = [token for token in first.json("sluice cluster token list")["items"] if token["role"] == "data"]
     first.run(f"sluice cluster token revoke {data_token['id']} --yes")
-    assert "sluice-data has exited: " in (error := second.run(join["command"], status=1)) and "revoked" in error
+    assert "the data node cannot join: " in (error := second.run(join["command"], status=1)) and "revoked" in error
+    assert "`sluice join-command --data-machine 127.0.0.2`" in error and "run this command again" not in error
+    assert "already set up as 127.0.0.1" in first.run(join["command"], status=1)
     assert (second.enabled(), list(second.files())) == (["control"], ["control.toml"])
 
     edited = (first.etc / "data.toml").read_text().replace('"json"', '"text"')
@@ -169,6 +171,22 @@ def test_a_failed_join_is_resumed_and_existing_nodes_are_never_replaced(machines
     assert (other.enabled(), foreign["clusterKeyFile"]) == (["control"], f"{other.root}/var/lib/moved/cluster.key")
     assert f"data node of cluster {created['clusterId']}" in second.run(foreign["joinCommands"][0]["command"], status=1)
     assert "cannot listen on 192.0.2.1" in other.run(join["command"].replace("127.0.0.2", "192.0.2.1", 1), status=2)
+
+
+def test_the_commands_name_the_cause_and_the_next_step(machines, ports, flags):
+    first, second, _, _ = machines
+    init = f"sluice init --address 127.0.0.1 --data-machine 127.0.0.2 {flags}"
+    (join,) = first.json(init)["joinCommands"]
+    command, (token,) = join["command"], join["tokens"]
+    assert "`sluice cluster token revoke ID`" in first.run(f"{init} 2>&1")
+    assert "if you passed --set flags" in first.run("sluice join-command --data-machine 127.0.0.3 2>&1")
+
+    error = second.run(command.replace("https://127.0.0.1:", "https://127.0.0.4:"), status=3)
+    assert f"https://127.0.0.4:{ports['control.listen.admin']}: Connection refused" in error
+    assert "the first join token is invalid" in second.run(command.replace(token, token[:-40]), status=2)
+    assert "the second join token is invalid" in second.run(f"{command} {token[:-40]}", status=2)
+    assert (second.etc.exists(), second.enabled()) == (False, [])
+    assert "creates no context" in second.run(f"{command} 2>&1")
 
 
 @pytest.mark.parametrize(
@@ -209,4 +227,5 @@ def test_man_pages_cover_all_programs_and_subcommands(machines):
     pages = machine.json(f"sluice man {machine.root}/man1")["pages"]
     assert sorted(pages) == sorted(path.name for path in (machine.root / "man1").iterdir())
     assert {"sluice.1", "sluice-init.1", "sluice-cluster-token-create.1", "sluice-control.1"} <= set(pages)
+    assert "[OPTIONS] --address <HOST>" in (machine.root / "man1/sluice-init.1").read_text().replace("\\", "")
     assert "SLUICE_FOLLOW" in (machine.root / "man1/sluice-data.1").read_text()

@@ -38,7 +38,10 @@ impl Man {
 /// Writes the pages of `command` and its subcommands, and appends their file names to `pages`.
 fn write_pages(command: &Command, directory: &Path, pages: &mut Vec<String>) -> io::Result<()> {
     let source = concat!("Sluice ", env!("CARGO_PKG_VERSION"));
-    let page = clap_mangen::Man::new(command.clone()).source(source).manual("Sluice Manual");
+    // The default synopsis lists every global option and omits the values of options.
+    let usage = command.clone().render_usage().to_string();
+    let synopsis = usage.trim_start_matches("Usage:").trim().to_owned();
+    let page = clap_mangen::Man::new(command.clone().override_usage(synopsis)).source(source).manual("Sluice Manual");
     let mut roff = Vec::new();
     page.render(&mut roff)?;
     // `.nf` keeps each example on its own line.

@@ -105,6 +105,12 @@ impl Init {
             "joinCommands": commands.items,
         });
         output.either(&value, &text);
+        if control.identity.is_some() {
+            output.note(
+                "unused join tokens from earlier runs stay valid until they expire; list them with `sluice cluster \
+                 token list` and revoke them with `sluice cluster token revoke ID`",
+            );
+        }
         Ok(())
     }
 

@@ -1,10 +1,12 @@
 //! `join`: adds this machine to a cluster.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
+use futures_util::future::join_all;
 use serde_json::json;
 use sluice_identity::{Dialer, JoinToken, NodeRole, Plaintext, Purpose};
+use tokio::{net::TcpStream, time::timeout};
 
 use super::{
     join_command::parse_token,
@@ -12,7 +14,21 @@ use super::{
     node::{Admission, Node},
     settings::{NodeSettings, Override},
 };
-use crate::{args::Global, error::CliError, input::files, output::Output};
+use crate::{
+    args::Global,
+    error::{CliError, Exit},
+    input::files,
+    output::Output,
+};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How the reason begins in a daemon's log when the cluster rejects its join token.
+const TOKEN_REJECTIONS: [&str; 4] = [
+    "the join token is not accepted",
+    "the join token is not valid",
+    "the join token expired",
+    "the join token has expired",
+];
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -53,9 +69,13 @@ impl Join {
             node.check(Some(&token.cluster_id))?;
             nodes.push((node, token));
         }
+        if nodes.iter().any(|(node, _)| node.identity.is_none()) {
+            check_reachable(&global.control).await?;
+        }
         let (mut values, mut lines) = (Vec::new(), Vec::new());
         for (node, token) in &nodes {
-            let identity = node.start(Admission::Token(token), output).await?;
+            let started = node.start(Admission::Token(token), output).await;
+            let identity = started.map_err(|error| self.explain_rejection(error, token.role, tokens.len()))?;
             let (value, line) = node.summary(&identity);
             values.push(value);
             lines.push(line);
@@ -64,12 +84,42 @@ impl Join {
         machine.save_ca(&node.ca_path(), output)?;
         let value = json!({"clusterId": token.cluster_id, "address": machine.address.to_string(), "nodes": values});
         output.either(&value, &lines.join("\n"));
+        output.note(
+            "`sluice join` creates no context (saved cluster connection); manage the cluster from the machine that \
+             ran `sluice init`, or pass --control, --ca-file and --token-file",
+        );
         Ok(())
+    }
+
+    /// Replaces the daemon's advice for a rejected token, which describes the manual setup.
+    fn explain_rejection(&self, error: CliError, role: NodeRole, token_count: usize) -> CliError {
+        let Some(start) = TOKEN_REJECTIONS.iter().find_map(|text| error.message.find(*text)) else { return error };
+        let reason = error.message[start..].split([';', '\n']).next().unwrap_or_default();
+        // The control node joins first, so after its failure the data node needs a token too.
+        let flag = match role {
+            NodeRole::Control if token_count > 1 => "--machine",
+            NodeRole::Control => "--control-machine",
+            NodeRole::Data => "--data-machine",
+        };
+        let address = &self.machine.address;
+        let message = format!(
+            "the {role} node cannot join: {reason}\nTo get a new command, run `sluice join-command {flag} {address}` \
+             with the same --set flags on the machine that ran `sluice init`"
+        );
+        CliError { message, ..error }
     }
 
     /// Returns one or two tokens, the control node's first.
     fn read_tokens(&self) -> Result<Vec<JoinToken>, CliError> {
         let text = self.join_token_file.clone().map_or_else(|| Ok(self.tokens.join(" ")), files::text)?;
+        for (word, position) in text.split_whitespace().zip(["first", "second"]) {
+            if JoinToken::parse(word).is_err() {
+                return Err(CliError::usage(format!(
+                    "the {position} join token is invalid and may be incomplete; copy all of it from the output of \
+                     `sluice init` or `sluice join-command`"
+                )));
+            }
+        }
         let mut tokens = text.split_whitespace().map(parse_token).collect::<Result<Vec<_>, _>>()?;
         tokens.sort_by_key(|token| token.role);
         match tokens.as_slice() {
@@ -98,4 +148,28 @@ fn check_urls(urls: &[String], token: &JoinToken) -> Result<(), CliError> {
         urls.iter().try_for_each(|url| dialer.channel(url, NodeRole::Control, Purpose::Admin).map(drop))
     });
     checked.map_err(|error| CliError::usage(error.to_string()))
+}
+
+/// Fails unless one of `urls`, which have passed [`check_urls`], accepts a TCP connection.
+async fn check_reachable(urls: &[String]) -> Result<(), CliError> {
+    let results = join_all(urls.iter().map(|url| connect(url.as_str()))).await;
+    if results.iter().any(Result::is_ok) {
+        return Ok(());
+    }
+    let causes: Vec<String> = results.into_iter().filter_map(Result::err).collect();
+    let message = format!(
+        "cannot connect to any control node; check --control, the firewall and that sluice-control is running\n  {}",
+        causes.join("\n  ")
+    );
+    Err(CliError::new(Exit::Unknown, "unreachable", message))
+}
+
+/// Opens and closes a TCP connection. The error contains the URL and the cause.
+async fn connect(url: &str) -> Result<(), String> {
+    let address = url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/');
+    match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(error)) => Err(format!("{url}: {error}")),
+        Err(_) => Err(format!("{url}: no response within {} s", CONNECT_TIMEOUT.as_secs())),
+    }
 }

@@ -154,6 +154,12 @@ impl JoinCommand {
             return Err(CliError::usage("name a machine with --machine, --control-machine or --data-machine"));
         }
         let commands = self.machines.commands(session, self.machines.check(None)?).await?;
+        if self.machines.overrides.is_empty() {
+            session.output.note(
+                "these commands use the default settings; if you passed --set flags to `sluice init`, such as \
+                 data.trusted_proxies, run this command again with the same flags",
+            );
+        }
         session.output.either(&json!({"control": commands.control, "joinCommands": commands.items}), &commands.text);
         session.output.check_written("the join tokens were created but cannot be shown again; run the command again")
     }

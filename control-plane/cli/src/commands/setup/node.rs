@@ -7,7 +7,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use sluice_identity::{Dialer, Identity, JoinToken, NodeRole, Plaintext, Purpose, write_secret};
+use sluice_identity::{Dialer, Identity, IdentityFailure, JoinToken, NodeRole, Plaintext, Purpose, write_secret};
 use tokio::time::{Instant, sleep, timeout};
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient};
 
@@ -58,7 +58,15 @@ impl<'a> Node<'a> {
 
     fn read_identity(&self) -> Result<Option<Identity>, CliError> {
         let identity = Identity::of_folder(&self.data_directory, self.settings.role);
-        identity.map_err(|error| CliError::failed(error.to_string()))
+        identity.map_err(|error| match error {
+            IdentityFailure::Removed { folder } => CliError::failed(format!(
+                "this machine's {} node was removed from its cluster; to set up a new node, empty the directory {} \
+                 and run this command again",
+                self.settings.role,
+                folder.display()
+            )),
+            other => CliError::failed(other.to_string()),
+        })
     }
 
     /// Fails if the node belongs to a cluster other than `cluster_id`, or its files or ports are in the way.
@@ -142,6 +150,8 @@ impl<'a> Node<'a> {
         let next_step = format!("See `journalctl -u {name}`, fix the problem and run this command again");
         loop {
             if !self.service.is_active() {
+                // Fails if the daemon has exited because its node was removed from the cluster.
+                self.read_identity()?;
                 let reason = self.service.last_error(started).map(|error| format!(": {error}")).unwrap_or_default();
                 return Err(CliError::failed(format!("{name} has exited{reason}\n{next_step}")));
             }

@@ -11,7 +11,7 @@ use sluice_identity::NodeRole;
 use toml::{Table, Value};
 
 use super::address::Address;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 
 /// Settings that the systemd unit or the setup commands determine, or that would disable TLS.
 const RESERVED: [&str; 11] = [
@@ -181,6 +181,19 @@ impl NodeSettings {
             Some((parent, name)) => table.get(parent)?.get(name).map(plain_text),
             None => table.get(key).map(plain_text),
         };
+        let host = |address: String| address.rsplit_once(':').map(|(host, _)| host.to_owned());
+        let requested = self.values.get("advertise").map(plain_text).and_then(host);
+        if is_member
+            && let (Some(current), Some(requested)) = (lookup("advertise").and_then(host), requested)
+            && current != requested
+        {
+            let message = format!(
+                "this machine is already set up as {current} (see {}), but this command is for {requested}; run it \
+                 on that machine",
+                path.display()
+            );
+            return Err(CliError::new(Exit::Failed, "conflict", message));
+        }
         let conflict = |key: &str, expected: String| {
             let found = lookup(key).map_or_else(|| format!("does not set {key}"), |old| format!("sets {key} to {old}"));
             let message = format!(
