@@ -161,7 +161,7 @@ async fn check_reachable(urls: &[String]) -> Result<(), CliError> {
         "cannot connect to any control node; check --control, the firewall and that sluice-control is running\n  {}",
         causes.join("\n  ")
     );
-    Err(CliError::new(Exit::Unknown, "unreachable", message))
+    Err(CliError::new(Exit::Unknown, "unavailable", message))
 }
 
 /// Opens and closes a TCP connection. The error contains the URL and the cause.
