@@ -22,6 +22,7 @@ mod load;
 mod nodes;
 mod outage;
 mod peers;
+mod proxy;
 mod report;
 mod rig;
 mod scrape;
@@ -37,6 +38,7 @@ mod writes;
 use anyhow::{Result, bail};
 
 const USAGE: &str = "usage: sluice-bench NAME [RUNS]
+  proxy         CPU per proxied request, beside nginx, HAProxy and Envoy (those installed)
   tls           CPU per proxied request over TLS, HTTP/1.1 and HTTP/2, beside nginx and HAProxy (those installed)
   idle          memory of an idle connection, in plaintext and over TLS
   spread        connections by core: 8 and 1,000 on a data node of 4 cores
@@ -67,6 +69,7 @@ fn main() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         match name {
+            "proxy" => proxy::run(runs).await,
             "tls" => tls::run(runs).await,
             "idle" => idle::run(runs).await,
             "spread" => spread::run().await,
