@@ -232,7 +232,8 @@ tour() {
 bin="$CARGO_TARGET_DIR/release"
 check_machine
 sluice_install_packages || exit 1
-sluice_rocksdb
+# With the archive, the demo and deploy/package.sh share one build.
+if [ -f "$SLUICE_CACHE/rocksdb-$(sluice_rocksdb_version)/librocksdb.a" ]; then sluice_rocksdb_archive; else sluice_rocksdb; fi
 echo "building (the first time takes minutes)"
 cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
 
