@@ -66,7 +66,6 @@ pub(crate) async fn run(size: Option<usize>) -> Result<()> {
         let idle = fleet.idle().await?;
         fleet.changes().await?;
         fleet.commands()?;
-        fleet.join_and_leave(&idle).await?;
         fleet.rolling_restart(&idle).await?;
         fleet.peer_connections().await?;
         fleet.traffic("one key on all nodes", None).await?;
@@ -250,18 +249,6 @@ impl Fleet {
             "ms",
         );
         print(&format!("{name}: sent by the leader"), extra(usage.sent, idle.sent) / 1e3, "KB");
-    }
-
-    async fn join_and_leave(&mut self, idle: &Usage) -> Result<()> {
-        let sample = Sample::take(self.processes()?)?;
-        self.nodes.push(SimulatedNode::join(Arc::clone(&self.shared), self.nodes.len()).await?);
-        self.converge().await;
-        Self::print_cost("one node joins", &sample.usage()?, idle, 1);
-        let sample = Sample::take(self.processes()?)?;
-        self.nodes.pop().context("the fleet is empty")?.stop().await;
-        self.converge().await;
-        Self::print_cost("one node stops", &sample.usage()?, idle, 1);
-        Ok(())
     }
 
     async fn rolling_restart(&mut self, idle: &Usage) -> Result<()> {
