@@ -250,8 +250,7 @@ async fn answer(
         // many of them, and each would open a connection to a backend.
         tokio::task::yield_now().await;
     }
-    let has_body = !request.body().is_end_stream();
-    let receiving = has_body.then(|| Box::new(session.watch.receive()) as Guard);
+    let receiving = (!request.body().is_end_stream()).then(|| Box::new(session.watch.receive()) as Guard);
     let (mut parts, body) = request.into_parts();
     let mut response = match session.gateway.portal_visit(&parts, &session.client) {
         None => session.gateway.serve(&mut parts, body, &session.client, receiving).await,
@@ -260,7 +259,7 @@ async fn answer(
             Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
         }
     };
-    if has_body && version != Version::HTTP_2 && response.status() >= StatusCode::BAD_REQUEST {
+    if version != Version::HTTP_2 && session.watch.has_dropped_body() {
         // hyper closes the connection if a dropped body has not arrived in full. It announces that with
         // `Connection: close` only if it sees the drop before it gets the response.
         tokio::task::yield_now().await;

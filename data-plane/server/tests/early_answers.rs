@@ -42,18 +42,20 @@ async fn a_client_has_the_whole_of_an_early_answer_before_it_has_sent_its_body()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rejection_announces_the_close_only_if_the_body_is_incomplete() {
+async fn a_response_of_the_gateway_announces_the_close_only_if_the_request_body_is_incomplete() {
     let unused = TcpListener::bind("127.0.0.1:0").unwrap();
     let node = node(settings(), unused.local_addr().unwrap()).await;
     let address = node.http();
     blocking(move || {
-        let head = "POST /no-such-stage/x HTTP/1.1\r\nHost: pets.execute-api.localhost\r\nContent-Length: 4\r\n\r\n";
-        let mut client = Client::connect(address);
-        for (body, connection) in [("four", None), ("", Some("close"))] {
-            let response = client.request(&format!("{head}{body}"));
-            assert_eq!((response.status, field(&response.head, "connection").as_deref()), (403, connection));
+        for (request, status) in [("POST /no-such-stage/x", 403), ("GET /dev/mock", 200)] {
+            let head = format!("{request} HTTP/1.1\r\nHost: pets.execute-api.localhost\r\nContent-Length: 4\r\n\r\n");
+            let mut client = Client::connect(address);
+            for (body, connection) in [("four", None), ("", Some("close"))] {
+                let response = client.request(&format!("{head}{body}"));
+                assert_eq!((response.status, field(&response.head, "connection").as_deref()), (status, connection));
+            }
+            assert!(client.is_closed());
         }
-        assert!(client.is_closed());
     })
     .await;
     node.shutdown().await;
