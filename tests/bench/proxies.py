@@ -50,9 +50,17 @@ def log_format(program):
     return json.dumps({name: variables[column] for name, variables in LOG_FIELDS.items()}, separators=(",", ":"))
 
 
+ISSUED_PORTS = set()
+
+
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
+    """Never returns a port twice, because the kernel can offer one again before its server has bound it."""
+    while True:
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            port = listener.getsockname()[1]
+        if port not in ISSUED_PORTS:
+            ISSUED_PORTS.add(port)
+            return port
 
 
 def get(port, path, headers=None):
