@@ -1,5 +1,6 @@
 //! The byte stream of an upstream connection: TCP, or TLS over TCP.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -7,6 +8,21 @@ use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
+
+/// Lets the core's runnable tasks go first. Await it once before sending a message.
+///
+/// A send runs enough kernel code to evict the request path from the processor's caches. With this, a busy core prepares
+/// many messages and then sends them together. Unlike `yield_now`, it waits for no poll of the sockets.
+pub fn batch_sends() -> impl Future<Output = ()> {
+    let mut has_yielded = false;
+    poll_fn(move |cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+}
 
 /// A connected stream. TLS is boxed: its state is a hundred times larger than a socket's.
 #[derive(Debug)]

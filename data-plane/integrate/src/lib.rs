@@ -64,6 +64,7 @@ pub use counters::Counters;
 pub use deflate::Deflating;
 pub use fault::{Fault, FaultKind, FaultOrigin, Retry};
 pub use fields::{answered_as, frames_or_connects, reaches_functions};
+pub use io::batch_sends;
 pub use link::TargetCalls;
 pub use links::Unhealthy;
 pub use mock::{answer as answer_mock, media_type, media_type_of};

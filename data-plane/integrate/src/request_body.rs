@@ -292,8 +292,8 @@ impl RequestBody {
 
     /// The next piece of a stream. Only streams are polled.
     pub(crate) fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Fault>>> {
-        let (incoming, guard, left) = match &mut self.source {
-            Source::Stream { stream: Stream { incoming: Some(incoming), guard, .. }, left } => (incoming, guard, left),
+        let (incoming, left) = match &mut self.source {
+            Source::Stream { stream: Stream { incoming: Some(incoming), .. }, left } => (incoming, left),
             Source::Through(through) => match &mut **through {
                 Through::Inflating(inflating) => return inflating.poll_data(cx),
                 Through::Copying(copying) => return copying.poll_data(cx),
@@ -303,7 +303,6 @@ impl RequestBody {
         };
         loop {
             let Some(frame) = ready!(Pin::new(&mut *incoming).poll_frame(cx)) else {
-                *guard = None;
                 return Poll::Ready(None);
             };
             let Ok(data) = frame.map_err(|error| unread(&error))?.into_data() else { continue };

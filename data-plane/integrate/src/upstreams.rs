@@ -34,6 +34,7 @@ use crate::counters::{Counters, add};
 use crate::dial::Dialer;
 use crate::fault::{Fault, FaultKind, Retry};
 use crate::http2::pool::Http2Pool;
+use crate::io::batch_sends;
 use crate::link::TargetCalls;
 use crate::links::{Links, Unhealthy};
 use crate::outbound;
@@ -338,6 +339,7 @@ impl Core {
         let other = if upload.is_upgrade { Asked::Upgrade } else { Asked::Other };
         let asked = if *method == Method::HEAD { Asked::Head } else { other };
         let head_bytes_max = self.settings.response_head_bytes_max.min(usize::from(u16::MAX));
+        batch_sends().await;
         if let Some(mut conn) = backend.take() {
             match conn.exchange(upload, asked, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
                 Ok(head) => return Ok((conn, head)),

@@ -41,7 +41,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
-use sluice_integrate::Guard;
+use sluice_integrate::{Guard, batch_sends};
 use sluice_pipeline::{AnswerBody, Bound, Connection, Gateway, Upgrade};
 use sluice_portal::PortalServer;
 use tracing::debug;
@@ -259,10 +259,10 @@ async fn answer(
             Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
         }
     };
-    if version != Version::HTTP_2 && session.watch.has_dropped_body() {
-        // hyper closes the connection if a dropped body has not arrived in full. It announces that with
-        // `Connection: close` only if it sees the drop before it gets the response.
-        tokio::task::yield_now().await;
+    if version != Version::HTTP_2 {
+        // This also lets hyper see a dropped request body before the response. It closes the connection if that body has not
+        // arrived in full, and otherwise could not announce it with `Connection: close`.
+        batch_sends().await;
     }
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
         session.upgrade.set(response.body_mut().take_upgrade());
@@ -348,7 +348,7 @@ where
     F::Output: 'static,
 {
     fn execute(&self, future: F) {
-        // Ends with its connection: HTTP/2 streams are tasks of the core's LocalSet, which is dropped with the core.
+        // Ends with its connection: HTTP/2 streams are tasks of the core's runtime, which is dropped with the core.
         tokio::task::spawn_local(future);
     }
 }

@@ -27,8 +27,8 @@ use sluice_pipeline::{
 };
 use sluice_websocket::WebSockets;
 use tokio::{
+    runtime::{Builder, LocalOptions},
     sync::{mpsc, oneshot, watch},
-    task::LocalSet,
 };
 use tracing::{debug, warn};
 
@@ -145,19 +145,27 @@ pub(crate) fn start(
     shared: Arc<Shared>,
     lifecycle: watch::Receiver<Lifecycle>,
 ) -> io::Result<CoreHandle> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let tally = Arc::new(CoreTally::default());
     let (ending, ended) = oneshot::channel();
+    let (report_failure, failure) = std::sync::mpsc::channel();
     let counts = Arc::clone(&tally);
     let thread = std::thread::Builder::new().name(format!("sluice-core-{index}")).spawn(move || {
         let _ending = ending;
-        let outcome = LocalSet::new().block_on(&runtime, run(index, sockets, shared, lifecycle, counts));
-        if let Err(error) = outcome {
+        // A local runtime cannot move between threads, so it is built here.
+        let runtime = match Builder::new_current_thread().enable_all().build_local(LocalOptions::default()) {
+            Ok(runtime) => runtime,
+            Err(error) => return drop(report_failure.send(error)),
+        };
+        drop(report_failure);
+        if let Err(error) = runtime.block_on(run(index, sockets, shared, lifecycle, counts)) {
             warn!(%error, core = index, "a worker thread cannot use its listening socket");
         }
         // Dropping the runtime would wait for DNS lookups, which block for as long as the resolver is silent.
         runtime.shutdown_background();
     })?;
+    if let Ok(error) = failure.recv() {
+        return Err(error);
+    }
     Ok(CoreHandle { tally, ended, thread })
 }
 

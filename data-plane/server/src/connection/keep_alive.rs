@@ -87,7 +87,7 @@ async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Sessi
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let mut told = None;
     let ended = poll_fn(|cx| {
-        watch.start_http1_poll();
+        watch.flood_guard.turn();
         let order = watch.order();
         if told.is_none() {
             watch.wake_by(cx.waker());

@@ -99,8 +99,6 @@ pub(crate) struct Watchdog {
     multiplexed: Cell<bool>,
     /// Something may have come from the client that is not read to its end: a head, or the body of the last request.
     unread: Cell<bool>,
-    /// A request body was dropped during the current poll of an HTTP/1 connection.
-    dropped_body: Cell<bool>,
     /// Second since which the last response is out and the client's end is waited for.
     lingering: Cell<Option<u32>>,
     /// What it is made to do for nothing.
@@ -123,7 +121,6 @@ impl Watchdog {
             trickle: Cell::new(0),
             multiplexed: Cell::new(false),
             unread: Cell::new(false),
-            dropped_body: Cell::new(false),
             lingering: Cell::new(None),
             flood_guard: FloodGuard::default(),
             rest: Cell::default(),
@@ -212,20 +209,9 @@ impl Watchdog {
     }
 
     /// The body of a request that has begun comes in; it is wanted until the guard is dropped.
-    pub(crate) fn receive(self: &Rc<Self>) -> BodyGuard {
+    pub(crate) fn receive(self: &Rc<Self>) -> InFlight {
         self.unread.set(true);
-        BodyGuard(self.in_flight())
-    }
-
-    /// Starts a poll of an HTTP/1 connection.
-    pub(crate) fn start_http1_poll(&self) {
-        self.flood_guard.turn();
-        self.dropped_body.set(false);
-    }
-
-    /// Whether a request body was dropped during this poll, so that hyper has not noticed it yet.
-    pub(crate) fn has_dropped_body(&self) -> bool {
-        self.dropped_body.get()
+        self.in_flight()
     }
 
     fn in_flight(self: &Rc<Self>) -> InFlight {
@@ -372,17 +358,6 @@ impl Drop for InFlight {
         if watch.in_flight.get() == 0 {
             watch.wait_for(Waiting::Idle);
         }
-    }
-}
-
-/// Keeps a request in flight while its body is being read.
-#[derive(Debug)]
-pub(crate) struct BodyGuard(InFlight);
-
-impl Drop for BodyGuard {
-    fn drop(&mut self) {
-        let InFlight(watchdog) = &self.0;
-        watchdog.dropped_body.set(true);
     }
 }
 
