@@ -5,17 +5,15 @@
 //!
 //! Edge nodes are listed by location, because each location has its own cache.
 //!
-//! All data nodes of a location receive the same list, which omits nodes that are silent or stopping. While there is no
+//! All data nodes of a location receive the same list, which omits nodes that are silent or stopping. A node with a recent
+//! list receives only the changes, so that one start or stop does not cost the square of the number of nodes. While there is no
 //! leader, or the leader has not heard from every node, data nodes use their current list. A data node of an earlier
 //! release does not call, and is not in it; a control node of one does not know the call, which is as if nobody led.
 //! Absent: anything replicated; what data nodes want of each other (`sluice-peer`).
 
-use std::{
-    fmt,
-    hash::{DefaultHasher, Hash as _, Hasher as _},
-    sync::Arc,
-    time::Instant,
-};
+mod node_list;
+
+use std::{fmt, sync::Arc, time::Instant};
 
 use sluice_identity::{ConnectionPeer, Host, Peer, is_loopback};
 use sluice_proto::peer::{DataNode, RegisterReply, RegisterRequest, Registered};
@@ -23,6 +21,7 @@ use sluice_raft::Raft;
 use sluice_rpc::peer::directory_server;
 use tonic::{Request, Response, Status};
 
+use self::node_list::NodeList;
 use crate::{attendance::Attendance, led::Led, source::Source};
 
 /// The longest location that data nodes accept.
@@ -66,7 +65,7 @@ impl<S: Source> directory_server::Directory for DirectoryServer<S> {
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterReply>, Status> {
         let node_id = Peer::data_node(&request)?;
         let from = request.extensions().get::<ConnectionPeer>().map(|connection| connection.address.ip());
-        let RegisterRequest { address, known, edge_location, edge_address } = request.into_inner();
+        let RegisterRequest { address, known, edge_location, edge_address, accepts_changes } = request.into_inner();
         let address = if edge_location.is_empty() { address } else { edge_address };
         let edge_location = edge_location.chars().take(LOCATION_CHARS_MAX).collect();
         let place = match &*address {
@@ -74,8 +73,11 @@ impl<S: Source> directory_server::Directory for DirectoryServer<S> {
             _ => Some(Place { edge_location, ..Place::read(address, from.is_some_and(|from| from.is_loopback()))? }),
         };
         let list = |listing: &mut Listing| listing.record(Instant::now(), &node_id, place);
-        let registered =
-            self.listing.ask(&self.source, Listing::begin, list).flatten().map(|reply| reply.encode(known));
+        let registered = self
+            .listing
+            .ask(&self.source, Listing::begin, list)
+            .flatten()
+            .map(|reply| reply.encode(known, accepts_changes));
         Ok(Response::new(RegisterReply { registered }))
     }
 }
@@ -105,14 +107,9 @@ impl Place {
 #[derive(Debug)]
 struct Listing {
     attendance: Attendance<Place>,
-    /// Built when a reply first needs it after a change.
-    list: Option<Arc<NodeList>>,
-}
-
-#[derive(Debug)]
-struct NodeList {
-    nodes: Vec<DataNode>,
-    digest: u64,
+    list: Arc<NodeList>,
+    /// The list is rebuilt when a reply first needs it after a change.
+    is_outdated: bool,
 }
 
 /// The inputs of one reply. The list is copied into the message after the directory's lock is released.
@@ -124,40 +121,41 @@ struct Reply {
 
 impl Reply {
     /// Builds the message for a data node whose list has the digest `known`.
-    fn encode(self, known: Option<u64>) -> Registered {
-        let NodeList { nodes, digest } = &*self.list;
-        let changed = if known == Some(*digest) { &[][..] } else { &nodes[..] };
-        let (nodes, remote_nodes) = changed.iter().cloned().partition(|node| node.edge_location == self.location);
-        Registered { digest: *digest, nodes, listed_ms: self.listed_ms, remote_nodes }
+    fn encode(self, known: Option<u64>, accepts_changes: bool) -> Registered {
+        let unchanged = Registered { digest: self.list.digest, listed_ms: self.listed_ms, ..Registered::default() };
+        if known == Some(self.list.digest) {
+            return unchanged;
+        }
+        if let Some(changes) = known.filter(|_| accepts_changes).and_then(|known| self.list.changes_since(known)) {
+            return Registered { changes, ..unchanged };
+        }
+        let nodes = self.list.nodes.iter().cloned();
+        let (nodes, remote_nodes) = nodes.partition(|node| node.edge_location == self.location);
+        Registered { nodes, remote_nodes, ..unchanged }
     }
 }
 
 impl Listing {
     fn begin(now: Instant) -> Self {
-        Self { attendance: Attendance::begin(now), list: None }
+        Self { attendance: Attendance::begin(now), list: Arc::default(), is_outdated: true }
     }
 
     /// Records a data node's address, or its departure. Returns `None` until all nodes have had time to register.
     fn record(&mut self, now: Instant, node_id: &str, place: Option<Place>) -> Option<Reply> {
         let location = place.as_ref().map(|place| place.edge_location.clone()).unwrap_or_default();
-        let is_news = match place {
+        self.is_outdated |= match place {
             Some(place) => self.attendance.hear(now, node_id, place),
             None => self.attendance.leave(node_id),
         };
-        if is_news {
-            self.list = None;
-        }
         if self.attendance.listens(now) {
             return None;
         }
-        let list = self.list.take().unwrap_or_else(|| {
-            let nodes = self.reachable();
-            Arc::new(NodeList { digest: digest(&nodes), nodes })
-        });
-        self.list = Some(Arc::clone(&list));
+        if std::mem::take(&mut self.is_outdated) {
+            self.list = Arc::new(self.list.successor(self.reachable()));
+        }
         let listed = self.attendance.present_for(now, node_id);
         let listed_ms = listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
-        Some(Reply { list, location, listed_ms })
+        Some(Reply { list: Arc::clone(&self.list), location, listed_ms })
     }
 
     /// Those that all others reach: an address on loopback means another machine to each, unless all are on one.
@@ -172,13 +170,6 @@ impl Listing {
             })
             .collect()
     }
-}
-
-/// Of a list; other releases may have another one of the same, and send it once more.
-fn digest(nodes: &[DataNode]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    nodes.iter().for_each(|node| (&node.node_id, &node.address, &node.edge_location).hash(&mut hasher));
-    hasher.finish()
 }
 
 #[cfg(test)]
@@ -196,7 +187,7 @@ mod tests {
             place: Option<Place>,
             known: Option<u64>,
         ) -> Option<Registered> {
-            self.record(now, node_id, place).map(|reply| reply.encode(known))
+            self.record(now, node_id, place).map(|reply| reply.encode(known, false))
         }
     }
 
@@ -205,9 +196,21 @@ mod tests {
         let ids: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
         let nodes: Vec<_> = ids.iter().map(|id| (&**id, here("127.0.0.1:1"))).collect();
         let (mut listing, now) = settled(&nodes);
-        assert!(listing.list.is_none());
+        assert!(listing.list.nodes.is_empty());
         let lists: Vec<_> = nodes.into_iter().map(|(id, place)| listing.record(now, id, place).unwrap().list).collect();
         assert!(lists.iter().all(|list| Arc::ptr_eq(list, &lists[0]) && list.nodes.len() == ids.len()));
+    }
+
+    #[test]
+    fn only_a_node_that_accepts_changes_receives_them_instead_of_the_list() {
+        let place = || here("127.0.0.1:1");
+        let (mut listing, now) = settled(&[("a", place()), ("b", place()), ("c", place())]);
+        let known = Some(listing.register(now, "a", place(), None).unwrap().digest);
+        listing.register(now, "d", place(), None);
+        let mut reply = |accepts_changes| listing.record(now, "a", place()).unwrap().encode(known, accepts_changes);
+        let (changes, whole) = (reply(true), reply(false));
+        assert_eq!((listed(&whole), whole.changes.len()), (vec!["a", "b", "c", "d"], 0));
+        assert_eq!((changes.digest, changes.nodes.len(), &changes.changes[..]), (whole.digest, 0, &whole.nodes[3..]));
     }
 
     fn here(address: &str) -> Option<Place> {

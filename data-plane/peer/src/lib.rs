@@ -108,6 +108,7 @@ impl Peers {
             own: own.clone(),
             count: metrics.gauge(&metric::CACHE_MEMBERS, &[]),
             known: None,
+            listed: Default::default(),
         };
         tasks.spawn(registration.run(leaving.clone()));
         let asker = Arc::new(Asker::new(own.clone(), tasks.clone(), stop.clone(), metrics));

@@ -1,6 +1,7 @@
 //! Being on the list of data nodes, and knowing it.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -42,6 +43,8 @@ pub(crate) struct Registration {
     pub(crate) count: Gauge,
     /// The digest of the list that was heard last, and when.
     pub(crate) known: Option<(u64, Instant)>,
+    /// That list, of all locations, by node ID.
+    pub(crate) listed: BTreeMap<String, DataNode>,
 }
 
 impl Registration {
@@ -67,29 +70,32 @@ impl Registration {
     async fn register(&self, address: &str) -> Option<Registered> {
         let leader = self.leader.borrow().clone()?;
         let (address, known) = (address.to_owned(), self.known.map(|(digest, _)| digest));
+        let request = RegisterRequest { known, accepts_changes: true, ..RegisterRequest::default() };
         let request = match self.edge_location.clone() {
-            Some(edge_location) => {
-                RegisterRequest { address: String::new(), known, edge_location, edge_address: address }
-            }
-            None => RegisterRequest { address, known, ..RegisterRequest::default() },
+            Some(edge_location) => RegisterRequest { edge_location, edge_address: address, ..request },
+            None => RegisterRequest { address, ..request },
         };
         let reply = timeout(ANSWER_MAX, DirectoryClient::new(leader).register(request)).await.ok()?;
         reply.ok()?.into_inner().registered
     }
 
     /// Takes in what the leader said when it was `asked`.
-    fn hear(&mut self, Registered { digest, nodes, listed_ms, remote_nodes }: Registered, asked: Instant) {
+    fn hear(&mut self, registered: Registered, asked: Instant) {
+        let Registered { digest, listed_ms, .. } = registered;
         let before = self.known.replace((digest, Instant::now()));
         let unheard = before.map(|(_, heard)| asked.saturating_duration_since(heard).as_millis());
         if listed_ms.is_some_and(|listed| unheard.is_none_or(|unheard| u128::from(listed) < unheard)) {
             // It was not on the list for a while, and others have fetched newer ones in its stead.
             self.own.retain(|_| false);
         }
-        let has_changed = before.is_none_or(|(known, _)| known != digest);
-        self.connections.update(has_changed.then(|| [&nodes[..], &remote_nodes[..]].concat()).as_deref());
-        if !has_changed {
-            return;
+        if before.is_some_and(|(known, _)| known == digest) {
+            return self.connections.update(None);
         }
+        update_list(&mut self.listed, registered);
+        let all: Vec<DataNode> = self.listed.values().cloned().collect();
+        self.connections.update(Some(&all));
+        let location = self.edge_location.as_deref().unwrap_or_default();
+        let (nodes, remote_nodes) = all.into_iter().partition(|node| node.edge_location == location);
         let before = self.members.load_full();
         let mut members = before.listed(nodes, remote_nodes, |node| self.dial(node));
         if members.has(&self.node_id) {
@@ -120,5 +126,49 @@ impl Registration {
         let channel = self.dialer.channel(&node.address, NodeRole::Data, Purpose::Cache);
         let refused = |error: &_| warn!(peer = %node.node_id, address = %node.address, %error, "cannot connect to another data node for the shared cache");
         channel.inspect_err(refused).ok()
+    }
+}
+
+/// Applies a reply with a new digest, which has either the whole list or the changes to it.
+fn update_list(list: &mut BTreeMap<String, DataNode>, Registered { nodes, remote_nodes, changes, .. }: Registered) {
+    if changes.is_empty() {
+        list.clear();
+    }
+    for node in nodes.into_iter().chain(remote_nodes).chain(changes) {
+        if node.address.is_empty() {
+            list.remove(&node.node_id);
+        } else {
+            list.insert(node.node_id.clone(), node);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(entries: &[(&str, &str)]) -> Vec<DataNode> {
+        let node = |(id, address): &(&str, &str)| DataNode {
+            node_id: (*id).to_owned(),
+            address: (*address).to_owned(),
+            ..DataNode::default()
+        };
+        entries.iter().map(node).collect()
+    }
+
+    #[test]
+    fn changes_apply_in_order_and_a_whole_list_replaces_the_previous_one() {
+        let whole =
+            |local, remote| Registered { nodes: nodes(local), remote_nodes: nodes(remote), ..Registered::default() };
+        let changes = nodes(&[("a", ""), ("b", ""), ("c", "c:1"), ("b", "b:2")]);
+        let mut list = BTreeMap::new();
+        for (reply, expected) in [
+            (whole(&[("a", "a:1")], &[("b", "b:1")]), nodes(&[("a", "a:1"), ("b", "b:1")])),
+            (Registered { changes, ..Registered::default() }, nodes(&[("b", "b:2"), ("c", "c:1")])),
+            (whole(&[("d", "d:1")], &[]), nodes(&[("d", "d:1")])),
+        ] {
+            update_list(&mut list, reply);
+            assert_eq!(list.values().cloned().collect::<Vec<_>>(), expected);
+        }
     }
 }

@@ -66,7 +66,7 @@ impl Directory for Leader {
             .collect();
         let digest = nodes.iter().flat_map(|node| node.node_id.bytes()).fold(7, |sum, byte| sum * 31 + u64::from(byte));
         Ok(Response::new(RegisterReply {
-            registered: Some(Registered { digest, nodes, listed_ms, remote_nodes: Vec::new() }),
+            registered: Some(Registered { digest, nodes, listed_ms, ..Registered::default() }),
         }))
     }
 }

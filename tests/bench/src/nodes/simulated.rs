@@ -4,9 +4,10 @@
 //! tokens and reports usage (`sluice-identity`, `sluice-follow`). This module makes the remaining calls at the data node's
 //! intervals: peer registration, health reports, and metric frames to two control nodes.
 //!
-//! Not simulated: HTTP listeners, access logs, the cache ring (peer lists are decoded and dropped), TLS and network delay.
+//! Not simulated: HTTP listeners, access logs, the cache ring (only the peers' IDs are retained), TLS and network delay.
 
 use std::{
+    collections::HashSet,
     path::PathBuf,
     sync::{
         Arc,
@@ -166,15 +167,26 @@ fn every(period: Duration) -> Interval {
 }
 
 async fn register(leader: watch::Receiver<Option<Channel>>, address: String, peers: Arc<AtomicU64>) {
-    let (mut ticks, mut known) = (every(SECOND), None);
+    let (mut ticks, mut known, mut ids) = (every(SECOND), None, HashSet::new());
     loop {
         ticks.tick().await;
         let Some(channel) = leader.borrow().clone() else { continue };
-        let request = RegisterRequest { address: address.clone(), known, ..RegisterRequest::default() };
+        let request =
+            RegisterRequest { address: address.clone(), known, accepts_changes: true, ..RegisterRequest::default() };
         let Ok(Ok(reply)) = timeout(SECOND, DirectoryClient::new(channel).register(request)).await else { continue };
         if let Some(list) = reply.into_inner().registered.filter(|list| known != Some(list.digest)) {
             known = Some(list.digest);
-            peers.store(list.nodes.len() as u64, Relaxed);
+            if list.changes.is_empty() {
+                ids.clear();
+            }
+            for node in list.nodes.into_iter().chain(list.changes) {
+                if node.address.is_empty() {
+                    ids.remove(&node.node_id);
+                } else {
+                    ids.insert(node.node_id);
+                }
+            }
+            peers.store(ids.len() as u64, Relaxed);
         }
     }
 }
