@@ -19,12 +19,14 @@ async fn a_client_has_the_whole_of_an_early_answer_before_it_has_sent_its_body()
     let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n";
     let said = "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nhi";
     let declined = "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\n\r\nhi";
-    for (what, answer, then, status, close) in [
-        ("it closes", plain, Then::Closes, 200, None),
-        ("chunked, and it closes", chunked, Then::Closes, 200, None),
-        ("it says close", said, Then::Keeps, 200, Some("close")),
-        ("it says close, and closes", said, Then::Closes, 200, Some("close")),
-        ("it declines", declined, Then::Keeps, 413, Some("close")),
+    // If the backend closes without notice, the node may see that before or after it sends the response headers.
+    let (either, announced) = (&[None, Some("close")][..], &[Some("close")][..]);
+    for (what, answer, then, status, expected) in [
+        ("it closes", plain, Then::Closes, 200, either),
+        ("chunked, and it closes", chunked, Then::Closes, 200, either),
+        ("it says close", said, Then::Keeps, 200, announced),
+        ("it says close, and closes", said, Then::Closes, 200, announced),
+        ("it declines", declined, Then::Keeps, 413, announced),
     ] {
         let node = node(settings(), hasty(answer, then)).await;
         let address = node.http();
@@ -33,7 +35,8 @@ async fn a_client_has_the_whole_of_an_early_answer_before_it_has_sent_its_body()
             begin_upload(&mut client, 1_000_000);
             let answer = client.answer(true);
             assert_eq!((answer.status, &*answer.body), (status, "hi"), "{what}");
-            assert_eq!(field(&answer.head, "connection").as_deref(), close, "{what}: RFC 9112, 9.6");
+            let connection = field(&answer.head, "connection");
+            assert!(expected.contains(&connection.as_deref()), "{what}: RFC 9112, 9.6: {connection:?}");
             assert!(client.is_closed(), "{what}: RFC 9112, 9.3: nobody reads the rest");
         })
         .await;
