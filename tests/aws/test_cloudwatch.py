@@ -237,7 +237,9 @@ def test_both_apis_manage_the_same_alarms(cluster, tmp_path):
     cloudwatch.put_metric_alarm(**alarm(AlarmName=name, Dimensions=dimensions(ApiName="later"), AlarmActions=[TOPIC]))
     cluster.cli("alarm", "set", name, "--threshold", "7")
     spec = cluster.cli("alarm", "get", name)
-    for field in ["alarmName", "alarmConfigurationUpdatedTimestamp", "stateValue", "judgedTimestamp", "waitsFor", "level"]:
+    # Some of these appear only after the alarm's first evaluation.
+    state = ["stateValue", "stateReason", "stateUpdatedTimestamp", "judgedTimestamp", "waitsFor", "webhooksDropped"]
+    for field in ["alarmName", "alarmConfigurationUpdatedTimestamp", "level", *state]:
         spec.pop(field, None)
     file = tmp_path / "alarm.yaml"
     file.write_text(json.dumps({"kind": "Alarm", "name": name, "spec": {**spec, "period": 20}}))
