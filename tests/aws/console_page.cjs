@@ -69,8 +69,15 @@ class ConsolePage {
       const control = this.field(label);
       if (typeof value === "boolean") await control.setChecked(value);
       else if (await control.evaluate((element) => element.tagName === "SELECT")) await control.selectOption({ label: value });
+      else if (await control.evaluate((element) => element.isContentEditable)) await this.replaceCode(control, value);
       else await control.fill(value);
     }
+  }
+
+  /** Uses the keyboard, because Playwright's `fill` can insert its text before the editor has seen the selection. */
+  async replaceCode(editor, text) {
+    await editor.press("ControlOrMeta+A");
+    await (text ? this.page.keyboard.insertText(text) : editor.press("Delete"));
   }
 
   async see(text) {
