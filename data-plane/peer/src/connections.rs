@@ -5,7 +5,7 @@
 //! still has connections.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     error::Error,
     fmt, io,
     path::{Path, PathBuf},
@@ -54,6 +54,10 @@ impl NodeTag {
     }
 }
 
+/// A random value that distinguishes a node's process from its earlier ones. Connection IDs contain it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ProcessTag(pub [u8; 2]);
+
 /// The WebSocket connections of this node.
 pub trait LocalConnections: Send + Sync {
     /// Executes a request that the calling node has authorized.
@@ -86,13 +90,16 @@ struct Directory {
     replies: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct KnownNode {
     /// `None` for a node that was never listed.
     listed_as: Option<DataNode>,
-    /// `None` if the node has left the directory and does not respond, or may not be called.
+    /// `None` if the node has no usable address.
     channel: Option<Channel>,
     departed: Option<Instant>,
+    /// The processes that did not respond after the node left the directory. Requests for their connections fail without
+    /// waiting for a timeout. A later process is still called, because it has connections before it is listed.
+    stopped: HashSet<ProcessTag>,
 }
 
 impl fmt::Debug for ConnectionRouter {
@@ -164,16 +171,17 @@ impl ConnectionRouter {
         self.dialer.channel(&node.address, NodeRole::Data, Purpose::Cache).ok()
     }
 
-    /// Sends a request to another node.
+    /// Sends a request to the process of another node that accepted the connection.
     ///
     /// # Errors
     /// The node has stopped or cannot be reached.
     pub async fn forward(
         &self,
         node: NodeTag,
+        process: ProcessTag,
         request: ManageConnectionRequest,
     ) -> Result<ManageConnectionReply, ForwardError> {
-        let mut client = ConnectionsClient::new(self.channel(node).await?);
+        let mut client = ConnectionsClient::new(self.channel(node, process).await?);
         let probe =
             ManageConnectionRequest { action: ConnectionAction::Get.into(), data: Bytes::new(), ..request.clone() };
         let status = match timeout(FORWARD_TIMEOUT, client.manage(request)).await {
@@ -181,7 +189,7 @@ impl ConnectionRouter {
             Ok(Err(status)) => status,
             Err(_) => Status::deadline_exceeded("the data node did not respond in time"),
         };
-        // A refusal is immediate, so it is not cached: a restarted node has connections before it is listed again.
+        // A refusal is immediate, so it is not cached.
         // A node that was downgraded to a release without WebSocket APIs has no connections either.
         if is_refused(&status) || status.code() == Code::Unimplemented {
             return Err(ForwardError::NodeGone);
@@ -196,7 +204,8 @@ impl ConnectionRouter {
         self.directory.send_if_modified(|directory| {
             let departed = directory.nodes.get_mut(&node).filter(|known| known.departed.is_some());
             if let Some(known) = departed.filter(|_| status.code() != Code::PermissionDenied) {
-                (known.channel, has_departed) = (None, true);
+                known.stopped.insert(process);
+                has_departed = true;
             }
             false
         });
@@ -204,7 +213,7 @@ impl ConnectionRouter {
     }
 
     /// Returns the channel to a node. An unknown node may have just started, so this waits for the directory.
-    async fn channel(&self, node: NodeTag) -> Result<Channel, ForwardError> {
+    async fn channel(&self, node: NodeTag, process: ProcessTag) -> Result<Channel, ForwardError> {
         let mut directory = self.directory.subscribe();
         let settled = directory.borrow().replies + REPLIES_UNTIL_LISTED;
         let is_decided = |directory: &Directory| directory.nodes.contains_key(&node) || directory.replies >= settled;
@@ -214,8 +223,9 @@ impl ConnectionRouter {
         }
         let mut found = Err(ForwardError::NodeGone);
         self.directory.send_if_modified(|directory| {
-            let gone = || KnownNode { listed_as: None, channel: None, departed: Some(Instant::now()) };
+            let gone = || KnownNode { departed: Some(Instant::now()), ..KnownNode::default() };
             match directory.nodes.entry(node).or_insert_with(gone) {
+                KnownNode { stopped, .. } if stopped.contains(&process) => {}
                 KnownNode { channel: Some(channel), .. } => found = Ok(channel.clone()),
                 KnownNode { departed: None, .. } => {
                     found = Err(ForwardError::Unreachable("the node's peer address cannot be used".to_owned()));
@@ -235,7 +245,7 @@ impl Directory {
             let tag = NodeTag::from_node_id(&node.node_id);
             let unchanged = self.nodes.remove(&tag).filter(|known| known.listed_as.as_ref() == Some(node));
             let channel = unchanged.and_then(|known| known.channel).or_else(|| dial(node));
-            self.nodes.insert(tag, KnownNode { listed_as: Some(node.clone()), channel, departed: None });
+            self.nodes.insert(tag, KnownNode { listed_as: Some(node.clone()), channel, ..KnownNode::default() });
         }
     }
 
@@ -292,7 +302,50 @@ fn write_file(file: &Path, text: &str) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+    use sluice_identity::{Door, Identity, Listener, Plaintext, grpc_server};
+
     use super::*;
+
+    /// A peer port that fails all requests until it is ready.
+    #[derive(Default)]
+    struct StartingNode {
+        is_ready: AtomicBool,
+    }
+
+    #[tonic::async_trait]
+    impl connections_server::Connections for StartingNode {
+        async fn manage(&self, _: Request<ManageConnectionRequest>) -> Result<Response<ManageConnectionReply>, Status> {
+            let reply = self.is_ready.load(Relaxed).then(ManageConnectionReply::default);
+            reply.map(Response::new).ok_or_else(|| Status::unavailable("starting"))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_restarted_node_is_called_before_it_is_listed_again() {
+        let identity = Identity::plaintext("c", NodeRole::Data, "a");
+        let listener = Listener::bind("127.0.0.1:0", Door::Peer, &identity, Plaintext::LoopbackOnly).await.unwrap();
+        let (address, node) = (listener.local_address().to_string(), Arc::new(StartingNode::default()));
+        let service = connections_server::ConnectionsServer::from_arc(Arc::clone(&node));
+        tokio::spawn(grpc_server().add_service(service).serve_with_incoming(listener.incoming()));
+        let router = ConnectionRouter::new("a", Dialer::of_node(&identity, Plaintext::LoopbackOnly).unwrap());
+        let listed = [DataNode { node_id: "b".into(), address, ..DataNode::default() }];
+        let forward = async |process| {
+            let (node, request) = (NodeTag::from_node_id("b"), ManageConnectionRequest::default());
+            router.forward(node, ProcessTag([0, process]), request).await.map(drop)
+        };
+
+        router.update(Some(&listed));
+        assert!(matches!(forward(1).await, Err(ForwardError::Unreachable(_))));
+        router.update(Some(&[]));
+        assert_eq!(forward(1).await, Err(ForwardError::NodeGone));
+        node.is_ready.store(true, Relaxed);
+        assert_eq!(forward(1).await, Err(ForwardError::NodeGone), "the earlier process is not called again");
+        assert_eq!(forward(2).await, Ok(()));
+        router.update(Some(&listed));
+        assert_eq!(forward(1).await, Ok(()), "the process was only cut off");
+    }
 
     #[test]
     fn a_departed_node_may_call_briefly_and_is_then_forgotten() {

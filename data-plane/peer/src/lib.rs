@@ -31,7 +31,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::warn;
 
 pub use cluster_cache::ClusterCache;
-pub use connections::{ConnectionRouter, ForwardError, LocalConnections, NodeTag};
+pub use connections::{ConnectionRouter, ForwardError, LocalConnections, NodeTag, ProcessTag};
 
 use self::{answering::Owner, asking::Asker, cluster_cache::Meters, members::Members, registration::Registration};
 

@@ -72,7 +72,7 @@ impl WebSockets {
 
 impl WebSocketHost for WebSockets {
     fn new_connection_id(&self, cluster_key: &[u8; 32], (api_id, stage): &StageName) -> Box<str> {
-        ConnectionId::generate(cluster_key, self.manager.node, api_id, stage).to_string().into()
+        ConnectionId::generate(cluster_key, (self.manager.node, self.manager.process), api_id, stage).to_string().into()
     }
 
     fn accept(

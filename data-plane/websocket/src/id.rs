@@ -1,17 +1,18 @@
 //! Connection IDs.
 //!
-//! An ID consists of the tag of its node, random bytes, and a MAC that binds both to one stage of one API. Any data
-//! node can therefore verify an ID and find its connection without a registry.
+//! An ID consists of the tags of its node and process, random bytes, and a MAC that binds them to one stage of one
+//! API. Any data node can therefore verify an ID and find its connection without a registry.
 
 use std::fmt;
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE};
 use percent_encoding::percent_decode_str;
-use sluice_peer::NodeTag;
+use sluice_peer::{NodeTag, ProcessTag};
 
-const TAG_BYTES: usize = 6;
-/// The tag and the random bytes.
-const BODY_BYTES: usize = TAG_BYTES + 9;
+const NODE_BYTES: usize = size_of::<NodeTag>();
+const TAG_BYTES: usize = NODE_BYTES + size_of::<ProcessTag>();
+/// The tags and the random bytes.
+const BODY_BYTES: usize = TAG_BYTES + 7;
 /// The body and the MAC. In Base64 this ends with one `=`, like AWS's IDs.
 const ID_BYTES: usize = BODY_BYTES + 8;
 
@@ -20,9 +21,15 @@ const ID_BYTES: usize = BODY_BYTES + 8;
 pub(crate) struct ConnectionId([u8; ID_BYTES]);
 
 impl ConnectionId {
-    pub(crate) fn generate(cluster_key: &[u8; 32], node: NodeTag, api_id: &str, stage: &str) -> Self {
+    pub(crate) fn generate(
+        cluster_key: &[u8; 32],
+        (node, process): (NodeTag, ProcessTag),
+        api_id: &str,
+        stage: &str,
+    ) -> Self {
         let mut id = Self(rand::random());
-        id.0[..TAG_BYTES].copy_from_slice(&node.0);
+        id.0[..NODE_BYTES].copy_from_slice(&node.0);
+        id.0[NODE_BYTES..TAG_BYTES].copy_from_slice(&process.0);
         let mac = id.expected_mac(cluster_key, api_id, stage);
         id.0[BODY_BYTES..].copy_from_slice(&mac.to_be_bytes());
         id
@@ -44,6 +51,10 @@ impl ConnectionId {
         NodeTag(*self.0.first_chunk().expect("an ID starts with a tag"))
     }
 
+    pub(crate) fn process(&self) -> ProcessTag {
+        ProcessTag(*self.0[NODE_BYTES..].first_chunk().expect("the process's tag follows the node's"))
+    }
+
     fn expected_mac(&self, cluster_key: &[u8; 32], api_id: &str, stage: &str) -> u64 {
         let mut hasher = blake3::Hasher::new_keyed(&blake3::derive_key("sluice connection IDs v1", cluster_key));
         // An API ID contains no slash.
@@ -63,21 +74,22 @@ mod tests {
     use super::*;
 
     const KEY: [u8; 32] = [7; 32];
+    const PROCESS: ProcessTag = ProcessTag([1, 2]);
 
     #[test]
     fn an_id_names_its_node_and_survives_percent_encoding() {
         let node = NodeTag::from_node_id("d1");
-        let id = ConnectionId::generate(&KEY, node, "api", "prod");
+        let id = ConnectionId::generate(&KEY, (node, PROCESS), "api", "prod");
         let text = id.to_string();
         assert!(text.len() == 32 && text.ends_with('=') && text.starts_with(char::is_alphabetic), "{text}");
         assert_eq!(ConnectionId::parse(&text.replace('=', "%3D")), Some(id));
-        assert_eq!(id.node(), node);
+        assert_eq!((id.node(), id.process()), (node, PROCESS));
         assert_eq!([ConnectionId::parse(""), ConnectionId::parse("L0SM9cOFvHcCIhw=")], [None; 2]);
     }
 
     #[test]
     fn an_id_is_valid_only_unchanged_and_for_its_stage_and_cluster() {
-        let id = ConnectionId::generate(&KEY, NodeTag::from_node_id("d1"), "api", "prod");
+        let id = ConnectionId::generate(&KEY, (NodeTag::from_node_id("d1"), PROCESS), "api", "prod");
         assert!(id.belongs_to(&KEY, "api", "prod"));
         assert!(!id.belongs_to(&KEY, "api", "dev") && !id.belongs_to(&KEY, "other", "prod"));
         assert!(!id.belongs_to(&[8; 32], "api", "prod"));

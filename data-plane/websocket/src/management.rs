@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use serde_json::{Value, json};
-use sluice_peer::{ConnectionRouter, ForwardError, NodeTag};
+use sluice_peer::{ConnectionRouter, ForwardError, NodeTag, ProcessTag};
 use sluice_pipeline::ManagementRequest;
 use sluice_proto::peer::{
     ConnectionAction, ConnectionInfo, ConnectionOutcome, ManageConnectionReply, ManageConnectionRequest,
@@ -23,6 +23,7 @@ const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
 pub(crate) struct Manager {
     pub(crate) registry: Arc<Registry>,
     pub(crate) node: NodeTag,
+    pub(crate) process: ProcessTag,
     /// `None` for a node without a cluster.
     router: Option<Arc<ConnectionRouter>>,
     forwarded: Counter,
@@ -37,7 +38,8 @@ impl Manager {
         }
         let node = router.as_ref().map_or(NodeTag([0; 6]), |router| router.own_tag());
         let counter = |kind| metrics.counter(&metric::WEBSOCKET_FORWARDED, &[kind]);
-        Self { registry, node, router, forwarded: counter("ok"), forwards_failed: counter("failed") }
+        let process = ProcessTag(rand::random());
+        Self { registry, node, process, router, forwarded: counter("ok"), forwards_failed: counter("failed") }
     }
 
     pub(crate) async fn manage(&self, request: ManagementRequest<'_>) -> Response<Bytes> {
@@ -57,7 +59,7 @@ impl Manager {
         };
         let (api_id, stage, connection_id) = (api_id.to_owned(), stage.to_owned(), id.to_string());
         let request = ManageConnectionRequest { api_id, stage, connection_id, action: action.into(), data };
-        match router.forward(id.node(), request).await {
+        match router.forward(id.node(), id.process(), request).await {
             Ok(reply) => {
                 self.forwarded.increment(1);
                 response(action, reply)

@@ -224,12 +224,12 @@ impl Drop for Registration {
 
 #[cfg(test)]
 mod tests {
-    use sluice_peer::NodeTag;
+    use sluice_peer::{NodeTag, ProcessTag};
 
     use super::*;
 
     fn connect(registry: &Arc<Registry>) -> Registration {
-        let id = ConnectionId::generate(&[0; 32], NodeTag::from_node_id("d1"), "api", "prod");
+        let id = ConnectionId::generate(&[0; 32], (NodeTag::from_node_id("d1"), ProcessTag([0; 2])), "api", "prod");
         let (stage, source_ip) = (("api".into(), "prod".into()), [127, 0, 0, 1].into());
         let details =
             ConnectionDetails { id: id.to_string().into(), stage, connected_at_ms: 1, source_ip, user_agent: None };
