@@ -69,12 +69,13 @@ impl Enforcement {
 impl fmt::Display for Enforcement {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoWait => write!(out, "on each data node, without waiting for the leader"),
-            Self::Blocked => write!(out, "on each data node: all requests are throttled"),
+            Self::NoWait => write!(out, "across the cluster; requests do not wait for the leader"),
+            Self::Blocked => write!(out, "across the cluster; all requests are throttled"),
             Self::Shared { nodes } => {
                 write!(
                     out,
-                    "on each data node (currently {nodes}); the first request of an idle key waits for the leader"
+                    "across the cluster, whose data nodes (currently {nodes}) share it; the first request of an idle key \
+                     waits for the leader"
                 )
             }
             Self::Leader { nodes } => {
