@@ -41,6 +41,9 @@ pub(crate) struct Timing {
     /// Data nodes may not have noticed for so long that the process of their control node ended, though the next has begun: they
     /// bear 5 s of silence, as above, and are on their way for `gone_after` then.
     pub(crate) unnoticed_max: Duration,
+    /// How long a redirected data node stays registered if it does not close its stream. This is the data node's own timeout
+    /// for a silent stream, so it has left by then even if the redirect was lost.
+    pub(crate) redirect_timeout: Duration,
     /// A data node without a session may be on its way from one control node to another.
     pub(crate) gone_after: Duration,
     /// For a quorum to confirm the leader that is about to say that all is served.
@@ -69,6 +72,7 @@ impl Timing {
         reporter_silence_max: Duration::from_secs(4),
         hidden_max: Duration::from_secs(4 + 1 + 5),
         unnoticed_max: Duration::from_millis(5_000 + 1_500),
+        redirect_timeout: Duration::from_secs(5),
         gone_after: Duration::from_millis(1_500),
         confirm_max: Duration::from_secs(1),
         look_every: Duration::from_millis(100),

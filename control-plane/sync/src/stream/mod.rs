@@ -15,6 +15,7 @@ mod deltas;
 mod differing;
 mod gate;
 mod greeting;
+mod redirect;
 mod session;
 mod snapshot;
 mod spans;

@@ -4,12 +4,12 @@
 //! node holds; one that was removed is told so within a second, and others of control nodes that come and go; a digest goes out every
 //! second; a data node that holds something is sent elsewhere when no leader hears of it here. Absent: who else streams (`fleet`).
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc};
+use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc};
 
 use prost::Message;
 use sluice_model::Revision;
 use sluice_proto::sync::{
-    Applied, Beat, Behind, Detached, Drain, FromControl, FromData, Test, Tested, Welcome, from_control, from_data,
+    Applied, Beat, Behind, Drain, FromControl, FromData, Test, Tested, Welcome, from_control, from_data,
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -25,7 +25,7 @@ use super::{
     deltas::Due,
     differing::HeldTables,
     greeting::{greet, still_behind, wall_ms},
-    snapshot,
+    redirect, snapshot,
 };
 use crate::{
     fleet::{Order, Registered, Tests},
@@ -39,7 +39,7 @@ pub struct Caller {
     pub node_id: String,
 }
 
-type Outgoing = mpsc::Sender<Result<FromControl, Status>>;
+pub(super) type Outgoing = mpsc::Sender<Result<FromControl, Status>>;
 
 /// Serves a stream until it ends; its end is told to the data node where there is one to tell.
 pub(super) async fn serve<S, I>(shared: Arc<Shared<S>>, incoming: I, out: Outgoing, caller: Caller)
@@ -56,14 +56,7 @@ where
     };
     match ended {
         Ended::Left => info!(node = caller.node_id, "data node disconnected"),
-        Ended::Detached => {
-            info!(
-                node = caller.node_id,
-                "redirected a data node to another control node, because this one cannot report its connected data \
-                 nodes to a leader"
-            );
-            let _ = out.try_send(Ok(FromControl { kind: Some(from_control::Kind::Detached(Detached {})) }));
-        }
+        Ended::Detached => redirect::send(&out, &caller),
         Ended::Refused(status) => {
             info!(node = caller.node_id, reason = status.message(), "stream ended");
             // A data node that does not read is not told.
@@ -183,13 +176,21 @@ where
     I: Stream<Item = Result<FromData, Status>> + Send + Unpin,
 {
     async fn run(mut self) -> Ended {
-        if let Err(ended) = self.welcome().await {
+        let Err(ended) = self.exchange().await;
+        if !matches!(ended, Ended::Detached) {
             return ended;
         }
+        redirect::send(self.out, self.caller);
+        // Nothing more is sent, so test invocations must not wait for this stream.
+        drop((self.tests, self.asked));
+        redirect::wait_for_close(&mut self.incoming, self.shared.fleet.inner.timing.redirect_timeout).await;
+        Ended::Left
+    }
+
+    async fn exchange(&mut self) -> Result<Infallible, Ended> {
+        self.welcome().await?;
         loop {
-            if let Err(ended) = self.step().await {
-                return ended;
-            }
+            self.step().await?;
         }
     }
 

@@ -27,6 +27,7 @@ pub(crate) fn quick() -> Timing {
         report_every: Duration::from_millis(50),
         hidden_max: Duration::from_millis(300),
         unnoticed_max: Duration::ZERO,
+        redirect_timeout: Duration::from_millis(100),
         gone_after: Duration::from_millis(100),
         confirm_max: Duration::from_millis(100),
         look_every: Duration::from_millis(10),

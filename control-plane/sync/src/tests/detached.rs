@@ -5,7 +5,7 @@ use std::time::Duration;
 use sluice_proto::sync::from_control::Kind;
 
 use crate::{
-    Fleet,
+    Fleet, Order,
     testing::{Cluster, DataNode, Moved, Node, quick},
     timing::Timing,
 };
@@ -82,4 +82,27 @@ async fn the_data_nodes_of_a_leader_that_no_quorum_confirms_leave_it_and_those_t
     cluster.nodes[0].lose_quorum();
     assert!(matches!(own.next().await, Ok(Kind::Detached(_))));
     assert!(matches!(other.next().await, Ok(Kind::Detached(_))));
+}
+
+/// A redirect can be lost. The data node then goes on following this control node until its own timeout expires.
+#[tokio::test]
+async fn a_wait_includes_a_redirected_data_node_until_it_closes_its_stream() {
+    for is_drain in [false, true] {
+        let mut cluster = Cluster::start(2, Timing { redirect_timeout: LONG, ..soon() });
+        let mut redirected = DataNode::serving(&cluster, &cluster.servers[1], "d1").await;
+        if is_drain {
+            cluster.fleets[1].order_this(Order::Drain);
+        } else {
+            cluster.cut_off(2);
+        }
+        assert!(matches!(redirected.next().await, Ok(Kind::Detached(_))));
+        cluster.connect(2);
+        let number = cluster.change("p1");
+        let _current = DataNode::serving(&cluster, &cluster.servers[0], "d2").await;
+
+        let early = cluster.fleets[0].wait(cluster.revision(number), Vec::new(), Duration::from_secs(1)).await;
+        assert!(!early.served, "drain: {is_drain}, {early:?}");
+        drop(redirected);
+        assert!(cluster.fleets[0].wait(cluster.revision(number), Vec::new(), LONG / 2).await.served);
+    }
 }
