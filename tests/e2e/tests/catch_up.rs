@@ -134,8 +134,15 @@ async fn a_data_node_never_goes_back_to_what_a_lagging_control_node_holds() {
     answers(&data, &fixture::route(&api, "prod", "/three"), 200).await;
 
     let ahead = Revision { number: held.number + 1_000, ..held };
-    let answer = observer.first(&cluster.url(lagging), ahead).await.unwrap();
-    assert!(matches!(answer, from_control::Kind::Behind(_)), "{answer:?}");
+    // The node redirects every stream until a leader has accepted its report, which can happen after it is ready.
+    let response = eventually("the lagging node stops redirecting", || async {
+        match observer.first(&cluster.url(lagging), ahead.clone()).await.unwrap() {
+            from_control::Kind::Detached(_) => Err("redirected".to_owned()),
+            response => Ok(response),
+        }
+    })
+    .await;
+    assert!(matches!(response, from_control::Kind::Behind(_)), "{response:?}");
 }
 
 fn observer(cluster: &Cluster) -> Observer {
