@@ -4,6 +4,7 @@ use std::sync::{
     Arc, Mutex,
     atomic::{AtomicBool, Ordering},
 };
+use std::time::Duration;
 
 use sluice_follow::ControlNodes;
 use sluice_identity::{Dialer, Identity, NodeRole, Plaintext};
@@ -14,6 +15,8 @@ use tokio_stream::{StreamExt as _, wrappers::TcpListenerStream};
 use tonic::{Request, Response, Status};
 
 const CLUSTER: &str = "cluster";
+/// The time between storing the first records and acknowledging them. It makes a test that confuses the two fail reliably.
+const FIRST_RESPONSE_DELAY: Duration = Duration::from_millis(200);
 
 /// A control node.
 #[derive(Clone)]
@@ -26,6 +29,7 @@ pub(crate) struct FakeControl {
 struct State {
     records: Mutex<Vec<Record>>,
     refuses: AtomicBool,
+    has_responded: AtomicBool,
 }
 
 #[tonic::async_trait]
@@ -38,6 +42,9 @@ impl Telemetry for FakeControl {
         // The spool's id, and which of its readers reports.
         assert_eq!((&*request.cluster_id, request.spool_id.len()), (CLUSTER, 17));
         self.state.records.lock().unwrap().extend(request.records);
+        if !self.state.has_responded.swap(true, Ordering::Relaxed) {
+            tokio::time::sleep(FIRST_RESPONSE_DELAY).await;
+        }
         Ok(Response::new(ReportReply {}))
     }
 }
