@@ -171,14 +171,13 @@ impl Own {
         Some(Registered { own: self, node_id, session_id, ended, orders, tests: asked })
     }
 
-    /// Gives an order to a data node; false when it does not stream from here.
+    /// Sends an order on every stream of a data node. Returns false if it has none here, or all were redirected.
     pub(crate) fn order(&self, node_id: &str, order: Order) -> bool {
-        let sessions = self.lock();
-        let places = sessions.of_node.get(node_id);
-        for place in places.into_iter().flatten() {
-            place.orders.send_replace(order);
+        let mut is_sent = false;
+        for place in self.lock().of_node.get(node_id).into_iter().flatten() {
+            is_sent |= place.orders.send(order).is_ok();
         }
-        places.is_some()
+        is_sent
     }
 
     /// The way to the data node with this id, where it runs tests; without an id to any that does.
@@ -275,9 +274,9 @@ impl Registered<'_> {
         });
     }
 
-    /// What an operator wants of the data node, now and later.
-    pub(crate) fn orders(&self) -> watch::Receiver<Order> {
-        self.orders.clone()
+    /// Takes the receiver of the operator's orders. Call it once; the session accepts orders until the receiver is dropped.
+    pub(crate) fn orders(&mut self) -> watch::Receiver<Order> {
+        std::mem::replace(&mut self.orders, watch::channel(Order::Serve).1)
     }
 
     /// Tests that the data node is to run; to be taken once.

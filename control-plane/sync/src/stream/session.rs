@@ -181,8 +181,8 @@ where
             return ended;
         }
         redirect::send(self.out, self.caller);
-        // Nothing more is sent, so test invocations must not wait for this stream.
-        drop((self.tests, self.asked));
+        // Nothing more is sent, so orders and test invocations must not be given to this stream.
+        drop((self.orders, self.tests, self.asked));
         redirect::wait_for_close(&mut self.incoming, self.shared.fleet.inner.timing.redirect_timeout).await;
         Ended::Left
     }

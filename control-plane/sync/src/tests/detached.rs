@@ -106,3 +106,16 @@ async fn a_wait_includes_a_redirected_data_node_until_it_closes_its_stream() {
         assert!(cluster.fleets[0].wait(cluster.revision(number), Vec::new(), LONG / 2).await.served);
     }
 }
+
+#[tokio::test]
+async fn a_drain_request_for_a_redirected_data_node_is_not_reported_as_sent() {
+    let cluster = Cluster::start(2, Timing { redirect_timeout: LONG, ..soon() });
+    let mut redirected = DataNode::serving(&cluster, &cluster.servers[1], "d1").await;
+    cluster.fleets[1].order_this(Order::Drain);
+    assert!(matches!(redirected.next().await, Ok(Kind::Detached(_))));
+    assert!(!cluster.fleets[1].order("d1", Order::Drain));
+
+    cluster.fleets[1].order_this(Order::Serve);
+    let _reconnected = DataNode::serving(&cluster, &cluster.servers[1], "d1").await;
+    assert!(cluster.fleets[1].order("d1", Order::Drain), "the newer stream delivers it");
+}
