@@ -93,6 +93,8 @@ pub(crate) struct Call {
     pub(crate) admin: AdminClient,
     pub(crate) input: Input,
     pub(crate) caller: Caller,
+    /// The region in the signature's scope, also under `sluice dev`. `None` if there is no signature or the name is malformed.
+    pub(crate) region: Option<String>,
 }
 
 /// The client that sent a request.

@@ -35,7 +35,7 @@ const LINGER: Duration = Duration::from_secs(5);
 /// Returns the size limit for the body of an operation.
 pub(super) fn limit_for(operation: Option<&str>) -> usize {
     match operation {
-        Some("CreateFunction" | "UpdateFunctionCode") => CODE_BYTES_MAX,
+        Some("CreateFunction" | "UpdateFunctionCode" | "PublishLayerVersion") => CODE_BYTES_MAX,
         Some("ImportRestApi" | "PutRestApi" | "ImportApiKeys" | "ImportApi" | "ReimportApi") => IMPORT_BYTES_MAX,
         _ => DEFAULT_BYTES_MAX,
     }

@@ -163,7 +163,9 @@ impl ManagementApi {
         };
         let admin = AdminClient::new(AdminChannel::new(self.entry_point.clone(), credential, address));
         reject_migration_loop(&admin, &exchange.head).await?;
-        match services::run(service, operation, Call { admin, input, caller }).await {
+        match services::run(service, operation, Call { admin, input, caller, region: exchange.target.region.clone() })
+            .await
+        {
             Ok(output) => Ok(protocol.encode(operation, output)),
             Err(OperationError::Aws(error)) => Err(error),
             Err(OperationError::Admin(error)) => Err((service.admin_error)(*error)),

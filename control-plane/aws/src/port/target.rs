@@ -19,16 +19,20 @@ const TARGET_PREFIXES: [(&str, &str); 4] = [
 pub(super) struct Target {
     /// The service's SigV4 signing name. `None` for an unsigned query protocol request, because its parameters must be parsed first.
     pub(super) service: Option<String>,
+    /// The region in the signature's scope, if it is well-formed.
+    pub(super) region: Option<String>,
 }
 
 impl Target {
     /// Determines the AWS service from the request's SigV4 credential scope. For an unsigned request, uses the path and headers.
     pub(super) fn from_head(head: &Parts) -> Option<Self> {
         if let Some(credential) = credential(head) {
-            return Some(Self { service: Some(credential.rsplit('/').nth(1).unwrap_or_default().to_owned()) });
+            let mut scope = credential.rsplit('/').skip(1).map(str::to_owned);
+            let service = Some(scope.next().unwrap_or_default());
+            return Some(Self { service, region: scope.next().filter(|region| is_region(region)) });
         }
         let service = unsigned_service(head).map(str::to_owned);
-        (service.is_some() || is_query_protocol(head)).then_some(Self { service })
+        (service.is_some() || is_query_protocol(head)).then_some(Self { service, region: None })
     }
 
     /// Returns the error for a service that the management port does not serve.
@@ -51,6 +55,10 @@ fn credential(head: &Parts) -> Option<String> {
     };
     let (_, rest) = authorization.to_str().ok()?.strip_prefix("AWS4-")?.split_once("Credential=")?;
     rest.split([',', ' ']).next().map(str::to_owned)
+}
+
+fn is_region(name: &str) -> bool {
+    (1..=32).contains(&name.len()) && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
 }
 
 fn unsigned_service(head: &Parts) -> Option<&'static str> {

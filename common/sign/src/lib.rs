@@ -3,7 +3,7 @@
 //! AWS: "Signature Version 4 for API requests". The signature is computed from the serialized request head, so it covers exactly what is
 //! sent. Access keys are fetched and refreshed off the traffic threads, so only a credential's first request waits for one.
 //!
-//! `sluice-compile` decides which requests are signed, and `sluice-integrate` sends them.
+//! `sluice-compile` decides which requests are signed, and `sluice-integrate` sends them. On control nodes, `sluice-admin` does both.
 
 mod crypto;
 mod fetch;
@@ -13,12 +13,13 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::SystemTime};
 
+use http::request::Parts;
 use reqsign_aws_v4::{PercentEncodingMode, RequestSigner};
 use reqsign_core::{Context, SignRequest as _};
 use rustls::ClientConfig;
-use sluice_compile::Signing;
+use sluice_compile::{AccessKey, Signing};
 use tokio::runtime::Handle;
 
 use crypto::{Ring, hex_sha256};
@@ -49,6 +50,16 @@ pub enum Payload<'a> {
     Streamed,
 }
 
+/// The current access key of a credential.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CurrentKey {
+    /// The access key.
+    pub key: AccessKey,
+    /// When the key expires; `None` if its source specifies no expiry.
+    pub expires: Option<SystemTime>,
+}
+
 /// Returns the context that reqsign's signers and credential providers need: files, the environment, HTTP and cryptography.
 pub fn signing_context(tls: Arc<ClientConfig>) -> Context {
     fetch::context(tls).with_crypto(Ring)
@@ -73,28 +84,65 @@ impl Signer {
         self.keys.find(signing).await.ok()?.session_token
     }
 
+    /// Returns the current access key of the credential in `signing`. A temporary key is replaced after half of its lifetime.
+    ///
+    /// # Errors
+    /// No access key is available.
+    pub async fn current_key(&self, signing: &Signing) -> Result<CurrentKey, Unsigned> {
+        let found = self.keys.find(signing).await?;
+        let expires = found.expires_in.map(|end| end.as_system_time());
+        let key =
+            AccessKey { id: found.access_key_id, secret: found.secret_access_key, session_token: found.session_token };
+        Ok(CurrentKey { key, expires })
+    }
+
+    /// Signs `request`, which needs a `Host` header and, for S3, a canonically encoded path. `payload` is the value of
+    /// `x-amz-content-sha256`. Cancel safe.
+    ///
+    /// # Errors
+    /// No access key is available, or the request cannot be signed.
+    pub async fn sign_parts(&self, signing: &Signing, request: &mut Parts, payload: &str) -> Result<(), Unsigned> {
+        let target = request.uri.path_and_query().map_or("/", |target| target.as_str());
+        let mut head = format!("{} {target} HTTP/1.1\r\n", request.method).into_bytes();
+        for (name, value) in &request.headers {
+            head.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
+        }
+        let signed = self.signed_parts(signing, &head, payload).await?;
+        for (name, value) in signed.headers.iter().filter(|(name, _)| Signing::makes(name)) {
+            request.headers.insert(name, value.clone());
+        }
+        Ok(())
+    }
+
     /// Appends the signature headers to `head`, and re-encodes its path if the service requires it. `head` must end after its last header,
     /// without the blank line. Cancel safe.
     ///
     /// # Errors
     /// No access key is available, or `head` cannot be signed.
     pub async fn sign(&self, signing: &Signing, head: &mut Vec<u8>, payload: Payload<'_>) -> Result<(), Unsigned> {
-        let key = self.keys.find(signing).await?;
         let hash = match payload {
             Payload::Held(bytes) => hex_sha256(bytes),
             Payload::Streamed => "UNSIGNED-PAYLOAD".to_owned(),
         };
+        if signing.streams() {
+            head::encode_path(head);
+        }
+        let signed = self.signed_parts(signing, head, &hash).await?;
+        head::append(head, &signed.headers);
+        Ok(())
+    }
+
+    async fn signed_parts(&self, signing: &Signing, head: &[u8], hash: &str) -> Result<Parts, Unsigned> {
+        let key = self.keys.find(signing).await?;
         // S3 signs the encoded path as is. Other services normalize it and encode it again.
         let (mut parts, encoded) = if signing.streams() {
-            head::encode_path(head);
-            (head::read(head, &hash)?, PercentEncodingMode::Single)
+            (head::read(head, hash)?, PercentEncodingMode::Single)
         } else {
-            (head::normalized(head::read(head, &hash)?)?, PercentEncodingMode::Double)
+            (head::normalized(head::read(head, hash)?)?, PercentEncodingMode::Double)
         };
         let signer = RequestSigner::new(&signing.service, &signing.region).with_percent_encoding_mode(encoded);
         let signed = signer.sign_request(&self.context, &mut parts, Some(&key), None).await;
         signed.map_err(|error| Unsigned::Unfit(error.to_string()))?;
-        head::append(head, &parts.headers);
-        Ok(())
+        Ok(parts)
     }
 }
