@@ -1,0 +1,1 @@
+//! Confines child processes.
