@@ -105,6 +105,8 @@ sluice_quick_tools() {
     sluice_pip ruff==0.17.8 mypy==2.5.0 || true
     command -v javac >/dev/null 2>&1 || sluice_install_packages default-jdk-headless || true
     command -v ruby >/dev/null 2>&1 || sluice_install_packages ruby || true
+    # Last, so that the versions above take precedence over moto's dependencies.
+    sluice_pip 'moto[server]==5.2.7' || true
 }
 
 # Tools of the slow tier.
@@ -112,7 +114,6 @@ sluice_slow_tools() {
     # Java's Velocity and JSONPath, which mapping templates are compared with.
     sluice_install_packages default-jdk-headless libcommons-lang-java libjsonpath-java velocity
     sluice_helm || command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
-    sluice_pip 'moto[server]==5.2.7' || true
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true

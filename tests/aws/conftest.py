@@ -1,9 +1,12 @@
 """Fixtures that all tests share. Tests use one cluster, so each creates its own resources."""
 
 import os
+import subprocess
+from pathlib import Path
 
 import pytest
-from harness import start_cluster
+from harness import SLUICE, start_cluster
+from moto_support import start_moto
 
 
 def pytest_runtest_logreport(report):
@@ -17,6 +20,29 @@ def pytest_runtest_logreport(report):
 def cluster(tmp_path_factory):
     log_path = tmp_path_factory.mktemp("cluster") / "dev.log"
     with start_cluster(log_path, "--control-nodes", "1", "--data-nodes", "1") as running:
+        yield running
+
+
+@pytest.fixture(scope="session")
+def moto_url():
+    with start_moto() as url:
+        yield url
+
+
+@pytest.fixture(scope="session")
+def addon_env(tmp_path_factory):
+    """The environment of a node whose functions find the add-ons, but not the packages of the tests."""
+    cache = os.environ.get("SLUICE_CACHE")
+    root = Path(cache, "tools", "addons") if cache else tmp_path_factory.mktemp("addons")
+    env = {"SLUICE_ADDON_DIR": str(root), "PYTHONPATH": "", "NODE_PATH": ""}
+    subprocess.run([SLUICE, "addon", "install"], env=os.environ | env, timeout=900, check=True)
+    return env
+
+
+@pytest.fixture(scope="session")
+def moto_cluster(tmp_path_factory, moto_url, addon_env):
+    """A cluster with the add-ons, which uses moto for the services that Sluice lacks."""
+    with start_cluster(tmp_path_factory.mktemp("moto-cluster") / "dev.log", "--aws-endpoint", moto_url, env=addon_env) as running:
         yield running
 
 

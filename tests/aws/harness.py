@@ -120,9 +120,11 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def start_cluster(log_path, *arguments):
+def start_cluster(log_path, *arguments, env=None):
+    """Runs `sluice dev`. `env` overrides environment variables."""
+    env = os.environ | (env or {})
     command = [SLUICE, "-o", "json", "dev", "--ephemeral", "--ports", "auto", *arguments]
-    with open(log_path, "w") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as process:
+    with open(log_path, "w") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, env=env) as process:
         try:
             ready = process.stdout.readline()
             assert ready, f"sluice dev did not start; see {log_path}"

@@ -10,7 +10,8 @@ import pytest
 from aws_proxy import aws_proxy
 from deployed import add_route, backend, function_uri, members, patch
 from harness import REGION, SLUICE, error_of, eventually, start_cluster
-from migrate_support import migrate, run, start_moto
+from migrate_support import migrate, run
+from moto_support import start_moto
 from secure_cluster import start_control_nodes
 
 

@@ -18,7 +18,8 @@ from edge_support import (
     stage_arn,
 )
 from harness import error_of, eventually, request, start_cluster
-from migrate_support import migrate, run, start_moto
+from migrate_support import migrate, run
+from moto_support import start_moto
 from tls_support import Edge, new_domain_name, outcome
 
 

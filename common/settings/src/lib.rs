@@ -5,6 +5,7 @@
 //!
 //! Each daemon defines its own settings. Secrets are given as file paths. Settings are not reloaded.
 
+pub mod addons;
 mod failure;
 mod quantity;
 mod source;
