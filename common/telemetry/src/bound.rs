@@ -21,6 +21,8 @@ pub const OPERATIONS_CONNECTIONS: &str = "operations_connections";
 pub const MANAGEMENT_CONNECTIONS: &str = "management_connections";
 /// The memory limit for management API request bodies. Above it, a request waits and eventually gets a 503.
 pub const MANAGEMENT_BODY_BYTES: &str = "management_body_bytes";
+/// The limit on concurrent calls to outside services. Above it, a call waits and eventually gets a 503.
+pub const RELAYED_CALLS: &str = "relayed_calls";
 /// The limit on token buckets in memory. Above it, a request that needs a new bucket is throttled.
 pub const BUCKETS: &str = "buckets";
 /// The limit on client IP addresses whose connections are counted. Additional addresses can connect but are not tracked.
@@ -51,6 +53,7 @@ pub const CONTROL: &[&str] = &[
     OPERATIONS_CONNECTIONS,
     MANAGEMENT_CONNECTIONS,
     MANAGEMENT_BODY_BYTES,
+    RELAYED_CALLS,
 ];
 /// The names of a data node's node-wide resource limits. [`CORES`] lists those counted per worker thread.
 pub const DATA: &[&str] = &[
