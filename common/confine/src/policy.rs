@@ -1,0 +1,105 @@
+//! The restrictions of one process, and the command that launches it.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nix::unistd::geteuid;
+use serde::{Deserialize, Serialize};
+
+use crate::Mechanisms;
+
+/// The first argument of the launcher. A binary without the launcher rejects it as an unknown flag.
+pub(crate) const LAUNCH: &str = "--launch-confined";
+/// The variable that carries the policy. Unlike an argument, other processes cannot read it.
+pub(crate) const POLICY_VARIABLE: &str = "POLICY";
+/// Hides the program's variables from the launcher, which is not confined yet and so must not obey `LD_PRELOAD`.
+pub(crate) const VARIABLE_PREFIX: &str = "CONFINED_";
+
+/// The restrictions of a process and its descendants. The default restricts nothing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Policy {
+    /// The kernel features that enforce this policy.
+    pub mechanisms: Mechanisms,
+    /// The user and group IDs to switch to, which needs root.
+    pub user: Option<(u32, u32)>,
+    /// The working directory, as the process sees it. Default: `/`.
+    pub directory: Option<PathBuf>,
+    /// Files and directories that the process can neither read nor write. Those that do not exist at launch are skipped.
+    pub hidden: Vec<PathBuf>,
+    /// Paths that the process can only read, even inside a hidden directory.
+    pub read_only: Vec<PathBuf>,
+    /// Paths inside hidden directories that the process can read and write.
+    pub writable: Vec<PathBuf>,
+    /// Pairs of an accessible path and a further path at which it appears. Needs a mount namespace.
+    pub mounts: Vec<(PathBuf, PathBuf)>,
+    /// An accessible, empty directory that replaces `/tmp`. Needs a mount namespace.
+    pub private_tmp: Option<PathBuf>,
+    /// Paths that must stay valid with a private `/tmp`. For `/tmp/a/b`, all of `/tmp/a` stays visible.
+    pub required: Vec<PathBuf>,
+    /// Whether the process cannot create sockets. Needs seccomp.
+    pub deny_network: bool,
+    /// The limit of each process's address space. It does not suit programs that reserve more than they use, such as Node.js.
+    pub memory_bytes_max: Option<u64>,
+    /// The soft limit of open files.
+    pub open_files_max: Option<u64>,
+}
+
+impl Policy {
+    /// Builds the command that runs `program` (its path and arguments) with only the given environment.
+    ///
+    /// The child becomes the leader of a new session, so do not set its process group. If it cannot apply the policy or execute the program,
+    /// it prints the reason and exits with status 126.
+    ///
+    /// # Errors
+    /// A path is not UTF-8, or the policy asks for a mount or for no network without the necessary mechanism.
+    pub fn command(
+        &self,
+        program: &[OsString],
+        environment: impl IntoIterator<Item = (String, OsString)>,
+    ) -> io::Result<Command> {
+        if self.deny_network && !self.mechanisms.seccomp {
+            return Err(io::Error::other("cannot deny network access, because seccomp is not available"));
+        }
+        if (self.private_tmp.is_some() || !self.mounts.is_empty()) && !self.mechanisms.mount_namespace {
+            return Err(io::Error::other("cannot remap paths, because mount namespaces are not available"));
+        }
+        let mut command = this_program();
+        command.arg(LAUNCH).args(program).env_clear().env(POLICY_VARIABLE, serde_json::to_string(self)?);
+        command.envs(environment.into_iter().map(|(name, value)| (format!("{VARIABLE_PREFIX}{name}"), value)));
+        Ok(command)
+    }
+
+    /// Resolves symbolic links, and removes missing and redundant paths.
+    pub(crate) fn resolve_paths(&mut self) {
+        self.required.extend(self.read_only.iter().chain(&self.writable).chain(&self.directory).cloned());
+        for paths in [&mut self.hidden, &mut self.read_only, &mut self.writable] {
+            // A setting may name /dev/null, which must stay usable.
+            let existing = paths.iter().filter(|path| path.is_dir() || path.is_file());
+            *paths = existing.filter_map(|path| path.canonicalize().ok()).collect();
+            paths.sort();
+            paths.dedup_by(|path, previous| path.starts_with(previous));
+        }
+        // An exception must not reveal a whole hidden path.
+        for paths in [&mut self.read_only, &mut self.writable] {
+            paths.retain(|path| !self.hidden.iter().any(|hidden| hidden.starts_with(path)));
+        }
+    }
+
+    /// Returns whether file modes may allow the process to change `path`.
+    pub(crate) fn may_modify(&self, path: &Path) -> bool {
+        let uid = self.user.map_or_else(|| geteuid().as_raw(), |(uid, _)| uid);
+        uid == 0 || path.metadata().is_ok_and(|found| found.uid() == uid || found.mode() & 0o022 != 0)
+    }
+}
+
+/// Returns a command for the running binary, which works even if its file has been replaced.
+pub(crate) fn this_program() -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("sluice-launcher");
+    command
+}
