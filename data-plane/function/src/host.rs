@@ -9,9 +9,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sluice_compile::LocalFunction;
+use sluice_confine::Mechanisms;
 use sluice_model::{Digest, function::LATEST};
-use sluice_pipeline::{LineSink, LocalEvent, LocalFunctions, NotQueued, Outcome, Running, SnapshotSource};
+use sluice_pipeline::{LineSink, Outcome, SnapshotSource};
 use sluice_proto::admin::NodeHealth;
 use sluice_telemetry::{Counter, Gauge, Metrics, bound, metric};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -22,12 +22,16 @@ use tracing::warn;
 
 use crate::FunctionSettings;
 use crate::archives::{Archives, Finished};
-use crate::backlog::{AsyncEvent, Backlog, EVENTS_MAX};
 use crate::code::Code;
 use crate::download::{CodeSource, DownloadError};
 use crate::environment::ExtraEnvironment;
 use crate::error::error;
-use crate::event_queue::{EventQueue, Queued};
+use crate::events::backlog::{AsyncEvent, Backlog, EVENTS_MAX};
+use crate::events::queue::{EventQueue, Queued};
+use crate::events::record::{Record, unix_time};
+use crate::events::store::EventStore;
+use crate::handle::{Functions, outcome_of};
+use crate::isolation::{HiddenPaths, Isolation};
 use crate::logs::Logs;
 use crate::pool::{Call, Pool};
 use crate::printed::Sinks;
@@ -41,41 +45,6 @@ const NEWS: usize = 256;
 /// How often the host checks for changed functions and idle processes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// The handle through which traffic threads invoke this node's functions.
-#[derive(Debug, Clone)]
-pub struct Functions {
-    calls: mpsc::Sender<Call>,
-    events: mpsc::Sender<AsyncEvent>,
-    backlog: Backlog,
-    throttled: Counter,
-}
-
-impl LocalFunctions for Functions {
-    fn invoke(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
-        let (reply, outcome) = oneshot::channel();
-        let sent = self.calls.try_send(Call { function: Arc::clone(function), event, reply });
-        let is_sent = sent.inspect_err(|_| self.throttled.increment(1)).is_ok();
-        Box::pin(async move {
-            if !is_sent {
-                return Outcome::Throttled;
-            }
-            outcome_of(outcome).await
-        })
-    }
-
-    fn enqueue(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<(), NotQueued> {
-        let slot = self.events.try_reserve().map_err(|_| {
-            self.backlog.reject(if self.events.is_closed() { NotQueued::Closed } else { NotQueued::Full })
-        })?;
-        slot.send(self.backlog.admit(function, event)?);
-        Ok(())
-    }
-}
-
-async fn outcome_of(reply: oneshot::Receiver<Outcome>) -> Outcome {
-    reply.await.unwrap_or_else(|_| Outcome::Failed(error("Sandbox.Stopped", "the data node is stopping")))
-}
-
 /// Runs a node's functions and manages their process pools.
 #[derive(Debug)]
 pub struct Host {
@@ -84,6 +53,10 @@ pub struct Host {
     events: mpsc::Receiver<AsyncEvent>,
     backlog: Backlog,
     queue: EventQueue,
+    store: EventStore,
+    /// The events of the previous run that are not queued yet.
+    recovered: Vec<Record>,
+    isolation: Arc<Isolation>,
     /// Tasks that await the outcomes of asynchronous events dispatched to process pools.
     attempts: JoinSet<(Queued, Outcome)>,
     news: mpsc::Receiver<(Digest, News)>,
@@ -110,6 +83,7 @@ impl Host {
         let (calling, calls) = mpsc::channel(QUEUE);
         let (telling, news) = mpsc::channel(NEWS);
         let (enqueuing, events) = mpsc::channel(EVENTS_MAX);
+        let (store, recovered) = EventStore::open(settings.folder.join("events"), enqueuing);
         let logs = Logs::default();
         let backlog = Backlog::new(logs.clone(), metrics);
         Code::remove_leftovers(&settings.folder);
@@ -118,6 +92,9 @@ impl Host {
             archives: Archives::open(&settings.folder, Instant::now()),
             health: watch::Sender::default(),
             environment: None,
+            isolation: Arc::new(Isolation::new(&settings, Mechanisms::default(), None)),
+            store: store.clone(),
+            recovered,
             settings,
             calls,
             events,
@@ -136,7 +113,14 @@ impl Host {
             throttled: throttled.clone(),
             crowded: metrics.counter(&metric::BOUNDS_HIT, &[bound::FUNCTIONS]),
         };
-        (Functions { calls: calling, events: enqueuing, backlog, throttled }, host)
+        (Functions { calls: calling, store, backlog, throttled }, host)
+    }
+
+    /// Confines function processes with `mechanisms`. Without this, they have all the rights of their user.
+    #[must_use]
+    pub fn with_confinement(mut self, mechanisms: Mechanisms, hidden: Box<dyn HiddenPaths>) -> Self {
+        self.isolation = Arc::new(Isolation::new(&self.settings, mechanisms, Some(hidden)));
+        self
     }
 
     /// Sets the sinks that receive the output that functions write while handling requests.
@@ -184,7 +168,12 @@ impl Host {
         loop {
             // Cancel safe: a cancelled branch leaves its message in the queue.
             tokio::select! {
-                Some(call) = self.calls.recv() => self.take(call),
+                Some(call) = self.calls.recv() => {
+                    if !self.pools.contains_key(&call.function.digest) {
+                        self.isolation.update_directories(&*source);
+                    }
+                    self.take(call);
+                }
                 Some((function, news)) = self.news.recv() => self.hear(function, news),
                 Some(_) = self.processes.join_next() => {}
                 Some(event) = self.events.recv() => {
@@ -206,6 +195,7 @@ impl Host {
         }
         self.processes.shutdown().await;
         self.attempts.shutdown().await;
+        self.store.close().await;
     }
 
     /// Handles a finished code download by starting the processes that need the code. After a failure, queued calls wait for a retry. They
@@ -238,6 +228,14 @@ impl Host {
     }
 
     fn retry_events(&mut self, source: &dyn SnapshotSource) {
+        if let Some(served) = source.load().filter(|_| !self.recovered.is_empty()) {
+            let functions = served.snapshot.local_functions();
+            let functions: HashMap<_, _> =
+                functions.map(|one| ((one.document.function_name.clone(), one.version.to_string()), one)).collect();
+            let find =
+                |record: &Record| functions.get(&(record.function.clone(), record.version.clone())).copied().cloned();
+            self.queue.restore(&mut self.recovered, find, (&self.backlog, &self.store), (Instant::now(), unix_time()));
+        }
         if self.backlog.is_draining() {
             self.queue.release_all();
         } else {
@@ -337,7 +335,9 @@ impl Host {
             let (installed, news) = (Arc::clone(&pool.installed), self.telling.clone());
             let (warden, logs) = (self.warden.clone(), self.logs.clone());
             let (folder, user) = (self.settings.folder.clone(), self.settings.user);
-            let start = Start { installed, warden, logs, folder, user, news, environment: self.environment.clone() };
+            let isolation = Arc::clone(&self.isolation);
+            let start =
+                Start { installed, warden, isolation, logs, folder, user, news, environment: self.environment.clone() };
             self.processes.spawn(start.run());
         }
     }
@@ -345,6 +345,10 @@ impl Host {
     /// Reconciles the process pools with the current configuration, and stops processes whose idle timeout has expired.
     fn look(&mut self, source: &dyn SnapshotSource) {
         self.logs.hand_over();
+        self.isolation.update_directories(source);
+        if self.running > 0 {
+            self.isolation.refresh();
+        }
         let Some(served) = source.load() else { return };
         let now = Instant::now();
         let current: HashMap<_, _> = served.snapshot.local_functions().map(|one| (one.digest, one)).collect();

@@ -8,17 +8,18 @@
 //! - Each process has its own process group. The group is killed on a timeout, at the memory limit, after the idle timeout, and when the
 //!   node exits for any reason.
 //!
-//! There is no sandbox: a function has all the permissions of its Unix user.
+//! `isolation` confines the processes, and `events` holds asynchronous invocations.
 
 mod archives;
-mod backlog;
 mod code;
 mod download;
 mod environment;
 mod error;
 mod error_paths;
-mod event_queue;
+mod events;
+mod handle;
 mod host;
+mod isolation;
 mod launch;
 mod logs;
 mod memory;
@@ -31,10 +32,12 @@ mod response_stream;
 mod runtime_api;
 mod warden;
 
-pub use backlog::Backlog;
 pub use download::{CodeSource, DownloadError};
 pub use environment::ExtraEnvironment;
-pub use host::{Functions, Host};
+pub use events::backlog::Backlog;
+pub use handle::Functions;
+pub use host::Host;
+pub use isolation::HiddenPaths;
 pub use launch::{FunctionUser, launch_if_asked};
 pub use logs::Logs;
 

@@ -17,7 +17,8 @@ pub(crate) fn exceeds(process: u32, limit_mib: u64) -> bool {
     exceeds_by(resident_kib) && (0..2).all(|_| exceeds_by(proportional_kib))
 }
 
-fn family(process: u32) -> Vec<String> {
+/// Returns the IDs of a process and its descendants.
+pub(crate) fn family(process: u32) -> Vec<String> {
     let (mut family, mut next) = (vec![process.to_string()], 0);
     while let Some(member) = family.get(next) {
         next += 1;

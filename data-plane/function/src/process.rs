@@ -24,6 +24,7 @@ use crate::code::Code;
 use crate::environment::{ExtraEnvironment, ProcessEnvironment};
 use crate::error::{error, executable_memory_hint, exited, out_of_memory, timed_out};
 use crate::error_paths::with_lambda_paths;
+use crate::isolation::{Isolation, Sandbox, peer::Session};
 use crate::launch::FunctionUser;
 use crate::logs::Logs;
 use crate::memory;
@@ -63,6 +64,7 @@ pub(crate) enum News {
 pub(crate) struct Start {
     pub(crate) installed: Arc<Installed>,
     pub(crate) warden: Warden,
+    pub(crate) isolation: Arc<Isolation>,
     pub(crate) logs: Logs,
     /// The node's functions directory, for unpacked code and runtime scripts.
     pub(crate) folder: PathBuf,
@@ -103,17 +105,22 @@ impl Start {
             finding.await.unwrap_or_else(|panic| Err(panic.to_string()))
         });
         let code = code.await?;
-        let api = RuntimeApi::new().await.map_err(failed)?;
-        let own = (&*self.folder, self.user);
-        let mut command = program::command(&environment.function(), code.folder(), api.address, own)?;
+        let listener = RuntimeApi::listen().await.map_err(failed)?;
+        let address = listener.local_addr().map_err(failed)?;
+        let sandbox = self.isolation.sandbox(code, None)?;
+        let program = program::command(&environment.function(), code.folder(), address, (&self.folder, self.user))?;
+        let mut command = sandbox.command(crate::launch::program(&program, &self.folder)).map_err(failed)?;
         let (output, writer) = Output::new().map_err(failed)?;
         command.stdin(Stdio::null()).stdout(writer.try_clone().map_err(failed)?).stderr(writer);
         let child = Command::from(command).kill_on_drop(true).spawn().map_err(failed)?;
         let leader = child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
         let group = leader.map(|leader| self.warden.watch(leader)).transpose().map_err(failed)?;
+        let session = leader.filter(|_| self.isolation.is_enabled()).map(|leader| Session { leader, user: self.user });
+        let api = RuntimeApi::start(listener, session);
         let program = Running {
             child,
             group,
+            sandbox,
             output,
             function,
             logs: self.logs.clone(),
@@ -174,7 +181,7 @@ impl Process {
             };
             // No call means that the process is no longer needed.
             let Some(call) = call else { break };
-            if environment.is_outdated() {
+            if environment.is_outdated() || self.program.sandbox.is_outdated() {
                 start.tell(News::Returned(call)).await;
                 break;
             }
@@ -301,6 +308,7 @@ struct Running {
     child: Child,
     /// The child's process group. Dropping it kills the child and its descendants.
     group: Option<Group>,
+    sandbox: Sandbox,
     output: Output,
     function: Arc<LocalFunction>,
     logs: Logs,
@@ -426,5 +434,8 @@ impl Running {
         drop(timeout(GONE_WITHIN, self.child.wait()).await);
         self.read();
         self.hand_over(StatusCode::OK);
+        // Deleting the temporary files can take seconds.
+        let sandbox = self.sandbox;
+        drop(tokio::task::spawn_blocking(move || drop(sandbox)));
     }
 }

@@ -5,7 +5,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::error;
+use crate::isolation::peer::Session;
 use crate::response_stream::{self, ResponseStreams};
 
 /// Maximum bytes of a buffered response, the same as for a remote function. AWS: 6 MB.
@@ -67,8 +68,6 @@ pub(crate) struct Given {
 /// The Runtime API server of one process. Dropping it stops the server.
 #[derive(Debug)]
 pub(crate) struct RuntimeApi {
-    /// The address that the server listens on.
-    pub(crate) address: SocketAddr,
     pub(crate) asks: mpsc::Receiver<Ask>,
     pub(crate) streams: Arc<ResponseStreams>,
     connections: watch::Receiver<Connections>,
@@ -84,14 +83,18 @@ struct Connections {
 }
 
 impl RuntimeApi {
-    pub(crate) async fn new() -> io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let address = listener.local_addr()?;
+    pub(crate) async fn listen() -> io::Result<TcpListener> {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
+    }
+
+    /// Serves only the processes of `session`, or every client if there is none.
+    pub(crate) fn start(listener: TcpListener, session: Option<Session>) -> Self {
         let (asking, asks) = mpsc::channel(CONNECTIONS_MAX);
         let (telling, connections) = watch::channel(Connections::default());
         let streams = Arc::new(ResponseStreams::default());
-        let serving = AbortOnDropHandle::new(tokio::spawn(serve(listener, asking, telling, Arc::clone(&streams))));
-        Ok(Self { address, asks, streams, connections, _serving: serving })
+        let serving =
+            AbortOnDropHandle::new(tokio::spawn(serve(listener, session, asking, telling, Arc::clone(&streams))));
+        Self { asks, streams, connections, _serving: serving }
     }
 
     /// Returns the number of connections that the process closed with unread data.
@@ -109,6 +112,7 @@ impl RuntimeApi {
 
 async fn serve(
     listener: TcpListener,
+    session: Option<Session>,
     asking: mpsc::Sender<Ask>,
     telling: watch::Sender<Connections>,
     streams: Arc<ResponseStreams>,
@@ -120,6 +124,9 @@ async fn serve(
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
                 let Ok((socket, _)) = accepted else { return };
+                if let Some(session) = session && !session.owns(&socket).await {
+                    continue;
+                }
                 // Events are small and latency-sensitive.
                 drop(socket.set_nodelay(true));
                 telling.send_modify(|connections| connections.open += 1);

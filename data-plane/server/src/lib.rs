@@ -30,6 +30,6 @@ pub use cluster::{configuration::ConfigurationFailure, data_dir_lock::FolderFail
 pub use error::StartFailure;
 pub use listener::ListenFailure;
 pub use node::DataNode;
-pub use settings::{OtlpProtocol, OtlpSignal, PathAddresses, Settings};
+pub use settings::{Confinement, Options, OtlpProtocol, OtlpSignal, PathAddresses, Settings};
 pub use sluice_function::launch_if_asked;
 pub use tls::{CertificateFailure, ClientTlsFailure};

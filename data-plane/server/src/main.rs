@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use sluice_data::{DataNode, Settings, StartFailure};
+use sluice_data::{DataNode, Options, StartFailure};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, info, warn};
 
@@ -16,11 +16,11 @@ const BACKGROUND_THREADS: usize = 2;
 
 fn main() -> ExitCode {
     sluice_data::launch_if_asked();
-    let settings = match Settings::load() {
-        Ok(settings) => settings,
+    let options = match Options::load() {
+        Ok(options) => options,
         Err(failure) => return failure.report(),
     };
-    match run(settings) {
+    match run(options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             eprintln!("error: {}", sluice_settings::whole(failure.as_ref()));
@@ -30,7 +30,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(settings: Settings) -> anyhow::Result<()> {
+fn run(options: Options) -> anyhow::Result<()> {
+    let settings = &options.settings;
     sluice_telemetry::init_tracing(settings.log_format.into(), &settings.log).map_err(StartFailure::from)?;
     raise_descriptors();
     refuse_huge_pages();
@@ -42,15 +43,15 @@ fn run(settings: Settings) -> anyhow::Result<()> {
         .enable_all()
         .build()
         .context("cannot start the background runtime")?;
-    runtime.block_on(serve(settings))
+    runtime.block_on(serve(options))
 }
 
-async fn serve(settings: Settings) -> anyhow::Result<()> {
+async fn serve(options: Options) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot install the SIGTERM handler")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot install the SIGINT handler")?;
-    info!(settings = ?settings.shown(), version = env!("CARGO_PKG_VERSION"), "settings");
+    info!(settings = ?options.settings.shown(), version = env!("CARGO_PKG_VERSION"), "settings");
     let mut node = tokio::select! {
-        node = DataNode::start(settings) => node?,
+        node = DataNode::start_with_options(options) => node?,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };

@@ -5,6 +5,7 @@
 //! log output belong to the binary.
 
 mod cloud_map;
+mod confinement;
 mod disk_space;
 mod drain;
 mod exporters;
@@ -52,7 +53,7 @@ use crate::{
         preflight::Preflight,
         sockets::Sockets,
     },
-    settings::Settings,
+    settings::{Options, Settings},
     telemetry::{
         limit_counters::LimitCounters,
         operations_port::{self, Report},
@@ -93,13 +94,22 @@ impl DataNode {
     /// # Errors
     /// [`StartFailure`]. Nothing is left running after an error.
     pub async fn start(settings: Settings) -> Result<Self, StartFailure> {
-        Self::boxed_start(settings).await
+        Self::boxed_start(settings.into()).await
+    }
+
+    /// Like [`Self::start`], with all options.
+    ///
+    /// # Errors
+    /// [`StartFailure`]. Nothing is left running after an error.
+    pub async fn start_with_options(options: Options) -> Result<Self, StartFailure> {
+        Self::boxed_start(options).await
     }
 
     /// Boxes the future, so that its code is compiled here and not in each program that awaits it.
     #[inline(never)]
-    fn boxed_start(settings: Settings) -> BoxFuture<'static, Result<Self, StartFailure>> {
+    fn boxed_start(options: Options) -> BoxFuture<'static, Result<Self, StartFailure>> {
         Box::pin(async move {
+            let settings = options.settings.clone();
             let sockets = Sockets::bind(&settings).await?;
             let port = peers::port(&settings).await?;
             let metrics = Metrics::new();
@@ -107,7 +117,7 @@ impl DataNode {
             let preflight = Preflight::run(&settings, &metrics)?;
             let configuration = Configuration::follow(&settings, &sockets.addresses, &metrics).await?;
             let peers = peers::start(port, &settings, &configuration, &metrics)?;
-            Self::assemble(settings, sockets, preflight, (configuration, peers), metrics)
+            Self::assemble(options, sockets, preflight, (configuration, peers), metrics)
         })
     }
 
@@ -119,11 +129,11 @@ impl DataNode {
         let sockets = Sockets::bind(&settings).await?;
         let metrics = Metrics::new();
         let preflight = Preflight::run(&settings, &metrics)?;
-        Self::assemble(settings, sockets, preflight, (Configuration::fixed(source), None), metrics)
+        Self::assemble(settings.into(), sockets, preflight, (Configuration::fixed(source), None), metrics)
     }
 
     fn assemble(
-        settings: Settings,
+        options: Options,
         sockets: Sockets,
         mut preflight: Preflight,
         (mut configuration, peers): (Configuration, Option<Peers>),
@@ -140,7 +150,8 @@ impl DataNode {
         let discovery = CloudMap::new(Handle::current(), &preflight.upstream_tls);
         let prober = Prober::new(&preflight.upstream_tls).with_cloud_map(discovery.clone());
         let (health, unhealthy) = Health::new(configuration.leader(), prober, &metrics);
-        let (functions, host) = functions::of(&settings, &metrics)?.unzip();
+        let (functions, host) = functions::of(&options, &configuration.health(), &metrics)?.unzip();
+        let settings = options.settings;
         let functions = functions.map(|functions| Arc::new(functions) as Arc<dyn LocalFunctions>);
         let exporters = Exporters::start(&settings, &mut preflight, &configuration, &sockets, &metrics);
         let exporters = exporters.map_err(StartFailure::Core)?;

@@ -3,6 +3,7 @@
 //! Each setting is declared once, here, and its doc comment is its `--help` text. Secrets are never settings; a setting
 //! names the file that contains one.
 
+mod options;
 mod value;
 
 use std::{net::SocketAddr, num::NonZeroU32, ops::RangeInclusive, path::PathBuf, time::Duration};
@@ -11,6 +12,7 @@ use clap::Parser;
 use http::Uri;
 use sluice_settings::{SettingsFailure, bytes_within, time_within};
 
+pub use self::options::{Confinement, Options};
 use self::value::{LogFormat, location, share, short_bytes_within, url};
 pub use self::value::{OtlpProtocol, OtlpSignal, PathAddresses};
 
@@ -34,14 +36,7 @@ const HEADER_LIST: RangeInclusive<u32> = 4 << 10..=64 << 10;
 /// The allowed HTTP/2 window sizes. The minimum is the protocol's initial 64 KiB (RFC 9113, section 6.9.2).
 const WINDOW: RangeInclusive<u32> = 64 << 10..=1 << 30;
 
-/// Run a Sluice data node, which serves a cluster's APIs to clients.
-///
-/// Every flag can also be set by an environment variable or in the settings file. For example, --listen-http is the
-/// variable SLUICE_LISTEN__HTTP, and the key `http` in the file's `[listen]` table. Flags override variables, and
-/// variables override the file. Write durations as 250ms, 10s, 5m, 1h or 90d, and sizes as 4096, 64KiB, 64MiB or 1GiB.
-///
-/// The node raises its open file limit to the hard limit. Set the hard limit to more than twice the number of
-/// connections you expect.
+/// The basic settings of a data node.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "sluice-data", version)]
 pub struct Settings {
@@ -271,8 +266,7 @@ pub struct Settings {
     pub limits_connection_window: u32,
 
     /// Maximum number of processes that run Lambda-compatible functions on this node, across all functions; 0 to 10000.
-    /// 0 disables functions. Functions are not sandboxed, so anyone with the `deployer` role can run code on this
-    /// machine.
+    /// 0 disables functions. Otherwise, anyone with the `deployer` role can run code on this machine.
     #[arg(long, env = "SLUICE_LIMITS__FUNCTIONS", value_name = "N", default_value = "0",
           value_parser = clap::value_parser!(u32).range(0..=10_000))]
     pub limits_functions: u32,
@@ -450,61 +444,4 @@ impl Settings {
 }
 
 #[cfg(test)]
-mod tests {
-    use clap::CommandFactory as _;
-
-    use super::*;
-
-    fn load(file: &str, flags: &[&str]) -> Result<Settings, String> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("sluice.toml");
-        std::fs::write(&path, file).unwrap();
-        let args = ["sluice-data".into(), "--config".into(), path.into()];
-        let args = args.into_iter().chain(flags.iter().map(Into::into)).collect();
-        sluice_settings::load_from(args, std::iter::empty()).map_err(|failure| failure.to_string())
-    }
-
-    #[test]
-    fn the_command_line_is_consistent() {
-        Settings::command().debug_assert();
-    }
-
-    #[test]
-    fn the_defaults_are_those_of_the_contract() {
-        let settings = Settings::default();
-        assert_eq!(settings.listen_http.port(), 8080);
-        assert_eq!(settings.listen_https.port(), 8443);
-        assert_eq!(settings.listen_operations.port(), 7280);
-        assert_eq!(settings.listen_peer.port(), 7290);
-        assert_eq!(settings.drain_delay, Duration::from_secs(10));
-        assert_eq!(settings.path_addresses, PathAddresses::Loopback);
-        assert_eq!(settings.limits_body, sluice_pipeline::BODY_BYTES_MAX);
-    }
-
-    #[test]
-    fn a_table_of_the_file_holds_settings_and_a_flag_wins_over_it() {
-        let file = "cores = 3\ntrusted_proxies = [\"10.0.0.0/8\", \"::1\"]\n[listen]\nhttp = \"127.0.0.1:9001\"\n";
-        let settings = load(file, &["--cores", "2"]).unwrap();
-        assert_eq!(settings.cores, Some(2));
-        assert_eq!(settings.listen_http.port(), 9001);
-        assert_eq!(settings.trusted_proxies, ["10.0.0.0/8", "::1"]);
-    }
-
-    #[test]
-    fn a_wrong_key_or_value_is_refused_with_what_was_expected() {
-        let cases = [
-            ("[listen]\nhtpp = \"127.0.0.1:9001\"\n", "unknown setting listen.htpp"),
-            ("[listen]\nhtpp = \"127.0.0.1:9001\"\n", "did you mean listen.http?"),
-            ("cores = 0\n", "1..=1024"),
-            ("trace_sampling = 5\n", "expected a number from 0 to 1"),
-            ("drain_delay = \"2h\"\n", "from 0ns to 3600s"),
-            ("[timeouts]\nhead = \"10ms\"\n", "from 1s to 3600s"),
-            ("[limits]\nstream_window = \"4GiB\"\n", "from 65536 to 1073741824 bytes"),
-            ("[access_log]\nurl = \"logs.example\"\n", "begins with http:// or https://"),
-        ];
-        for (file, expected) in cases {
-            let refused = load(file, &[]).unwrap_err();
-            assert!(refused.contains(expected), "{refused}");
-        }
-    }
-}
+mod tests;

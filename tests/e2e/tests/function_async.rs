@@ -88,15 +88,25 @@ async fn a_stopping_node_runs_and_retries_its_accepted_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_that_outlast_the_drain_timeout_are_logged() {
-    if !has("node", "events_that_outlast_the_drain_timeout_are_logged") {
+async fn events_that_outlast_the_drain_timeout_run_after_a_restart() {
+    if !has("node", "events_that_outlast_the_drain_timeout_run_after_a_restart") {
         return;
     }
     let (cluster, mut node, path) = start(&["--limits-functions", "4", "--drain-timeout", "1s"]).await;
     let sent = [send(&node, &path, "running").await, send(&node, &path, "queued").await];
     assert_eq!(node.process.stop(), Some(0));
-    let dropped = dropped(&cluster);
-    assert!(sent.iter().all(|(_, id)| dropped.iter().any(|line| line.contains(id))), "{dropped:?}");
+    let log = read_to_string(cluster.folder("data.log")).unwrap();
+    assert!(
+        sent.iter().all(|(_, id)| log.lines().any(|line| line.contains("postponed") && line.contains(id))),
+        "{log}"
+    );
+    write(cluster.folder("job/go"), "").unwrap();
+    let _node = DataNode::with(&[], &cluster.folder("data"), &cluster.url(0), &["--limits-functions", "4"]);
+    eventually("both events run", || async {
+        let runs = read_to_string(cluster.folder("job/runs")).unwrap_or_default();
+        if runs == "running queued " { Ok(()) } else { Err(runs) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

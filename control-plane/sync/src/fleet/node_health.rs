@@ -12,7 +12,13 @@ const JITTER_SECONDS: u64 = 5;
 /// Extracts a data node's health status from its heartbeat, and computes the offset of its clock from `now`.
 pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemTime) -> Option<NodeHealth> {
     let mut health = beat.health.clone()?;
-    for text in [&mut health.last_good_error, &mut health.function_code_error, &mut health.domain_error] {
+    for text in [
+        &mut health.last_good_error,
+        &mut health.function_code_error,
+        &mut health.domain_error,
+        &mut health.confinement_gaps,
+        &mut health.function_runtime_error,
+    ] {
         text.truncate((0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0));
     }
     let now_seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();

@@ -64,4 +64,13 @@ pub trait LocalFunctions: Send + Sync {
     fn enqueue(&self, _function: &Arc<LocalFunction>, _event: LocalEvent) -> Result<(), NotQueued> {
         Err(NotQueued::Closed)
     }
+
+    /// Like [`Self::enqueue`], but completes only when the event would survive a crash. Dropping the future does not cancel the event.
+    fn enqueue_durably(
+        &self,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+    ) -> Pin<Box<dyn Future<Output = Result<(), NotQueued>>>> {
+        Box::pin(std::future::ready(self.enqueue(function, event)))
+    }
 }

@@ -75,10 +75,14 @@ pub(super) async fn invoke(
     if let Err(error) = serde_json::from_slice::<IgnoredAny>(&event.payload) {
         return Ok(rejection::response(StatusCode::BAD_REQUEST, INVALID_CONTENT, &format!("{NOT_JSON}: {error}")));
     }
+    let left = backend.timeout.saturating_sub(call.began.elapsed());
     match header(INVOCATION_TYPE).as_deref() {
         // AWS: a reserved concurrency of 0 disables the function.
         _ if function.document.reserved_concurrent_executions == Some(0) => return Ok(throttled()),
-        Some("Event") => return Ok(enqueue(core, function, event)),
+        Some("Event") => {
+            let late = |_| Fault::new(FaultKind::Timeout, "the event was not stored within the integration timeout");
+            return timeout(left, Box::pin(enqueue(core, function, event))).await.map_err(late);
+        }
         Some("DryRun") => return Ok(answer(StatusCode::NO_CONTENT, Bytes::new())),
         _ => {}
     }
@@ -87,7 +91,6 @@ pub(super) async fn invoke(
         return Ok(failed(format!(r#"{{"errorType":"Sandbox.Unavailable","errorMessage":"{NO_FUNCTIONS}"}}"#).into()));
     };
     let running = functions.invoke(function, event);
-    let left = backend.timeout.saturating_sub(call.began.elapsed());
     let late = |_| Fault::new(FaultKind::Timeout, "the function did not respond within the integration timeout");
     let outcome = match chunks {
         None => timeout(left, running).await.map_err(late)?,
@@ -107,20 +110,20 @@ pub(super) async fn invoke(
 }
 
 /// Queues an asynchronous invocation. Returns a 202 response if it was queued, and an error response otherwise.
-pub(crate) fn enqueue(core: &Core, function: &Arc<LocalFunction>, event: LocalEvent) -> BackendResponse {
+async fn enqueue(core: &Core, function: &Arc<LocalFunction>, event: LocalEvent) -> BackendResponse {
     let unavailable = |message| rejection::response(StatusCode::SERVICE_UNAVAILABLE, "ServiceException", message);
-    match core.functions.as_ref().map(|functions| functions.enqueue(function, event)) {
-        Some(Ok(())) => answer(StatusCode::ACCEPTED, Bytes::new()),
-        Some(Err(NotQueued::Full)) => rejection::response(
+    let Some(functions) = &core.functions else {
+        warn_disabled(function);
+        return unavailable(NO_FUNCTIONS);
+    };
+    match functions.enqueue_durably(function, event).await {
+        Ok(()) => answer(StatusCode::ACCEPTED, Bytes::new()),
+        Err(NotQueued::Full) => rejection::response(
             StatusCode::TOO_MANY_REQUESTS,
             THROTTLED,
             "the queue of asynchronous function invocations is full",
         ),
-        Some(Err(NotQueued::Closed)) => unavailable("this data node does not accept asynchronous function invocations"),
-        None => {
-            warn_disabled(function);
-            unavailable(NO_FUNCTIONS)
-        }
+        Err(NotQueued::Closed) => unavailable("this data node does not accept asynchronous function invocations"),
     }
 }
 

@@ -11,11 +11,13 @@ use std::{
 use nix::unistd::{User, geteuid};
 use sluice_function::{FunctionSettings, FunctionUser, Functions, Host};
 use sluice_pipeline::SnapshotSource;
+use sluice_proto::admin::NodeHealth;
 use sluice_telemetry::Metrics;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use crate::{error::StartFailure, settings::Settings};
+use crate::{error::StartFailure, node::confinement, settings::Options};
 
 /// The directory for function files, within the data directory.
 const FOLDER: &str = "functions";
@@ -26,7 +28,12 @@ const PASSED: u32 = 0o011;
 ///
 /// # Errors
 /// Functions cannot run as the configured user, or the data directory cannot be prepared for them.
-pub(crate) fn of(settings: &Settings, metrics: &Metrics) -> Result<Option<(Functions, Host)>, StartFailure> {
+pub(crate) fn of(
+    options: &Options,
+    health: &watch::Sender<NodeHealth>,
+    metrics: &Metrics,
+) -> Result<Option<(Functions, Host)>, StartFailure> {
+    let settings = &options.settings;
     if settings.limits_functions == 0 {
         return Ok(None);
     }
@@ -38,7 +45,10 @@ pub(crate) fn of(settings: &Settings, metrics: &Metrics) -> Result<Option<(Funct
     // The path must be absolute, because functions have different working directories.
     let folder = std::path::absolute(settings.data_dir.join(FOLDER)).map_err(StartFailure::Core)?;
     let (processes_max, idle) = (settings.limits_functions as usize, settings.timeouts_function);
-    Ok(Some(Host::new(FunctionSettings { folder, user, processes_max, idle }, metrics)))
+    let (functions, host) = Host::new(FunctionSettings { folder, user, processes_max, idle }, metrics);
+    let (host, gaps) = confinement::apply(host, options, user).map_err(StartFailure::Core)?;
+    health.send_modify(|health| health.confinement_gaps = gaps);
+    Ok(Some((functions, host)))
 }
 
 /// Runs the function host on a single-threaded runtime until `stop` is cancelled.
@@ -71,12 +81,14 @@ fn pass(folder: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::Settings;
 
     #[test]
     fn functions_run_as_a_user_that_is_there_or_not_at_all() {
         let none = Settings { functions_user: Some("no-such-user".to_owned()), ..Settings::default() };
-        assert!(of(&none, &Metrics::new()).unwrap().is_none(), "a node that is not told to runs none");
-        let refused = of(&Settings { limits_functions: 9, ..none }, &Metrics::new()).unwrap_err().to_string();
+        let create = |settings: Settings| of(&settings.into(), &watch::Sender::default(), &Metrics::new());
+        assert!(create(none.clone()).unwrap().is_none(), "functions are disabled by default");
+        let refused = create(Settings { limits_functions: 9, ..none }).unwrap_err().to_string();
         assert!(refused.contains("functions_user") && refused.contains("no such user"), "{refused}");
     }
 }

@@ -5,6 +5,7 @@
 
 mod certificates;
 pub(super) mod cluster_time;
+mod confinement;
 mod foreign_accounts;
 mod log_groups;
 mod management_grants;

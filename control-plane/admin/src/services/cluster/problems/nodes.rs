@@ -10,6 +10,7 @@ use sluice_proto::{
 use sluice_raft::ProposeError;
 use sluice_state::View;
 
+use super::confinement;
 use crate::{node::replica::Replica, services::admin::Admin};
 
 /// Free space below which a control node gets a warning: four times the default disk reserve, and twice the threshold for dropping
@@ -26,6 +27,7 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
         problems.extend(compile_errors(&at, line));
         let Some(health) = &line.health else { continue };
         problems.extend(local_faults(&at, health));
+        problems.extend(health.confinement_gaps.split_terminator(',').map(|gap| confinement::problem(&at, gap)));
         let offset = health.clock_offset_seconds.saturating_add(clock_offset_ms(&members, &line.control_node) / 1_000);
         problems.extend((offset.unsigned_abs() > DATA_CLOCK_TOLERANCE_SECONDS).then(|| wrong_clock(&at, offset)));
     }
@@ -105,6 +107,12 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
             "the node cannot download the code of function",
             &health.function_code_error,
             "check the node's disk space and its connection to the control nodes; the node retries by itself",
+        ),
+        fault(
+            "function-runtime-missing",
+            "the node cannot run function",
+            &health.function_runtime_error,
+            "install the runtime on the node, or set PATH in the function's environment",
         ),
         fault(
             "domain-broken",

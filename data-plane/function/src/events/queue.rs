@@ -12,11 +12,14 @@ use sluice_compile::LocalFunction;
 use sluice_model::function::LATEST;
 use sluice_pipeline::Outcome;
 
-use crate::backlog::AsyncEvent;
+use super::backlog::{AsyncEvent, Backlog};
+use super::record::Record;
+use super::store::EventStore;
 use crate::pool::processes_max;
 
 const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(120)];
 const AGE_MAX: Duration = Duration::from_secs(6 * 3600);
+const EXPIRED: &str = "it was queued for more than 6 hours";
 
 /// An asynchronous invocation that is queued or running.
 #[derive(Debug)]
@@ -44,6 +47,36 @@ impl EventQueue {
         self.make_ready(Queued { accepted, expires: now + AGE_MAX });
     }
 
+    /// Queues the events of a previous run, with their attempts and age. `unix_now` is `now` on the system clock.
+    ///
+    /// An event stays in `records` while the backlog is full or `find` lacks its function: the node may have started with an old
+    /// configuration.
+    pub(crate) fn restore(
+        &mut self,
+        records: &mut Vec<Record>,
+        find: impl Fn(&Record) -> Option<Arc<LocalFunction>>,
+        (backlog, store): (&Backlog, &EventStore),
+        (now, unix_now): (Instant, Duration),
+    ) {
+        for record in std::mem::take(records) {
+            let remaining = AGE_MAX.saturating_sub(unix_now.saturating_sub(record.accepted));
+            if remaining.is_zero() {
+                backlog.report_dropped(&record.function, &record.event.request_id, EXPIRED);
+                store.file(record.path).remove();
+            } else if let Some(Ok(mut accepted)) =
+                find(&record).map(|found| backlog.admit(&found, record.event.clone()))
+            {
+                accepted.failures = record.failures;
+                accepted.accept(store.file(record.path));
+                // The clock may have been set back.
+                let delay = record.retry.saturating_sub(unix_now).min(RETRY_DELAYS[1]);
+                self.delayed.push((now + delay, Queued { accepted, expires: now + remaining }));
+            } else {
+                records.push(record);
+            }
+        }
+    }
+
     /// Dequeues the asynchronous events that can start now, each paired with its function. For `$LATEST`, `current` looks up the newest
     /// definition. Otherwise the definition stored with the event is used.
     pub(crate) fn start(
@@ -56,7 +89,7 @@ impl EventQueue {
             let current = current(name);
             while let Some(next) = queue.ready.pop_front() {
                 if now >= next.expires {
-                    next.accepted.discard("it was queued for more than 6 hours");
+                    next.accepted.discard(EXPIRED);
                     continue;
                 }
                 let accepted = &next.accepted.function;
@@ -84,8 +117,7 @@ impl EventQueue {
             // The function did not run, so this is no attempt.
             (Outcome::Throttled, _) => self.delayed.push((now, event)),
             (Outcome::Failed(_), Some(delay)) => {
-                event.accepted.failures += 1;
-                event.accepted.count_retry();
+                event.accepted.record_failure(*delay);
                 self.delayed.push((now + *delay, event));
             }
             (Outcome::Failed(_), None) => event.accepted.discard("the function failed 3 times"),

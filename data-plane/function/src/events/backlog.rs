@@ -1,7 +1,7 @@
 //! Admission and accounting of asynchronous events.
 //!
-//! Every accepted event is counted as succeeded or as dropped. An [`AsyncEvent`] reports its own loss when it is dropped without
-//! having succeeded, so no code path can lose one silently. Scheduling is in `event_queue`.
+//! An [`AsyncEvent`] reports its own fate when it is dropped, so no code path can lose one silently. Its file is removed only after it has
+//! succeeded or was discarded.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +14,7 @@ use sluice_pipeline::{LocalEvent, NotQueued};
 use sluice_telemetry::{Counter, Gauge, Metrics, metric};
 use tracing::warn;
 
+use super::store::EventFile;
 use crate::logs::Logs;
 
 /// Maximum pending asynchronous events across all functions.
@@ -21,7 +22,7 @@ pub(crate) const EVENTS_MAX: usize = 10_000;
 /// Maximum pending asynchronous events per function.
 const FUNCTION_EVENTS_MAX: usize = 1_000;
 /// Maximum total payload bytes of pending asynchronous events.
-const BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(super) const BYTES_MAX: usize = 64 * 1024 * 1024;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The asynchronous events that a node has accepted and not finished. Clones share the state.
@@ -48,7 +49,7 @@ struct Usage {
     bytes: usize,
 }
 
-/// An accepted asynchronous invocation. It counts against the backlog limits until it is dropped.
+/// An asynchronous invocation. It counts against the backlog limits until it is dropped.
 #[derive(Debug)]
 pub(crate) struct AsyncEvent {
     /// The function as it was when the event was accepted.
@@ -56,9 +57,18 @@ pub(crate) struct AsyncEvent {
     pub(crate) event: LocalEvent,
     /// Attempts that have failed.
     pub(crate) failures: usize,
-    /// The reason to report if the event is dropped; `None` after success.
-    loss: Option<&'static str>,
+    state: State,
+    file: Option<EventFile>,
     backlog: Backlog,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum State {
+    /// The event is not on disk yet.
+    Admitted,
+    Accepted,
+    Succeeded,
+    Discarded(&'static str),
 }
 
 impl Backlog {
@@ -93,23 +103,29 @@ impl Backlog {
         self.0.is_draining.load(Ordering::Relaxed)
     }
 
-    /// Accepts an event unless a limit is reached.
+    /// Reserves room for an event unless a limit is reached.
     pub(crate) fn admit(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<AsyncEvent, NotQueued> {
         let (name, bytes) = (&function.document.function_name, event.payload.len());
         let mut usage = self.usage();
         let of_function = usage.by_function.get(name).copied().unwrap_or(0);
         if of_function >= FUNCTION_EVENTS_MAX || usage.events >= EVENTS_MAX || usage.bytes + bytes > BYTES_MAX {
-            return Err(self.reject(NotQueued::Full));
+            return Err(NotQueued::Full);
         }
         usage.by_function.insert(name.clone(), of_function + 1);
         (usage.events, usage.bytes) = (usage.events + 1, usage.bytes + bytes);
         self.0.pending.set(usage.events as f64);
         drop(usage);
-        self.0.accepted.increment(1);
         // Copy the payload: the original counts against the memory budget for buffered bodies, which a long queue must not exhaust.
         let event = LocalEvent { payload: Bytes::copy_from_slice(&event.payload), ..event };
-        let (function, loss) = (Arc::clone(function), Some("the data node stopped"));
-        Ok(AsyncEvent { function, event, failures: 0, loss, backlog: self.clone() })
+        let (function, backlog) = (Arc::clone(function), self.clone());
+        Ok(AsyncEvent { function, event, failures: 0, state: State::Admitted, file: None, backlog })
+    }
+
+    /// Counts and logs an accepted event that will never run.
+    pub(super) fn report_dropped(&self, function: &str, request_id: &str, reason: &str) {
+        self.0.dropped.increment(1);
+        self.0.logs.write(function, request_id, &format!("asynchronous event dropped: {reason}"));
+        warn!(%function, %request_id, reason, "asynchronous event dropped");
     }
 
     /// Counts an event that is not accepted.
@@ -128,29 +144,47 @@ impl AsyncEvent {
         &self.function.document.function_name
     }
 
-    pub(crate) fn succeed(mut self) {
-        self.loss = None;
+    /// Marks the event as accepted, now that it is durable in `file`.
+    pub(super) fn accept(&mut self, file: EventFile) {
+        (self.state, self.file) = (State::Accepted, Some(file));
+        self.backlog.0.accepted.increment(1);
     }
 
-    pub(crate) fn discard(mut self, reason: &'static str) {
-        self.loss = Some(reason);
+    pub(super) fn succeed(self) {
+        self.finish(State::Succeeded);
     }
 
-    pub(crate) fn count_retry(&self) {
+    pub(super) fn discard(self, reason: &'static str) {
+        self.finish(State::Discarded(reason));
+    }
+
+    fn finish(mut self, state: State) {
+        self.state = state;
+        if let Some(file) = self.file.take() {
+            file.remove();
+        }
+    }
+
+    /// Records a failed attempt that will be retried after `delay`.
+    pub(super) fn record_failure(&mut self, delay: Duration) {
+        self.failures += 1;
         self.backlog.0.retried.increment(1);
+        if let Some(file) = &mut self.file {
+            file.record_failure(self.failures, delay);
+        }
     }
 }
 
 impl Drop for AsyncEvent {
     fn drop(&mut self) {
         let (shared, function, request_id) = (&self.backlog.0, self.function_name(), &self.event.request_id);
-        match self.loss {
-            Some(reason) => {
-                shared.dropped.increment(1);
-                shared.logs.write(function, request_id, &format!("asynchronous event dropped: {reason}"));
-                warn!(%function, %request_id, reason, "asynchronous event dropped");
+        match self.state {
+            State::Admitted => shared.rejected.increment(1),
+            State::Accepted => {
+                warn!(%function, %request_id, "asynchronous event postponed until the node starts again")
             }
-            None => shared.succeeded.increment(1),
+            State::Succeeded => shared.succeeded.increment(1),
+            State::Discarded(reason) => self.backlog.report_dropped(function, request_id, reason),
         }
         let mut usage = self.backlog.usage();
         (usage.events, usage.bytes) = (usage.events - 1, usage.bytes - self.event.payload.len());

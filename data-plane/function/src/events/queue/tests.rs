@@ -3,9 +3,12 @@ use sluice_model::{AwsAccount, Digest};
 use sluice_pipeline::{LocalEvent, NotQueued};
 use sluice_proto::model::Function;
 use sluice_telemetry::Metrics;
+use tempfile::TempDir;
+use tokio::sync::mpsc;
 
 use super::*;
-use crate::{Backlog, Logs};
+use crate::Logs;
+use crate::events::record::unix_time;
 
 const FAILED: Outcome = Outcome::Failed(Bytes::new());
 const RETURNED: Outcome = Outcome::Returned(Bytes::new());
@@ -16,6 +19,10 @@ struct Fixture {
     logs: Logs,
     metrics: Metrics,
     began: Instant,
+    directory: TempDir,
+    store: EventStore,
+    stored: mpsc::Receiver<AsyncEvent>,
+    records: Vec<Record>,
 }
 
 fn function(name: &str, processes: i32) -> Arc<LocalFunction> {
@@ -31,15 +38,43 @@ fn function(name: &str, processes: i32) -> Arc<LocalFunction> {
 
 impl Fixture {
     fn new() -> Self {
+        Self::open(tempfile::tempdir().unwrap())
+    }
+
+    /// Starts again from the files, `seconds` later on the system clock. Only the function `mail` still exists.
+    fn restart(self, seconds: u64) -> Self {
+        tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(self.store.close());
+        let mut next = Self::open(self.directory);
+        let find = |record: &Record| (record.function == "mail").then(|| function("mail", 2));
+        let now = (next.began, unix_time() + Duration::from_secs(seconds));
+        next.queue.restore(&mut next.records, find, (&next.backlog, &next.store), now);
+        next
+    }
+
+    fn open(directory: TempDir) -> Self {
+        let (sender, stored) = mpsc::channel(1);
+        let (store, records) = EventStore::open(directory.path().join("events"), sender);
         let (logs, metrics) = (Logs::default(), Metrics::new());
         let backlog = Backlog::new(logs.clone(), &metrics);
-        Self { queue: EventQueue::default(), backlog, logs, metrics, began: Instant::now() }
+        Self {
+            queue: EventQueue::default(),
+            backlog,
+            logs,
+            metrics,
+            began: Instant::now(),
+            directory,
+            store,
+            stored,
+            records,
+        }
     }
 
     fn push(&mut self, name: &str, bytes: usize) -> Result<(), NotQueued> {
         let (payload, request_id) = (vec![b'1'; bytes].into(), "id".to_owned());
         let event = LocalEvent { payload, request_id, ..LocalEvent::default() };
-        self.queue.push(self.backlog.admit(&function(name, 2), event)?, self.began);
+        let event = self.backlog.admit(&function(name, 2), event).map_err(|reason| self.backlog.reject(reason))?;
+        self.store.write(event).blocking_recv().unwrap()?;
+        self.queue.push(self.stored.try_recv().unwrap(), self.began);
         Ok(())
     }
 
@@ -94,8 +129,30 @@ fn events_start_within_the_concurrency_of_the_current_function() {
     let running = fixture.queue.start(raised, fixture.began);
     assert_eq!((running.len(), fixture.queue.start(raised, fixture.began).len()), (4, 0));
     drop((running, std::mem::take(&mut fixture.queue)));
-    assert_eq!(fixture.counts(), [7, 0, 0, 2, 5], "running and queued events are counted when the node stops");
-    assert!(fixture.last_log().ends_with("the data node stopped"));
+    assert_eq!(fixture.counts(), [7, 0, 0, 2, 0]);
+    assert_eq!(fixture.restart(0).counts(), [5, 0, 0, 0, 0], "running and queued events survive a restart");
+}
+
+#[test]
+fn a_restart_preserves_attempts_and_retry_delays() {
+    let mut fixture = Fixture::new();
+    fixture.push("mail", 2).unwrap();
+    assert_eq!([0, 60].map(|second| fixture.run(second, &FAILED)), [1, 1]);
+    let mut fixture = fixture.restart(20);
+    assert_eq!([0, 100, 999].map(|second| fixture.run(second, &FAILED)), [0, 1, 0]);
+    assert!(fixture.last_log().ends_with("the function failed 3 times"));
+    assert_eq!(fixture.restart(0).counts(), [0; 5]);
+}
+
+#[test]
+fn a_restart_preserves_the_age_even_of_events_whose_function_is_missing() {
+    let mut fixture = Fixture::new();
+    ["mail", "deleted"].into_iter().for_each(|name| fixture.push(name, 2).unwrap());
+    let mut fixture = fixture.restart(5 * 3600);
+    assert_eq!([0, 3600].map(|second| fixture.run(second, &Outcome::Throttled)), [1, 0]);
+    assert_eq!(fixture.records.len(), 1);
+    let fixture = fixture.restart(6 * 3600);
+    assert_eq!((fixture.records.len(), fixture.counts()), (0, [0, 0, 0, 0, 1]));
 }
 
 #[test]

@@ -1,0 +1,43 @@
+//! Weaknesses in a data node's confinement of functions.
+
+use sluice_model::Diagnostic;
+
+/// Explains one keyword of `NodeHealth::confinement_gaps`.
+pub(super) fn problem(at: &str, gap: &str) -> Diagnostic {
+    let (message, hint) = match gap {
+        "off" => (
+            "confinement is off, so functions have all the rights of their user",
+            "remove the node's setting functions.confinement",
+        ),
+        "root" => (
+            "functions run as root, so they can escape confinement by changing system files",
+            "run the node as another user, or set functions.user",
+        ),
+        "files" => (
+            "Landlock is not available, so functions may be able to read the node's keys and each other's code and variables",
+            "use Linux 5.13 or later with Landlock enabled, and allow its system calls in the unit or container",
+        ),
+        "signals" => (
+            "functions can send signals to other processes of their user",
+            "use Linux 6.12 or later with Landlock enabled, or allow user, mount and PID namespaces",
+        ),
+        "seccomp" => {
+            ("the system calls of functions are not filtered", "allow the seccomp system call in the unit or container")
+        }
+        "namespaces" => (
+            "namespaces are not available, so functions share /tmp and their layers are not at /opt",
+            "allow user and mount namespaces, or accept this by setting functions.confinement to no-namespaces",
+        ),
+        "tmp" => (
+            "functions cannot create files directly in /tmp, because it contains files that are hidden from them",
+            "move the node's data directory, settings and keys out of /tmp",
+        ),
+        other => (other, "see the node's log"),
+    };
+    let code = match gap {
+        "off" => "confinement-off",
+        "root" => "functions-run-as-root",
+        _ => "confinement-incomplete",
+    };
+    Diagnostic::warning(code, at, message).hint(hint)
+}

@@ -1,0 +1,62 @@
+//! Passes invocations from traffic threads to the host, without blocking.
+
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+use sluice_compile::LocalFunction;
+use sluice_pipeline::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
+use sluice_telemetry::Counter;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::error;
+use crate::events::backlog::{AsyncEvent, Backlog};
+use crate::events::store::EventStore;
+use crate::pool::Call;
+
+/// The handle through which traffic threads invoke this node's functions.
+#[derive(Debug, Clone)]
+pub struct Functions {
+    pub(crate) calls: mpsc::Sender<Call>,
+    pub(crate) store: EventStore,
+    pub(crate) backlog: Backlog,
+    pub(crate) throttled: Counter,
+}
+
+impl Functions {
+    fn admit(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<AsyncEvent, NotQueued> {
+        let admitted =
+            if self.calls.is_closed() { Err(NotQueued::Closed) } else { self.backlog.admit(function, event) };
+        admitted.map_err(|reason| self.backlog.reject(reason))
+    }
+}
+
+impl LocalFunctions for Functions {
+    fn invoke(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
+        let (reply, outcome) = oneshot::channel();
+        let sent = self.calls.try_send(Call { function: Arc::clone(function), event, reply });
+        let is_sent = sent.inspect_err(|_| self.throttled.increment(1)).is_ok();
+        Box::pin(async move {
+            if !is_sent {
+                return Outcome::Throttled;
+            }
+            outcome_of(outcome).await
+        })
+    }
+
+    fn enqueue(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<(), NotQueued> {
+        self.admit(function, event).map(|event| drop(self.store.write(event)))
+    }
+
+    fn enqueue_durably(
+        &self,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+    ) -> LocalBoxFuture<'static, Result<(), NotQueued>> {
+        let written = self.admit(function, event).map(|event| self.store.write(event));
+        Box::pin(async move { written?.await.unwrap_or(Err(NotQueued::Closed)) })
+    }
+}
+
+pub(crate) async fn outcome_of(reply: oneshot::Receiver<Outcome>) -> Outcome {
+    reply.await.unwrap_or_else(|_| Outcome::Failed(error("Sandbox.Stopped", "the data node is stopping")))
+}

@@ -1,0 +1,105 @@
+//! Decides what function processes can access. `sluice-confine` enforces it.
+
+pub(crate) mod peer;
+mod sandbox;
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use sluice_confine::Mechanisms;
+use sluice_pipeline::SnapshotSource;
+
+pub(crate) use self::sandbox::{Program, Sandbox};
+use crate::FunctionSettings;
+use crate::launch::FunctionUser;
+
+/// The subdirectory of the node's functions directory that holds each process's temporary directory.
+const TMP: &str = "tmp";
+/// Maximum number of other functions' directories that are hidden from a process. Each adds to the time of a cold start.
+const DIRECTORIES_MAX: usize = 256;
+
+/// Lists the files and directories that functions must not access.
+pub trait HiddenPaths: Debug + Send + Sync {
+    /// Returns the paths, which need not exist. Called for each new process and once a second; may block briefly.
+    fn list(&self) -> Vec<PathBuf>;
+}
+
+/// A node's confinement of its functions.
+#[derive(Debug)]
+pub(crate) struct Isolation {
+    folder: PathBuf,
+    user: Option<FunctionUser>,
+    mechanisms: Mechanisms,
+    /// `None` if confinement is off.
+    hidden: Option<Box<dyn HiddenPaths>>,
+    /// The directories of the functions whose code is not an archive.
+    directories: Mutex<BTreeSet<PathBuf>>,
+    /// Changes when a hidden path is created or replaced. Running processes do not hide the new file, so they must be replaced.
+    fingerprint: AtomicU64,
+}
+
+impl Isolation {
+    pub(crate) fn new(
+        settings: &FunctionSettings,
+        mechanisms: Mechanisms,
+        hidden: Option<Box<dyn HiddenPaths>>,
+    ) -> Self {
+        // Left behind if the node was killed.
+        drop(std::fs::remove_dir_all(settings.folder.join(TMP)));
+        let (folder, user) = (settings.folder.clone(), settings.user);
+        Self { folder, user, mechanisms, hidden, directories: Mutex::default(), fingerprint: AtomicU64::new(0) }
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.hidden.is_some()
+    }
+
+    /// Records the code directories of the current functions.
+    pub(crate) fn update_directories(&self, source: &dyn SnapshotSource) {
+        let Some(served) = source.load() else { return };
+        let code = served.snapshot.local_functions().filter_map(|function| function.document.code.as_ref());
+        let directories =
+            code.filter(|code| !code.directory.is_empty()).map(|code| PathBuf::from(&code.directory)).collect();
+        *self.directories.lock().unwrap_or_else(PoisonError::into_inner) = directories;
+    }
+
+    /// Returns the hidden paths that exist now, and their fingerprint.
+    pub(crate) fn refresh(&self) -> (Vec<PathBuf>, u64) {
+        let listed = self.hidden.iter().flat_map(|hidden| hidden.list());
+        let mut paths: Vec<_> = listed.filter_map(|path| path.canonicalize().ok()).collect();
+        paths.sort();
+        paths.dedup_by(|path, previous| path.starts_with(previous));
+        let mut hasher = DefaultHasher::new();
+        for found in paths.iter().filter_map(|path| path.metadata().ok()) {
+            (found.ino(), found.created().ok()).hash(&mut hasher);
+        }
+        self.fingerprint.store(hasher.finish(), Ordering::Relaxed);
+        (paths, hasher.finish())
+    }
+
+    /// Returns the code directories to hide from a process that runs in `own` and needs the paths `required`.
+    fn other_directories(&self, own: &Path, required: &[PathBuf]) -> Vec<PathBuf> {
+        let directories = self.directories.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let required: Vec<_> = required.iter().filter_map(|path| path.canonicalize().ok()).collect();
+        let is_needed = |directory: &Path| {
+            directory.starts_with(own)
+                || required.iter().any(|path| path.starts_with(directory))
+                // Hiding it with Landlock would prevent new files in /tmp.
+                || (!self.mechanisms.mount_namespace && directory.starts_with("/tmp"))
+        };
+        let existing = directories.iter().filter_map(|path| path.canonicalize().ok()).filter(|path| path.is_dir());
+        existing.filter(|path| !is_system_directory(path) && !is_needed(path)).take(DIRECTORIES_MAX).collect()
+    }
+}
+
+/// Whether all programs may need `path`, so that naming it as one function's code must not hide it from the others.
+fn is_system_directory(path: &Path) -> bool {
+    let trees = ["/bin", "/dev", "/etc", "/lib", "/lib64", "/proc", "/run", "/sys", "/usr"];
+    let parents = ["/home", "/opt", "/tmp", "/var/lib", "/var/tmp"];
+    trees.iter().any(|tree| path.starts_with(tree)) || parents.iter().any(|parent| Path::new(parent).starts_with(path))
+}
