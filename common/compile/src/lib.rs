@@ -104,7 +104,7 @@ pub use integration::{
     mock::{Mock, MockChoice, MockResponse, status_code},
     parameters::{Action, BackendPath, RequestMappings, ResponseMappings, ResponsePiece, final_status},
     payload::{ContentHandling, Payloads},
-    service::{StagedService, subtype::ServiceAction},
+    service::{StagedService, aws_host, subtype::ServiceAction},
     transfer::Transfer,
     vpc_link::{
         CompiledVpcLink, VpcLinks,

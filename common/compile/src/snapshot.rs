@@ -16,7 +16,10 @@ use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
 use crate::{
     auth::iam::Identities,
     domain::Domains,
-    integration::function::{FunctionNames, version::LocalFunction},
+    integration::{
+        credential::Credentials,
+        function::{FunctionNames, version::LocalFunction},
+    },
     portal::Portals,
     stage::{CompiledStage, callees::Callees, redacted_names::RedactedNames},
     throttle::{Throttle, ThrottleId},
@@ -126,6 +129,11 @@ impl Snapshot {
     /// Returns every version of the functions that data nodes run, sorted by name.
     pub fn local_functions(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
         self.callees.functions.local()
+    }
+
+    /// Returns the credentials for AWS services.
+    pub fn credentials(&self) -> &Credentials {
+        &self.callees.credentials
     }
 
     /// Returns the cluster's account ID and region.

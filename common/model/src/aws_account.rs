@@ -84,6 +84,11 @@ impl AwsAccount {
         self.configured_region().unwrap_or(DEFAULT_REGION)
     }
 
+    /// Returns the account as seen by a resource that may have a region of its own.
+    pub fn in_region(&self, region: Option<&str>) -> Self {
+        Self { region: region.map(Arc::from).or_else(|| self.region.clone()), ..self.clone() }
+    }
+
     /// Returns the partition of the region.
     pub fn partition(&self) -> &'static str {
         partition_of(self.region())

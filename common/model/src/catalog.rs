@@ -149,6 +149,9 @@ macro_rules! with_kinds {
                     account.acme_issuer.as_ref().is_some_and(|issuer| issuer.profile.is_some())
                         || account.foreign_accounts.is_some()
                         || !account.additional_account_ids.is_empty()
+                        || account.default_credential.is_some()
+                        || !account.relay_services.is_empty()
+                        || !account.layer_mappings.is_empty()
                 }],
                 key: [id], id: Account, name: id, indexed: false,
                 read_only: ["id"],
@@ -163,13 +166,19 @@ macro_rules! with_kinds {
                 table: Function, check: function::check, put: put_function,
                 levels: [SECOND: |function| {
                     $crate::function::needs_level_2(function) || function.code.as_ref().is_some_and($crate::code::is_uploaded)
-                }],
+                }, THIRD: $crate::function::needs_level_3],
                 key: [function_name], id: Client, name: function_name, indexed: true,
                 read_only: ["functionName"],
             }
+            Layer {
+                table: Layer, check: layer::check, put: put_layer,
+                levels: [],
+                key: [layer_name], id: Client, name: layer_name, indexed: true,
+                read_only: ["layerName"],
+            }
             Credential {
                 table: Credential, check: credential::check, put: put_credential,
-                levels: [],
+                levels: [THIRD: |credential| credential.for_functions.is_some() || credential.endpoints.contains_key("*")],
                 key: [name], id: Client, name: name, indexed: true,
                 read_only: ["name"],
             }
@@ -236,6 +245,12 @@ macro_rules! with_kinds {
                 levels: [THIRD: |group| group.retention_enforced.is_some()],
                 key: [log_group_name], id: Client, name: log_group_name, indexed: false,
                 read_only: ["logGroupName", "creationTime"],
+            }
+            LogResourcePolicy {
+                table: LogResourcePolicy, check: log_group::resource_policy, put: put_log_resource_policy,
+                levels: [],
+                key: [policy_name], id: Client, name: policy_name, indexed: false,
+                read_only: ["policyName", "lastUpdatedTime"],
             }
             DomainName {
                 table: DomainName, check: domain::check, put: put_domain_name,
@@ -383,6 +398,9 @@ tables! {
     DocumentationVersion:
         table("documentation version", SECOND, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     LogGroup: table("log group", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    LogResourcePolicy:
+        table("log resource policy", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    Layer: table("layer", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced).owned_as("Layer"),
     // A restore must not bring deleted events back.
     LogDeletion:
         table("deletion of log events", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),

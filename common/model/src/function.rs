@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use sluice_proto::model::{Environment, Function, FunctionCode, FunctionVersion};
+use sluice_proto::model::{Environment, Function, FunctionCode, FunctionLayer, FunctionVersion};
 
 use crate::{AwsAccount, CredentialKey, level::leveled};
 
@@ -13,6 +13,44 @@ use crate::{AwsAccount, CredentialKey, level::leveled};
 pub const MASK: &str = "***";
 /// The qualifier that selects a function's current code and configuration.
 pub const LATEST: &str = "$LATEST";
+
+/// The prefixes of the runtime IDs that every feature level supports.
+pub(crate) const FIRST_RUNTIMES: [&str; 3] = ["nodejs", "python", "provided"];
+/// The variables that describe a function's process. Lambda also reserves those for keys and the region, which a function can override here.
+const RESERVED_VARIABLES: [&str; 10] = [
+    "AWS_EXECUTION_ENV",
+    "AWS_LAMBDA_FUNCTION_MEMORY_SIZE",
+    "AWS_LAMBDA_FUNCTION_NAME",
+    "AWS_LAMBDA_FUNCTION_VERSION",
+    "AWS_LAMBDA_INITIALIZATION_TYPE",
+    "AWS_LAMBDA_LOG_GROUP_NAME",
+    "AWS_LAMBDA_LOG_STREAM_NAME",
+    "AWS_LAMBDA_MAX_CONCURRENCY",
+    "AWS_LAMBDA_RUNTIME_API",
+    "LAMBDA_TASK_ROOT",
+];
+
+/// Returns whether a function cannot set the environment variable `name`.
+pub fn is_reserved_variable(name: &str) -> bool {
+    RESERVED_VARIABLES.contains(&name)
+}
+
+/// Returns the name of the function's execution role.
+pub fn role_name(function: &Function) -> Option<&str> {
+    function.lambda_settings.as_ref()?.role.as_deref()?.rsplit('/').next()
+}
+
+/// Returns whether the function uses a field or value of feature level 3.
+pub fn needs_level_3(function: &Function) -> bool {
+    let latest = (&function.runtime, &function.environment, &function.sealed_variables);
+    let versions = function.versions.values().map(|one| (&one.runtime, &one.environment, &one.sealed_variables));
+    let has_new_value = versions.chain([latest]).any(|(runtime, environment, sealed)| {
+        let mut names = environment.iter().flat_map(|environment| environment.variables.keys()).chain(sealed.keys());
+        let is_first_runtime = runtime.is_empty() || FIRST_RUNTIMES.iter().any(|prefix| runtime.starts_with(prefix));
+        !is_first_runtime || names.any(|name| name.starts_with("AWS_LAMBDA_"))
+    });
+    has_new_value || function.region.is_some() || all_layers(function).next().is_some()
+}
 
 /// Returns whether the function uses a field or value of feature level 2.
 pub fn needs_level_2(function: &Function) -> bool {
@@ -44,9 +82,15 @@ pub fn version_number(qualifier: &str) -> Option<i32> {
     qualifier.parse().ok().filter(|number: &i32| *number > 0 && number.to_string() == qualifier)
 }
 
-/// Returns the code of the function and of each of its versions.
+/// Returns the code of the function, of its versions and of their layers.
 pub fn all_code(function: &Function) -> impl Iterator<Item = &FunctionCode> {
-    function.code.iter().chain(function.versions.values().filter_map(|version| version.code.as_ref()))
+    let versions = function.versions.values().flat_map(|version| &version.code);
+    function.code.iter().chain(versions).chain(all_layers(function).flat_map(|layer| &layer.code))
+}
+
+/// Returns the layers of the function, followed by those of its versions.
+pub fn all_layers(function: &Function) -> impl Iterator<Item = &FunctionLayer> {
+    function.layers.iter().chain(function.versions.values().flat_map(|version| &version.layers))
 }
 
 /// Returns the resource policies of the function, its versions and its aliases, each with its qualifier.
@@ -76,10 +120,11 @@ pub fn latest_version(function: &Function) -> FunctionVersion {
         policy: None,
         last_modified: function.last_modified,
         lambda_settings: function.lambda_settings.clone(),
+        layers: function.layers.clone(),
     }
 }
 
-/// Returns a function that has the code and configuration of `version`, and the name and concurrency limit of `function`.
+/// Returns a function that has the code and configuration of `version`, and the name, region and concurrency limit of `function`.
 pub fn at_version(function: &Function, version: FunctionVersion) -> Function {
     Function {
         function_name: function.function_name.clone(),
@@ -93,6 +138,8 @@ pub fn at_version(function: &Function, version: FunctionVersion) -> Function {
         memory_size: version.memory_size,
         last_modified: version.last_modified,
         lambda_settings: version.lambda_settings,
+        layers: version.layers,
+        region: function.region.clone(),
         ..Function::default()
     }
 }

@@ -134,6 +134,10 @@ pub const FUNCTION_TIMEOUT_S_MAX: i32 = 900;
 pub const FUNCTION_TIMEOUT_S_DEFAULT: i32 = 3;
 /// Maximum characters in a function's handler name. AWS: 128.
 pub const FUNCTION_HANDLER_CHARS_MAX: usize = 128;
+/// Maximum layers of a function. AWS: 5.
+pub const FUNCTION_LAYERS_MAX: usize = 5;
+/// Maximum characters in a layer's name. AWS: 140.
+pub const LAYER_NAME_CHARS_MAX: usize = 140;
 /// Maximum bytes of an archive that is stored inline in a function's document, in Base64.
 pub const FUNCTION_ZIP_BYTES_MAX: usize = 700 * 1024;
 /// Maximum bytes of an uploaded archive of function code. AWS: 50 MB.

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{Cursor, Read as _},
+    io::{Cursor, Read, Seek},
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -38,18 +38,45 @@ pub(crate) fn resolve(
     let versions = function.versions.iter_mut().filter_map(|(number, version)| {
         version.code.as_mut().map(|code| (format!("versions[{number:?}].code.sha256"), code))
     });
+    archive_refs(view, function.code.iter_mut().map(|code| ("code.sha256".to_owned(), code)).chain(versions))
+}
+
+/// Sets the sizes of uploaded archives, each given with its field path, and returns their rows.
+///
+/// # Errors
+/// `Invalid` if an archive is not stored.
+pub(crate) fn archive_refs<'a>(
+    view: &StateView,
+    archives: impl Iterator<Item = (String, &'a mut FunctionCode)>,
+) -> Result<Vec<RowRef>, AdminError> {
     let mut keys = BTreeSet::new();
-    for (at, code) in function.code.iter_mut().map(|code| ("code.sha256".to_owned(), code)).chain(versions) {
+    for (at, code) in archives {
         let Some(key) = archive_key(&code.sha256) else { continue };
         let archive = find_archive(view, &key).ok_or_else(|| {
             let message = format!("this cluster has no code archive with the digest {}", code.sha256);
-            let hint = "set code.path to the archive's file; `sluice get Function NAME --code-dir DIR` exports it";
+            let hint = "set code.path to the archive's file; `sluice get KIND NAME --code-dir DIR` exports it";
             AdminError::faults(vec![fault("archive-missing", at, message, hint)])
         })?;
         code.size = i64::try_from(archive.size).unwrap_or(i64::MAX);
         keys.insert(key);
     }
     Ok(keys.iter().map(|key| row_ref(Table::CodeArchive, key)).collect())
+}
+
+/// Returns the size that an archive declares for its files, or `None` for a directory and for the placeholder of a dry run.
+pub(crate) fn unpacked_size(view: &StateView, code: &FunctionCode) -> Option<u128> {
+    match archive_key(&code.sha256) {
+        Some(key) => declared_size(ArchiveReader::new(view, &find_archive(view, &key)?)),
+        None => declared_size(Cursor::new(STANDARD.decode(&code.zip_file).ok()?)),
+    }
+}
+
+fn declared_size(reader: impl Read + Seek) -> Option<u128> {
+    let mut archive = zip::ZipArchive::new(reader).ok()?;
+    // The library reports no total for an archive that was written as a stream.
+    archive.decompressed_size().or_else(|| {
+        (0..archive.len()).map(|index| archive.by_index_raw(index).ok().map(|entry| u128::from(entry.size()))).sum()
+    })
 }
 
 /// Validates a new inline archive, and clears the stale digest if a directory or inline archive replaces the uploaded code `before`.

@@ -1,15 +1,20 @@
 //! Credentials that sign requests to AWS services.
 //!
 //! On AWS, an integration names a role that API Gateway assumes. Here, the last part of the role's ARN names a
-//! credential of the cluster, which specifies the source of the access key. `sluice-sign` fetches keys and signs
-//! requests.
+//! credential of the cluster, which specifies the source of the access key. A role without one uses the default
+//! credential. `sluice-sign` fetches keys and signs requests.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use http::HeaderName;
 use prost::Message as _;
-use sluice_model::{CredentialKey, Diagnostic};
-use sluice_proto::model::Credential;
+use sluice_model::{
+    CredentialKey, Diagnostic,
+    aws_account::{dns_suffix, partition_of},
+    check::account::is_region,
+    function::role_name,
+};
+use sluice_proto::model::{Account, Credential, Function};
 
 use crate::{
     NOT_SUPPORTED_YET,
@@ -36,8 +41,10 @@ pub struct CompiledCredential {
     pub source: AccessKeySource,
     /// The role to assume with the access key, if any.
     pub role: Option<AssumedRole>,
-    /// Endpoint overrides: URLs by `SERVICE` or `SERVICE.REGION`.
+    /// Endpoint overrides: URLs by `SERVICE`, `SERVICE.REGION` or `*`.
     endpoints: BTreeMap<String, String>,
+    is_for_functions: bool,
+    is_default: bool,
 }
 
 /// The source of an AWS access key.
@@ -79,7 +86,11 @@ pub struct AssumedRole {
 
 /// All credentials of a cluster, by name. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Credentials(Arc<BTreeMap<Box<str>, Arc<CompiledCredential>>>);
+pub struct Credentials {
+    /// An unusable credential is `None`, so that its role does not fall back to the default.
+    by_name: Arc<BTreeMap<Box<str>, Option<Arc<CompiledCredential>>>>,
+    default: Option<Arc<CompiledCredential>>,
+}
 
 impl fmt::Debug for AccessKey {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -104,7 +115,59 @@ impl CompiledCredential {
     /// Returns the endpoint override for a service and region, without a trailing slash. `None` means AWS's own endpoint.
     pub fn endpoint(&self, service: &str, region: &str) -> Option<&str> {
         let of_region = self.endpoints.get(&format!("{service}.{region}"));
-        of_region.or_else(|| self.endpoints.get(service)).map(|url| url.trim_end_matches('/'))
+        let url = of_region.or_else(|| self.endpoints.get(service)).or_else(|| self.endpoints.get("*"));
+        url.map(|url| url.trim_end_matches('/'))
+    }
+
+    /// Returns all endpoint overrides, by `*`, `SERVICE` or `SERVICE.REGION`.
+    pub fn endpoints(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.endpoints.iter().map(|(service, url)| (service.as_str(), url.trim_end_matches('/')))
+    }
+
+    /// Returns whether an admin allows functions to receive the key.
+    pub fn is_for_functions(&self) -> bool {
+        self.is_for_functions
+    }
+
+    /// Returns whether only admins control this credential. It must not sign a request to a host that a deployer chooses.
+    pub(crate) fn is_protected(&self) -> bool {
+        self.is_default || self.is_for_functions
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        self.is_default
+    }
+
+    /// Returns the error for a `usage` that a protected credential does not allow.
+    pub(crate) fn restriction(&self, at: &'static str, usage: &str) -> Diagnostic {
+        let kind = if self.is_default { "the default credential" } else { "marked for functions" };
+        let message = format!("the credential {:?} is {kind}, so it does not sign {usage}", self.name);
+        Diagnostic::error("credential-restricted", at, message)
+            .hint("create a separate credential with `sluice credential create`")
+    }
+
+    /// Rejects a malformed region for a protected credential, because regions become part of host names.
+    pub(crate) fn check_region(&self, region: &str) -> Result<(), Diagnostic> {
+        if self.is_protected() && !is_region(region) {
+            let error = self.restriction("uri", &format!("calls in the region {region:?}"));
+            return Err(error.hint("use a region such as eu-west-1"));
+        }
+        Ok(())
+    }
+
+    /// Checks that the credential may sign the invocations of an external function at `url`.
+    ///
+    /// # Errors
+    /// Only admins control the credential, and `url` is neither at AWS Lambda nor at one of the credential's endpoints.
+    pub fn check_function_url(&self, url: &str, at: &'static str) -> Result<(), Diagnostic> {
+        let is_below = |base: &str| url.strip_prefix(base).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let region = url.split('.').nth(1).filter(|region| is_region(region));
+        let is_aws = region
+            .is_some_and(|region| is_below(&format!("https://lambda.{region}.{}", dns_suffix(partition_of(region)))));
+        if !self.is_protected() || is_aws || self.endpoints().any(|(_, base)| is_below(base)) {
+            return Ok(());
+        }
+        Err(self.restriction(at, "invocations outside AWS Lambda and its own endpoints"))
     }
 
     fn of(document: Credential) -> Option<Self> {
@@ -122,7 +185,14 @@ impl CompiledCredential {
         };
         let external_id = document.external_id;
         let role = document.role_arn.map(|arn| AssumedRole { arn, external_id });
-        Some(Self { name: document.name.into(), source, role, endpoints: document.endpoints })
+        Some(Self {
+            name: document.name.into(),
+            source,
+            role,
+            endpoints: document.endpoints,
+            is_for_functions: document.for_functions == Some(true),
+            is_default: false,
+        })
     }
 }
 
@@ -130,17 +200,44 @@ impl Credentials {
     /// Decodes credential documents and decrypts their secrets with `key`. A document that is invalid or needs a later release is skipped,
     /// and the methods that use it respond with an error.
     pub fn of<'a>(documents: impl Iterator<Item = &'a [u8]>, key: &CredentialKey) -> Self {
-        let credentials = documents.filter_map(|bytes| {
-            let document = Credential::decode(bytes).ok().filter(|one| one.level <= sluice_model::LEVEL)?;
-            let credential = CompiledCredential::of(key.with_open_secrets(document)?)?;
-            Some((credential.name.clone(), Arc::new(credential)))
+        Self::open(documents, key, None)
+    }
+
+    /// Like [`Self::of`], with the default credential that the stored `account` document names.
+    pub fn open<'a>(documents: impl Iterator<Item = &'a [u8]>, key: &CredentialKey, account: Option<&[u8]>) -> Self {
+        let default = account.and_then(|bytes| Account::decode(bytes).ok()?.default_credential);
+        let credentials = documents.filter_map(|bytes| Credential::decode(bytes).ok()).map(|document| {
+            let is_default = default.as_ref() == Some(&document.name);
+            let name = Box::<str>::from(document.name.as_str());
+            let opened = key.with_open_secrets(document).filter(|one| one.level <= sluice_model::LEVEL);
+            (
+                name,
+                opened.and_then(CompiledCredential::of).map(|one| Arc::new(CompiledCredential { is_default, ..one })),
+            )
         });
-        Self(Arc::new(credentials.collect()))
+        let by_name: BTreeMap<_, _> = credentials.collect();
+        let default = default.and_then(|name| by_name.get(name.as_str())?.clone());
+        Self { by_name: Arc::new(by_name), default }
     }
 
     /// Returns the credential of this name.
     pub fn get(&self, name: &str) -> Option<Arc<CompiledCredential>> {
-        self.0.get(name).cloned()
+        self.by_name.get(name)?.clone()
+    }
+
+    /// Returns the credential with the role's name, or else the default.
+    pub fn for_role(&self, role: &str) -> Option<Arc<CompiledCredential>> {
+        self.by_name.get(role).unwrap_or(&self.default).clone()
+    }
+
+    /// Returns the credential of a function's role, or else the default. The caller must check [`CompiledCredential::is_for_functions`].
+    pub fn for_function(&self, function: &Function) -> Option<Arc<CompiledCredential>> {
+        self.for_role(role_name(function).unwrap_or_default())
+    }
+
+    /// Returns the credential for an integration's role, or a diagnostic if there is none.
+    pub(crate) fn find_for_role(&self, role: &str) -> Result<Arc<CompiledCredential>, Diagnostic> {
+        self.for_role(role).map_or_else(|| self.find(role, "credentials"), Ok)
     }
 
     /// Returns the credential `name`, or a diagnostic for the field `at` if it does not exist.
@@ -149,7 +246,7 @@ impl Credentials {
             let hint = format!(
                 "create it with `sluice credential create {name} --access-key-id ID \
                      --secret-access-key-file FILE`, or use --source or --profile to let data nodes obtain the \
-                     key themselves"
+                     key themselves; an admin can also cover all roles with `sluice account set --default-credential NAME`"
             );
             Diagnostic::error(
                 "credential-missing",

@@ -351,8 +351,10 @@ impl StagedFunction {
         let timeout = backend.timeout.min(function.timeout);
         let sign = |name: &String| -> Result<_, Diagnostic> {
             let credential = credentials.find(name, "uri")?;
-            let region = uri.split(':').nth(3).unwrap_or_default().into();
-            Ok(Arc::new(Signing { credential, service: "lambda".into(), region }))
+            let region = uri.split(':').nth(3).unwrap_or_default();
+            credential.check_region(region)?;
+            credential.check_function_url(&endpoint, "uri")?;
+            Ok(Arc::new(Signing { credential, service: "lambda".into(), region: region.into() }))
         };
         let signing = function.credential.as_ref().map(sign).transpose()?;
         let backend = HttpProxy { timeout, signing, ..backend };

@@ -19,7 +19,7 @@ use sluice_proto::model::Integration;
 use crate::{
     expression::stage_variables::{Variables, substitute},
     integration::{
-        credential::{Credentials, Signing, named_with},
+        credential::{CompiledCredential, Credentials, Signing, named_with},
         function,
         http_proxy::{HttpProxy, ProxyForm},
     },
@@ -51,9 +51,10 @@ enum Operation<'a> {
     Path(&'a str),
 }
 
-/// Returns the host at which AWS serves a service in a region.
-pub(crate) fn aws_host(service: &str, region: &str) -> String {
-    Service::new(service, region).host()
+/// Returns AWS's host for the service with this endpoint prefix, and the region to sign for.
+pub fn aws_host(endpoint_prefix: &str, region: &str) -> (String, String) {
+    let service = Service::new(endpoint_prefix, region);
+    (service.host(), service.signing_region().to_owned())
 }
 
 impl StagedService {
@@ -98,10 +99,16 @@ impl StagedService {
     pub(crate) fn resolve(&self, variables: &Variables, credentials: &Credentials) -> Result<HttpProxy, Diagnostic> {
         let uri = substitute(&self.uri, "uri", variables)?;
         let target = Target::parse(&uri)?;
-        let credential = credentials.find(&named_with(variables, self.credentials.as_deref())?, "credentials")?;
+        let credential = credentials.find_for_role(&named_with(variables, self.credentials.as_deref())?)?;
         // Endpoints are keyed by the last label: `runtime.sagemaker` uses the endpoint of `sagemaker`.
         let endpoint_key = target.service.name.rsplit('.').next().unwrap_or_default();
-        let proxy = self.call(&target, credential.endpoint(endpoint_key, target.region))?;
+        let endpoint = credential.endpoint(endpoint_key, target.region);
+        target.check_credential(&credential, endpoint)?;
+        // A shared endpoint needs the bucket of BUCKET.s3 in the path. A role's own S3 endpoint may already name its bucket.
+        let is_shared = credential.is_default() || endpoint == credential.endpoint("*", target.region);
+        let bucket = target.service.subdomain.filter(|_| is_shared && target.service.name == "s3");
+        let with_bucket = endpoint.zip(bucket).map(|(endpoint, bucket)| format!("{endpoint}/{bucket}"));
+        let proxy = self.call(&target, with_bucket.as_deref().or(endpoint))?;
         let (service, region) = (target.service.signing_name().into(), target.service.signing_region().into());
         Ok(HttpProxy { signing: Some(Arc::new(Signing { credential, service, region })), ..proxy })
     }
@@ -143,6 +150,21 @@ impl<'a> Target<'a> {
             Diagnostic::error("invalid-uri", "uri", message)
                 .hint("use AWS's name for the service, such as dynamodb, s3 or sqs")
         })
+    }
+
+    /// Rejects a call that could hand a protected credential's rights to a deployer.
+    fn check_credential(&self, credential: &CompiledCredential, endpoint: Option<&str>) -> Result<(), Diagnostic> {
+        credential.check_region(self.region)?;
+        let service = self.service.signing_name().to_ascii_lowercase();
+        if credential.is_default() && matches!(service.trim_end_matches("-fips"), "iam" | "sts") {
+            return Err(credential.restriction("uri", "calls to IAM or STS"));
+        }
+        // AWS's customers receive the requests to subdomains of services such as execute-api and elb.
+        let is_customer_host = self.service.subdomain.is_some() && !matches!(&*service, "s3" | "iotdata");
+        if credential.is_protected() && endpoint.is_none() && is_customer_host {
+            return Err(credential.restriction("uri", &format!("calls to {}", self.service.host())));
+        }
+        Ok(())
     }
 
     fn read(uri: &'a str) -> Option<Self> {

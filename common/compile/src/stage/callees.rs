@@ -53,12 +53,13 @@ impl Callees {
     }
 
     pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
-        let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
-        let credentials = Credentials::of(rows.rows(Table::Credential).map(|(_, row)| row), key);
+        let account_row = rows.get(Table::Account, ACCOUNT_ID.as_bytes());
+        let account = AwsAccount::from_row(account_row);
+        let credentials = Credentials::open(rows.rows(Table::Credential).map(|(_, row)| row), key, account_row);
         Self {
             links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)).with_cloud_map(&credentials, &account),
             functions: Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account),
-            pools: UserPools::of(rows.get(Table::Account, ACCOUNT_ID.as_bytes())),
+            pools: UserPools::of(account_row),
             credentials,
             account,
         }

@@ -17,6 +17,9 @@ use crate::{
 /// The longest region name: it must fit into a DNS label.
 const REGION_BYTES_MAX: usize = 63;
 const ADDITIONAL_IDS_MAX: usize = 100;
+/// The signing names of the services that Sluice implements.
+const OWN_SERVICES: [&str; 10] =
+    ["acm", "apigateway", "cloudformation", "execute-api", "iam", "lambda", "logs", "monitoring", "sts", "wafv2"];
 
 /// Validates the account document, which holds the cluster-wide settings.
 pub fn check(account: &Account) -> Diagnostics {
@@ -41,9 +44,9 @@ pub fn check(account: &Account) -> Diagnostics {
             format!("an account ID must have 12 digits, found {id:?}"),
         );
     }
-    if let Some(region) = account.region.as_deref().filter(|region| !is_region(region)) {
-        checker.error("invalid-region", "region", format!("expected a region such as eu-west-1, found {region:?}"));
-    }
+    check_region(account.region.as_deref(), &mut checker);
+    check_relay(account, &mut checker);
+    super::layer::check_mappings(&account.layer_mappings, &mut checker);
     if let Some(throttle) = &account.throttle_settings {
         checker.throttle("throttleSettings", throttle);
     }
@@ -77,6 +80,37 @@ pub fn check(account: &Account) -> Diagnostics {
     checker.finish()
 }
 
+pub(super) fn check_region(region: Option<&str>, checker: &mut Checker) {
+    if let Some(region) = region.filter(|region| !is_region(region)) {
+        checker.error("invalid-region", "region", format!("expected a region such as eu-west-1, found {region:?}"));
+    }
+}
+
+fn check_relay(account: &Account, checker: &mut Checker) {
+    if let Some(name) = account.default_credential.as_deref().filter(|name| !super::credential::is_name(name)) {
+        checker.error(
+            "invalid-name",
+            "defaultCredential",
+            format!("expected the name of a credential, found {name:?}"),
+        );
+    }
+    checker.list_size("relayServices", &account.relay_services);
+    for (index, service) in account.relay_services.iter().enumerate().filter(|(_, service)| *service != "*") {
+        let at = format!("relayServices[{index}]");
+        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        if service.is_empty() || !service.bytes().all(is_allowed) {
+            checker.error(
+                "invalid-name",
+                at,
+                format!("expected a signing name such as dynamodb, or *, found {service:?}"),
+            );
+        } else if OWN_SERVICES.contains(&service.as_str()) {
+            let message = format!("calls to {service} are never relayed");
+            checker.error_with_hint("invalid-value", &at, message, "remove it from the list");
+        }
+    }
+}
+
 /// Returns whether `url` has the form `http(s)://execute-api.DOMAIN`. Data nodes need that label to find the API ID in a host name.
 fn is_execute_api_url(url: &str) -> bool {
     let domain = url.split_once("://execute-api.").filter(|(scheme, _)| matches!(*scheme, "http" | "https"));
@@ -90,7 +124,7 @@ fn is_account_id(text: &str) -> bool {
 }
 
 /// Returns whether `text` has the form of an AWS region name, such as `eu-west-1`.
-pub(super) fn is_region(text: &str) -> bool {
+pub fn is_region(text: &str) -> bool {
     let is_run = |part: &str, is_valid: fn(&u8) -> bool| !part.is_empty() && part.as_bytes().iter().all(is_valid);
     text.len() <= REGION_BYTES_MAX
         && text.rsplit_once('-').is_some_and(|(words, number)| {

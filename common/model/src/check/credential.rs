@@ -26,8 +26,9 @@ pub fn check(credential: &Credential) -> Diagnostics {
     checker.map_size("endpoints", &credential.endpoints);
     for (service, endpoint) in &credential.endpoints {
         let at = at_key("endpoints", service);
-        if service.is_empty() || !service.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte)) {
-            let message = format!("expected a service such as dynamodb, or dynamodb.eu-west-1, found {service:?}");
+        let is_service = service.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte));
+        if service.is_empty() || !(is_service || service == "*") {
+            let message = format!("expected a service such as dynamodb or dynamodb.eu-west-1, or *, found {service:?}");
             checker.error("invalid-name", &at, message);
         }
         checker.absorb(&at, http_uri(endpoint));

@@ -25,6 +25,7 @@ pub fn check(function: &Function) -> Diagnostics {
     }
     check_configuration(function, &mut checker);
     check_policy(function.policy.as_deref(), &mut checker);
+    super::account::check_region(function.region.as_deref(), &mut checker);
     checker.range("lastVersion", function.last_version, 1, i32::MAX);
     if function.code.is_some() {
         for (number, version) in &function.versions {
@@ -127,6 +128,7 @@ fn check_endpoint(function: &Function, checker: &mut Checker) {
         ("memorySize", function.memory_size.is_some()),
         ("reservedConcurrentExecutions", function.reserved_concurrent_executions.is_some()),
         ("provisionedConcurrentExecutions", function.provisioned_concurrent_executions.is_some()),
+        ("layers", !function.layers.is_empty()),
         ("versions", !function.versions.is_empty()),
         ("aliases", !function.aliases.is_empty()),
     ];

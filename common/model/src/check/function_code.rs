@@ -4,10 +4,14 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sluice_proto::model::{Function, FunctionCode};
 
 use super::checker::{Checker, at_key};
-use crate::{code::archive_key, limits};
+use crate::{
+    code::archive_key,
+    function::{FIRST_RUNTIMES, is_reserved_variable},
+    limits,
+};
 
-/// The prefixes of the supported Lambda runtime IDs.
-const RUNTIMES: [&str; 3] = ["nodejs", "python", "provided"];
+/// The prefixes of the Lambda runtime IDs that need feature level 3.
+const LATER_RUNTIMES: [&str; 4] = ["java", "ruby", "dotnet", "go1.x"];
 
 /// The magic bytes of a non-empty ZIP archive.
 const ZIP: &[u8] = b"PK\x03\x04";
@@ -16,21 +20,13 @@ const ZIP: &[u8] = b"PK\x03\x04";
 pub(super) fn check(function: &Function, code: &FunctionCode, checker: &mut Checker) {
     check_place(code, checker);
     let runtime = &function.runtime;
-    if !RUNTIMES.iter().any(|known| runtime.starts_with(known)) {
-        let message = format!(
-            "the runtime must be `nodejs`, `python` or `provided` followed by a version, such as nodejs20.x, found \
-             {runtime:?}"
-        );
+    if !FIRST_RUNTIMES.iter().chain(&LATER_RUNTIMES).any(|known| runtime.starts_with(known)) {
+        let message = format!("expected a Lambda runtime such as nodejs22.x, python3.13 or java21, found {runtime:?}");
         let hint = "for other languages, use provided.al2023, which runs an executable named `bootstrap`";
         checker.error_with_hint("unknown-runtime", "runtime", message, hint);
     }
-    let handler = &function.handler;
-    let is_called = !runtime.starts_with("provided");
-    if handler.contains(char::is_whitespace) || (is_called && !handler.contains('.')) {
-        let message = format!("the handler must have the form FILE.FUNCTION, such as index.handler, found {handler:?}");
-        checker.error("invalid-handler", "handler", message);
-    }
-    checker.text("handler", handler, limits::FUNCTION_HANDLER_CHARS_MAX);
+    check_handler(runtime, &function.handler, checker);
+    super::layer::check_function_layers(&function.layers, checker);
     let (memory, processes) = (limits::FUNCTION_MEMORY_MIB, limits::FUNCTION_PROCESSES);
     checker.range("memorySize", function.memory_size, *memory.start(), *memory.end());
     let most = function.reserved_concurrent_executions;
@@ -38,6 +34,23 @@ pub(super) fn check(function: &Function, code: &FunctionCode, checker: &mut Chec
     let most = most.unwrap_or(i32::try_from(limits::FUNCTION_PROCESSES_DEFAULT).unwrap_or(i32::MAX));
     checker.range("provisionedConcurrentExecutions", function.provisioned_concurrent_executions, 0, most);
     check_variables(function, checker);
+}
+
+fn check_handler(runtime: &str, handler: &str, checker: &mut Checker) {
+    let (form, is_complete) = match runtime {
+        _ if runtime.starts_with("java") => ("CLASS[::METHOD], such as shop.App::handleRequest", !handler.is_empty()),
+        _ if runtime.starts_with("dotnet") => ("ASSEMBLY[::TYPE::METHOD]", !handler.is_empty()),
+        "go1.x" => ("EXECUTABLE, such as main", !handler.is_empty()),
+        _ => ("FILE.FUNCTION, such as index.handler", runtime.starts_with("provided") || handler.contains('.')),
+    };
+    if !is_complete || handler.contains(char::is_whitespace) {
+        checker.error(
+            "invalid-handler",
+            "handler",
+            format!("the handler must have the form {form}, found {handler:?}"),
+        );
+    }
+    checker.text("handler", handler, limits::FUNCTION_HANDLER_CHARS_MAX);
 }
 
 fn check_place(FunctionCode { directory, zip_file, sha256, size }: &FunctionCode, checker: &mut Checker) {
@@ -97,7 +110,7 @@ fn check_variables(function: &Function, checker: &mut Checker) {
                  value must not contain NUL";
             checker.error("invalid-variable", at_key(at, name), message);
         }
-        if name.starts_with("AWS_LAMBDA_") || name == "LAMBDA_TASK_ROOT" || name == "AWS_EXECUTION_ENV" {
+        if is_reserved_variable(name) {
             checker.error("reserved", at_key(at, name), "this environment variable is reserved by Lambda");
         }
     }
@@ -125,12 +138,23 @@ mod tests {
     fn code_has_a_folder_a_runtime_and_what_is_called() {
         assert!(found(&function("/srv/hello", "nodejs20.x", "index.handler")).is_empty());
         assert!(found(&function("/srv/hello", "provided.al2023", "")).is_empty());
-        assert_eq!(found(&function("srv", "java21", "a b")), ["code.directory", "runtime", "handler"]);
+        assert_eq!(found(&function("srv", "cobol85", "a b")), ["code.directory", "runtime", "handler"]);
         assert_eq!(found(&function("/srv", "python3.12", "handler")), ["handler"]);
         let both = Function { endpoint: "http://b".into(), ..function("/srv", "nodejs20.x", "a.b") };
         assert_eq!(found(&both), ["endpoint"]);
         let elsewhere = Function { code: None, memory_size: Some(128), ..both };
         assert_eq!(found(&elsewhere), ["runtime", "handler", "memorySize"]);
+    }
+
+    #[test]
+    fn later_runtimes_have_their_own_handler_forms_and_need_level_3() {
+        for (runtime, handler) in
+            [("java21", "App"), ("dotnet8", "A::B::C"), ("go1.x", "main"), ("ruby3.3", "a.B::C.d")]
+        {
+            let valid = function("/srv", runtime, handler);
+            assert!(found(&valid).is_empty() && crate::function::needs_level_3(&valid), "{runtime}");
+            assert_eq!(found(&function("/srv", runtime, "")), ["handler"]);
+        }
     }
 
     #[test]
@@ -159,7 +183,8 @@ mod tests {
 
     #[test]
     fn bounds_are_aws_s_and_variables_of_lambda_are_its_own() {
-        let variables = [("STAGE", "prod"), ("AWS_LAMBDA_RUNTIME_API", "x"), ("1", "a")];
+        let variables =
+            [("STAGE", "prod"), ("AWS_LAMBDA_EXEC_WRAPPER", "/opt/wrap"), ("AWS_LAMBDA_RUNTIME_API", "x"), ("1", "a")];
         let variables = variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
         let wrong = Function {
             memory_size: Some(64),

@@ -1,6 +1,6 @@
-//! Log groups.
+//! Log groups and log resource policies.
 
-use sluice_proto::model::LogGroup;
+use sluice_proto::model::{LogGroup, LogResourcePolicy};
 
 use super::checker::Checker;
 use crate::{Diagnostics, limits};
@@ -30,5 +30,17 @@ pub fn check(group: &LogGroup) -> Diagnostics {
     let classes = ["STANDARD", "INFREQUENT_ACCESS", "DELIVERY", "ESSENTIALS"];
     checker.optional_one_of("logGroupClass", group.log_group_class.as_ref(), &classes);
     checker.tags(&group.tags);
+    checker.finish()
+}
+
+/// Checks a log resource policy. AWS: PutResourcePolicy.
+pub fn resource_policy(policy: &LogResourcePolicy) -> Diagnostics {
+    let mut checker = Checker::of_level(policy.level);
+    let (name, limit) = (&policy.policy_name, limits::KEY_PART_BYTES_MAX);
+    checker.name("policyName", name);
+    if name.contains('/') || name.len() > limit {
+        checker.error("invalid-name", "policyName", format!("expected at most {limit} bytes, with %2F for a slash"));
+    }
+    checker.json("policyDocument", &policy.policy_document, limits::POLICY_BYTES_MAX);
     checker.finish()
 }

@@ -18,6 +18,7 @@ pub mod gateway_response;
 pub mod health_check;
 pub mod iam;
 pub mod integration;
+pub mod layer;
 pub mod log_group;
 pub mod method;
 pub mod model;

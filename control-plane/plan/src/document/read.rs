@@ -260,3 +260,8 @@ pub fn decode<M: Message + Default>(table: Table, bytes: &[u8]) -> Option<M> {
     }
     decoded.ok()
 }
+
+/// Returns the name of the account's default credential.
+pub fn default_credential(view: &StateView) -> Option<String> {
+    by_id::<sluice_proto::model::Account>(view, sluice_model::ids::ACCOUNT_ID)?.default_credential
+}

@@ -26,6 +26,7 @@ const WITHOUT_FILE_FORM: &[Kind] = &[
     Kind::PortalSubscription,
     // Managed through the AWS management API.
     Kind::LogGroup,
+    Kind::LogResourcePolicy,
 ];
 
 macro_rules! catalog_kinds {

@@ -12,7 +12,11 @@ use sluice_proto::{
 };
 
 use super::{OperationPlan, Planner, checked, newly_closed, planned};
-use crate::{StateView, document::read, error::AdminError};
+use crate::{
+    StateView,
+    document::{read, resource_kind::row},
+    error::AdminError,
+};
 
 impl Planner<'_> {
     /// Creates or replaces the cluster's single account document.
@@ -26,6 +30,7 @@ impl Planner<'_> {
         }
         account.throttle_settings =
             account.throttle_settings.filter(|settings| *settings != ThrottleSettings::default());
+        account.default_credential.take_if(|name| name.is_empty());
         if account.foreign_accounts.is_none() {
             account.foreign_accounts = implicit_foreign_accounts(self.view, &account);
         }
@@ -34,7 +39,19 @@ impl Planner<'_> {
         let mut warnings = checked(&account)?;
         self.seal_acme_issuer("acmeIssuer", account.acme_issuer.as_mut())?;
         warnings.extend(newly_closed(&account, found.map(|found| found.document).as_ref()));
-        let rows = vec![self.row(&account, Vec::new(), expected)?];
+        let mut refs = Vec::new();
+        if let Some(name) = &account.default_credential {
+            if self.view.get(Table::Credential, &[name]).is_none() {
+                let hint = format!("create it with `sluice credential create {name}`");
+                return Err(AdminError::invalid(
+                    "defaultCredential",
+                    format!("the credential {name:?} does not exist"),
+                    &hint,
+                ));
+            }
+            refs.push(row(Table::Credential, vec![name.clone()]));
+        }
+        let rows = vec![self.row(&account, refs, expected)?];
         Ok(OperationPlan { warnings, ..planned(account, rows) })
     }
 }

@@ -3,7 +3,7 @@
 use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed, functions_needed};
 use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
 use sluice_proto::{
-    model::Stage,
+    model::{Diagnostic, Stage},
     raft::{RowRef, Table},
 };
 
@@ -11,6 +11,7 @@ use super::{Planner, stage::canary_as_stage};
 use crate::{
     StateView,
     document::{read, resource_kind::row},
+    error::fault,
 };
 
 impl Planner<'_> {
@@ -33,21 +34,23 @@ impl Planner<'_> {
         };
         let mut called = needed(stage.clone());
         called.extend(canary_as_stage(stage).map(needed).unwrap_or_default());
+        if read::default_credential(self.view).is_some() {
+            called.retain(|(table, name)| !is_missing_credential(self.view, *table, name));
+        }
         called.into_iter().map(|(table, id)| row(table, vec![id])).collect()
     }
 }
 
 /// Loads all VPC links and credentials, plus the functions that any of the API `versions` calls on `stage`. `key` decrypts their secrets.
 pub(super) fn callees(view: &StateView, key: &CredentialKey, versions: &[&[Entry]], stage: &Stage) -> Callees {
-    let rows = |table: Table| view.list::<&str>(table, &[], None, usize::MAX - 1).items;
-    let (links, credentials) = (rows(Table::VpcLink), rows(Table::Credential));
+    let links = view.list::<&str>(Table::VpcLink, &[], None, usize::MAX - 1).items;
     // Finding the names decodes every method.
     let has_functions = !view.list::<&str>(Table::Function, &[], None, 1).items.is_empty();
     let names = versions.iter().filter(|_| has_functions).flat_map(|entries| functions_needed(entries, stage));
     let functions: Vec<_> = names.filter_map(|name| view.get(Table::Function, &[name])).collect();
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
     let aws_account = AwsAccount::from_row(account.as_deref());
-    let credentials = Credentials::of(credentials.iter().map(|(_, stored)| &*stored.bytes), key);
+    let credentials = credentials(view, key);
     Callees {
         links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)).with_cloud_map(&credentials, &aws_account),
         functions: Functions::open(functions.iter().map(|stored| &*stored.bytes), key, &aws_account),
@@ -55,4 +58,36 @@ pub(super) fn callees(view: &StateView, key: &CredentialKey, versions: &[&[Entry
         account: aws_account,
         credentials,
     }
+}
+
+/// Loads all credentials. `key` decrypts their secrets.
+pub(super) fn credentials(view: &StateView, key: &CredentialKey) -> Credentials {
+    let rows = view.list::<&str>(Table::Credential, &[], None, usize::MAX - 1).items;
+    let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
+    Credentials::open(rows.iter().map(|(_, stored)| &*stored.bytes), key, account.as_deref())
+}
+
+/// Returns a warning for each role of a deployment that falls back to the default credential.
+pub(super) fn default_credential_warnings(
+    view: &StateView,
+    entries: &[Entry],
+    stage: Option<&Stage>,
+) -> Vec<Diagnostic> {
+    let Some(default) = read::default_credential(view) else { return Vec::new() };
+    let needed = callees_needed(entries, stage.unwrap_or(&Stage::default()));
+    let roles = needed.into_iter().filter(|(table, name)| is_missing_credential(view, *table, name));
+    let warnings = roles.map(|(_, role)| {
+        let message = format!(
+            "the role {role:?} has no credential, so its calls use the default credential {default:?} and the role's \
+             policies are not enforced"
+        );
+        let hint = format!("for least privilege, run `sluice credential create {role}`");
+        let warning = fault("default-credential-used", format!("roles[{role:?}]"), message, hint);
+        Diagnostic { severity: "warning".to_owned(), ..warning }
+    });
+    warnings.collect()
+}
+
+fn is_missing_credential(view: &StateView, table: Table, name: &str) -> bool {
+    table == Table::Credential && view.get(table, &[name]).is_none()
 }

@@ -25,6 +25,7 @@ impl Planner<'_> {
 
     /// Validates a credential and encrypts its secrets for storage.
     pub(crate) fn sealed(&self, mut credential: Credential) -> Result<Credential, AdminError> {
+        credential.for_functions.take_if(|is_marked| !*is_marked);
         self.leveled(&mut credential)?;
         // Validate before the secrets are encrypted.
         checked(&credential)?;

@@ -7,7 +7,11 @@ use sluice_proto::{
     raft::Table,
 };
 
-use super::{OperationPlan, Planner, Tools, callees::callees, check_id, checked, missing, planned, seconds};
+use super::{
+    OperationPlan, Planner, Tools,
+    callees::{callees, default_credential_warnings},
+    check_id, checked, missing, planned, seconds,
+};
 use crate::{
     StateView,
     document::{read, resource_kind::ResourceKind},
@@ -28,6 +32,7 @@ impl Tools {
         let staging = stage.map(|stage| Staging { stage, callees: &callees });
         let mut warnings = self.compiler.compile(deployment, entries, &credentials, staging)?;
         warnings.extend(self.function_host_warnings(&callees, entries, stage));
+        warnings.extend(default_credential_warnings(view, entries, stage));
         Ok(warnings)
     }
 }

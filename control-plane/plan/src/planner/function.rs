@@ -1,9 +1,11 @@
 //! Plans changes to the functions that `AWS` and `AWS_PROXY` integrations invoke.
 
+mod layer;
 mod version;
 
 use sluice_compile::{Callees, Entry, callees_needed};
 use sluice_model::{
+    Diagnostics,
     check::function::is_name,
     function::{LATEST, MASK, has_plain_variables, has_policy, has_sealed_variables, policies},
     level,
@@ -43,6 +45,11 @@ impl Planner<'_> {
         let mut refs = function_code::resolve(self.view, &mut function, before.as_ref())?;
         let mut warnings = unmask(&mut function, before.as_ref())?;
         warnings.extend(checked(&function)?);
+        for archive in layer::resolve(self.view, &mut function, before.as_ref().unwrap_or(&Function::default()))? {
+            if !refs.contains(&archive) {
+                refs.push(archive);
+            }
+        }
         version::check_policies(&function)?;
         if before.as_ref().is_some_and(has_policy) && !has_policy(&function) {
             let message = "the function's last resource policy is removed, so every API can invoke it";
@@ -66,6 +73,12 @@ impl Planner<'_> {
                     &hint,
                 )
             })?;
+            if let Some(credential) =
+                super::callees::credentials(self.view, &key).get(name).filter(|_| function.code.is_none())
+            {
+                let allowed = credential.check_function_url(&function.endpoint, "credential");
+                allowed.map_err(|error| AdminError::faults(Diagnostics::from_iter([error]).into_messages()))?;
+            }
             refs.push(row_of(&found.document));
         }
         let can_seal = level_fits(level::SECOND, self.view).is_ok();

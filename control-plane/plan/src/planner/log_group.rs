@@ -1,4 +1,4 @@
-//! Log groups.
+//! Log groups and log resource policies.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use sluice_model::{
     log_group::{RETENTION_DAYS_MAX, function_group, row_key},
 };
 use sluice_proto::{
-    model::{Function, LogGroup},
+    model::{Function, LogGroup, LogResourcePolicy},
     raft::{LogDeletion, PutRow, RowChange, Table},
 };
 
@@ -45,6 +45,20 @@ impl Planner<'_> {
         group.creation_time = current.and_then(|current| current.document.creation_time).or(now);
         let rows = vec![self.row(&group, Vec::new(), expected)?];
         Ok(OperationPlan { warnings, ..planned(group, rows) })
+    }
+
+    /// Creates or replaces a log resource policy.
+    pub(crate) fn put_log_resource_policy(
+        &mut self,
+        mut policy: LogResourcePolicy,
+        expected: Option<u64>,
+    ) -> Result<OperationPlan, AdminError> {
+        self.leveled(&mut policy)?;
+        let warnings = checked(&policy)?;
+        let (_, expected) = self.present(&policy, expected)?;
+        policy.last_updated_time = i64::try_from(self.now_ms).ok();
+        let rows = vec![self.row(&policy, Vec::new(), expected)?];
+        Ok(OperationPlan { warnings, ..planned(policy, rows) })
     }
 
     /// Returns the row changes that mark a log group's events as deleted, or none below feature level 3. Fails if deletion protection is

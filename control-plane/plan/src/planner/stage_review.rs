@@ -23,12 +23,13 @@ use super::{
 use crate::{StateView, cache::compiler::uncached_entries, document::read};
 
 /// The codes of the warnings that mean that a route cannot work or a setting is not enforced. Other warnings are advice.
-const LISTED_WARNINGS: [&str; 21] = [
+const LISTED_WARNINGS: [&str; 22] = [
     "ambiguous-variable",
     "binary-mock",
     "cache-disabled",
     "closed",
     "credential-missing",
+    "credential-restricted",
     "expression-unused",
     "function-missing",
     "integration-missing",

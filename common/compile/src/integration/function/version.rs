@@ -7,7 +7,7 @@ use sluice_model::{
     AwsAccount, Digest,
     function::{LATEST, at_version, has_qualifiers, latest_version},
 };
-use sluice_proto::model::{Function, FunctionVersion};
+use sluice_proto::model::{Function, FunctionVersion, LambdaSettings};
 
 /// One version of a function that data nodes run.
 #[derive(Debug, PartialEq)]
@@ -46,13 +46,16 @@ pub(super) struct Versions {
 
 impl LocalFunction {
     fn new(function: &Function, number: &str, version: FunctionVersion, account: &AwsAccount) -> Self {
+        let account = account.in_region(function.region.as_deref());
+        let role = version.lambda_settings.as_ref().and_then(|settings| settings.role.clone());
+        let lambda_settings = role.map(|role| LambdaSettings { role: Some(role), ..LambdaSettings::default() });
         // A change of the omitted settings does not restart processes.
-        let version = FunctionVersion { description: None, last_modified: None, lambda_settings: None, ..version };
+        let version = FunctionVersion { description: None, last_modified: None, lambda_settings, ..version };
         let provisioned_concurrent_executions = function.provisioned_concurrent_executions.filter(|_| number == LATEST);
         let document = Function { provisioned_concurrent_executions, ..at_version(function, version) };
         let names = [account.id(), account.region(), number].join(" ");
         let digest = Digest::of(&[&document.encode_to_vec()[..], names.as_bytes()].concat());
-        Self { digest, document, account: account.clone(), version: number.into() }
+        Self { digest, document, account, version: number.into() }
     }
 }
 

@@ -62,7 +62,7 @@ impl CloudMapAccess {
         };
         let url = |prefix: &str| match self.credential.endpoint(SERVICE, region) {
             Some(url) => format!("{url}/"),
-            None => format!("https://{prefix}{}/", aws_host(SERVICE, region)),
+            None => format!("https://{prefix}{}/", aws_host(SERVICE, region).0),
         };
         let credential = Arc::clone(&self.credential);
         let signing = Signing { credential, service: SERVICE.into(), region: region.clone() };

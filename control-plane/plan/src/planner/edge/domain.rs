@@ -120,7 +120,7 @@ impl Planner<'_> {
         let found = trust_store_name(self.view, reference).map(|name| row(Table::TrustStore, vec![name]));
         Some(found.ok_or_else(|| {
             let message = format!("no trust store has the name or URI {reference}");
-            let hint = "Sluice does not download trust stores; create it with `sluice trust-store create NAME \
+            let hint = "only AWS's API reads trust stores from S3, if s3 is relayed; create it with `sluice trust-store create NAME \
                         --certificates FILE [--uri URI]`";
             Box::new(fault("not-found", "mutualTlsAuthentication.truststoreUri", message, hint))
         }))

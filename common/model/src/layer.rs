@@ -1,0 +1,46 @@
+//! Names and ARNs of Lambda layers.
+
+use sluice_proto::model::Layer;
+
+use crate::{AwsAccount, function::version_number, limits::LAYER_NAME_CHARS_MAX};
+
+/// A reference to a layer or to one of its versions. It omits an ARN's region, because a cluster has one layer of each name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LayerRef<'a> {
+    /// The account ID, if the reference is an ARN.
+    pub account: Option<&'a str>,
+    /// The layer's name.
+    pub name: &'a str,
+    /// The version number.
+    pub version: Option<i32>,
+}
+
+impl<'a> LayerRef<'a> {
+    /// Parses `[arn:PARTITION:lambda:REGION:ACCOUNT:layer:]NAME[:VERSION]`.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (account, rest) = match text.splitn(7, ':').collect::<Vec<_>>()[..] {
+            ["arn", _, "lambda", _, account, "layer", rest] => (Some(account), rest),
+            _ => (None, text),
+        };
+        let (name, version) = match rest.split_once(':') {
+            Some((name, version)) => (name, Some(version_number(version)?)),
+            None => (rest, None),
+        };
+        is_name(name).then_some(Self { account, name, version })
+    }
+}
+
+/// Returns whether `text` is a valid layer name.
+pub fn is_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+    (1..=LAYER_NAME_CHARS_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
+}
+
+/// Returns the ARN of a layer, or of one of its versions.
+pub fn arn(account: &AwsAccount, layer: &Layer, version: Option<i32>) -> String {
+    let account = account.in_region(layer.region.as_deref());
+    let (partition, region, id) = (account.partition(), account.region(), account.id());
+    let version = version.map(|number| format!(":{number}")).unwrap_or_default();
+    format!("arn:{partition}:lambda:{region}:{id}:layer:{}{version}", layer.layer_name)
+}
