@@ -1,0 +1,191 @@
+"""What a confined function can access, for each way of running its node."""
+
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+from daemons import Node
+from harness import SLUICE, archive, eventually, request
+from lambda_support import create_function, invoke
+from secure_cluster import start_control_nodes
+
+ROOT = Path(__file__).resolve().parents[2]
+HANDLER = """
+import os, socket, subprocess, tempfile
+from pathlib import Path
+
+def reaches(address):
+    with socket.create_connection(tuple(address.split(":"))) as connection:
+        connection.sendall(b"GET / HTTP/1.0\\r\\n\\r\\n")
+        return connection.recv(4) == b"HTTP" or "denied"
+
+def handler(event, context):
+    try:
+        return eval(event)
+    except OSError:
+        return "denied"
+"""
+UNPRIVILEGED = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+CONTAINER_ROOT = ["setpriv", "--bounding-set=-sys_admin,-sys_ptrace"]
+NO_NAMESPACES = "--functions-confinement=no-namespaces"
+# The node's command prefix and flags, whether functions get namespaces, and the problems.
+SETUPS = {
+    "user": (UNPRIVILEGED, [], True, []),
+    "user-no-namespaces": (UNPRIVILEGED, [NO_NAMESPACES], False, []),
+    "root": ([], [], True, ["functions-run-as-root"]),
+    "root-no-namespaces": ([], [NO_NAMESPACES], False, ["functions-run-as-root"]),
+    "functions-user": ([], ["--functions-user=nobody"], True, []),
+    "functions-user-in-container": (CONTAINER_ROOT, ["--functions-user=nobody"], False, ["confinement-incomplete"]),
+}
+SECRETS = ["etc/data.toml", "etc/operator.token", "etc/extra", "home/.aws/credentials", "home/.config/sluice/config.toml"]
+
+
+class Machine:
+    """A control node and a data node with their files. File modes protect none of the secrets."""
+
+    def __init__(self, stack, prefix, flags):
+        if os.geteuid() != 0 or subprocess.run([*UNPRIVILEGED, "unshare", "-rm", "true"], check=False).returncode != 0:
+            pytest.skip("needs root and user namespaces")
+        self.root = root = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/var/tmp")))
+        for name in [*SECRETS, "etc/public", "shared/file", "placed/app.py"]:
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_text("# text")
+        (root / SECRETS[-1]).write_text(f'contexts.prod.token-file = "{root}/etc/operator.token"')
+        self.control = stack.enter_context(start_control_nodes(root, "--plaintext"))
+        self.client = self.control.client("lambda", self.control.create_user("ci", "deployer"))
+        subprocess.run(["chmod", "-Rf", "a+rwX", root], check=False)
+        flags = ["--follow", self.control.admin_url, "--limits-functions=8", "--config", root / "etc/data.toml", *flags]
+        self.node = Node(stack, root / "data", "data", *flags)
+        # The build directory may be closed to other users.
+        self.node.command[:1] = [*prefix, shutil.copy(self.node.command[0], root)]
+        self.node.environment = {"HOME": str(root / "home"), "PATH": "/usr/bin:/bin", "PYTHONPATH": ""}
+
+    def function(self, **members):
+        """Creates a function, and returns a callable that evaluates an expression in it."""
+        code = {"ZipFile": archive({"app.py": HANDLER})}
+        name = create_function(self.client, Runtime="python3.12", Handler="app.handler", Code=code, **members)["FunctionName"]
+        return lambda expression: invoke(self.client, name, expression)[1]
+
+    def place(self, name, directory):
+        self.control.cli("function", "create", name, "--directory", directory, "--runtime", "python3.12", "--handler", "app.handler")
+
+    def expect_problems(self, codes):
+        def check():
+            items = json.loads(self.control.run("cluster", "problems").stdout)["items"]
+            # The kernel's version decides whether signals are listed.
+            found = [item["code"] for item in items if item["at"].startswith("data node") and "signals" not in item["message"]]
+            assert sorted(found) == sorted(codes), items
+
+        eventually(check)
+
+
+@pytest.fixture(scope="module", params=SETUPS)
+def machine(request):
+    prefix, flags, has_namespaces, problems = SETUPS[request.param]
+    with contextlib.ExitStack() as stack:
+        machine = Machine(stack, prefix, flags)
+        machine.node.start("--functions-hidden-paths", machine.root / "etc/extra").wait_until_ready()
+        machine.place("placed", machine.root / "placed")
+        machine.has_namespaces, machine.problems = has_namespaces, problems
+        machine.run, machine.other = machine.function(), machine.function()
+        yield machine
+
+
+def test_secrets_are_hidden(machine):
+    for name in [*SECRETS, "data/identity.json", "control-0/identity/identity.json", "placed/app.py"]:
+        path = machine.root / name
+        assert path.exists()
+        for expression in [f"open('{path}').read()", f"open('{path}', 'a').name", f"os.remove('{path}')"]:
+            assert machine.run(expression) == "denied", expression
+    assert machine.run(f"os.rename('{machine.root}/etc', '{machine.root}/shared/etc')") == "denied"
+    # At most CAP_DAC_OVERRIDE.
+    assert machine.run("int(open('/proc/self/status').read().split('CapPrm:')[1].split()[0], 16)") in (0, 2)
+
+
+def test_other_files_and_own_children_work(machine):
+    script = f"cat {machine.root}/etc/public >{machine.root}/shared/new; rm $(mktemp -p /tmp) $(mktemp); sleep 60 & kill $!"
+    assert machine.run(f"subprocess.call(['sh', '-ec', {script!r}])") == 0
+    assert (machine.root / "shared/new").read_text() == "# text"
+
+
+def test_functions_cannot_reach_each_other_or_the_node(machine):
+    assert machine.other("[Path(place, 'private').write_text('x') for place in ('.', os.environ['TMPDIR'])]") == [1, 1]
+    files = list(machine.root.glob("data/functions/*/*/private"))
+    assert len(files) == 2
+    for path in [*files, machine.other("os.environ['TMPDIR']") + "/private"]:
+        assert machine.run(f"open('{path}').read()") == "denied", path
+    # In PID namespaces, both have the same ID.
+    for pid in {machine.node.process.pid, machine.other("os.getpid()")} - {machine.run("os.getpid()")}:
+        assert machine.run(f"open('/proc/{pid}/environ').read()") == "denied"
+        assert machine.run(f"os.listdir('/proc/{pid}/cwd')") == "denied"
+        assert machine.run(f"os.kill({pid}, 0)") == "denied" or "signals" in machine.control.run("cluster", "problems").stdout
+
+
+def test_runtime_api_serves_only_its_function(machine):
+    address = machine.run("os.environ['AWS_LAMBDA_RUNTIME_API']")
+    assert [machine.run(f"reaches('{address}')"), machine.other(f"reaches('{address}')")] == [True, "denied"]
+    with pytest.raises(ConnectionError):
+        request(f"http://{address}/")
+    assert "unknown Runtime API operation" in machine.run(f"subprocess.getoutput('curl -s {address} &')"), "an orphan is served"
+
+
+def test_paths_are_those_of_lambda_with_namespaces(machine):
+    layer = machine.client.publish_layer_version(LayerName="data", Content={"ZipFile": archive({"table/rows": "text"})})
+    run = machine.function(Layers=[layer["LayerVersionArn"]], Environment={"Variables": {"ROWS": "/opt/table/rows"}})
+    assert [run("open(os.environ['ROWS']).read()"), run("open(os.environ['ROWS'], 'a').name")] == ["text", "denied"]
+    assert set(run("os.listdir('/opt')")) >= set(os.listdir("/opt"))
+    with tempfile.NamedTemporaryFile(dir="/tmp") as file:
+        found = run(f"[os.path.exists('/opt/table/rows'), os.getcwd() == '/var/task', not os.path.exists('{file.name}')]")
+    assert found == [machine.has_namespaces] * 3
+
+
+def test_weaknesses_are_problems(machine):
+    machine.expect_problems(machine.problems)
+
+
+def test_data_directory_cannot_be_used_as_code(machine):
+    (machine.root / "shared/link").symlink_to(machine.root / "data")
+    machine.place("inside", machine.root / "shared/link")
+
+    def is_refused():
+        assert "move the function's code out of it" in str(machine.control.run("function", "invoke", "inside"))
+
+    eventually(is_refused)
+
+
+def test_replaced_secret_is_hidden_again(machine):
+    assert machine.run("1") == 1
+    (machine.root / "etc/new").write_text("# text")
+    path = (machine.root / "etc/new").replace(machine.root / "etc/data.toml")
+
+    def is_hidden():
+        assert machine.run(f"open('{path}').read()") == "denied"
+
+    eventually(is_hidden)
+
+
+def test_confinement_off_and_missing_runtime_are_problems():
+    with contextlib.ExitStack() as stack:
+        machine = Machine(stack, UNPRIVILEGED, ["--functions-confinement=off"])
+        for name, error in [("etc", "functions.confinement is off"), ("misspelled", "expected an existing")]:
+            assert machine.node.start("--functions-hidden-paths", machine.root / name).process.wait(60) == 2
+            assert error in (machine.root / "data.log").read_text()
+        machine.node.start().wait_until_ready()
+        assert machine.function()(f"open('{machine.root}/etc/data.toml').read()") == "# text"
+        name = create_function(machine.client, Environment={"Variables": {"PATH": "/nonexistent"}})["FunctionName"]
+        machine.expect_problems(["confinement-off", "function-runtime-missing"])
+        machine.client.delete_function(FunctionName=name)
+        machine.expect_problems(["confinement-off"])
+
+
+@pytest.mark.slow
+def test_packaged_functions_are_confined_under_systemd_across_a_reboot(tmp_path):
+    if os.geteuid() != 0 or os.uname().machine != "x86_64":
+        pytest.skip("needs root on amd64")
+    subprocess.run([ROOT / "deploy/package.sh", "--programs", Path(SLUICE).parent, "--development", "--output", tmp_path], check=True)
+    subprocess.run([ROOT / "tests/package/systemd.sh", *tmp_path.glob("*.deb")], check=True)

@@ -1,0 +1,78 @@
+"""Runs in the virtual machine of systemd.sh, once on each boot."""
+
+import json
+import subprocess
+import time
+from pathlib import Path
+from typing import Any
+
+# Each handler runs the event's shell commands, and returns whether they succeeded.
+HANDLERS = {
+    "python": ("python3.11", "app.py", "import os\ndef handler(event, context): return [os.system(line) == 0 for line in event]"),
+    "nodejs": (
+        "nodejs18.x",
+        "app.js",
+        "exports.handler = async (event) => event.map((line) => require('child_process').spawnSync('sh', ['-c', line]).status === 0)",
+    ),
+}
+SLUICE = "sluice --timeout 120s -o json"
+
+
+def run(command: str, attempts: int = 1) -> str:
+    print(f"[{time.monotonic():.0f} s] {command}")
+    for _ in range(attempts):
+        done = subprocess.run(command, shell=True, capture_output=True, text=True, check=False)
+        if done.returncode == 0:
+            return done.stdout
+        time.sleep(2)
+    raise AssertionError(done.stdout + done.stderr)
+
+
+def install() -> None:
+    run("dpkg --install /check/sluice.deb")
+    run(f"{SLUICE} init --address 127.0.0.1 --set data.limits.functions=4 --set data.drain_delay=0s")
+    for name, (runtime, file, source) in HANDLERS.items():
+        Path("/check", name).mkdir()
+        Path("/check", name, file).write_text(source)
+        limits = "--function-timeout 100s --memory-size 512"
+        run(f"{SLUICE} function create {name} --zip-file /check/{name} --runtime {runtime} --handler app.handler {limits}")
+
+
+def check_functions(*, has_namespaces: bool) -> None:
+    node = run("systemctl show --value --property MainPID sluice-data").strip()
+    secrets = ["/var/lib/sluice-data/node.pem", "/etc/sluice/data.toml", f"/proc/{node}/environ"]
+    assert all(Path(path).exists() for path in secrets)
+    expected = {f"cat {path}": False for path in secrets} | {
+        f"kill -0 {node}": False,
+        "unshare --user true": False,
+        "cat /etc/passwd app.* >/tmp/copy && mktemp": True,
+        "sleep 60 & kill $!": True,
+        'test "$PWD $TMPDIR" = "/var/task /tmp"': has_namespaces,
+    }
+    Path("/check/event").write_text(json.dumps(list(expected)))
+    for name in HANDLERS:
+        result: Any = json.loads(run(f"{SLUICE} function invoke {name} --body /check/event", attempts=10))
+        assert json.loads(result["body"]) == list(expected.values()), result
+    problems = json.loads(run(f"{SLUICE} cluster problems || true"))["items"]
+    # Without namespaces, Linux 6.1 cannot restrict all signals either.
+    assert [problem["code"] for problem in problems] == ([] if has_namespaces else ["confinement-incomplete"] * 2), problems
+
+
+def main() -> None:
+    if not Path("/etc/sluice/data.toml").exists():
+        install()
+        check_functions(has_namespaces=True)
+        print("PASSED: first boot")
+        return
+    check_functions(has_namespaces=True)
+    Path("/etc/systemd/system/sluice-data.service.d/20-restrict.conf").write_text("[Service]\nRestrictNamespaces=yes\n")
+    run("systemctl daemon-reload && systemctl restart sluice-data")
+    check_functions(has_namespaces=False)
+    print("PASSED: second boot")
+
+
+try:
+    main()
+except Exception:
+    print(run("journalctl --boot --no-pager --lines 40 --unit sluice-data"))
+    raise
