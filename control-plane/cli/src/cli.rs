@@ -11,9 +11,9 @@ use crate::{
         admin::{audit, cluster, node, operator},
         apis::{api, deployment, route, stage},
         apply,
-        backends::{credential, function, vpc_link},
+        backends::{credential, function, layer, vpc_link},
         edge::{certificate, client_certificate, domain, trust_store, waf},
-        local::{completion, context, dev, echo, man, template},
+        local::{addon, completion, context, dev, echo, man, template},
         migrate,
         monitoring::{alarm, logs, metrics, top},
         setup::{init, join, join_command},
@@ -129,7 +129,13 @@ pub(crate) enum Command {
     Iam(iam::Command),
     /// Manage and invoke Lambda-compatible functions
     #[command(subcommand)]
-    Function(function::Command),
+    Function(Box<function::Command>),
+    /// Manage layers: archives of libraries that functions share
+    #[command(subcommand)]
+    Layer(layer::Command),
+    /// Install the AWS SDKs that functions expect, on this machine
+    #[command(subcommand)]
+    Addon(addon::Command),
     /// Query and tail request logs
     #[command(subcommand)]
     Logs(logs::Command),
@@ -169,7 +175,7 @@ pub(crate) enum Command {
     Diff(apply::Diff),
     /// Print the cluster's configuration in the file format that `sluice apply` reads
     Get(apply::Get),
-    /// Copy APIs, usage plans and API keys from an AWS account
+    /// Copy APIs, functions, usage plans and API keys from an AWS account
     #[command(subcommand)]
     Migrate(migrate::Command),
     /// Switch between clusters by selecting a context, a named set of connection settings

@@ -43,7 +43,7 @@ fn a_variable_of_the_operators_means_nothing_else_to_a_daemon() {
     let (mut operators, mut daemons) = (BTreeSet::new(), BTreeSet::new());
     variables(&Cli::command(), &mut operators);
     variables(&sluice_control::Options::command(), &mut daemons);
-    variables(&sluice_data::Settings::command(), &mut daemons);
+    variables(&sluice_data::Options::command(), &mut daemons);
     let shared: Vec<_> = operators.intersection(&daemons).map(String::as_str).collect();
     assert_eq!(shared, ["SLUICE_BACKEND__CA_FILE", "SLUICE_LOG"], "these mean the same everywhere");
 }
@@ -125,7 +125,7 @@ fn program(words: &[String]) -> Option<Command> {
     match words.first()?.as_str() {
         "sluice" => Some(Cli::command()),
         "sluice-control" => Some(sluice_control::Options::command()),
-        "sluice-data" => Some(sluice_data::Settings::command()),
+        "sluice-data" => Some(sluice_data::Options::command()),
         _ => None,
     }
 }

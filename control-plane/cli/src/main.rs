@@ -76,6 +76,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
             Command::Man(command) => command.run(Cli::command(), output).map(|()| Exit::Done),
             Command::Init(command) => command.run(&cli.global, output).await.map(|()| Exit::Done),
             Command::Join(command) => command.run(&cli.global, output).await.map(|()| Exit::Done),
+            Command::Addon(command) => command.run(output).await.map(|()| Exit::Done),
             Command::Context(command) => command.run(output).map(|()| Exit::Done),
             Command::Template(command) => command.run(output).map(|()| Exit::Done),
             command => {
@@ -119,6 +120,7 @@ impl Command {
             Self::VpcLink(command) => command.run(session).await?,
             Self::Alarm(command) => command.run(session).await?,
             Self::Function(command) => command.run(session).await?,
+            Self::Layer(command) => command.run(session).await?,
             Self::Logs(command) => command.run(session).await?,
             Self::Metrics(command) => command.run(session).await?,
             Self::Top(command) => command.run(session).await?,
@@ -136,6 +138,7 @@ impl Command {
             Self::Migrate(command) => return command.run(session).await,
             Self::Diff(command) => return command.run(session).await,
             Self::Dev(_)
+            | Self::Addon(_)
             | Self::Echo(_)
             | Self::Completion(_)
             | Self::Context(_)

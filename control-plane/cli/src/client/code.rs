@@ -19,16 +19,22 @@ use crate::{error::CliError, input::archive::Archive};
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Session {
+    /// Returns the archive with this digest, if the cluster has it.
+    pub(crate) async fn find_code(&self, sha256: &str) -> Result<Option<FunctionCode>, CliError> {
+        let digest = UploadCodeRequest { sha256: sha256.to_owned(), chunk: Vec::new() };
+        let look_up = async |channel, request: Request<UploadCodeRequest>| {
+            FunctionsClient::new(channel).upload_code(request.map(|message| stream::iter([message]))).await
+        };
+        Ok(self.client.read(self.timeout, digest, look_up).await?.code)
+    }
+
     /// Stores an archive, unless the cluster already has it.
     ///
     /// # Errors
     /// The cluster rejects the archive, does not support uploads, or cannot be reached.
     pub(crate) async fn upload_code(&self, archive: &Archive) -> Result<FunctionCode, CliError> {
         let digest = UploadCodeRequest { sha256: archive.sha256.clone(), chunk: Vec::new() };
-        let look_up = async |channel, request: Request<UploadCodeRequest>| {
-            FunctionsClient::new(channel).upload_code(request.map(|message| stream::iter([message]))).await
-        };
-        if let Some(code) = self.client.read(self.timeout, digest.clone(), look_up).await?.code {
+        if let Some(code) = self.find_code(&archive.sha256).await? {
             return Ok(code);
         }
         let upload = async |channel, request: Request<()>| {

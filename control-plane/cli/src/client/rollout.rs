@@ -205,6 +205,13 @@ pub(crate) fn nodes_json(nodes: &[NodeServing]) -> Value {
     nodes.iter().map(node).collect()
 }
 
+/// Returns each data node's address and its progress towards `revision`, without waiting.
+pub(crate) async fn node_states(session: &Session, revision: Option<Revision>) -> Result<Vec<NodeServing>, CliError> {
+    let message = WaitRequest { revision, timeout_ms: 0, api_ids: Vec::new() };
+    let send = async |channel, request| FleetClient::new(channel).wait(request).await;
+    Ok(session.client.read(session.timeout, message, send).await?.nodes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -134,6 +134,18 @@ impl Session {
         Ok(self.get_by(resource_kind, ids, message).await?.0)
     }
 
+    /// Fetches one document, if it exists.
+    pub(crate) async fn find(
+        &self,
+        resource_kind: &ResourceKind,
+        ids: &[&str],
+    ) -> Result<Option<document::Kind>, CliError> {
+        match self.get(resource_kind, ids, ShowValue::No).await {
+            Err(error) if error.code == "not-found" => Ok(None),
+            stored => Ok(stored?.document.and_then(|document| document.kind)),
+        }
+    }
+
     /// Fetches one document, with the options in `message`.
     pub(crate) async fn get_by(
         &self,

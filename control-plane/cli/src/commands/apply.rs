@@ -18,12 +18,15 @@ use crate::{
     },
     client::{
         kinds::ACCOUNT,
-        session::{Session, ShowValue, config},
+        session::{Session, config},
     },
     error::{CliError, Exit, diagnostic_json},
     input::{
         archive::Archive,
-        manifests::{Configuration, SecretFields, SourceFiles, code::code_fields},
+        manifests::{
+            Configuration, SecretFields, SourceFiles,
+            code::{code_fields, has_code},
+        },
     },
     output::{
         Format, marked, revision_json, table,
@@ -59,11 +62,7 @@ impl Files {
 
 /// Returns the cluster's AWS account ID and region.
 pub(crate) async fn aws_account(session: &Session) -> Result<AwsAccount, CliError> {
-    let stored = match session.get(&ACCOUNT, &[ACCOUNT_ID], ShowValue::No).await {
-        Err(failure) if failure.code == "not-found" => None,
-        stored => stored?.document.and_then(|document| document.kind),
-    };
-    Ok(match stored {
+    Ok(match session.find(&ACCOUNT, &[ACCOUNT_ID]).await? {
         Some(document::Kind::Account(account)) => AwsAccount::from_document(&account),
         _ => AwsAccount::default(),
     })
@@ -118,13 +117,13 @@ Examples:
   sluice get RestApi pets -o yaml > pets.yaml
   sluice get UsagePlan -o json")]
 pub(crate) struct Get {
-    /// Kind of object: RestApi, HttpApi, WebSocketApi, UsagePlan, ApiKey, VpcLink, Function, Credential, IamPolicy,
+    /// Kind of object: RestApi, HttpApi, WebSocketApi, UsagePlan, ApiKey, VpcLink, Function, Layer, Credential, IamPolicy,
     /// IamUser, IamRole, IamAccessKey, Portal, DomainName, Certificate, TrustStore, ClientCertificate, WebAcl, RuleGroup, IpSet,
     /// RegexPatternSet, Alarm or Account
     kind: String,
     /// Name or ID of one object [default: all objects of the kind]
     name: Option<String>,
-    /// Download the code archives that functions refer to by digest into this directory, and refer to those files
+    /// Download the code archives that functions or layers refer to by digest into this directory, and refer to those files
     /// instead, so that another cluster can apply the output
     #[arg(long, value_name = "DIR")]
     code_dir: Option<PathBuf>,
@@ -306,7 +305,7 @@ impl Get {
         }
         let stale = session.client.stale();
         let mut documents = objects.iter().map(document).collect::<Result<Vec<_>, _>>()?;
-        if let Some(directory) = self.code_dir.as_deref().filter(|_| self.kind == "Function") {
+        if let Some(directory) = self.code_dir.as_deref().filter(|_| has_code(&self.kind)) {
             for document in &mut documents {
                 export_code(session, document, directory).await?;
             }

@@ -1,5 +1,6 @@
-//! Commands for the backends of integrations: functions, VPC links and AWS credentials.
+//! Commands for the backends of integrations: functions, layers, VPC links and AWS credentials.
 
 pub(crate) mod credential;
 pub(crate) mod function;
+pub(crate) mod layer;
 pub(crate) mod vpc_link;

@@ -1,5 +1,6 @@
 //! Commands that need no existing cluster.
 
+pub(crate) mod addon;
 pub(crate) mod completion;
 pub(crate) mod context;
 pub(crate) mod dev;

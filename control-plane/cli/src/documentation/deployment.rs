@@ -62,7 +62,7 @@ fn the_example_settings_hold_the_defaults_that_they_show() {
 
 #[test]
 fn the_chart_starts_the_daemons_with_variables_and_flags_that_they_have() {
-    let (control, data) = (sluice_control::Options::command(), sluice_data::Settings::command());
+    let (control, data) = (sluice_control::Options::command(), sluice_data::Options::command());
     for (file, daemons) in [
         ("templates/control.yaml", vec![control.clone()]),
         ("files/control.sh", vec![control.clone()]),
@@ -101,7 +101,7 @@ fn settings_of_the_chart_are_settings_of_the_daemons() {
     let file = |role: &str| values[role]["settings"].as_str().expect("settings are text").to_owned();
     load_text::<sluice_control::Options>(&file("control"));
     // Also check the commented-out settings.
-    load_text::<sluice_data::Settings>(&file("data").replace("# ", ""));
+    load_text::<sluice_data::Options>(&file("data").replace("# ", ""));
 }
 
 /// Panics when the text names a variable that none of the programs reads.

@@ -77,7 +77,7 @@ fn argument_row(argument: &Arg) -> String {
 
 fn settings_page() -> String {
     let mut blocks = vec![SETTINGS_INTRODUCTION.to_owned()];
-    for mut daemon in [sluice_control::Options::command(), sluice_data::Settings::command()] {
+    for mut daemon in [sluice_control::Options::command(), sluice_data::Options::command()] {
         daemon.build();
         blocks.push(format!("## {}", daemon.get_name()));
         blocks.extend(table(&["Setting", "Default", "Description"], arguments(&daemon).map(setting_row)));

@@ -221,7 +221,7 @@ impl Reader<'_> {
             self.secret_fields.record(kind, name, &spec);
         }
         self.secrets(folder, &format!("{source}.spec"), &mut spec);
-        if kind.as_deref() == Some("Function") {
+        if kind.as_deref().is_some_and(code::has_code) {
             self.code_paths(folder, source, &mut spec);
         }
         let openapi = self.openapi(folder, source, &mut spec);

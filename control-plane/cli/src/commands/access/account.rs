@@ -1,5 +1,7 @@
 //! `account`: cluster-wide settings.
 
+mod services;
+
 use clap::{Args, Subcommand};
 use sluice_model::{
     AwsAccount,
@@ -8,6 +10,7 @@ use sluice_model::{
 };
 use sluice_proto::model::{Account, AcmeIssuer, document};
 
+use self::services::ServiceFlags;
 use crate::{
     args::{
         acme::{IssuerFlags, issuer_operations},
@@ -33,7 +36,7 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  sluice account get")]
     Get(#[command(flatten)] Freshness),
     /// Change account settings: the account ID, region, overall rate limit, Cognito user pool replacements, fields
-    /// to redact from logs, or the certificate authority for ACME certificates
+    /// to redact from logs, other AWS services, public layers, or the certificate authority for ACME certificates
     #[command(after_help = "\
 Examples:
   sluice account set --account-id 123456789012 --region eu-west-1
@@ -42,6 +45,7 @@ Examples:
   sluice account set --rate none --burst none
   sluice account set --user-pool eu-west-1_AbCdEf123=https://login.example.com/realms/shop
   sluice account set --redact x-patient-id,iban,dateOfBirth
+  sluice account set --default-credential services --relay-services s3,dynamodb
   sluice account set --acme-directory https://ca.example.com/acme/directory --acme-accept-terms")]
     Set(Box<Set>),
 }
@@ -81,6 +85,8 @@ pub(crate) struct Set {
     /// list. With `none`, only credentials are hidden
     #[arg(long, value_delimiter = ',', value_name = "NAME[,NAME...]|none")]
     redact: Option<Vec<String>>,
+    #[command(flatten)]
+    services: ServiceFlags,
     #[command(flatten)]
     acme: IssuerFlags,
 }
@@ -124,6 +130,7 @@ impl Set {
             burst,
             user_pool,
             redact,
+            services,
             acme,
         } = self;
         let limits = Limits::new(rate, burst);
@@ -149,6 +156,7 @@ impl Set {
         let trimmed = |names: Vec<String>| names.iter().map(|name| name.trim().to_owned()).collect();
         let redacted: Option<Vec<_>> = redact.map(trimmed).map(|names| if names == [NONE] { vec![] } else { names });
         operations.extend(redacted.iter().map(|names| patch::replace("redactedNames", names.join(","))));
+        operations.extend(services.operations());
         let mut acme_issuer = None;
         if acme.is_given() {
             acme_issuer = acme.issuer(stored_issuer(session).await?)?;
@@ -156,7 +164,8 @@ impl Set {
         }
         if operations.is_empty() {
             return Err(CliError::usage(
-                "expected --foreign-accounts, --additional-account-ids, --acme-directory, \
+                "expected --default-credential, --relay-services, --layer-mapping, \
+                 --foreign-accounts, --additional-account-ids, --acme-directory, \
                  --execute-api-url, --account-id, --region, --rate, --burst, --user-pool or --redact",
             ));
         }
@@ -173,7 +182,7 @@ impl Set {
                     user_pools: user_pool.into_iter().filter(|(_, issuer)| issuer != NONE).collect(),
                     redacted_names: redacted.unwrap_or_default(),
                     acme_issuer,
-                    ..Account::default()
+                    ..services.into_account()
                 };
                 ACCOUNT.create(session, document::Kind::Account(account)).await
             }

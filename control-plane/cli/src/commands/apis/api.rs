@@ -1,8 +1,9 @@
-//! `api`: create, list, get, set, delete, import, document, export, sdk, deploy.
+//! `api`: create, list, get, set, delete, import, document, export, sdk, url, deploy.
 
 mod documentation;
 mod export;
 mod sdk;
+mod url;
 
 use std::{
     collections::BTreeMap,
@@ -132,6 +133,15 @@ Examples:
   sluice api sdk pets --stage prod --language java --package-name com.example.pets --base-url https://api.example.com/v1
   sluice api sdk pets --stage prod --language swift --generator-option projectName=Pets")]
     Sdk(#[command(flatten)] Sdk),
+    /// Translate an amazonaws.com URL of an API, as Terraform and other tools print it, into the URL that works here
+    #[command(after_help = "\
+Examples:
+  sluice api url https://a1b2c3d4e5.execute-api.us-east-1.amazonaws.com/prod/pets
+  sluice api url wss://a1b2c3d4e5.execute-api.us-east-1.amazonaws.com/prod")]
+    Url {
+        /// URL of a REST, HTTP or WebSocket API; its path and query are preserved
+        url: String,
+    },
     /// Create a deployment of an API and point a stage at it; creates the stage if it does not exist
     #[command(after_help = "\
 Examples:
@@ -247,6 +257,7 @@ impl Command {
             Self::Import(import) => import.run(session).await,
             Self::Document(document) => document.run(session).await,
             Self::Export(export) => export.run(session).await,
+            Self::Url { url } => url::run(session, &url).await,
             Self::Sdk(sdk) => sdk.run(session).await,
             Self::Deploy { api, stage, description, variable, canary, wait } => {
                 let api_id = session.id_of(&API, &api).await?;

@@ -250,7 +250,7 @@ impl Deployed {
     }
 }
 
-fn is_here(address: &str) -> bool {
+pub(super) fn is_here(address: &str) -> bool {
     sluice_identity::is_loopback(host_of(address))
 }
 

@@ -26,7 +26,10 @@ use crate::{
     output::table::column,
 };
 
-const CREDENTIAL: ResourceKind = ResourceKind {
+/// Stands for every service, in a credential's endpoints and in the list of relayed services.
+pub(crate) const ALL_SERVICES: &str = "*";
+
+pub(crate) const CREDENTIAL: ResourceKind = ResourceKind {
     kind: Kind::Credential,
     word: "credential",
     id_chars: None,
@@ -48,7 +51,8 @@ pub(crate) enum Command {
 Examples:
   sluice credential create orders --access-key-id AKIAIOSFODNN7EXAMPLE --secret-access-key-file ./orders.secret
   sluice credential create orders --source Ec2InstanceMetadata --role-arn arn:aws:iam::123456789012:role/orders
-  sluice credential create local --access-key-id test --secret-access-key-file ./any --endpoint dynamodb=http://127.0.0.1:8000")]
+  sluice credential create local --access-key-id test --secret-access-key-file ./any --endpoint dynamodb=http://127.0.0.1:8000
+  sluice credential create services --source Environment --endpoint http://10.0.0.9:5000 --for-functions")]
     Create {
         /// Name of the credential. An integration uses it if the role ARN in its `credentials` field ends with this
         /// name
@@ -112,13 +116,23 @@ pub(crate) struct Fields {
     /// External ID to send when assuming --role-arn, if the role's trust policy requires one
     #[arg(long, value_name = "ID")]
     external_id: Option<String>,
-    /// Send calls for an AWS service, optionally only in one region, to this URL instead of to AWS; a URL of `none`
-    /// restores the AWS endpoint; may be repeated
-    #[arg(long, value_parser = patch::variable, value_name = "SERVICE[.REGION]=URL")]
+    /// Send calls for an AWS service, optionally only in one region, to this URL instead of to AWS. Without a service,
+    /// the URL covers all services that have no endpoint of their own. A URL of `none` removes the endpoint; may be repeated
+    #[arg(long, value_parser = endpoint, value_name = "[SERVICE[.REGION]=]URL")]
     endpoint: Vec<(String, String)>,
+    /// Give the key to the functions whose role uses this credential; their code can copy it. Needs the role admin
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    for_functions: Option<bool>,
     /// Description of the credential
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
+}
+
+fn endpoint(text: &str) -> Result<(String, String), String> {
+    if text == "none" || text.starts_with("http://") || text.starts_with("https://") {
+        return Ok((ALL_SERVICES.to_owned(), text.to_owned()));
+    }
+    patch::variable(text).map_err(|_| format!("expected an http or https URL, or SERVICE=URL, found `{text}`"))
 }
 
 impl Command {
@@ -158,6 +172,7 @@ impl Fields {
             role_arn: self.role_arn,
             external_id: self.external_id,
             endpoints: self.endpoint.into_iter().filter(|(_, url)| url != "none").collect(),
+            for_functions: self.for_functions.filter(|is_marked| *is_marked),
             description: self.description,
             ..Credential::default()
         })
@@ -167,9 +182,13 @@ impl Fields {
     fn operations(self, found: &Value) -> Result<Vec<PatchOperation>, CliError> {
         let unset: Vec<_> =
             self.endpoint.iter().filter(|(_, url)| url == "none").map(|(name, _)| name.clone()).collect();
+        let mark = self
+            .for_functions
+            .map(|is_marked| if is_marked { replace("forFunctions", "true") } else { remove("forFunctions") });
         let new = self.document()?;
         let mut operations: Vec<_> = unset.iter().map(|name| remove(format!("endpoints/{name}"))).collect();
         operations.extend(new.endpoints.iter().map(|(name, url)| replace(format!("endpoints/{name}"), url)));
+        operations.extend(mark);
         let source = [
             ("accessKeyId", new.access_key_id),
             ("secretAccessKey", new.secret_access_key),

@@ -78,7 +78,8 @@ Examples:
     #[command(after_help = "\
 Examples:
   sluice function set orders --endpoint http://10.0.0.6:9001
-  sluice function set hello --memory-size 256 --variable TABLE=orders")]
+  sluice function set hello --memory-size 256 --variable TABLE=orders
+  sluice function set hello --layer tools:3 --role orders --region eu-west-1")]
     Set {
         /// Name of the function
         function: String,

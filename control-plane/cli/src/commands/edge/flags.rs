@@ -39,6 +39,8 @@ pub(crate) const FLAGS: Flags = &[
 
 /// Maps field names in errors to the flags of `sluice account`.
 pub(crate) const ACCOUNT_FLAGS: Flags = &[
+    ("defaultCredential", "--default-credential"),
+    ("relayServices", "--relay-services"),
     ("acmeIssuer.directoryUrl", "--acme-directory"),
     ("acmeIssuer.termsOfServiceAgreed", "--acme-accept-terms"),
     ("acmeIssuer.email", "--acme-email"),

@@ -3,6 +3,7 @@
 //! Nodes run in this process or as children. `ready` is printed once, when all nodes serve. State persists in the data
 //! directory. SIGINT and SIGTERM stop all nodes cleanly.
 
+mod aws_endpoint;
 mod import;
 mod layout;
 mod node;
@@ -15,6 +16,8 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use clap::{Args, ValueEnum};
 use futures_util::future::{join_all, select_all};
 use serde_json::{Value, json};
+use sluice_data::Confinement;
+use sluice_proto::model::Credential;
 
 use self::{
     import::Import,
@@ -36,6 +39,7 @@ const CALL: Duration = Duration::from_secs(10);
 #[command(after_help = "\
 Examples:
   sluice dev
+  sluice dev --aws-endpoint http://127.0.0.1:5000
   sluice dev --control-nodes 3 --data-nodes 2 --processes
   sluice dev --ephemeral --ports auto -o json --import pets.yaml --backend http://127.0.0.1:9000")]
 pub(crate) struct Dev {
@@ -60,6 +64,14 @@ pub(crate) struct Dev {
     ports: Option<Ports>,
     #[command(flatten)]
     import: Import,
+    /// URL of a server, such as moto, with the AWS services that Sluice lacks. Integrations and functions call it, and
+    /// the management port relays to it, with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or a dummy key.
+    /// The URL and key are stored in the data directory
+    #[arg(long, value_name = "URL")]
+    aws_endpoint: Option<String>,
+    /// How to isolate function processes from the nodes and from each other
+    #[arg(long, value_enum, default_value = "on", value_name = "MODE")]
+    functions_confinement: Confinement,
     /// CA certificates or self-signed certificates (PEM) to trust for https backends, in addition to the system's roots
     #[arg(long, env = "SLUICE_BACKEND__CA_FILE", value_name = "FILE")]
     backend_ca_file: Option<PathBuf>,
@@ -94,13 +106,21 @@ impl Dev {
         let folder = temporary.as_ref().map_or(self.data_dir.as_path(), |folder| folder.path()).to_path_buf();
         let series = if self.ports.is_some() { Series::Free } else { Series::Documented };
         let layout = Layout::open(&folder, self.control_nodes, self.data_nodes, series)?;
+        let default_credential =
+            self.aws_endpoint.as_deref().map(|url| aws_endpoint::credential(url, &layout)).transpose()?;
         let mode = if self.processes { RunMode::Process } else { RunMode::InProcess };
         if mode == RunMode::InProcess {
             sluice_telemetry::init_tracing(sluice_telemetry::LogFormat::Text, &self.log)
                 .map_err(|failure| CliError::usage(failure.to_string()))?;
         }
-        let mut cluster =
-            Cluster { nodes: Vec::new(), mode, log: self.log.clone(), backend_ca_file: self.backend_ca_file.clone() };
+        let mut cluster = Cluster {
+            nodes: Vec::new(),
+            mode,
+            log: self.log.clone(),
+            backend_ca_file: self.backend_ca_file.clone(),
+            confinement: self.functions_confinement,
+            default_credential,
+        };
         let outcome = tokio::select! {
             // Cancel safe: started nodes are recorded in `cluster` and stopped below.
             outcome = cluster.serve(&layout, &self.import, output) => outcome,
@@ -121,6 +141,8 @@ struct Cluster {
     mode: RunMode,
     log: String,
     backend_ca_file: Option<PathBuf>,
+    confinement: Confinement,
+    default_credential: Option<Credential>,
 }
 
 impl Cluster {
@@ -135,10 +157,13 @@ impl Cluster {
                 self.unless_ended(ready::control(&session, self.nodes.len())).await?;
             }
         }
-        for spec in layout.data_nodes(self.backend_ca_file.clone()) {
+        for spec in layout.data_nodes(self.backend_ca_file.clone(), self.confinement) {
             self.start(spec).await?;
         }
         self.unless_ended(ready::all(&session, layout)).await?;
+        if let Some(credential) = &self.default_credential {
+            aws_endpoint::configure(&session, credential).await?;
+        }
         let imported = import.run(&session, layout).await?;
         self.print_ready(layout, imported, output);
         self.ended(output).await

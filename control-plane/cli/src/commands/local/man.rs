@@ -20,7 +20,7 @@ pub(crate) struct Man {
 impl Man {
     pub(crate) fn run(self, cli: Command, output: Output) -> Result<(), CliError> {
         let mut pages = Vec::new();
-        let programs = [cli, sluice_control::Options::command(), sluice_data::Settings::command()];
+        let programs = [cli, sluice_control::Options::command(), sluice_data::Options::command()];
         let written = fs::create_dir_all(&self.directory).and_then(|()| {
             programs.into_iter().try_for_each(|program| {
                 let mut program = program.disable_help_subcommand(true);

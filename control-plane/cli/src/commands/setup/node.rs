@@ -29,6 +29,9 @@ const FUNCTIONS_DROP_IN: &str = "\
 # This data node runs functions. Runtimes such as Node.js and Java generate machine code.
 [Service]
 MemoryDenyWriteExecute=no
+# The node gives each function process its own mounts. Functions themselves cannot use these calls.
+RestrictNamespaces=user mnt pid
+SystemCallFilter=mount
 ";
 
 /// How a node gets into its cluster.

@@ -165,7 +165,7 @@ impl NodeSettings {
                 sluice_settings::load_from::<sluice_control::Options>(arguments, std::iter::empty()).map(drop)
             }
             NodeRole::Data => {
-                sluice_settings::load_from::<sluice_data::Settings>(arguments, std::iter::empty()).map(drop)
+                sluice_settings::load_from::<sluice_data::Options>(arguments, std::iter::empty()).map(drop)
             }
         };
         let (path, flag) = (file.path().display().to_string(), format!("--set for the {} node", self.role));

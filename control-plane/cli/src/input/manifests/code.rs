@@ -1,4 +1,4 @@
-//! `code.path` of a function: a zip file or directory on this machine, which is uploaded before the files are applied.
+//! `code.path` of a function or layer: a zip file or directory on this machine, which is uploaded before the files are applied.
 
 use std::path::Path;
 
@@ -7,21 +7,36 @@ use serde_json::{Map, Value};
 use super::Reader;
 use crate::input::archive::Archive;
 
-/// Returns the `code` mappings of a function's spec and of its versions, with their field paths.
+/// Returns whether objects of this kind refer to code archives.
+pub(crate) fn has_code(kind: &str) -> bool {
+    matches!(kind, "Function" | "Layer")
+}
+
+/// Returns the `code` mappings of a spec, its versions and their layers, with their field paths.
 pub(crate) fn code_fields(spec: &mut Map<String, Value>) -> Vec<(String, &mut Map<String, Value>)> {
     let mut found = Vec::new();
     for (name, value) in spec {
         match (name.as_str(), value) {
             ("code", Value::Object(code)) => found.push(("code".to_owned(), code)),
             ("versions", Value::Object(versions)) => {
-                found.extend(versions.iter_mut().filter_map(|(number, version)| {
-                    Some((format!("versions[{number:?}].code"), version.get_mut("code")?.as_object_mut()?))
-                }))
+                found.extend(
+                    versions.iter_mut().flat_map(|(number, version)| nested(format!("versions[{number:?}]"), version)),
+                );
+            }
+            ("layers", Value::Array(layers)) => {
+                found.extend(
+                    layers.iter_mut().enumerate().flat_map(|(index, layer)| nested(format!("layers[{index}]"), layer)),
+                );
             }
             _ => {}
         }
     }
     found
+}
+
+fn nested(prefix: String, object: &mut Value) -> Vec<(String, &mut Map<String, Value>)> {
+    let fields = object.as_object_mut().into_iter().flat_map(code_fields);
+    fields.map(|(field, code)| (format!("{prefix}.{field}"), code)).collect()
 }
 
 impl Reader<'_> {

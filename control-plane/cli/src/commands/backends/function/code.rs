@@ -2,18 +2,22 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, builder::NonEmptyStringValueParser};
 use sluice_proto::{
     admin::PatchOperation,
-    model::{Environment, Function, FunctionCode},
+    model::{Environment, Function, FunctionCode, FunctionLayer, LambdaSettings},
 };
 
 use crate::{
     args::patch::{remove, replace, variable},
     client::session::Session,
+    commands::apply::aws_account,
     error::CliError,
     input::archive::Archive,
 };
+
+/// The flag value that removes a setting.
+const NONE: &str = "none";
 
 /// The flags for the code and runtime of a function that runs on data nodes.
 #[derive(Debug, Args)]
@@ -26,8 +30,7 @@ pub(crate) struct Code {
     /// at most 50 MB (250 MB unpacked)
     #[arg(long, value_name = "FILE|DIR", conflicts_with_all = ["endpoint", "directory"])]
     zip_file: Option<PathBuf>,
-    /// Lambda runtime, such as nodejs20.x, python3.12 or provided.al2023; other nodejs, python and provided versions
-    /// are also accepted
+    /// Lambda runtime, such as nodejs20.x, python3.12, java21 or provided.al2023
     #[arg(long, value_name = "ID", conflicts_with = "endpoint")]
     runtime: Option<String>,
     /// Handler to call, as a file and a function name, such as index.handler
@@ -36,6 +39,16 @@ pub(crate) struct Code {
     /// Environment variable to set for the function; may be repeated
     #[arg(long = "variable", value_name = "NAME=VALUE", value_parser = variable, conflicts_with = "endpoint")]
     variables: Vec<(String, String)>,
+    /// Layer version to add to the code; may be repeated, and later layers override earlier ones. Replaces the current
+    /// list; `none` clears it
+    #[arg(long = "layer", value_name = "NAME:VERSION|ARN|none", conflicts_with = "endpoint")]
+    layers: Vec<String>,
+    /// Execution role. The function uses the credential with the role's name, or else the account's default credential
+    #[arg(long, value_name = "NAME|ARN|none", value_parser = NonEmptyStringValueParser::new(), conflicts_with = "endpoint")]
+    role: Option<String>,
+    /// AWS region in the function's ARN and in AWS_REGION [default: the account's region]
+    #[arg(long, value_name = "REGION|none", conflicts_with = "endpoint")]
+    region: Option<String>,
     /// Memory limit of each function process in MiB, 128 to 10240 [default: 128]
     #[arg(long, value_name = "MIB", conflicts_with = "endpoint")]
     memory_size: Option<i32>,
@@ -56,9 +69,13 @@ impl Code {
     /// The archive cannot be built or uploaded.
     pub(super) async fn apply_to(self, session: &Session, function: Function) -> Result<Function, CliError> {
         let code = self.location(session).await?;
+        let (layers, role) = (self.layers(), self.role_arn(session).await?.filter(|role| role != NONE));
         let variables = self.variables.into_iter().collect();
         Ok(Function {
             code,
+            layers,
+            lambda_settings: role.map(|role| LambdaSettings { role: Some(role), ..LambdaSettings::default() }),
+            region: self.region.filter(|region| region != NONE),
             runtime: self.runtime.unwrap_or_default(),
             handler: self.handler.unwrap_or_default(),
             environment: Some(Environment { variables }).filter(|environment| !environment.variables.is_empty()),
@@ -77,9 +94,15 @@ impl Code {
         let code = self.location(session).await?;
         // Code and an endpoint exclude each other.
         let others = code.is_some().then(|| remove("endpoint"));
+        let layers = (!self.layers.is_empty()).then(|| serde_json::json!(self.layers()).to_string());
+        let removable = [("lambdaSettings/role", self.role_arn(session).await?), ("region", self.region)];
+        let removable = removable.into_iter().filter_map(|(field, value)| {
+            value.map(|value| if value == NONE { remove(field) } else { replace(field, value) })
+        });
         let number = |number: Option<i32>| number.map(|number| number.to_string());
         let fields = [
             ("code", code.map(|code| serde_json::json!(code).to_string())),
+            ("layers", layers),
             ("runtime", self.runtime),
             ("handler", self.handler),
             ("memorySize", number(self.memory_size)),
@@ -91,7 +114,21 @@ impl Code {
             // Escape the name as in a JSON Pointer, because `/` separates path components.
             replace(format!("environment/variables/{}", name.replace('~', "~0").replace('/', "~1")), value)
         });
-        Ok(others.into_iter().chain(fields).chain(variables).collect())
+        Ok(others.into_iter().chain(fields).chain(removable).chain(variables).collect())
+    }
+
+    fn layers(&self) -> Vec<FunctionLayer> {
+        let references = self.layers.iter().filter(|_| self.layers != [NONE]);
+        references.map(|arn| FunctionLayer { arn: arn.clone(), code: None }).collect()
+    }
+
+    /// Returns `--role`, with a name expanded to an ARN in the cluster's account.
+    async fn role_arn(&self, session: &Session) -> Result<Option<String>, CliError> {
+        let Some(name) = self.role.as_deref().filter(|role| *role != NONE && !role.starts_with("arn:")) else {
+            return Ok(self.role.clone());
+        };
+        let account = aws_account(session).await?;
+        Ok(Some(format!("arn:{}:iam::{}:role/{name}", account.partition(), account.id())))
     }
 
     /// Returns the code that `--directory` or `--zip-file` selects. An archive is uploaded.

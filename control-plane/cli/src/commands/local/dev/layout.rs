@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use sluice_data::Confinement;
 
 use super::{
     node::{Role, Spec},
@@ -91,10 +92,19 @@ impl Layout {
     }
 
     /// Returns the startup specification of each data node.
-    pub(super) fn data_nodes(&self, backend_ca_file: Option<PathBuf>) -> impl Iterator<Item = Spec> {
+    pub(super) fn data_nodes(
+        &self,
+        backend_ca_file: Option<PathBuf>,
+        confinement: Confinement,
+    ) -> impl Iterator<Item = Spec> {
         let urls = self.admin_urls();
         self.stored.data.iter().enumerate().map(move |(index, ports)| {
-            let role = Role::Data { ports: *ports, control: urls.clone(), backend_ca_file: backend_ca_file.clone() };
+            let role = Role::Data {
+                ports: *ports,
+                control: urls.clone(),
+                backend_ca_file: backend_ca_file.clone(),
+                confinement,
+            };
             self.spec("data", index, role)
         })
     }
@@ -195,7 +205,7 @@ mod tests {
             Role::Data { .. } => usize::MAX,
         });
         assert_eq!(joins.collect::<Vec<_>>(), [0, 1, 2]);
-        let names = layout.data_nodes(None).map(|spec| spec.name).collect::<Vec<_>>();
+        let names = layout.data_nodes(None, Confinement::On).map(|spec| spec.name).collect::<Vec<_>>();
         assert_eq!(names, ["data-1"]);
     }
 }

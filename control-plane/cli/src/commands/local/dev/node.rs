@@ -9,8 +9,9 @@ use std::{
     time::Duration,
 };
 
+use clap::ValueEnum as _;
 use sluice_control::ControlNode;
-use sluice_data::DataNode;
+use sluice_data::{Confinement, DataNode};
 use sluice_identity::Identity;
 
 use super::{
@@ -57,6 +58,7 @@ pub(super) enum Role {
         ports: DataPorts,
         control: Vec<String>,
         backend_ca_file: Option<PathBuf>,
+        confinement: Confinement,
     },
 }
 
@@ -98,7 +100,7 @@ impl Spec {
                     flags.extend(["--join".into(), join.join(",").into()]);
                 }
             }
-            Role::Data { ports, control, backend_ca_file } => {
+            Role::Data { ports, control, backend_ca_file, confinement } => {
                 flag("--listen-http", local(ports.http).to_string());
                 flag("--listen-https", local(ports.https.unwrap_or(ANY)).to_string());
                 flag("--listen-operations", local(ports.operations).to_string());
@@ -109,6 +111,9 @@ impl Spec {
                 flag("--follow", control.join(","));
                 flag("--drain-delay", format!("{}ms", DRAIN_DELAY.as_millis()));
                 flag("--limits-functions", FUNCTIONS_MAX.to_string());
+                if let Some(mode) = confinement.to_possible_value() {
+                    flag("--functions-confinement", mode.get_name().to_owned());
+                }
                 if let Some(path) = backend_ca_file {
                     flags.extend(["--backend-ca-file".into(), path.into()]);
                 }
@@ -191,8 +196,11 @@ impl Node {
                 let node = ControlNode::start(spec.control_settings(*ports, join)?).await;
                 Running::Control(Box::new(node.map_err(|failure| failed(&failure))?))
             }
-            (RunMode::InProcess, Role::Data { ports, control, backend_ca_file }) => {
-                let node = DataNode::start(spec.data_settings(*ports, control, backend_ca_file.clone())).await;
+            (RunMode::InProcess, Role::Data { ports, control, backend_ca_file, confinement }) => {
+                let mut options =
+                    sluice_data::Options::from(spec.data_settings(*ports, control, backend_ca_file.clone()));
+                options.functions_confinement = *confinement;
+                let node = DataNode::start_with_options(options).await;
                 Running::Data(Box::new(node.map_err(|failure| failed(&failure))?))
             }
         };
@@ -273,9 +281,16 @@ mod tests {
         }
         let ports = DataPorts { http: 5, operations: 6, private: Some(7), peers: Some(8), https: Some(9) };
         let control = vec!["http://127.0.0.1:1".to_owned()];
-        let role = Role::Data { ports, control: control.clone(), backend_ca_file: Some("ca.pem".into()) };
+        let role = Role::Data {
+            ports,
+            control: control.clone(),
+            backend_ca_file: Some("ca.pem".into()),
+            confinement: Confinement::Off,
+        };
         let spec = Spec { name: "data-1".into(), folder: folder.path().join("d"), role };
-        let parsed = sluice_data::Settings::try_parse_from(["x".to_owned()].into_iter().chain(words(&spec))).unwrap();
+        let parsed = sluice_data::Options::try_parse_from(["x".to_owned()].into_iter().chain(words(&spec))).unwrap();
+        assert!(matches!(parsed.functions_confinement, Confinement::Off));
+        let parsed = parsed.settings;
         let settings = spec.data_settings(ports, &control, Some("ca.pem".into()));
         assert_eq!(parsed.backend_ca_file, settings.backend_ca_file);
         assert_eq!((parsed.listen_http, parsed.listen_operations), (settings.listen_http, settings.listen_operations));

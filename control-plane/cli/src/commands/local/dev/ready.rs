@@ -2,12 +2,12 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use sluice_proto::admin::ListNodesRequest;
+use sluice_proto::{admin::ListNodesRequest, model::Revision};
 use tokio::time::{sleep, timeout};
 
 use super::layout::Layout;
 use crate::{
-    client::{readiness::is_ready, session::Session},
+    client::{readiness::is_ready, rollout::node_states, session::Session},
     commands::admin::{cluster::cluster_status, node::list_nodes},
     error::CliError,
 };
@@ -32,6 +32,14 @@ pub(super) async fn all(session: &Session, layout: &Layout) -> Result<(), CliErr
     }
     control(session, voters).await?;
     until("all data nodes are serving", async || has_serving(session, data_nodes).await).await
+}
+
+/// Waits until the data nodes have applied `revision`.
+pub(super) async fn applied(session: &Session, revision: Option<Revision>) -> Result<(), CliError> {
+    until("all data nodes have the configuration", async || {
+        node_states(session, revision.clone()).await.is_ok_and(|nodes| nodes.iter().all(|node| node.state != "waiting"))
+    })
+    .await
 }
 
 async fn until(what: &str, condition: impl AsyncFn() -> bool) -> Result<(), CliError> {

@@ -1,0 +1,44 @@
+//! The flags of `account set` for other AWS services and public layers.
+
+use clap::{Args, builder::NonEmptyStringValueParser};
+use sluice_proto::{admin::PatchOperation, model::Account};
+
+use super::NONE;
+use crate::args::patch::{remove, replace, variable};
+
+#[derive(Debug, Args)]
+pub(super) struct ServiceFlags {
+    /// Credential for relayed calls, and for roles that have no credential of their name. Needs the role admin
+    #[arg(long, value_name = "NAME|none")]
+    default_credential: Option<String>,
+    /// AWS services, by signing name, whose calls the management port relays with the default credential; `*` is every
+    /// service that Sluice lacks. Replaces the current list. Needs the role admin
+    #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+    #[arg(value_name = "SERVICE[,SERVICE...]|none")]
+    relay_services: Option<Vec<String>>,
+    /// Use a layer of this cluster in place of the public layer with this ARN; an ARN without a version covers all
+    /// versions. `ARN=none` removes the mapping; may be repeated
+    #[arg(long, value_parser = variable, value_name = "ARN=NAME[:VERSION]")]
+    layer_mapping: Vec<(String, String)>,
+}
+
+impl ServiceFlags {
+    /// Returns the changes to an existing account.
+    pub(super) fn operations(&self) -> Vec<PatchOperation> {
+        let credential = self.default_credential.iter().map(|name| ("defaultCredential".to_owned(), name.clone()));
+        let services = self.relay_services.iter().map(|names| ("relayServices".to_owned(), names.join(",")));
+        let mappings = self.layer_mapping.iter().map(|(arn, layer)| (format!("layerMappings/{arn}"), layer.clone()));
+        let fields = credential.chain(services).chain(mappings);
+        fields.map(|(path, value)| if value == NONE { remove(path) } else { replace(path, value) }).collect()
+    }
+
+    /// Returns a new account with only these settings.
+    pub(super) fn into_account(self) -> Account {
+        Account {
+            default_credential: self.default_credential.filter(|name| name != NONE),
+            relay_services: self.relay_services.filter(|names| *names != [NONE]).unwrap_or_default(),
+            layer_mappings: self.layer_mapping.into_iter().filter(|(_, layer)| layer != NONE).collect(),
+            ..Account::default()
+        }
+    }
+}
