@@ -1,7 +1,7 @@
 //! `migrate aws`: copies the deployed configuration of an AWS account into the cluster.
 //!
 //! Each kind of AWS resource has a module that reads it, compares it with the cluster and adds to the report.
-//! Objects retain their AWS IDs, which is how a later run finds them. Certificates and WAF resources are copied only if a
+//! Objects retain their AWS IDs, which is how a later run finds them. Functions, certificates and WAF resources are copied only if a
 //! stage or domain uses them, because an account also has those of other services.
 //! A stage is not copied if that would serve it with less protection than it has on AWS.
 
@@ -10,6 +10,7 @@ mod certificates;
 mod definition;
 mod dependencies;
 mod domains;
+mod functions;
 mod members;
 mod migration;
 mod report;
@@ -28,6 +29,7 @@ use clap::{Args, Subcommand};
 
 use self::{
     aws::{AwsClient, SourceFlags},
+    functions::FunctionFlags,
     migration::{Migration, Target},
     report::Report,
 };
@@ -38,15 +40,15 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Copy deployed REST, HTTP and WebSocket APIs, their stages and authorizers, usage plans, API keys, custom domains
+    /// Copy deployed REST, HTTP and WebSocket APIs, their stages, authorizers and functions, usage plans, API keys, custom domains
     /// and web ACLs from an AWS account, and report what could not be copied
     Aws(FromAws),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command only reads from AWS; it needs the IAM permission apigateway:GET, and read access to the web ACLs,
-certificates and trust stores in use. It finds credentials as the AWS CLI does.
+The command only reads from AWS; it needs the IAM permission apigateway:GET, and read access to the functions,
+layers, web ACLs, certificates and trust stores in use. It finds credentials as the AWS CLI does.
 APIs, usage plans and keys retain their IDs, and keys their values. Run it again to copy later changes.
 
 The exit status is 1 if something failed to copy. Everything else is still copied.
@@ -69,11 +71,18 @@ pub(crate) struct FromAws {
     /// Use the web ACL that has this ID in this cluster instead of copying it from AWS; may be repeated
     #[arg(long = "local-web-acl", value_name = "ID")]
     local_web_acls: Vec<String>,
+    /// Copy web ACLs without their rule of this name, such as one that Sluice cannot enforce. The copies then allow the
+    /// requests that the rule blocks; may be repeated
+    #[arg(long = "omit-waf-rule", value_name = "NAME")]
+    omitted_waf_rules: Vec<String>,
+    #[command(flatten)]
+    functions: FunctionFlags,
 }
 
 impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
-        let Self::Aws(FromAws { source, apis, dry_run, overwrite, local_web_acls }) = self;
+        let Self::Aws(FromAws { source, apis, dry_run, overwrite, local_web_acls, omitted_waf_rules, functions }) =
+            self;
         let target = Target::new(session, dry_run);
         let aws = AwsClient::connect(source, target.generation().await?).await?;
         session.output.note(&format!("reading region {} from {}", aws.region, aws.endpoint));
@@ -83,6 +92,10 @@ impl Command {
             selected_apis: &apis,
             overwrite,
             local_web_acls: &local_web_acls,
+            omitted_waf_rules: &omitted_waf_rules,
+            function_flags: &functions,
+            function_arns: BTreeMap::new(),
+            account: target.account().await?,
             available: BTreeMap::new(),
             report: Report::default(),
         };

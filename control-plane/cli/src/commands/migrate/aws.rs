@@ -1,4 +1,6 @@
-//! A read-only client of AWS. It sends GET requests to API Gateway and S3, and the [`Read`] operations to other services.
+//! A read-only client of AWS. It sends GET requests to API Gateway, Lambda and S3, and the [`Read`] operations to other services.
+
+mod lambda;
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -44,8 +46,12 @@ const RULES_PAGE_SIZE: &str = "100";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The services other than API Gateway, by signing name, with the variable that sets the endpoint of each.
-const ENDPOINT_VARIABLES: [(&str, &str); 3] =
-    [("acm", "AWS_ENDPOINT_URL_ACM"), ("s3", "AWS_ENDPOINT_URL_S3"), ("wafv2", "AWS_ENDPOINT_URL_WAFV2")];
+const ENDPOINT_VARIABLES: [(&str, &str); 4] = [
+    ("acm", "AWS_ENDPOINT_URL_ACM"),
+    ("lambda", "AWS_ENDPOINT_URL_LAMBDA"),
+    ("s3", "AWS_ENDPOINT_URL_S3"),
+    ("wafv2", "AWS_ENDPOINT_URL_WAFV2"),
+];
 
 /// An operation of a service that uses AWS's JSON protocol, in which reads are POST requests too.
 #[derive(Debug, Clone, Copy)]

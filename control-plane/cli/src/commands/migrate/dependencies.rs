@@ -1,4 +1,4 @@
-//! Reports what a copied stage needs from the cluster: functions, VPC links, credentials and identities.
+//! Copies the functions of a stage, and reports what else it needs from the cluster: VPC links, credentials and identities.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +6,7 @@ use sluice_openapi::ImportedApi;
 use sluice_proto::model::{Kind, RestApi, Stage};
 
 use super::{
+    functions::{self, FunctionRef},
     migration::Migration,
     report::Item,
     route_definition::RouteDefinition,
@@ -18,8 +19,8 @@ const VPC_LINK: &str = "VPC_LINK";
 /// The external resources that an API definition refers to.
 pub(super) struct Dependencies<'a> {
     settings: &'a RestApi,
-    /// The URIs of the authorizers and of the integrations that are not private.
-    uris: Vec<&'a str>,
+    /// The URIs of the authorizers and of the integrations that are not private, each with its role.
+    uris: Vec<(&'a str, &'a str)>,
     /// The link ID of each private integration, with the ARN that it names, if any.
     vpc_links: Vec<(&'a str, &'a str)>,
     has_service_subtype: bool,
@@ -30,10 +31,10 @@ impl<'a> Dependencies<'a> {
     pub(super) fn from_rest_api(api: &'a ImportedApi) -> Self {
         let integrations = api.methods.iter().filter_map(|method| method.method_integration.as_ref());
         let (private, public): (Vec<_>, Vec<_>) = integrations.partition(|one| one.connection_type() == VPC_LINK);
-        let authorizers = api.authorizers.iter().map(|one| one.authorizer_uri());
+        let authorizers = api.authorizers.iter().map(|one| (one.authorizer_uri(), one.authorizer_credentials()));
         Self {
             settings: &api.rest_api,
-            uris: public.into_iter().map(|one| one.uri()).chain(authorizers).collect(),
+            uris: public.into_iter().map(|one| (one.uri(), one.credentials())).chain(authorizers).collect(),
             vpc_links: private.into_iter().map(|one| (one.connection_id(), one.integration_target())).collect(),
             has_service_subtype: false,
             uses_iam: api.methods.iter().any(|method| method.authorization_type() == "AWS_IAM"),
@@ -43,42 +44,49 @@ impl<'a> Dependencies<'a> {
     pub(super) fn from_route_api(api: &'a RouteDefinition) -> Self {
         let (private, public): (Vec<_>, Vec<_>) =
             api.integrations.iter().partition(|one| one.connection_type() == VPC_LINK);
-        let authorizers = api.authorizers.iter().map(|one| one.authorizer_uri());
+        let authorizers = api.authorizers.iter().map(|one| (one.authorizer_uri(), one.authorizer_credentials()));
         Self {
             settings: &api.api,
-            uris: public.into_iter().map(|one| one.integration_uri()).chain(authorizers).collect(),
+            uris: public
+                .into_iter()
+                .map(|one| (one.integration_uri(), one.credentials_arn()))
+                .chain(authorizers)
+                .collect(),
             vpc_links: private.into_iter().map(|one| (one.connection_id(), one.integration_uri())).collect(),
             has_service_subtype: api.integrations.iter().any(|one| one.integration_subtype.is_some()),
             uses_iam: api.routes.iter().any(|route| route.authorization_type() == "AWS_IAM"),
         }
     }
 
-    pub(super) async fn report(
+    pub(super) async fn provide(
         &self,
-        migration: &Migration<'_>,
+        migration: &mut Migration<'_>,
         stage: &Stage,
         item: &mut Item,
     ) -> Result<(), CliError> {
-        let target = migration.target;
-        let uris: BTreeSet<_> = self.uris.iter().map(|uri| substituted(uri, stage)).collect();
+        let uris: BTreeSet<_> = self.uris.iter().map(|(uri, _)| substituted(uri, stage)).collect();
         let links: BTreeSet<_> = self.vpc_links.iter().map(|(id, _)| substituted(id, stage)).collect();
         for name in uris.iter().chain(&links).filter_map(|text| unset_variable(text)) {
             let message = format!("stage variable {name} is not set, so requests that need it fail");
             item.warn("stage-variable-missing", message, "set it on AWS, then migrate again");
         }
-        let functions: BTreeSet<_> = uris.iter().filter_map(|uri| function_name(uri)).collect();
-        for name in functions.into_iter().filter(|name| unset_variable(name).is_none()) {
-            if target.find(Kind::Function, &[name]).await?.is_none() {
+        let functions: BTreeSet<_> = uris.iter().filter_map(|uri| FunctionRef::from_uri(uri)).collect();
+        for function in functions.into_iter().filter(|function| unset_variable(function.arn).is_none()) {
+            if !functions::copy(migration, function).await? {
+                let name = function.name;
                 let message = format!("function {name} is not copied; requests that need it fail until it exists here");
                 item.warn("function-missing", message, format!("create it with `sluice function create {name}`"));
             }
         }
+        self.report_invocation_roles(migration, stage, item).await?;
         let destination =
             |(id, arn): &(&str, &str)| Destination { link_id: substituted(id, stage), arn: substituted(arn, stage) };
         let destinations = self.vpc_links.iter().map(destination);
         let destinations = destinations.filter(|found| unset_variable(&found.link_id).is_none()).collect();
         vpc_links::report(&destinations, migration, item).await?;
-        if self.has_service_subtype || uris.iter().any(|uri| uri.starts_with("arn:") && function_name(uri).is_none()) {
+        if self.has_service_subtype
+            || uris.iter().any(|uri| uri.starts_with("arn:") && FunctionRef::from_uri(uri).is_none())
+        {
             let message = "the API calls AWS services, and the IAM roles for those calls are not copied";
             item.warn("role-not-copied", message, "provide access keys with `sluice credential create`");
         }
@@ -88,6 +96,29 @@ impl<'a> Dependencies<'a> {
             item.warn("identities-not-copied", message, "create the callers with `sluice iam`");
         }
         report_access(self.settings, item);
+        Ok(())
+    }
+
+    async fn report_invocation_roles(
+        &self,
+        migration: &Migration<'_>,
+        stage: &Stage,
+        item: &mut Item,
+    ) -> Result<(), CliError> {
+        let calls = self.uris.iter().filter(|(uri, _)| FunctionRef::from_uri(&substituted(uri, stage)).is_some());
+        let roles: BTreeSet<_> = calls.map(|(_, role)| substituted(role, stage)).collect();
+        for name in roles.iter().filter_map(|role| role.split_once(":role/")?.1.rsplit('/').next()) {
+            if unset_variable(name).is_none() && migration.target.find(Kind::IamRole, &[name]).await?.is_none() {
+                let message = format!(
+                    "the API invokes functions as the role {name}, which is not copied, so functions with a policy deny it"
+                );
+                item.warn(
+                    "invocation-role-missing",
+                    message,
+                    "create the role here, and allow it lambda:InvokeFunction",
+                );
+            }
+        }
         Ok(())
     }
 }
@@ -112,10 +143,4 @@ fn substituted(text: &str, stage: &Stage) -> String {
     let replace =
         |text: String, (name, value): (&String, &String)| text.replace(&format!("${{stageVariables.{name}}}"), value);
     stage.variables.iter().fold(text.to_owned(), replace)
-}
-
-/// Returns the function's name in the URI of a Lambda integration or authorizer.
-fn function_name(uri: &str) -> Option<&str> {
-    let (_, function) = uri.strip_prefix("arn:")?.split_once(":function:")?;
-    function.split([':', '/']).next().filter(|name| !name.is_empty())
 }

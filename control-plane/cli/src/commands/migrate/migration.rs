@@ -7,14 +7,15 @@ use std::{
 
 use bytes::Bytes;
 use serde_json::Value;
-use sluice_model::limits::PAGE_SIZE_MAX;
+use sluice_model::{AwsAccount, ids::ACCOUNT_ID, limits::PAGE_SIZE_MAX};
 use sluice_proto::{
     admin::{Delete, GetRequest, ImportStart, ListRequest, operation},
-    model::{Diagnostic, Kind, Ref, document},
+    model::{Account, Diagnostic, Kind, Ref, document},
 };
 
 use super::{
     aws::{AwsClient, NOT_FOUND},
+    functions::FunctionFlags,
     report::{Effect, Item, Report},
 };
 use crate::{
@@ -25,6 +26,7 @@ use crate::{
     },
     commands::apis::{api::import_bytes, deployment::diff::changes_since},
     error::CliError,
+    input::archive::Archive,
     output::{Format, Output},
 };
 
@@ -37,12 +39,28 @@ pub(super) struct Migration<'a> {
     pub(super) overwrite: bool,
     /// The IDs given with `--local-web-acl`.
     pub(super) local_web_acls: &'a [String],
+    /// The names given with `--omit-waf-rule`.
+    pub(super) omitted_waf_rules: &'a [String],
+    pub(super) function_flags: &'a FunctionFlags,
+    /// The ARN on AWS of each function copied so far, by name.
+    pub(super) function_arns: BTreeMap<String, String>,
+    /// The cluster's account settings.
+    pub(super) account: Account,
     /// Whether each dependency processed so far, such as a certificate or web ACL, is available in the cluster. Indexed by kind and key.
     pub(super) available: BTreeMap<(Kind, String), bool>,
     pub(super) report: Report,
 }
 
 impl Migration<'_> {
+    pub(super) fn aws_account(&self) -> AwsAccount {
+        AwsAccount::from_document(&self.account)
+    }
+
+    /// Returns the region in `arn`, unless it is the cluster's.
+    pub(super) fn other_region(&self, arn: &str) -> Option<String> {
+        arn.split(':').nth(3).filter(|region| *region != self.aws_account().region()).map(str::to_owned)
+    }
+
     pub(super) fn includes(&self, api_id: &str) -> bool {
         self.selected_apis.is_empty() || self.selected_apis.iter().any(|selected| selected == api_id)
     }
@@ -100,6 +118,22 @@ impl Target {
     pub(super) async fn generation(&self) -> Result<String, CliError> {
         let reply = self.session.list(ListRequest { kind: Kind::Account.into(), ..ListRequest::default() }).await?;
         Ok(reply.revision.unwrap_or_default().generation)
+    }
+
+    pub(super) async fn account(&self) -> Result<Account, CliError> {
+        Ok(match self.find(Kind::Account, &[ACCOUNT_ID]).await? {
+            Some(document::Kind::Account(account)) => account,
+            _ => Account::default(),
+        })
+    }
+
+    /// Returns whether the archive with this digest must be uploaded.
+    pub(super) async fn needs_code(&self, sha256: &str) -> Result<bool, CliError> {
+        Ok(!self.dry_run && self.session.find_code(sha256).await?.is_none())
+    }
+
+    pub(super) async fn upload_code(&self, archive: &Archive) -> Result<(), CliError> {
+        self.session.upload_code(archive).await.map(drop)
     }
 
     /// Returns whether an API exists and its definition differs from all of its deployments.

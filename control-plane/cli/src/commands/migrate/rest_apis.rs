@@ -1,7 +1,7 @@
 //! Copies REST APIs, one stage at a time, because each stage may serve a different deployment.
 
 use serde_json::Value;
-use sluice_proto::model::{Kind, RestApi, Stage, document};
+use sluice_proto::model::{Authorizer, Kind, RestApi, Stage, document};
 
 use super::{
     definition::Definition,
@@ -66,7 +66,7 @@ fn unescaped(policy: String) -> String {
 }
 
 async fn copy_stage(
-    migration: &Migration<'_>,
+    migration: &mut Migration<'_>,
     api: &RestApi,
     local: &LocalApi,
     object: Value,
@@ -80,7 +80,7 @@ async fn copy_stage(
     };
     stages::check_settings(migration, &mut stage, item)?;
     let definition = Definition::read(migration.aws, api, &stage, item).await?;
-    Dependencies::from_rest_api(&definition.api).report(migration, &stage, item).await?;
+    Dependencies::from_rest_api(&definition.api).provide(migration, &stage, item).await?;
 
     let deployment = stages::deployment(&api.id, definition.deployment_id(), &stage);
     let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());
@@ -96,10 +96,47 @@ async fn copy_stage(
             let empty = RestApi { id: api.id.clone(), name: api.name.clone(), ..RestApi::default() };
             target.change(vec![put(document::Kind::RestApi(empty), Some(0))]).await?;
         }
+        reserve_authorizer_ids(migration, &api.id, &definition.api.authorizers, item).await?;
         target.import(&api.id, &api.name, definition.file).await?;
         operations.push(put(document::Kind::Deployment(deployment), Some(0)));
     }
     operations.push(put(document::Kind::Stage(desired), None));
     stages::commit(target, operations, item).await?;
     Ok(effect)
+}
+
+/// Creates the Lambda authorizers with their IDs on AWS, which the policies of their functions name. An import matches
+/// authorizers by name and retains their IDs.
+async fn reserve_authorizer_ids(
+    migration: &Migration<'_>,
+    api_id: &str,
+    authorizers: &[Authorizer],
+    item: &mut Item,
+) -> Result<(), CliError> {
+    let authorizers: Vec<_> = authorizers.iter().filter(|one| one.authorizer_uri.is_some()).collect();
+    if authorizers.is_empty() {
+        return Ok(());
+    }
+    let local = migration.target.list(Kind::Authorizer, &[api_id]).await?;
+    for object in migration.aws.list(&["restapis", api_id, "authorizers"], &[]).await? {
+        let (id, name) = (text(&object, "id"), text(&object, "name"));
+        let Some(authorizer) = authorizers.iter().copied().find(|one| one.name == name) else { continue };
+        let local_id = local.iter().find_map(|found| match found {
+            document::Kind::Authorizer(one) if one.name == name => Some(&one.id),
+            _ => None,
+        });
+        match local_id {
+            None => {
+                let copy = Authorizer { id: id.to_owned(), api_id: api_id.to_owned(), ..authorizer.clone() };
+                migration.target.change(vec![put(document::Kind::Authorizer(copy), None)]).await?;
+            }
+            Some(local_id) if local_id != id => {
+                let message =
+                    format!("authorizer {name} has the ID {local_id} here, so a permission for {id} does not cover it");
+                item.warn("authorizer-id-differs", message, "delete the API here, then migrate again");
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(())
 }

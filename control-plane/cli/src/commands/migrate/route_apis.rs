@@ -77,7 +77,7 @@ fn serves_current_definition(stage: &Value) -> bool {
 }
 
 async fn copy_stage(
-    migration: &Migration<'_>,
+    migration: &mut Migration<'_>,
     current: &RouteDefinition,
     local: &LocalApi,
     object: Value,
@@ -98,7 +98,7 @@ async fn copy_stage(
         return Ok(Effect::Skipped);
     };
     stages::reject_encrypted(definition.integrations.iter().flat_map(|integration| &integration.request_parameters))?;
-    Dependencies::from_route_api(&definition).report(migration, &stage, item).await?;
+    Dependencies::from_route_api(&definition).provide(migration, &stage, item).await?;
 
     let deployment = stages::deployment(api_id, definition.deployment_id(), &stage);
     let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());

@@ -141,8 +141,8 @@ pub(super) fn check_settings(migration: &Migration<'_>, stage: &mut Stage, item:
         let id = id_from_arn(arn);
         if migration.is_available(Kind::WebAcl, id) != Some(true) {
             let message = format!(
-                "the stage is not copied, because its web ACL {arn} is not; change the web ACL on AWS, or create one with \
-                 the ID {id} in this cluster and pass --local-web-acl {id}"
+                "the stage is not copied, because its web ACL {arn} is not; change the web ACL on AWS, leave out a rule \
+                 with --omit-waf-rule NAME, or create a web ACL with the ID {id} in this cluster and pass --local-web-acl {id}"
             );
             return Err(CliError::new(Exit::Failed, "web-acl-not-copied", message));
         }

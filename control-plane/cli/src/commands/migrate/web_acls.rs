@@ -1,4 +1,4 @@
-//! Copies a web ACL with the rule groups and sets that it refers to. It is copied with all of its rules or not at all.
+//! Copies a web ACL with the rule groups and sets that it refers to. No rule is left out unless `--omit-waf-rule` names it.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use sluice_waf::id_from_arn;
 
 use super::{
     aws::{NOT_FOUND, Read},
-    members::{self, take},
+    members::{self, take, text},
     migration::Migration,
     report::{Effect, Item, require_valid},
 };
@@ -43,7 +43,7 @@ async fn copy_web_acl(migration: &mut Migration<'_>, arn: &str, item: &mut Item)
     if WafKind::WebAcl.id_from_reference(arn).is_none() {
         return Err(CliError::failed(format!("{arn} is not a web ACL of wafv2; WAF Classic is not supported")));
     }
-    let mut acl: WebAcl = read(migration, "WebACL", arn).await?;
+    let mut acl: WebAcl = read(migration, "WebACL", arn, item).await?;
     require_valid(sluice_waf::check_web_acl(&acl, &[]))?;
     (acl.id, acl.tags) = (id.to_owned(), read_tags(migration, arn).await?);
     acl.logging_configuration =
@@ -105,17 +105,17 @@ async fn copy_referenced(
     let tags = read_tags(migration, arn).await?;
     let (desired, document) = match kind {
         Kind::IpSet => {
-            let set = IpSet { id, tags, ..read(migration, "IPSet", arn).await? };
+            let set = IpSet { id, tags, ..read(migration, "IPSet", arn, item).await? };
             require_valid(sluice_waf::check_ip_set(&set))?;
             (comparable(&set), document::Kind::IpSet(set))
         }
         Kind::RegexPatternSet => {
-            let set = RegexPatternSet { id, tags, ..read(migration, "RegexPatternSet", arn).await? };
+            let set = RegexPatternSet { id, tags, ..read(migration, "RegexPatternSet", arn, item).await? };
             require_valid(sluice_waf::check_regex_pattern_set(&set))?;
             (comparable(&set), document::Kind::RegexPatternSet(set))
         }
         _ => {
-            let group = RuleGroup { id, tags, ..read(migration, "RuleGroup", arn).await? };
+            let group = RuleGroup { id, tags, ..read(migration, "RuleGroup", arn, item).await? };
             // This also rejects a group that refers to a group, so the recursion ends.
             require_valid(sluice_waf::check_rule_group(&group))?;
             copy_references(migration, &group.rules).await?;
@@ -126,7 +126,12 @@ async fn copy_referenced(
 }
 
 /// Reads the settings of a resource. `shape` is AWS's name for its kind.
-async fn read<D: DeserializeOwned>(migration: &Migration<'_>, shape: &'static str, arn: &str) -> Result<D, CliError> {
+async fn read<D: DeserializeOwned>(
+    migration: &Migration<'_>,
+    shape: &'static str,
+    arn: &str,
+    item: &mut Item,
+) -> Result<D, CliError> {
     let (name, id) = name_and_id(arn);
     // Only an ARN can name a rule group that another account shares.
     let input =
@@ -136,6 +141,15 @@ async fn read<D: DeserializeOwned>(migration: &Migration<'_>, shape: &'static st
     };
     // A web ACL's capacity is derived from its rules.
     members.retain(|name, _| !(name == "Capacity" && shape == "WebACL"));
+    if let Some(Value::Array(rules)) = members.get_mut("Rules").filter(|_| shape == "WebACL") {
+        for rule in
+            rules.extract_if(.., |rule| migration.omitted_waf_rules.iter().any(|name| name == text(rule, "Name")))
+        {
+            let message =
+                format!("the rule {} is omitted, so it neither blocks nor labels requests here", text(&rule, "Name"));
+            item.warn("waf-rule-omitted", message, "");
+        }
+    }
     waf::remove_inert_members(&mut members);
     waf::from_aws(members).map_err(|problem| CliError::new(Exit::Failed, "unsupported", problem))
 }

@@ -1,0 +1,162 @@
+//! Copies the functions that stages call, with their aliases, the versions in use, policies and layers.
+//!
+//! A copy has the tag [`SOURCE_TAG`]. A function without it is replaced only on request.
+
+mod code;
+mod source;
+
+use clap::Args;
+use sluice_model::{
+    function::{has_policy, version_number},
+    level::leveled,
+};
+use sluice_proto::model::{Function, Kind, document};
+
+use super::{
+    aws::NOT_FOUND,
+    migration::Migration,
+    report::{Effect, Item, require_valid},
+};
+use crate::error::{CliError, Exit};
+
+/// The tag with the ARN of the function that was copied.
+const SOURCE_TAG: &str = "sluice:migrated-from";
+/// A resource policy that allows nothing.
+const EMPTY_POLICY: &str = r#"{"Statement":[]}"#;
+
+#[derive(Debug, Args)]
+pub(super) struct FunctionFlags {
+    /// Copy no functions or layers; stages call this cluster's functions of the same names
+    #[arg(long)]
+    skip_functions: bool,
+    /// Replace this cluster's function with this name, although it is not a copy of the one on AWS; may be repeated
+    #[arg(long = "replace-function", value_name = "NAME", conflicts_with = "skip_functions")]
+    replaced: Vec<String>,
+}
+
+/// The function in the URI of an integration or authorizer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FunctionRef<'a> {
+    pub(super) name: &'a str,
+    /// The ARN without a qualifier.
+    pub(super) arn: &'a str,
+    /// The qualifier, if it is a version number.
+    version: Option<i32>,
+}
+
+impl<'a> FunctionRef<'a> {
+    pub(super) fn from_uri(uri: &'a str) -> Option<Self> {
+        const SEPARATOR: &str = ":function:";
+        let (prefix, rest) = uri.split_once(SEPARATOR).filter(|_| uri.starts_with("arn:"))?;
+        let mut parts = rest.split('/').next()?.split(':');
+        let name = parts.next().filter(|name| !name.is_empty())?;
+        let arn = &uri[prefix.rfind("arn:")?..prefix.len() + SEPARATOR.len() + name.len()];
+        Some(Self { name, arn, version: parts.next().and_then(version_number) })
+    }
+}
+
+/// Copies a function unless this run already has, and returns whether the cluster has a function of that name.
+///
+/// # Errors
+/// The name belongs to a function of another account or region, which the stage must not call instead.
+pub(super) async fn copy(migration: &mut Migration<'_>, function: FunctionRef<'_>) -> Result<bool, CliError> {
+    let (FunctionRef { name, arn, version }, flags) = (function, migration.function_flags);
+    let existing = match migration.target.find(Kind::Function, &[name]).await? {
+        Some(document::Kind::Function(existing)) => Some(existing),
+        _ => None,
+    };
+    let exists = existing.is_some();
+    if flags.skip_functions {
+        return Ok(exists);
+    }
+    let may_replace = flags.replaced.iter().any(|replaced| replaced == name);
+    let origin = existing.as_ref().and_then(|existing| existing.tags.get(SOURCE_TAG));
+    if let Some(other) =
+        migration.function_arns.get(name).or(origin.filter(|_| !may_replace)).filter(|other| *other != arn)
+    {
+        let message = format!(
+            "the stage calls {arn}, but this cluster's function {name} is a copy of {other}; pass --skip-functions to \
+             call that copy, or --replace-function {name} with --api"
+        );
+        return Err(CliError::new(Exit::Failed, "function-name-conflict", message));
+    }
+    let id = version.map_or_else(|| name.to_owned(), |number| format!("{name}:{number}"));
+    if let Some(is_available) = migration.is_available(Kind::Function, &id) {
+        return Ok(is_available || exists);
+    }
+    let mut item = Item::new("Function", &id, name);
+    let result = if exists && origin.is_none() && !may_replace {
+        let message = "this cluster already has a function of this name, which is used without a comparison";
+        item.warn("function-local", message, format!("to copy the one on AWS, pass --replace-function {name}"));
+        Ok(Effect::Skipped)
+    } else {
+        copy_function(migration, function, existing, &mut item).await
+    };
+    if !exists && result.as_ref().is_err_and(|error| error.code == NOT_FOUND) {
+        // The stage is equally broken on AWS, and gets a warning.
+        migration.available.insert((Kind::Function, id), false);
+        return Ok(false);
+    }
+    let is_copied = migration.record_shared((Kind::Function, &id), item, result)?;
+    if is_copied {
+        migration.function_arns.insert(name.to_owned(), arn.to_owned());
+    }
+    Ok(is_copied || exists)
+}
+
+async fn copy_function(
+    migration: &mut Migration<'_>,
+    function: FunctionRef<'_>,
+    existing: Option<Function>,
+    item: &mut Item,
+) -> Result<Effect, CliError> {
+    let mut desired = match source::read(migration, function, item).await {
+        Err(error) if error.code == code::NOT_EXPORTED => {
+            item.warn(code::NOT_EXPORTED, error.message, "");
+            return Ok(Effect::Skipped);
+        }
+        desired => desired?,
+    };
+    desired.tags.insert(SOURCE_TAG.to_owned(), function.arn.to_owned());
+    if let Some(existing) = &existing {
+        retain_local_state(&mut desired, existing);
+    }
+    let owner = function.arn.split(':').nth(4).unwrap_or_default();
+    if !has_policy(&desired) {
+        let message = "the function has no resource policy, so every API of this cluster can invoke it";
+        item.warn("function-unrestricted", message, "restrict it with `aws lambda add-permission`");
+    } else if !migration.aws_account().own_ids().any(|id| id == owner) {
+        let message = format!("the function's policy is for account {owner}, so it may deny this cluster's APIs");
+        item.warn("account-differs", message, format!("run `sluice account set --account-id {owner}`"));
+    }
+    let desired = leveled(desired);
+    require_valid(sluice_model::check::function::check(&desired).into_messages())?;
+    let effect = Effect::between(existing.map(comparable).as_ref(), &comparable(desired.clone()));
+    migration.target.store(document::Kind::Function(desired), effect, item).await
+}
+
+fn retain_local_state(desired: &mut Function, existing: &Function) {
+    if desired.tags.get(SOURCE_TAG) == existing.tags.get(SOURCE_TAG) {
+        // Other stages may call the versions that were copied earlier, and only their policies can change.
+        let mut versions = existing.versions.clone();
+        for (number, version) in std::mem::take(&mut desired.versions) {
+            let policy = version.policy.clone();
+            versions.entry(number).or_insert(version).policy = policy;
+        }
+        desired.versions = versions;
+        desired.provisioned_concurrent_executions = existing.provisioned_concurrent_executions;
+        // AWS's default is no limit, so one that was raised here remains. A 0 was AWS's, and disabled the function.
+        let local_limit = existing.reserved_concurrent_executions.filter(|limit| *limit > 0);
+        desired.reserved_concurrent_executions = desired.reserved_concurrent_executions.or(local_limit);
+    }
+    // Revoking the last permission on AWS must not open the function to every API.
+    if has_policy(existing) && !has_policy(desired) {
+        desired.policy = Some(EMPTY_POLICY.to_owned());
+    }
+}
+
+/// Clears the fields that the cluster maintains.
+fn comparable(mut function: Function) -> Function {
+    function.layers.iter_mut().for_each(|layer| layer.code = None);
+    Function { level: 0, last_version: None, last_modified: None, ..function }
+}

@@ -1,0 +1,166 @@
+//! Reads a function from Lambda and converts it to a document.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use sluice_model::function::{at_version, version_number};
+use sluice_proto::model::{Environment, Function, FunctionAlias, FunctionVersion, LambdaSettings};
+
+use super::{FunctionRef, code};
+use crate::{
+    commands::migrate::{
+        aws::{AwsClient, NOT_FOUND},
+        members::{self, optional_text, text},
+        migration::Migration,
+        report::Item,
+    },
+    error::{CliError, Exit},
+};
+
+const API_VERSION: &str = "2015-03-31";
+/// The highest concurrency of a function on one data node.
+const CONCURRENCY_MAX: i32 = 1_000;
+/// The settings that a copy lacks, as JSON pointers, with the consequence.
+const UNSUPPORTED: [(&str, &str); 4] = [
+    (
+        "/VpcConfig/SubnetIds/0",
+        "VpcConfig is not copied: the function uses its data node's network, without security groups",
+    ),
+    ("/FileSystemConfigs/0", "FileSystemConfigs is not copied: mount the file system on the data nodes"),
+    ("/KMSKeyArn", "KMSKeyArn is not copied: the cluster's key encrypts the variables"),
+    ("/DurableConfig", "DurableConfig is not copied: durable executions are not available"),
+];
+
+/// Reads a function with its aliases, their versions and the version in `reference`. Copies its code and layers.
+pub(super) async fn read(
+    migration: &mut Migration<'_>,
+    reference: FunctionRef<'_>,
+    item: &mut Item,
+) -> Result<Function, CliError> {
+    let (aws, arn) = (migration.aws, reference.arn);
+    let path = [API_VERSION, "functions", arn];
+    let response = aws.get_lambda(arn, &path, &[]).await?;
+    let latest = convert(migration, &response, item).await?;
+    let aliases = read_aliases(aws, arn).await?;
+    let targets =
+        aliases.values().flat_map(|alias| alias.additional_version_weights.keys().chain([&alias.function_version]));
+    let numbers: BTreeSet<_> = targets.filter_map(|target| version_number(target)).chain(reference.version).collect();
+    let mut versions = BTreeMap::new();
+    for number in numbers.iter().map(i32::to_string) {
+        let response = aws.get_lambda(arn, &path, &[("Qualifier", &number)]).await?;
+        let version = convert(migration, &response, item).await?;
+        let policy = read_policy(aws, arn, Some(&number)).await?;
+        versions.insert(number, FunctionVersion { policy, ..version });
+    }
+    let concurrency = integer(&response["Concurrency"]["ReservedConcurrentExecutions"]);
+    Ok(Function {
+        function_name: reference.name.to_owned(),
+        region: migration.other_region(arn),
+        tags: members::tags(&response["Tags"]),
+        reserved_concurrent_executions: concurrency.map(|limit| limit.min(CONCURRENCY_MAX)),
+        policy: read_policy(aws, arn, None).await?,
+        aliases,
+        versions,
+        ..at_version(&Function::default(), latest)
+    })
+}
+
+/// Converts a response of `GetFunction`.
+async fn convert(
+    migration: &mut Migration<'_>,
+    response: &Value,
+    item: &mut Item,
+) -> Result<FunctionVersion, CliError> {
+    let settings = &response["Configuration"];
+    if settings["PackageType"] == "Image" {
+        let message = "the function is a container image; run the container yourself, and use its URL as --endpoint";
+        return Err(CliError::new(Exit::Failed, code::NOT_EXPORTED, message));
+    }
+    if !settings["TenancyConfig"].is_null() {
+        let message = "the function isolates tenants, but all invocations of a copy would share processes";
+        return Err(CliError::new(Exit::Failed, "security-not-enforced", message));
+    }
+    if !settings["Environment"]["Error"].is_null() {
+        let message = "AWS cannot decrypt the function's variables; allow kms:Decrypt on its key, then migrate again";
+        return Err(CliError::new(Exit::Failed, "variables-not-exported", message));
+    }
+    for (pointer, message) in UNSUPPORTED {
+        if settings.pointer(pointer).is_some_and(|value| !value.is_null() && *value != "") {
+            item.warn("setting-not-copied", message, "");
+        }
+    }
+    let code = code::copy_archive(migration, settings, text(&response["Code"], "Location")).await?;
+    let mut layers = Vec::new();
+    for layer in settings["Layers"].as_array().into_iter().flatten() {
+        layers.push(code::copy_layer(migration, text(layer, "Arn"), text(settings, "FunctionArn")).await?);
+    }
+    let variables = map(&settings["Environment"]["Variables"], |value| value.as_str().map(str::to_owned));
+    Ok(FunctionVersion {
+        description: optional_text(settings, "Description"),
+        timeout: integer(&settings["Timeout"]),
+        memory_size: integer(&settings["MemorySize"]),
+        runtime: text(settings, "Runtime").to_owned(),
+        handler: text(settings, "Handler").to_owned(),
+        environment: (!variables.is_empty()).then_some(Environment { variables }),
+        lambda_settings: Some(lambda_settings(settings)),
+        code: Some(code),
+        layers,
+        ..FunctionVersion::default()
+    })
+}
+
+fn lambda_settings(settings: &Value) -> LambdaSettings {
+    let logging = |member| optional_text(&settings["LoggingConfig"], member);
+    LambdaSettings {
+        role: optional_text(settings, "Role"),
+        architecture: settings["Architectures"][0].as_str().map(str::to_owned),
+        ephemeral_storage_size: integer(&settings["EphemeralStorage"]["Size"]),
+        tracing_mode: optional_text(&settings["TracingConfig"], "Mode"),
+        dead_letter_target_arn: optional_text(&settings["DeadLetterConfig"], "TargetArn"),
+        snap_start_apply_on: optional_text(&settings["SnapStart"], "ApplyOn"),
+        log_format: logging("LogFormat"),
+        log_group: logging("LogGroup"),
+        application_log_level: logging("ApplicationLogLevel"),
+        system_log_level: logging("SystemLogLevel"),
+    }
+}
+
+async fn read_aliases(aws: &AwsClient, arn: &str) -> Result<BTreeMap<String, FunctionAlias>, CliError> {
+    let (mut aliases, mut seen) = (BTreeMap::new(), BTreeSet::new());
+    let mut marker: Option<String> = None;
+    while seen.insert(marker.clone()) {
+        let query = Vec::from_iter(marker.as_deref().map(|marker| ("Marker", marker)));
+        let page = aws.get_lambda(arn, &[API_VERSION, "functions", arn, "aliases"], &query).await?;
+        for object in page["Aliases"].as_array().into_iter().flatten() {
+            let name = text(object, "Name");
+            let alias = FunctionAlias {
+                function_version: text(object, "FunctionVersion").to_owned(),
+                description: optional_text(object, "Description"),
+                additional_version_weights: map(&object["RoutingConfig"]["AdditionalVersionWeights"], Value::as_f64),
+                policy: read_policy(aws, arn, Some(name)).await?,
+            };
+            aliases.insert(name.to_owned(), alias);
+        }
+        marker = optional_text(&page, "NextMarker");
+        if marker.is_none() {
+            return Ok(aliases);
+        }
+    }
+    Err(CliError::failed(format!("cannot list the aliases of {arn}: the same page was returned twice")))
+}
+
+async fn read_policy(aws: &AwsClient, arn: &str, qualifier: Option<&str>) -> Result<Option<String>, CliError> {
+    let query = Vec::from_iter(qualifier.map(|qualifier| ("Qualifier", qualifier)));
+    match aws.get_lambda(arn, &[API_VERSION, "functions", arn, "policy"], &query).await {
+        Err(error) if error.code == NOT_FOUND => Ok(None),
+        response => Ok(optional_text(&response?, "Policy")),
+    }
+}
+
+fn integer(value: &Value) -> Option<i32> {
+    value.as_i64()?.try_into().ok()
+}
+
+fn map<T>(object: &Value, convert: impl Fn(&Value) -> Option<T>) -> BTreeMap<String, T> {
+    object.as_object().into_iter().flatten().filter_map(|(name, value)| Some((name.clone(), convert(value)?))).collect()
+}
