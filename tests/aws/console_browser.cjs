@@ -28,6 +28,7 @@ const FORMS = {
   "websocket-integration": [[`apis/${chat}/integrations`, "Mock"], "Description"],
   "websocket-stage": [[`apis/${chat}/stages/prod/settings`], "Description"],
   function: [["functions/hello/settings"], "Description"],
+  layer: [["layers/tools/settings"], "Description"],
   "vpc-link": [["vpc-links/link01/settings"], "Description"],
   credential: [["credentials/shop"], "Description"],
   key: [["keys", markup, "Settings"], "Description"],
@@ -52,7 +53,7 @@ const FORMS = {
 };
 
 const LISTS = [
-  "apis", "functions", "vpc-links", "credentials", "keys", "plans", "portals", "iam-users", "iam-access-keys", "iam-roles", "iam-policies",
+  "apis", "functions", "layers", "vpc-links", "credentials", "keys", "plans", "portals", "iam-users", "iam-access-keys", "iam-roles", "iam-policies",
   "domains", "certificates", "trust-stores", "client-certificates", "web-acls", "rule-groups", "ip-sets", "regex-pattern-sets", "alarms",
   "log-groups",
 ];
@@ -63,6 +64,7 @@ const VIEWS = {
   overview: [""],
   ...Object.fromEntries(LISTS.map((list) => [`list-${list}`, [list]])),
   ...Object.fromEntries(API_SECTIONS.map((section) => [`api-${section}`, [`apis/${pets}/${section}`]])),
+  "layer-versions": ["layers/tools"],
   resource: [`apis/${pets}`, "/pets"],
   stage: [`apis/${pets}/stages/prod`],
   routes: [`apis/${store}`],

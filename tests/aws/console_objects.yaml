@@ -1,7 +1,20 @@
 # An object of every kind, with fields that the console's forms do not show. console_support.py replaces the @NAMES@.
 kind: Account
 name: account
-spec: { redactedNames: [iban], cloudwatchRoleArn: "arn:aws:iam::000000000000:role/logs" }
+spec:
+  redactedNames: [iban]
+  cloudwatchRoleArn: "arn:aws:iam::000000000000:role/logs"
+  defaultCredential: services
+  relayServices: [dynamodb]
+  layerMappings: { "arn:aws:lambda:us-east-1:111122223333:layer:public": tools }
+---
+kind: Credential
+name: services
+spec: { accessKeyId: test, secretAccessKey: test, forFunctions: true, endpoints: { "*": "http://127.0.0.1:1" } }
+---
+kind: Layer
+name: tools
+spec: { description: @MARKUP@, versions: { "1": { description: @MARKUP@, code: { path: layer.zip } } } }
 ---
 kind: VpcLink
 name: orders
@@ -20,6 +33,8 @@ spec:
   code: { zipFile: @ARCHIVE@ }
   environment: { variables: { GREETING: "two\nlines", EMPTY: "" } }
   lambdaSettings: { architecture: arm64 }
+  region: eu-west-1
+  layers: [{ arn: "tools:1" }]
 ---
 kind: IpSet
 name: blocked

@@ -132,6 +132,7 @@ def write_objects(directory, backend_address, issuer):
         "CLIENT_SECRET": CLIENT_SECRET,
     }
     text = Path(__file__).with_name("console_objects.yaml").read_text().replace("@BACKEND_ADDRESS@", backend_address)
+    (directory / "layer.zip").write_bytes(archive({"bin/tool": ""}))
     path = directory / "objects.yaml"
     path.write_text(re.sub(r"@([A-Z_]+)@", lambda name: json.dumps(values.get(name[1])), text))
     return path

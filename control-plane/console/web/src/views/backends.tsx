@@ -2,7 +2,7 @@ import { VpcLinks as VpcLinkService } from "@gen/admin/v1/vpc_link_pb";
 import type { Item } from "../api/documents";
 import { call } from "../api/rpc";
 import { Optional, Pairs, Tags } from "../forms/composites";
-import { Lines, Numeric, Select, Text } from "../forms/controls";
+import { Checkbox, Lines, Numeric, Select, Text } from "../forms/controls";
 import { Section } from "../forms/form";
 import { useQuery } from "../lib/query";
 import { Badge, Card } from "../ui/basics";
@@ -94,7 +94,8 @@ export function Credentials({ path }: { path: string[] }) {
           <Select path="credentialSource" label="Source" none="None" options={["Environment", "WebIdentity", "EcsContainer", "Ec2InstanceMetadata"]} />
           <Text path="roleArn" label="Role to assume" />
           <Text path="externalId" label="External ID" />
-          <Pairs path="endpoints" label="Endpoint overrides" item="endpoint" keyPlaceholder="dynamodb" valuePlaceholder="URL" />
+          <Pairs path="endpoints" label="Endpoint overrides" item="endpoint" keyPlaceholder="dynamodb" valuePlaceholder="URL" hint="The name * covers all other services." />
+          <Checkbox path="forFunctions" label="Give the key to functions" hint="Their code can copy it. Needs the admin role." />
           <Tags />
         </Section>
       }

@@ -6,13 +6,15 @@ import { change, put, type Item } from "../api/documents";
 import { call } from "../api/rpc";
 import { canWrite } from "../api/session";
 import { Entries, Pairs, Tags } from "../forms/composites";
-import { Code, Numeric, Select, Text } from "../forms/controls";
+import { Code, Lines, Numeric, Select, Text } from "../forms/controls";
+import { FileInput } from "../forms/file";
 import { Form, Section, useDraft, useForm } from "../forms/form";
 import { Reference } from "../forms/references";
 import { indented, microseconds, timestamp } from "../lib/format";
 import { pretty } from "../lib/json";
 import { useAction, useQuery } from "../lib/query";
 import { Badge, Button, Card, Notice, Pre } from "../ui/basics";
+import type { Link } from "../ui/page";
 import { Empty, ErrorNotice, Loaded, lazy } from "../ui/states";
 import { Table } from "../ui/table";
 import { Collection } from "./collection";
@@ -20,7 +22,8 @@ import { REFRESH_MS } from "./monitor/traffic";
 
 type FunctionProps = { item: Item<"function"> };
 
-const RUNTIMES = ["nodejs22.x", "nodejs20.x", "python3.13", "python3.12", "provided.al2023"];
+export const SIBLINGS: Link[] = [["Functions", "#/functions"], ["Layers", "#/layers"]];
+const RUNTIMES = ["nodejs22.x", "nodejs20.x", "python3.13", "python3.12", "java21", "java17", "provided.al2023"];
 const NODE_STARTER = `export const handler = async (event) => {
   return { statusCode: 200, body: JSON.stringify({ message: "Hello from Sluice" }) };
 };
@@ -36,17 +39,19 @@ echo "Replace this file with a client of the Lambda Runtime API" >&2
 exit 1
 `;
 
-/** Gives a function without code or an endpoint a first file. */
-async function create(draft: JsonObject) {
+const isCompiled = (runtime: unknown) => String(runtime).startsWith("java");
+
+/** Gives a function without code or an endpoint a first file, or `archive` if its runtime needs compiled code. */
+async function create(draft: JsonObject, archive?: File) {
   if (draft.code || draft.endpoint) return change(put("function", draft));
   const { pack, uploadCode } = await import("../api/function-code");
   const runtime = String(draft.runtime);
   const file: [string, string] = runtime.startsWith("nodejs") ? ["index.mjs", NODE_STARTER] : runtime.startsWith("python") ? ["index.py", PYTHON_STARTER] : ["bootstrap", CUSTOM_STARTER];
-  const { sha256 } = await uploadCode(await pack([], new Map([file])));
+  const { sha256 } = await uploadCode(archive && isCompiled(runtime) ? archive : await pack([], new Map([file])));
   return change(put("function", { handler: "index.handler", ...draft, code: { sha256 } }));
 }
 
-function FunctionFields() {
+function FunctionFields({ onArchive }: { onArchive: (archive?: File) => void }) {
   const { get } = useDraft();
   const { isNew } = useForm();
   const isLocal = Boolean(get("runtime") ?? get("code"));
@@ -56,6 +61,12 @@ function FunctionFields() {
         <Text path="functionName" label="Name" required fixed />
         <Text path="description" label="Description" />
         <Select path="runtime" label="Runtime" options={RUNTIMES} none={get("code") ? undefined : "None: an external server hosts it"} hint={isLocal && "Data nodes use the interpreter that is installed on them."} />
+        {isNew && isCompiled(get("runtime")) && (
+          <>
+            <Text path="handler" label="Handler" required placeholder="shop.App::handleRequest" />
+            <FileInput path="code" label="Zip or JAR file" accept=".zip,.jar" required onChange={onArchive} />
+          </>
+        )}
         {isLocal && !isNew && <Text path="handler" label="Handler" placeholder="index.handler" />}
         {(!isLocal || get("endpoint")) && <Text path="endpoint" label="Endpoint" required={!isLocal} hint="The URL of a server that implements Lambda's Invoke API." />}
         {!isLocal && <Reference kind="credential" path="credential" label="Credential" option={(credential) => credential.name} none="None: do not sign invocations" />}
@@ -65,6 +76,9 @@ function FunctionFields() {
             <Numeric path="memorySize" label="Memory in MiB" placeholder="128" />
             <Numeric path="reservedConcurrentExecutions" label="Processes per data node, at most" placeholder="10" />
             <Numeric path="provisionedConcurrentExecutions" label="Processes started in advance" placeholder="0" />
+            <Text path="lambdaSettings.role" label="Role ARN" hint="Selects the credential with the role's name, or else the default credential." />
+            <Text path="region" label="AWS region" placeholder="The account's region" />
+            <Lines path="layers" member="arn" label="Layers" placeholder="NAME:VERSION or ARN" hint="Later layers override earlier ones." wide />
             <Pairs path="environment.variables" label="Environment variables" item="variable" />
           </>
         )}
@@ -132,6 +146,7 @@ function Output({ item: { value: { functionName, code } } }: FunctionProps) {
 const CodeTab = lazy(async () => (await import("./function-code")).CodeTab);
 
 export function Functions({ path }: { path: string[] }) {
+  const [archive, setArchive] = useState<File>();
   return (
     <Collection
       kind="function"
@@ -140,11 +155,12 @@ export function Functions({ path }: { path: string[] }) {
       title="Functions"
       noun="function"
       description="Lambda functions that run on the data nodes, or on an external server."
+      siblings={SIBLINGS}
       name={(one) => one.functionName}
       columns={[["Runtime", (one) => one.runtime || "External"], ["Description", (one) => one.description], ["Timeout", (one) => `${one.timeout ?? 3} s`, "number"]]}
       initial={{ runtime: "nodejs22.x" }}
-      create={create}
-      fields={<FunctionFields />}
+      create={(draft) => create(draft, archive)}
+      fields={<FunctionFields onArchive={setArchive} />}
       tabs={[["code", "Code", CodeTab], ["test", "Test", Invoke], ["output", "Output", Output]]}
     />
   );

@@ -21,6 +21,7 @@ export const VIEWS: Record<string, View> = {
   "": Overview,
   apis: from(() => import("./api/apis"), "Apis"),
   functions: from(() => import("./functions"), "Functions"),
+  layers: from(() => import("./layers"), "Layers"),
   "vpc-links": from(backends, "VpcLinks"),
   credentials: from(backends, "Credentials"),
   keys: from(() => import("./keys"), "Keys"),
@@ -52,7 +53,7 @@ export const NAVIGATION: readonly (readonly [group: string, entries: Entry[]])[]
   ["", [["Overview", LayoutDashboard, ""]]],
   ["Build", [
     ["APIs", Webhook, "apis"],
-    ["Functions", SquareFunction, "functions"],
+    ["Functions", SquareFunction, "functions", "layers"],
     ["Backends", Network, "vpc-links", "credentials"],
   ]],
   ["Access", [

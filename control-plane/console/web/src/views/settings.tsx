@@ -4,6 +4,7 @@ import { Optional, Pairs } from "../forms/composites";
 import { Lines, Select, Text } from "../forms/controls";
 import { DocumentEditor } from "../forms/document-editor";
 import { Section } from "../forms/form";
+import { Reference } from "../forms/references";
 import { useQuery } from "../lib/query";
 import { Page } from "../ui/page";
 import { Loaded } from "../ui/states";
@@ -27,6 +28,11 @@ export function Settings() {
               <Optional path="throttleSettings" label="Limit the rate of all requests" initial={{ rateLimit: 10_000, burstLimit: 5000 }}>{throttleFields}</Optional>
               <Lines path="redactedNames" label="Names that logs redact" hint="Headers, parameters and JSON fields." wide />
               <Pairs path="userPools" label="Issuers that replace Cognito user pools" item="user pool" keyPlaceholder="Pool ID" valuePlaceholder="Issuer URL" />
+            </Section>
+            <Section title="Other AWS services">
+              <Reference kind="credential" path="defaultCredential" label="Default credential" option={(credential) => credential.name} none="None" hint="For relayed calls, and for roles without a credential of their name. Needs the admin role." />
+              <Lines path="relayServices" label="Relayed services" placeholder="dynamodb" hint="Signing names, or * for all that Sluice lacks. Needs the admin role." />
+              <Pairs path="layerMappings" label="Local layers that replace public ones" item="layer mapping" keyPlaceholder="Layer ARN" valuePlaceholder="NAME or NAME:VERSION" />
             </Section>
             <Section title="Automatic certificates">
               <Optional path="acmeIssuer" label="Use an ACME certificate authority by default">{acmeIssuerFields}</Optional>
