@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds Sluice and writes a tarball, a Debian package, an OCI image archive and SHA256SUMS.
+# Builds Sluice and writes a tarball, a Debian package, two OCI image archives and SHA256SUMS.
 #   deploy/package.sh [--output DIRECTORY] [--no-pgo | --programs DIRECTORY] [--development]
 #     --output DIRECTORY    where to write the packages (default: $CARGO_TARGET_DIR/packages)
 #     --no-pgo              build the data node without profile-guided optimization
@@ -72,7 +72,9 @@ fi
 
 step "tools"
 command -v cargo >/dev/null 2>&1 || fail "cargo is not in PATH; install Rust 1.90 or newer"
-sluice_install_packages busybox ca-certificates dpkg-dev jq python3 umoci xz-utils
+sluice_install_packages busybox ca-certificates dpkg-dev jq media-types netbase nodejs python3 python3-pip tzdata umoci xz-utils
+# Debian packages npm separately. The image is built with the one in /usr/bin, whatever is in PATH.
+[ -x /usr/bin/npm ] || sluice_install_packages npm
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 python3 deploy/package/notices.py >"$work/THIRD-PARTY-NOTICES"
@@ -89,6 +91,7 @@ architecture=$(dpkg --print-architecture)
 tarball="sluice-$version-linux-$architecture.tar.gz"
 deb="sluice_${version}_$architecture.deb"
 image="sluice-$version-linux-$architecture.oci.tar"
+functions_image="sluice-$version-functions-linux-$architecture.oci.tar"
 prefix="$work/sluice-$version"
 mkdir -p "$output"
 # SHA256SUMS exists only if all packages are complete.
@@ -105,7 +108,10 @@ deploy/package/deb.sh "$prefix" "$output/$deb"
 step "$image"
 deploy/package/image.sh "$prefix" "$output/$image"
 
+step "$functions_image"
+deploy/package/image.sh "$prefix" "$output/$functions_image" functions
+
 step "packages in $output"
 cd "$output"
-sha256sum "$tarball" "$deb" "$image" >SHA256SUMS
-du -h "$tarball" "$deb" "$image" SHA256SUMS
+sha256sum "$tarball" "$deb" "$image" "$functions_image" >SHA256SUMS
+du -h "$tarball" "$deb" "$image" "$functions_image" SHA256SUMS

@@ -35,11 +35,13 @@ if select_files '*.js' '*.cjs' '*.mjs' '*.ts' '*.mts' '*.tsx'; then
     sluice_npm eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript-eslint@8.77.0 typescript@5.9.3
     "${NODE_PATH##*:}/.bin/eslint" --config tests/eslint.config.cjs --max-warnings 0 "${files[@]}"
 fi
-if select_files '*/web/package-lock.json'; then
+if select_files '*/package-lock.json'; then
     if grep -l '"resolved":' "${files[@]}"; then
         echo "these lock files name a registry; regenerate them with npm's --omit-lockfile-registry-resolved" >&2
         exit 1
     fi
+fi
+if select_files '*/web/package-lock.json'; then
     for package in "${files[@]%/package-lock.json}"; do
         if [ ! "$package/node_modules/.package-lock.json" -nt "$package/package-lock.json" ]; then
             npm ci --silent --no-audit --no-fund --ignore-scripts --prefix "$package"

@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
 # Writes the OCI image archive, from the files that deploy/package.sh staged. It needs no container engine and no base image.
-#   deploy/package/image.sh STAGED_PREFIX OUTPUT_FILE
+#   deploy/package/image.sh STAGED_PREFIX OUTPUT_FILE [functions]    `functions` adds Node.js, Python and the add-ons
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=/dev/null
 . "$here/common.sh"
-prefix=$1 output=$2
+prefix=$1 output=$2 variant=${3:-}
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 version=$(workspace_version)
 layout="$work/layout"
-image="$layout:$version"
+tag="$version${variant:+-$variant}"
+image="$layout:$tag"
 created=$(date --utc --date "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 
 # Prints the arguments of an instruction in the Containerfile's last stage, which defines how both images run.
@@ -77,9 +78,15 @@ for variable in $(instruction ENV); do config+=(--config.env "$variable"); done
 for port in $(instruction EXPOSE); do config+=(--config.exposedports "$port/tcp"); done
 for word in $(instruction CMD | jq -r '.[]'); do config+=("--config.cmd=$word"); done
 
+layers=(base sluice)
+if [ "$variant" = functions ]; then
+    "$here/runtimes.sh" "$prefix/bin/sluice" >"$work/runtimes.tar"
+    layers+=(runtimes)
+fi
+
 umoci init --layout "$layout"
 umoci new --image "$image"
-for layer in base sluice; do
+for layer in "${layers[@]}"; do
     umoci raw add-layer --image "$image" --history.created "$created" --history.created_by "deploy/package.sh: $layer" "$work/$layer.tar"
 done
 umoci config --image "$image" --no-history --created "$created" "${config[@]}"
@@ -87,9 +94,9 @@ umoci gc --layout "$layout"
 
 # The same additions as `docker save` makes: Docker's classic image store reads manifest.json, and containerd needs the full name.
 cd "$layout"
-jq -c --arg name "docker.io/library/sluice:$version" '.manifests[0].annotations["io.containerd.image.name"] = $name' index.json >"$work/index.json"
+jq -c --arg name "docker.io/library/sluice:$tag" '.manifests[0].annotations["io.containerd.image.name"] = $name' index.json >"$work/index.json"
 mv "$work/index.json" index.json
 blob='def blob: "blobs/" + (.digest | sub(":"; "/"));'
-jq -c --arg tag "sluice:$version" "$blob"' [{Config: (.config | blob), RepoTags: [$tag], Layers: [.layers[] | blob]}]' \
+jq -c --arg tag "sluice:$tag" "$blob"' [{Config: (.config | blob), RepoTags: [$tag], Layers: [.layers[] | blob]}]' \
     "$(jq -r "$blob .manifests[0] | blob" index.json)" >manifest.json
 archive --mode=u=rwX,go=rX blobs index.json manifest.json oci-layout >"$output"

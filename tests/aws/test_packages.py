@@ -60,7 +60,7 @@ class Release:
         self.write("repository/Cargo.toml", '[workspace.package]\nversion = "1.2.3"\n')
         self.write("repository/deploy/helm/sluice/Chart.yaml", 'version: 1.2.3\nappVersion: "1.2.3"\n')
         self.write("repository/deploy/CHANGELOG.md", "# Changelog\n\n## 1.2.3\n\n- New.\n\n## 1.2.2\n\n- Old.\n")
-        files = ["sluice_1.2.3_amd64.deb", "sluice-1.2.3-linux-amd64.oci.tar"]
+        files = ["sluice_1.2.3_amd64.deb", "sluice-1.2.3-linux-amd64.oci.tar", "sluice-1.2.3-functions-linux-amd64.oci.tar"]
         for file in files:
             self.write(f"target/packages/{file}", file)
         self.write("target/packages/SHA256SUMS", "".join(f"{hashlib.sha256(file.encode()).hexdigest()}  {file}\n" for file in files))
@@ -94,10 +94,11 @@ class Release:
 def test_release_pushes_the_image_and_then_creates_the_release(tmp_path):
     result = Release(tmp_path).publish()
     assert result.returncode == 0, result.stdout
-    push, create = (tmp_path / "calls").read_text().replace(f"{tmp_path}/target/packages/", "").splitlines()
+    push, push_functions, create = (tmp_path / "calls").read_text().replace(f"{tmp_path}/target/packages/", "").splitlines()
     assert push == f"skopeo copy oci-archive:sluice-1.2.3-linux-amd64.oci.tar oci:{tmp_path}/registry:1.2.3"
+    assert push_functions == f"skopeo copy oci-archive:sluice-1.2.3-functions-linux-amd64.oci.tar oci:{tmp_path}/registry:1.2.3-functions"
     assert create.startswith("gh release create v1.2.3 --repo example/sluice ")
-    assert create.endswith(" sluice_1.2.3_amd64.deb sluice-1.2.3-linux-amd64.oci.tar SHA256SUMS")
+    assert create.endswith(" sluice_1.2.3_amd64.deb sluice-1.2.3-linux-amd64.oci.tar sluice-1.2.3-functions-linux-amd64.oci.tar SHA256SUMS")
     assert (tmp_path / "notes").read_text().strip() == "- New."
 
 
@@ -132,4 +133,4 @@ def test_installed_packages_serve_an_api_and_the_console(tmp_path):
     if run("unshare", "--mount", "true").returncode != 0:
         pytest.skip("mount namespaces need root")
     succeed(ROOT / "deploy/package.sh", "--programs", PROGRAMS, "--development", "--output", tmp_path)
-    succeed(ROOT / "tests/package/check.sh", tmp_path, "checksums", "deb", "tarball", "image")
+    succeed(ROOT / "tests/package/check.sh", tmp_path, "checksums", "deb", "tarball", "image", "functions_image")

@@ -4,6 +4,7 @@
 image:
   repository: sluice
   tag: "" # default: the chart's appVersion
+  functions: false # appends -functions to the tag: the image with Node.js, Python and the add-ons
   pullPolicy: IfNotPresent
   pullSecrets: [] # - name: registry
 
