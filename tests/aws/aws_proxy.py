@@ -16,6 +16,10 @@ from harness import request
 TOKEN_PREFIX = "a+b/c="
 
 
+def code_path(sha256):
+    return "/code?X-Amz-Signature=" + urllib.parse.quote(sha256, safe="")
+
+
 def verified_scope(handler, expected_service, body=b""):
     """Returns the access key and region of a request whose signature botocore reproduces. Secrets equal their key IDs."""
     fields = dict(field.strip().split("=", 1) for field in handler.headers["Authorization"].split(" ", 1)[1].split(","))
@@ -34,7 +38,7 @@ def aws_proxy(upstream):
     """Serves only reads.
 
     `edits` maps a path or an operation's name to a function that changes its response, or to an error status. `objects` maps
-    the path and query of an S3 object to its text.
+    the path and query of an S3 object to its text, and the `code_path` of an archive to its bytes.
     """
 
     class Handler(BaseHTTPRequestHandler):
@@ -55,12 +59,16 @@ def aws_proxy(upstream):
             return self.respond(response.status, body)
 
         def do_GET(self):
+            if "Authorization" not in self.headers:
+                server.downloads.append(self.path)
+                return self.respond(200, server.objects[self.path])
             if "/s3/aws4_request" in self.headers["Authorization"]:
                 server.scopes.add(verified_scope(self, "s3"))
                 return self.respond(200 if self.path in server.objects else 403, server.objects.get(self.path, "<Error/>"))
             path, _, query = self.path.partition("?")
             query = dict(urllib.parse.parse_qsl(query))
-            scope, edit = verified_scope(self, "apigateway"), server.edits.get(path)
+            is_lambda = path.startswith("/20")
+            scope, edit = verified_scope(self, "lambda" if is_lambda else "apigateway"), server.edits.get(path)
             server.scopes.add(scope)
             if scope is None or isinstance(edit, int):
                 return self.respond(edit or 403, {"message": "not authorized"})
@@ -72,8 +80,12 @@ def aws_proxy(upstream):
             items, size, token = ("items", "maxResults", "nextToken") if path.startswith("/v2/") else ("item", "limit", "position")
             items = "routingRules" if path.endswith("/routingrules") else items
             start = int(query.pop(token, "0").removeprefix(TOKEN_PREFIX))
+            if path.endswith("/aliases"):
+                query["MaxItems"] = 1
             response = request(f"{upstream}{path}?{urllib.parse.urlencode(query)}", headers=self.forwarded())
             body = response.json()
+            if is_lambda:
+                self.complete_lambda_response(body)
             if edit:
                 edit(body)
             if items in body and size in query:
@@ -82,11 +94,17 @@ def aws_proxy(upstream):
                 body[items] = body[items][start : start + 1]
             return self.respond(response.status, body)
 
+        def complete_lambda_response(self, body):
+            """Adds a download URL for an archive in `objects`."""
+            target = code_path(body.get("Configuration", body.get("Content", {})).get("CodeSha256", ""))
+            if target in server.objects:
+                body.get("Code", body.get("Content"))["Location"] = server.url + target
+
         def forwarded(self, *others):
             return {name: self.headers[name] for name in ("Accept", "Authorization", "X-Amz-Date", *others)}
 
         def respond(self, status, body):
-            content = (body if isinstance(body, str) else json.dumps(body)).encode()
+            content = body if isinstance(body, bytes) else (body if isinstance(body, str) else json.dumps(body)).encode()
             self.send_response(status)
             self.send_header("Content-Length", str(len(content)))
             self.end_headers()
@@ -98,7 +116,7 @@ def aws_proxy(upstream):
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.url = f"http://127.0.0.1:{server.server_port}"
         server.edits, server.throttled, server.methods, server.scopes = {}, {}, set(), set()
-        server.lists, server.objects = {}, {}
+        server.lists, server.objects, server.downloads = {}, {}, []
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield server

@@ -111,10 +111,14 @@ class Cluster:
         headers = {"Host": f"{api_id}.execute-api.localhost", **(headers or {})}
         return request(self.ready["gateway"][node] + path, method, body, headers)
 
+    def run(self, *arguments):
+        """Runs a `sluice` command, which may fail."""
+        command = [SLUICE, "--control", ",".join(self.ready["admin"]), "-o", "json", *arguments]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+
     def cli(self, *arguments):
         """Runs a `sluice` command and returns its JSON output."""
-        command = [SLUICE, "--control", ",".join(self.ready["admin"]), "-o", "json", *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        done = self.run(*arguments)
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout or "null")
 
@@ -123,7 +127,8 @@ class Cluster:
 def start_cluster(log_path, *arguments, env=None):
     """Runs `sluice dev`. `env` overrides environment variables."""
     env = os.environ | (env or {})
-    command = [SLUICE, "-o", "json", "dev", "--ephemeral", "--ports", "auto", *arguments]
+    storage = [] if "--data-dir" in arguments else ["--ephemeral"]
+    command = [SLUICE, "-o", "json", "dev", *storage, "--ports", "auto", *arguments]
     with open(log_path, "w") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, env=env) as process:
         try:
             ready = process.stdout.readline()

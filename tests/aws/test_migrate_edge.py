@@ -101,6 +101,19 @@ def test_a_stage_is_not_copied_without_every_rule_of_its_web_acl(cluster, apigat
     assert error_of(apigateway.get_rest_api, restApiId=api_id)[0] == 404
 
 
+def test_a_rule_is_omitted_only_by_name_and_with_a_warning(cluster, source, proxy):
+    api_id, acl = deploy(source.client("apigateway")), create_nested_web_acl(source.client("wafv2"))[-1]
+    source.client("wafv2").associate_web_acl(WebACLArn=acl["ARN"], ResourceArn=stage_arn(api_id))
+    group = {"ManagedRuleGroupStatement": {"VendorName": "AWS", "Name": "AWSManagedRulesAmazonIpReputationList"}}
+    reputation = {"Name": "reputation", "Priority": 99, "Statement": group, "OverrideAction": {"None": {}}}
+    proxy.edits["GetWebACL"] = lambda body: body["WebACL"]["Rules"].append(reputation)
+    assert migrate(cluster, proxy.url, "--omit-waf-rule", "other", status=1)[0][acl["Id"]] == "failed"
+    for effect in ("created", "unchanged"):
+        effects, problems = migrate(cluster, proxy.url, "--omit-waf-rule", "reputation")
+        assert effects[acl["Id"]] == effect and (acl["Id"], "waf-rule-omitted") in problems
+    assert_filtered(cluster, api_id)
+
+
 @pytest.mark.slow
 def test_a_local_web_acl_replaces_one_that_cannot_be_copied(cluster, source, proxy, edge):
     v2, wafv2 = source.client("apigatewayv2"), source.client("wafv2")

@@ -11,7 +11,11 @@ mod ports;
 mod process;
 mod ready;
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::{Args, ValueEnum};
 use futures_util::future::{join_all, select_all};
@@ -96,11 +100,21 @@ fn data_nodes(text: &str) -> Result<usize, String> {
     count.ok_or_else(|| format!("expected 1 to 100, found `{text}`"))
 }
 
+/// Avoids `/tmp`: without namespaces, a directory there cannot be hidden from functions that may create files in `/tmp`.
+fn temporary_directory() -> std::io::Result<tempfile::TempDir> {
+    if std::env::temp_dir() == Path::new("/tmp")
+        && let Ok(directory) = tempfile::tempdir_in("/var/tmp")
+    {
+        return Ok(directory);
+    }
+    tempfile::tempdir()
+}
+
 impl Dev {
     pub(crate) async fn run(self, output: Output) -> Result<(), CliError> {
         self.import.check()?;
         let mut signals = Signals::new()?;
-        let temporary = self.ephemeral.then(tempfile::tempdir).transpose();
+        let temporary = self.ephemeral.then(temporary_directory).transpose();
         let temporary =
             temporary.map_err(|failure| CliError::failed(format!("cannot create a temporary directory: {failure}")))?;
         let folder = temporary.as_ref().map_or(self.data_dir.as_path(), |folder| folder.path()).to_path_buf();

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use sluice_model::function::{at_version, version_number};
+use sluice_model::{
+    function::{at_version, version_number},
+    limits::FUNCTION_PROCESSES,
+};
 use sluice_proto::model::{Environment, Function, FunctionAlias, FunctionVersion, LambdaSettings};
 
 use super::{FunctionRef, code};
@@ -18,8 +21,6 @@ use crate::{
 };
 
 const API_VERSION: &str = "2015-03-31";
-/// The highest concurrency of a function on one data node.
-const CONCURRENCY_MAX: i32 = 1_000;
 /// The settings that a copy lacks, as JSON pointers, with the consequence.
 const UNSUPPORTED: [(&str, &str); 4] = [
     (
@@ -57,7 +58,7 @@ pub(super) async fn read(
         function_name: reference.name.to_owned(),
         region: migration.other_region(arn),
         tags: members::tags(&response["Tags"]),
-        reserved_concurrent_executions: concurrency.map(|limit| limit.min(CONCURRENCY_MAX)),
+        reserved_concurrent_executions: concurrency.map(|limit| limit.min(*FUNCTION_PROCESSES.end())),
         policy: read_policy(aws, arn, None).await?,
         aliases,
         versions,
