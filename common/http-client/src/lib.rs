@@ -1,23 +1,36 @@
-//! An HTTP/1.1 client for infrequent requests off the request path: webhooks, credentials and log posting.
+//! An HTTP/1.1 client for infrequent requests off the request path: webhooks, credentials, log posting and relayed calls.
 //!
 //! Each request has its own connection, which closes when the future completes or is dropped. Redirects are not
 //! followed. The caller sets the timeout.
 
-use std::{error::Error as _, io, sync::Arc};
+use std::{
+    error::Error as _,
+    io,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, stream::BoxStream};
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header, uri::Scheme};
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::{body::Incoming, client::conn::http1};
+use hyper::{
+    body::{Body, Frame, Incoming},
+    client::conn::http1,
+};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
-use tokio_rustls::TlsConnector;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::{net::TcpStream, time::timeout};
+use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio_util::{either::Either, task::AbortOnDropHandle};
+
+/// A streamed request or response body.
+pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
+
+type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// The task that drives a connection. Dropping it closes the connection.
 type Connection = AbortOnDropHandle<hyper::Result<()>>;
@@ -74,32 +87,74 @@ impl HttpClient {
         Ok(Response::from_parts(head, body.map_err(HttpError::Body)?.to_bytes()))
     }
 
+    /// Sends `request` and streams both bodies. An error in the request body closes the connection, as does dropping the response body.
+    ///
+    /// # Errors
+    /// When connecting takes longer than `connect_timeout`, or no response head arrives.
+    pub async fn stream(
+        &self,
+        request: Request<ByteStream>,
+        connect_timeout: Duration,
+    ) -> Result<Response<ByteStream>, HttpError> {
+        let (head, body) = request.into_parts();
+        let socket = timeout(connect_timeout, self.connect(&head.uri)).await;
+        let socket = socket.map_err(|elapsed| HttpError::Connect(elapsed.into()))??;
+        let (response, connection) = exchange(socket, Request::from_parts(head, RequestStream(body))).await?;
+        Ok(response.map(|body| response_stream(body, connection)))
+    }
+
     async fn send(&self, request: Request<Bytes>) -> Result<(Response<Incoming>, Connection), HttpError> {
-        let uri = request.uri();
+        let socket = self.connect(request.uri()).await?;
+        exchange(socket, request.map(Full::new)).await
+    }
+
+    async fn connect(&self, uri: &Uri) -> Result<Socket, HttpError> {
         let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
         let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
         let tcp = TcpStream::connect((host.as_str(), port)).await.map_err(HttpError::Connect)?;
+        tcp.set_nodelay(true).map_err(HttpError::Connect)?;
         if !is_tls {
-            return exchange(tcp, request).await;
+            return Ok(Either::Left(tcp));
         }
         let name = ServerName::try_from(host).map_err(io::Error::other).map_err(HttpError::Tls)?;
         let tls = TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await.map_err(HttpError::Tls)?;
-        exchange(tls, request).await
+        Ok(Either::Right(Box::new(tls)))
     }
 }
 
-async fn exchange<I>(io: I, request: Request<Bytes>) -> Result<(Response<Incoming>, Connection), HttpError>
+struct RequestStream(ByteStream);
+
+impl Body for RequestStream {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        self.0.poll_next_unpin(context).map_ok(Frame::data)
+    }
+}
+
+/// Returns a stream that owns its connection.
+fn response_stream(body: Incoming, connection: Connection) -> ByteStream {
+    let chunks = body.into_data_stream().map(move |chunk| {
+        let _connection = &connection;
+        chunk.map_err(io::Error::other)
+    });
+    Box::pin(chunks)
+}
+
+async fn exchange<B>(io: Socket, request: Request<B>) -> Result<(Response<Incoming>, Connection), HttpError>
 where
-    I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: std::error::Error + Send + Sync,
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(io)).await?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    Ok((sender.send_request(origin_form(request).map(Full::new)).await?, connection))
+    Ok((sender.send_request(origin_form(request)).await?, connection))
 }
 
 /// Moves the URI's authority to `Host`, unless that header is set. User information is dropped (RFC 9110, section 4.2.4).
-fn origin_form(mut request: Request<Bytes>) -> Request<Bytes> {
+fn origin_form<B>(mut request: Request<B>) -> Request<B> {
     let uri = std::mem::take(request.uri_mut());
     let host = uri.authority().and_then(|authority| authority.as_str().rsplit('@').next());
     if let Some(host) = host.and_then(|host| HeaderValue::from_str(host).ok()) {

@@ -191,13 +191,32 @@ impl Policy {
     /// A pattern grants access only if it matches every such ARN, and restricts access if it could match any.
     #[must_use]
     pub fn for_unknown_resource(self, prefix: &str) -> Self {
+        self.map_resources(|pattern, polarity| for_prefix(pattern, prefix, polarity).to_owned())
+    }
+
+    /// Returns a conservative version of the policy for use when only the `prefix` of the action is known, such as `s3:`.
+    ///
+    /// A pattern grants access only if it matches every such action, and restricts access if it could match any.
+    #[must_use]
+    pub fn for_unknown_action(mut self, prefix: &str) -> Self {
+        let prefix = prefix.to_ascii_lowercase();
+        for statement in &mut self.statements {
+            let polarity = statement.actions.polarity(statement.effect);
+            let (Scope::In(patterns) | Scope::NotIn(patterns)) = &mut statement.actions;
+            for pattern in patterns {
+                *pattern = Pattern::new(for_prefix(&pattern.as_str().to_ascii_lowercase(), &prefix, polarity));
+            }
+        }
+        self
+    }
+
+    /// Disables the resource patterns that grant access only in regions other than `region`.
+    #[must_use]
+    pub fn granting_in_region(self, region: &str) -> Self {
         self.map_resources(|pattern, polarity| {
-            let literal = pattern.split(['*', '?']).next().unwrap_or_default();
-            let is_match = match polarity {
-                Polarity::Grants => pattern.ends_with('*') && Pattern::new(pattern).matches(prefix),
-                Polarity::Restricts => literal.starts_with(prefix) || prefix.starts_with(literal),
-            };
-            if is_match { "*" } else { "" }.to_owned()
+            let named = pattern.split(':').nth(3).filter(|named| !named.is_empty() && !named.starts_with("*/"));
+            let is_elsewhere = named.is_some_and(|named| !Pattern::new(named).matches(region));
+            if is_elsewhere && polarity == Polarity::Grants { "" } else { pattern }.to_owned()
         })
     }
 
@@ -212,6 +231,16 @@ impl Policy {
         }
         self
     }
+}
+
+/// Returns a pattern that matches everything or nothing, in place of `pattern` for a name of which only `prefix` is known.
+fn for_prefix(pattern: &str, prefix: &str, polarity: Polarity) -> &'static str {
+    let literal = pattern.split(['*', '?']).next().unwrap_or_default();
+    let is_match = match polarity {
+        Polarity::Grants => pattern.ends_with('*') && Pattern::new(pattern).matches(prefix),
+        Polarity::Restricts => literal.starts_with(prefix) || prefix.starts_with(literal),
+    };
+    if is_match { "*" } else { "" }
 }
 
 impl Verdict {

@@ -193,7 +193,7 @@ async fn fetch(sources: &[Source], context: &Context) -> Result<Credential, Stri
             break;
         }
     }
-    key.ok_or_else(|| "its source provides none on this data node".to_owned())
+    key.ok_or_else(|| "its source provides none on this node".to_owned())
 }
 
 /// Formats an error with its context and all its causes, which reqsign's `Display` omits.

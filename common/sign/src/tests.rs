@@ -226,7 +226,7 @@ async fn a_data_node_without_a_key_says_which_credential_lacks_it() {
         let unsigned = signer(&[]).sign(signing, &mut head, Payload::Held(b"")).await.unwrap_err();
         assert_eq!(
             unsigned.to_string(),
-            "credential shop has no AWS access key: its source provides none on this data node"
+            "credential shop has no AWS access key: its source provides none on this node"
         );
     }
     let env = [("AWS_ACCESS_KEY_ID", "AKIDENV"), ("AWS_SECRET_ACCESS_KEY", SECRET)];

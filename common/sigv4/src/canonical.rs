@@ -16,6 +16,23 @@ const SIGNATURE: &str = "X-Amz-Signature";
 
 /// Returns the SHA-256 of the SigV4 canonical request, using the headers that `signature` lists.
 pub(super) fn hash(request: &Request<'_>, signature: &Signature<'_>, body: BodyHash) -> Digest {
+    hash_with(request, signature, put_path, |form| put_hex(body.0.finish().as_ref(), form))
+}
+
+/// Returns the same for S3, which encodes the path once without normalizing it, and signs `content_sha256` for the body.
+pub(super) fn hash_for_s3(request: &Request<'_>, signature: &Signature<'_>, content_sha256: &str) -> Digest {
+    let put_path = |path: &str, form: &mut Vec<u8>| {
+        form.extend(path.split('/').map(encoded_once).collect::<Vec<_>>().join(&b'/'));
+    };
+    hash_with(request, signature, put_path, |form| form.extend(content_sha256.as_bytes()))
+}
+
+fn hash_with(
+    request: &Request<'_>,
+    signature: &Signature<'_>,
+    put_path: impl FnOnce(&str, &mut Vec<u8>),
+    put_payload: impl FnOnce(&mut Vec<u8>),
+) -> Digest {
     let mut form = Vec::with_capacity(USUAL_BYTES);
     form.extend(request.verb.as_bytes());
     form.push(b'\n');
@@ -41,7 +58,7 @@ pub(super) fn hash(request: &Request<'_>, signature: &Signature<'_>, body: BodyH
     form.push(b'\n');
     form.extend(signature.signed_headers.as_bytes());
     form.push(b'\n');
-    put_hex(body.0.finish().as_ref(), &mut form);
+    put_payload(&mut form);
     digest::digest(&digest::SHA256, &form)
 }
 

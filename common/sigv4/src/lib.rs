@@ -8,6 +8,7 @@
 //! verifies (`scratchstack-aws-signature`) expects paths that are encoded once, which no SDK sends to API Gateway.
 
 mod canonical;
+mod payload;
 mod read;
 mod signing_keys;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use std::borrow::Cow;
 use http::HeaderMap;
 use ring::digest;
 
+pub use payload::{PayloadDecoder, PayloadError, UNSIGNED_PAYLOAD};
 pub use signing_keys::SigningKeys;
 
 /// The only supported signing algorithm.

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use ahash::AHashMap;
-use ring::hmac;
+use ring::{digest::Digest, hmac};
 use sluice_model::limits;
 
 use super::{ALGORITHM, BodyHash, Request, Signature, Unverified, canonical};
@@ -38,12 +38,36 @@ impl SigningKeys {
         request: &Request<'_>,
         body: BodyHash,
     ) -> Result<(), Unverified> {
+        self.verify_hash(signature, secret, canonical::hash(request, signature, body))
+    }
+
+    /// Verifies the signature of an S3 request. The body must be checked against `content_sha256` with a
+    /// [`PayloadDecoder`](crate::PayloadDecoder).
+    ///
+    /// # Errors
+    /// `Invalid` if the signature does not match, or omits an `x-amz-` header that affects the operation.
+    pub fn verify_s3(
+        &self,
+        signature: &Signature<'_>,
+        secret: &str,
+        request: &Request<'_>,
+        content_sha256: &str,
+    ) -> Result<(), Unverified> {
+        const OPTIONAL: [&str; 3] = ["x-amz-content-sha256", "x-amz-security-token", "x-amz-user-agent"];
+        let mut names = request.headers.keys().map(|name| name.as_str()).filter(|name| name.starts_with("x-amz-"));
+        if let Some(name) = names.find(|name| !signature.covers(name) && !OPTIONAL.contains(name)) {
+            return Err(Unverified::uncovered(&format!("'{name}'")));
+        }
+        self.verify_hash(signature, secret, canonical::hash_for_s3(request, signature, content_sha256))
+    }
+
+    fn verify_hash(&self, signature: &Signature<'_>, secret: &str, canonical_hash: Digest) -> Result<(), Unverified> {
         let mut signed = Vec::with_capacity(256);
         for part in [ALGORITHM, &signature.date, signature.scope()] {
             signed.extend(part.as_bytes());
             signed.push(b'\n');
         }
-        canonical::put_hex(canonical::hash(request, signature, body).as_ref(), &mut signed);
+        canonical::put_hex(canonical_hash.as_ref(), &mut signed);
         let mut tag = [0; 32];
         hex::decode_to_slice(&*signature.signature, &mut tag).map_err(|_| Unverified::mismatch())?;
         let verified = self.with(signature, secret, |key| hmac::verify(key, &signed, &tag));

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `entry` | authenticates, authorizes, audits and forwards every call |
 //! | `services` | implements the gRPC methods |
+//! | `outside` | calls the AWS services that Sluice does not implement |
 //! | `proposal` | commits commands, with retries and idempotency |
 //! | `access` | identifies the caller and checks its permissions |
 //! | `node` | interfaces to Raft, the cluster keys and data node sessions |
@@ -18,6 +19,7 @@ mod access;
 mod compat;
 mod entry;
 mod node;
+mod outside;
 mod proposal;
 mod services;
 #[cfg(test)]
@@ -37,6 +39,7 @@ pub use entry::{
 };
 pub use node::function_hosts::FUNCTION_HOSTS_METADATA;
 pub use node::sessions::{HeldTokens, Sessions, Wanted};
+pub use outside::{OutsideBody, OutsideClient, OutsideError, OutsideParameter, S3Request};
 pub use proposal::keyed_locks::KeyedLocks;
 pub use services::alarms::AlarmProgress;
 pub use sluice_plan::error::{AdminError, Reason};

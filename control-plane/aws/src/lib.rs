@@ -5,7 +5,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `port` | checks and reads an HTTP request, and runs its operation |
+//! | `port` | checks and reads an HTTP request, and runs its operation or relays it |
 //! | `services` | the operation table and handlers of each AWS service |
 //! | `protocol` | AWS's wire formats: finds the operation, decodes its input and encodes its output |
 //! | `operation` | the types that describe a service and its operations |

@@ -11,6 +11,7 @@ use std::{
 use axum::{
     Extension, Router,
     extract::{Request, State},
+    middleware::{self, Next},
     response::{IntoResponse, Response},
     routing::get,
 };
@@ -22,7 +23,7 @@ use hyper_util::{
     service::TowerToHyperService,
 };
 use sluice_acme::ExpiryMetrics;
-use sluice_aws::ClientConnection;
+use sluice_aws::{ClientConnection, ManagementApi};
 use sluice_identity::Listener;
 use sluice_raft::Raft;
 use sluice_sync::{DrainCommand, Source as _};
@@ -145,14 +146,29 @@ impl Report {
 }
 
 fn router(report: Arc<Report>, management: Arc<Management>) -> Router {
+    let relay = middleware::from_fn_with_state(Arc::clone(&management), relay_first);
     let manage = |Extension(client), request| async move { manage(&management, &client, request).await };
-    Router::new()
+    let routes: Router = Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .method_not_allowed_fallback(unrouted)
         .fallback(manage)
-        .with_state(report)
+        .with_state(report);
+    Router::new().fallback_service(relay.layer(routes))
+}
+
+/// Serves the requests for outside services before routing, because a bucket can have the name of a route.
+async fn relay_first(
+    State(management): State<Arc<Management>>,
+    Extension(client): Extension<Client>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (head, body) = request.into_parts();
+    let is_relayed = ManagementApi::relays(&head);
+    let request = Request::from_parts(head, body);
+    if is_relayed { manage(&management, &client, request).await } else { next.run(request).await }
 }
 
 async fn readyz(State(report): State<Arc<Report>>) -> (StatusCode, String) {

@@ -82,8 +82,9 @@ impl Management {
     /// Serves a request, or returns `None` if it is not for a management route.
     pub(crate) async fn serve(&self, client: &Client, request: Request) -> Option<Response> {
         let (head, body) = request.into_parts();
-        let resettable = self.resettable.as_ref().filter(|_| head.uri.path() == RESET_PATH);
-        let console = self.console.as_ref().filter(|_| Console::accepts(&head));
+        let is_local = !ManagementApi::relays(&head);
+        let resettable = self.resettable.as_ref().filter(|_| is_local && head.uri.path() == RESET_PATH);
+        let console = self.console.as_ref().filter(|_| is_local && Console::accepts(&head));
         if resettable.is_none() && console.is_none() && !ManagementApi::accepts(&head) {
             return None;
         }

@@ -28,6 +28,7 @@ pub mod request_heads;
 pub mod response;
 pub mod routes;
 pub mod rows;
+pub mod s3_payloads;
 pub mod schemas;
 pub mod selection_patterns;
 pub mod settings;
@@ -61,7 +62,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 27] = [
+pub const TARGETS: [Target; 28] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
@@ -79,6 +80,7 @@ pub const TARGETS: [Target; 27] = [
     response::TARGET,
     routes::TARGET,
     rows::TARGET,
+    s3_payloads::TARGET,
     schemas::TARGET,
     selection_patterns::TARGET,
     settings::TARGET,

@@ -19,7 +19,7 @@ use sluice_proto::{
 use sluice_sigv4::Unverified;
 use tonic::{Code, Status};
 
-use super::{grants, policies};
+use super::{grants, outside_actions::OutsideAction, policies};
 use crate::node::clock::now_seconds;
 
 /// The length at which the audit trail truncates a denied action.
@@ -78,6 +78,26 @@ impl IamPrincipal {
     /// # Errors
     /// `Denied`, with a message in AWS's form.
     pub(crate) fn authorize(&self, view: &StateView) -> Result<OperatorRole, AdminError> {
+        let role = self.require_grant()?;
+        self.check_actions(view, &self.caller.actions).map(|()| role)
+    }
+
+    /// Checks that the access key is granted the role `deployer`, and that the policies allow a call to an outside service.
+    ///
+    /// # Errors
+    /// `Denied`, with a message in AWS's form.
+    pub(crate) fn authorize_outside(&self, view: &StateView, actions: &[OutsideAction]) -> Result<(), AdminError> {
+        if self.require_grant()? < OperatorRole::Deployer {
+            return Err(self.lacking(OperatorRole::Deployer));
+        }
+        match policies::first_outside_denial(view, self.require_user()?, &self.arn, &self.caller, actions) {
+            Some((action, reason)) => Err(self.denied_action(&action, &reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the granted role, for a request that has at least one action.
+    fn require_grant(&self) -> Result<OperatorRole, AdminError> {
         let user = self.require_user()?;
         let Some(role) = self.role else {
             return Err(self.denied(&format!(
@@ -89,7 +109,7 @@ impl IamPrincipal {
         if self.caller.actions.is_empty() {
             return Err(self.denied("because the request has no IAM action"));
         }
-        self.check_actions(view, &self.caller.actions).map(|()| role)
+        Ok(role)
     }
 
     /// Returns whether any policy can narrow the grant.

@@ -10,6 +10,7 @@ pub(crate) mod iam;
 pub(crate) mod implied_actions;
 pub(crate) mod operators;
 pub(crate) mod origin;
+pub(crate) mod outside_actions;
 pub(crate) mod passed_roles;
 pub(crate) mod permission;
 mod policies;

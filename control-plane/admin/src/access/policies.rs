@@ -14,6 +14,7 @@ use sluice_proto::{
     raft::{IamAction, IamCaller},
 };
 
+use super::outside_actions::OutsideAction;
 use crate::node::clock::now_seconds;
 
 /// The start of every role's normalized ARN.
@@ -28,12 +29,13 @@ pub(super) fn first_denial<'a>(
     actions: &'a [IamAction],
 ) -> Option<(&'a IamAction, String)> {
     let account = read::aws_account(view);
-    let policies = match read_policies(view, user, &account) {
+    let policies = match read_policies(view, user, &account, None) {
         Ok(policies) => policies,
         Err(name) => return Some((actions.first()?, format!("because the policy {name} cannot be evaluated"))),
     };
     let needs_allow = policies.iter().any(|policy| policy.allows_beyond("execute-api"));
-    let facts = ConditionKeys { caller, user, arn, has_unsupported: Cell::new(false) };
+    let facts =
+        ConditionKeys { caller, user, arn, resource_account: Some(account.id()), has_unsupported: Cell::new(false) };
     actions.iter().find_map(|request| {
         let action = request.action.as_str();
         let resource = with_stored_path(view, normalize(&with_local_tagged_arn(&request.resource, &account)));
@@ -56,31 +58,74 @@ pub(super) fn first_denial<'a>(
             || (action.contains("RoutingRule") && is_method_denied())
             || unqualified_function(&resource).is_some_and(|function| has_verdict(action, function, Verdict::Denied));
         let is_allowed = !needs_allow || either_has(Verdict::Allowed);
-        let reason = if facts.has_unsupported.get() {
-            "because a policy uses a condition key that is not supported for management requests".to_owned()
-        } else if is_denied {
-            "with an explicit deny in an identity-based policy".to_owned()
-        } else if is_allowed {
-            return None;
-        } else {
-            format!("because no identity-based policy allows the {} action", request.action)
-        };
-        Some((request, reason))
+        Some((request, denial_reason(&facts, action, (is_denied, is_allowed))?))
     })
 }
 
+/// Does the same for a call to an outside service. Its regions are distinct, so an `Allow` applies only in the region that it names.
+pub(super) fn first_outside_denial(
+    view: &StateView,
+    user: &IamUser,
+    arn: &str,
+    caller: &IamCaller,
+    actions: &[OutsideAction],
+) -> Option<(IamAction, String)> {
+    let policies = match read_policies(view, user, &read::aws_account(view), Some(caller.region.as_str())) {
+        Ok(policies) => policies,
+        Err(name) => {
+            return Some((actions.first()?.to_iam(), format!("because the policy {name} cannot be evaluated")));
+        }
+    };
+    let needs_allow = policies.iter().any(|policy| policy.allows_beyond("execute-api"));
+    let facts = ConditionKeys { caller, user, arn, resource_account: None, has_unsupported: Cell::new(false) };
+    actions.iter().find_map(|outside| {
+        let named = outside.to_iam();
+        let request = Asked { action: &named.action, resource: &named.resource, facts: &facts };
+        let evaluate = |policy: &Policy| {
+            if outside.is_exact() { policy.judge(&request) } else { outside.narrow(policy.clone()).judge(&request) }
+        };
+        let verdicts: Vec<_> = policies.iter().map(evaluate).collect();
+        let is_allowed = !needs_allow || !outside.needs_allow || verdicts.contains(&Verdict::Allowed);
+        let mut reason = denial_reason(&facts, &named.action, (verdicts.contains(&Verdict::Denied), is_allowed))?;
+        if !outside.is_exact() {
+            reason += "; Sluice cannot determine the part shown as *, so the policies must allow all of its values";
+        }
+        Some((named, reason))
+    })
+}
+
+fn denial_reason(facts: &ConditionKeys<'_>, action: &str, (is_denied, is_allowed): (bool, bool)) -> Option<String> {
+    if facts.has_unsupported.get() {
+        Some("because a policy uses a condition key that is not supported for management requests".to_owned())
+    } else if is_denied {
+        Some("with an explicit deny in an identity-based policy".to_owned())
+    } else {
+        (!is_allowed).then(|| format!("because no identity-based policy allows the {action} action"))
+    }
+}
+
 /// Reads the policies of a user. The error is the name of one that is missing or unreadable.
-fn read_policies(view: &StateView, user: &IamUser, account: &AwsAccount) -> Result<Vec<Policy>, String> {
+fn read_policies(
+    view: &StateView,
+    user: &IamUser,
+    account: &AwsAccount,
+    region: Option<&str>,
+) -> Result<Vec<Policy>, String> {
     // Exhaustive, so that a new kind of policy on users cannot be ignored here.
     let IamUser { attached_policies, level: _, user_name: _, user_id: _, create_date: _, tags: _ } = user;
     let attached = attached_policies
         .iter()
         .map(|name| (name, read::by_id::<IamPolicy>(view, name).map(|policy| policy.policy_document)));
-    attached.map(|(name, text)| text.and_then(|text| parse(&text, account)).ok_or_else(|| name.clone())).collect()
+    attached
+        .map(|(name, text)| text.and_then(|text| parse(&text, account, region)).ok_or_else(|| name.clone()))
+        .collect()
 }
 
-fn parse(text: &str, account: &AwsAccount) -> Option<Policy> {
-    let policy = Policy::read(&document_for_account(text, account), Attached::ToCaller).ok()?;
+fn parse(text: &str, account: &AwsAccount, region: Option<&str>) -> Option<Policy> {
+    let mut policy = Policy::read(&document_for_account(text, account), Attached::ToCaller).ok()?;
+    if let Some(region) = region {
+        policy = policy.granting_in_region(region);
+    }
     Some(policy.with_resources(|pattern| normalize(&with_local_tagged_arn(pattern, account))))
 }
 
@@ -154,6 +199,8 @@ struct ConditionKeys<'a> {
     caller: &'a IamCaller,
     user: &'a IamUser,
     arn: &'a str,
+    /// `None` for an outside service, whose account is not known.
+    resource_account: Option<&'a str>,
     has_unsupported: Cell<bool>,
 }
 
@@ -173,7 +220,8 @@ impl Facts for ConditionKeys<'_> {
             "aws:requestedregion" => self.caller.region.as_str().into(),
             "aws:currenttime" | "aws:epochtime" => now_seconds().to_string().into(),
             "aws:principalarn" => self.arn.into(),
-            "aws:principalaccount" | "aws:resourceaccount" => self.arn.split(':').nth(4)?.into(),
+            "aws:resourceaccount" if self.resource_account.is_some() => self.resource_account?.into(),
+            "aws:principalaccount" => self.arn.split(':').nth(4)?.into(),
             "aws:principaltype" => "User".into(),
             "aws:username" => self.user.user_name.as_str().into(),
             "aws:userid" => self.user.user_id.as_deref()?.into(),

@@ -83,11 +83,10 @@ pub struct Services {
 impl Services {
     /// Creates the admin services on top of `raft`.
     pub fn new(raft: Raft, soft_state: SoftState, settings: AdminSettings, metrics: &Metrics) -> Self {
-        Self {
-            admin: admin(raft, soft_state, settings),
-            recorder: Recorder::new(metrics),
-            budget: MessageBudget::default(),
-        }
+        let (admin, recorder) = (admin(raft, soft_state, settings), Recorder::new(metrics));
+        let rejections = recorder.clone();
+        admin.outside.observe(metrics, Box::new(move |entry| rejections.take(entry)));
+        Self { admin, recorder, budget: MessageBudget::default() }
     }
 
     /// Returns the entry point that every transport must call.
@@ -212,6 +211,7 @@ pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: Adm
         turns,
         api_locks,
         portals,
+        outside: Arc::default(),
     }
 }
 

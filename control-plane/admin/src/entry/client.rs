@@ -10,11 +10,12 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use http::{Extensions, Request, Response};
-use sluice_identity::{ConnectionPeer, OperatorCertificate, OperatorRole, Proof, Secret};
+use sluice_identity::{ConnectionPeer, OperatorCertificate, OperatorRole, Peer, Proof, Secret};
 use tonic::body::Body;
 use tower::Service;
 
 use super::{EntryPoint, signature::IamCredential};
+use crate::{access::principal::Principal, outside::OutsideClient};
 
 /// The gRPC metadata keys passed on to the admin services. Other keys are dropped because they could spoof an identity.
 const ALLOWED_METADATA: [&str; 3] = ["content-type", "te", "grpc-timeout"];
@@ -61,6 +62,17 @@ impl AdminChannel {
     /// Returns a channel for the client at `address`, which the audit trail records.
     pub fn new(entry_point: EntryPoint, credential: ClientCredential, address: SocketAddr) -> Self {
         Self { entry_point, caller: Arc::new(InProcessCaller { credential, address }) }
+    }
+
+    /// Returns a client for outside services, with the rights of a client of the AWS management API. It denies operators' credentials.
+    pub fn outside(&self) -> OutsideClient {
+        let gate = &self.entry_point.outside;
+        let principal = match &self.caller.credential {
+            ClientCredential::Iam(credential) => gate.principal(Some(&*credential.0)),
+            ClientCredential::None => gate.principal(None),
+            _ => Principal::Peer(Peer::anonymous()),
+        };
+        OutsideClient::new(Arc::clone(gate), gate.call(principal, self.caller.address))
     }
 }
 

@@ -39,7 +39,7 @@ use self::{
     forward::{Forward, MessageBudget},
     signature::Verifier,
 };
-use crate::{node::replica::Replica, services::admin::Admin};
+use crate::{node::replica::Replica, outside::Gate, services::admin::Admin};
 
 type BoxedService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
@@ -50,6 +50,7 @@ type BoxedService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallibl
 pub struct EntryPoint {
     service: BoxedService,
     verifier: Verifier,
+    outside: Arc<dyn Gate>,
 }
 
 impl EntryPoint {
@@ -66,7 +67,11 @@ impl EntryPoint {
         let authentication = Authentication { admin: Arc::new(admin.clone()), peers, authenticated };
         let node_id = admin.about.node_id.clone();
         let service = BoxedService::new(AuditLayer::new(recorder.clone(), &node_id).layer(authentication));
-        Self { service, verifier: Verifier { keys: Arc::new(admin.clone()), recorder, node_id } }
+        Self {
+            service,
+            verifier: Verifier { keys: Arc::new(admin.clone()), recorder, node_id },
+            outside: admin.outside_gate(),
+        }
     }
 }
 

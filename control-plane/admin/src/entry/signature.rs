@@ -154,10 +154,27 @@ impl PendingSignature {
     /// # Errors
     /// `Unauthenticated`.
     pub fn verify(self, body: BodyHash) -> Result<IamIdentity, Status> {
+        self.verify_with(|signature, secret, request| SigningKeys::default().verify(signature, secret, request, body))
+    }
+
+    /// Verifies the signature of an S3 request. The caller must check the body against `content_sha256`.
+    ///
+    /// # Errors
+    /// `Unauthenticated`.
+    pub fn verify_s3(self, content_sha256: &str) -> Result<IamIdentity, Status> {
+        self.verify_with(|signature, secret, request| {
+            SigningKeys::default().verify_s3(signature, secret, request, content_sha256)
+        })
+    }
+
+    fn verify_with(
+        self,
+        verify: impl FnOnce(&Signature<'_>, &str, &sluice_sigv4::Request<'_>) -> Result<(), Unverified>,
+    ) -> Result<IamIdentity, Status> {
         let Self { request, received_at, secret, identity } = self;
         let verified = request
             .signature(received_at)
-            .and_then(|signature| SigningKeys::default().verify(&signature, secret.expose(), &request.covered(), body));
+            .and_then(|signature| verify(&signature, secret.expose(), &request.covered()));
         if let Err(error) = verified {
             let status = unauthenticated(&error);
             let row = format!("wrong signature for access key {}", identity.principal.caller.access_key_id);
@@ -195,7 +212,8 @@ impl IamIdentity {
         Ok(IamCredential(Box::new(caller)))
     }
 
-    /// Returns a credential that can make no call, for an operation that needs no permission.
+    /// Returns a credential that can make no admin call, for an operation that needs no permission. Outside calls are authorized
+    /// separately.
     pub fn without_rights(&self) -> IamCredential {
         IamCredential(Box::new(self.principal.caller.clone()))
     }

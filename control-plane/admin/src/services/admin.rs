@@ -12,6 +12,7 @@ use tonic::Response;
 use crate::{
     access::call::Call,
     node::{replica::Replica, secrets::ClusterSecrets, sessions::Sessions},
+    outside::{Gate, NodeGate, Outside, OutsideClient},
     proposal::{apply_lock::Turns, keyed_locks::KeyedLocks},
     services::{
         alarms::AlarmProgress, cluster::Strangers, import_limit::Imports, key_rotation::Progress, portal::PortalState,
@@ -36,6 +37,7 @@ pub(crate) struct Admin<R> {
     /// Queues the changes of each API, by its ID.
     pub(crate) api_locks: Arc<KeyedLocks>,
     pub(crate) portals: Arc<PortalState>,
+    pub(crate) outside: Arc<Outside>,
 }
 
 /// The settings of this node.
@@ -47,6 +49,16 @@ pub(crate) struct About {
 }
 
 impl<R: Replica> Admin<R> {
+    /// Returns a client for outside services, with the rights of the caller.
+    pub(crate) fn outside(&self, call: &Call) -> OutsideClient {
+        OutsideClient::new(self.outside_gate(), call.clone())
+    }
+
+    pub(crate) fn outside_gate(&self) -> Arc<dyn Gate> {
+        let (tools, shared) = (Arc::clone(&self.tools), Arc::clone(&self.outside));
+        Arc::new(NodeGate { replica: self.replica.clone(), tools, node_id: self.about.node_id.clone(), shared })
+    }
+
     /// Builds a revision from `number` and the cluster's current generation, which changes on each restore.
     pub(crate) fn revision(&self, number: u64) -> Revision {
         Revision { generation: self.replica.view().revision().generation.to_string(), number }

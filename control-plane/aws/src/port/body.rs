@@ -22,6 +22,8 @@ pub(super) const SMALL_BYTES_MAX: usize = 256 << 10;
 const DEFAULT_BYTES_MAX: usize = 10 << 20;
 /// Lambda's limit on a request with code: a 50 MiB archive in Base64, and the settings.
 const CODE_BYTES_MAX: usize = 70_167_211;
+/// The limit on a relayed body that is not streamed. DynamoDB accepts 16 MB, and Bedrock 25 MB.
+const RELAYED_BYTES_MAX: usize = 32 << 20;
 /// The total memory budget for request bodies larger than [`SMALL_BYTES_MAX`].
 const BUDGET_BYTES: usize = 256 << 20;
 const BUDGET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,6 +39,7 @@ pub(super) fn limit_for(operation: Option<&str>) -> usize {
     match operation {
         Some("CreateFunction" | "UpdateFunctionCode" | "PublishLayerVersion") => CODE_BYTES_MAX,
         Some("ImportRestApi" | "PutRestApi" | "ImportApiKeys" | "ImportApi" | "ReimportApi") => IMPORT_BYTES_MAX,
+        Some(super::relay::OPERATION) => RELAYED_BYTES_MAX,
         _ => DEFAULT_BYTES_MAX,
     }
 }
@@ -144,6 +147,12 @@ impl RequestBody {
         }
         self.is_read = true;
         Ok(bytes.into())
+    }
+
+    /// Reads the next bytes of a body that is not buffered. Returns `None` at its end.
+    pub(super) async fn next_chunk(&mut self, idle_timeout: Duration) -> Result<Option<Bytes>, BodyError> {
+        let next = timeout(idle_timeout, self.stream.next()).await;
+        next.ok().and_then(|chunk| chunk.transpose().ok()).ok_or(BodyError::Incomplete)
     }
 
     pub(super) fn is_read(&self) -> bool {

@@ -23,7 +23,24 @@ impl RequestGuard {
     /// # Errors
     /// The message for a 403 response.
     pub fn check(&self, head: &Parts, secure: bool) -> Result<(), String> {
-        let host = host_of(head);
+        self.check_host(head, host_of(head), secure)
+    }
+
+    /// Splits the host of a virtual-hosted S3 request into the bucket and this node's name.
+    pub(super) fn split_bucket<'a>(&self, host: &'a str) -> Option<(&'a str, &'a str)> {
+        let is_own = |host: &str| {
+            let name = host.split(':').next().unwrap_or_default();
+            let mut names = self.hosts.iter().map(String::as_str).chain(["localhost", "s3.localhost"]);
+            names.any(|own| own.eq_ignore_ascii_case(name))
+        };
+        if is_own(host) || host.contains(['/', '?', '#', '@']) {
+            return None;
+        }
+        host.match_indices('.').map(|(dot, _)| (&host[..dot], &host[dot + 1..])).find(|(_, rest)| is_own(rest))
+    }
+
+    /// Checks a request as if its `Host` were `host`.
+    pub(super) fn check_host(&self, head: &Parts, host: &str, secure: bool) -> Result<(), String> {
         if !secure && !self.allows_host(host) {
             return Err(format!(
                 "The host '{host}' is not allowed without TLS. Use a loopback address, or add the host to the control \

@@ -1,12 +1,16 @@
 //! Serves one HTTP request to the management API.
 //!
 //! The steps are: check `Host` and `Origin`, find the access key, read the body, verify the signature, decode the input,
-//! authorize its IAM actions, and run the handler. A development node skips the steps that concern the key.
+//! authorize its IAM actions, and run the handler. A development node skips the steps that concern the key. A request for
+//! a service that Sluice does not implement goes to `relay`.
 
 mod actions;
 mod body;
 mod guard;
+mod relay;
+mod s3;
 mod target;
+mod upload;
 
 use std::{fmt, net::SocketAddr};
 
@@ -80,11 +84,30 @@ struct Exchange {
     target: Target,
     service: Option<&'static Service>,
     operation: Option<&'static str>,
+    /// Whether the relay has taken the body and not read all of it.
+    has_unread_upload: bool,
 }
 
 impl Exchange {
     fn protocol(&self) -> Protocol {
-        Protocol::detect(self.service, &self.head)
+        if self.target.service.as_deref() == Some("s3") {
+            Protocol::S3
+        } else {
+            Protocol::detect(self.service, &self.head)
+        }
+    }
+
+    fn signed_request(&self) -> SignedRequest {
+        let ClientConnection { address, secure } = self.connection;
+        SignedRequest {
+            method: self.head.method.clone(),
+            uri: self.head.uri.clone(),
+            host: guard::host_of(&self.head).to_owned(),
+            headers: self.head.headers.clone(),
+            service: self.target.service.clone().unwrap_or_default(),
+            address,
+            secure_transport: secure,
+        }
     }
 
     fn admin_error(&self, status: Status) -> AwsError {
@@ -112,42 +135,72 @@ impl ManagementApi {
         Target::from_head(head).is_some()
     }
 
+    /// Returns whether a request is signed for a service that Sluice does not implement. Its path may equal another route of the
+    /// port, as for a bucket named `metrics`.
+    pub fn relays(head: &Parts) -> bool {
+        Target::from_head(head).is_some_and(|target| target.outside_service().is_some())
+    }
+
     /// Runs the operation that `request` calls.
     pub async fn serve(&self, request: Request<Body>, connection: ClientConnection) -> Response<Body> {
         let (head, body) = request.into_parts();
         let target = Target::from_head(&head).unwrap_or_default();
         let service = target.service.as_deref().and_then(services::find);
-        let mut exchange =
-            Exchange { head, body: RequestBody::new(body), connection, target, service, operation: None };
-        let result = self.run(&mut exchange).await;
-        let mut response = result.unwrap_or_else(|error| exchange.protocol().encode_error(&error));
+        let mut exchange = Exchange {
+            head,
+            body: RequestBody::new(body),
+            connection,
+            target,
+            service,
+            operation: None,
+            has_unread_upload: false,
+        };
+        let outside = exchange.target.outside_service();
+        let result = match &outside {
+            Some(service) => Box::pin(self.relay(&mut exchange, service)).await,
+            None => self.run(&mut exchange).await.map(|response| response.map(Body::from)),
+        };
+        let mut response = result.unwrap_or_else(|error| exchange.protocol().encode_error(&error).map(Body::from));
         if let Ok(id) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string()) {
             response.headers_mut().entry("x-amzn-requestid").or_insert(id);
         }
         let (service, status) = (exchange.service.map_or(OTHER, |service| service.signing_name), response.status());
+        let service = outside.as_deref().filter(|_| exchange.operation.is_some()).unwrap_or(service);
         let labels = [service, exchange.operation.unwrap_or(OTHER), status.as_str()];
         self.metrics.counter(&metric::MANAGEMENT_REQUESTS, &labels).increment(1);
         // A client without rights does not retain one of the limited connections.
-        if status == StatusCode::FORBIDDEN || !exchange.body.is_read() {
+        if status == StatusCode::FORBIDDEN || !exchange.body.is_read() || exchange.has_unread_upload {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         if !exchange.body.is_read() && !exchange.head.headers.contains_key(header::EXPECT) {
             exchange.body.discard();
         }
-        response.map(Body::from)
+        response
+    }
+
+    /// Checks `Host` and `Origin`. `host` replaces the request's `Host`.
+    fn check_origin(&self, exchange: &Exchange, host: Option<&str>) -> Result<(), AwsError> {
+        let host = host.unwrap_or_else(|| guard::host_of(&exchange.head));
+        let checked = self.guard.check_host(&exchange.head, host, exchange.connection.secure);
+        checked.map_err(|message| exchange.admin_error(Status::permission_denied(message)))
+    }
+
+    /// Returns whether the client needs no valid signature.
+    fn trusts(&self, exchange: &Exchange) -> bool {
+        self.authentication == Authentication::TrustLoopback
+            && exchange.connection.address.ip().to_canonical().is_loopback()
     }
 
     async fn run(&self, exchange: &mut Exchange) -> Result<Response<Bytes>, AwsError> {
-        let ClientConnection { address, secure } = exchange.connection;
-        let guarded = self.guard.check(&exchange.head, secure);
-        guarded.map_err(|message| exchange.admin_error(Status::permission_denied(message)))?;
+        self.check_origin(exchange, None)?;
         // A REST route identifies the operation before the body is read.
         let routed =
             exchange.service.and_then(|service| exchange.protocol().decode(service, &exchange.head, Bytes::new()).ok());
         exchange.operation =
             routed.filter(|(operation, _)| operation.route.is_some()).map(|(operation, _)| operation.name);
 
-        let (body, identity) = self.authenticate(exchange).await?;
+        let (address, routed_name) = (exchange.connection.address, exchange.operation);
+        let (body, identity) = self.authenticate(exchange, routed_name).await?;
         if exchange.target.service.is_none() {
             exchange.service = target::query_service(&exchange.head, &body).and_then(services::find);
         }
@@ -173,22 +226,17 @@ impl ManagementApi {
     }
 
     /// Reads the body and verifies the request's signature. Returns the body and the signer, which is `None` for a trusted loopback client.
-    async fn authenticate(&self, exchange: &mut Exchange) -> Result<(Bytes, Option<IamIdentity>), AwsError> {
-        let (ClientConnection { address, secure }, operation) = (exchange.connection, exchange.operation);
+    async fn authenticate(
+        &self,
+        exchange: &mut Exchange,
+        operation: Option<&str>,
+    ) -> Result<(Bytes, Option<IamIdentity>), AwsError> {
         let limit = body::limit_for(operation);
-        if self.authentication == Authentication::TrustLoopback && address.ip().to_canonical().is_loopback() {
+        if self.trusts(exchange) {
             let body = exchange.body.read(limit, &self.budget, |_| {}).await;
             return Ok((body.map_err(|error| error.into_aws(operation))?, None));
         }
-        let request = SignedRequest {
-            method: exchange.head.method.clone(),
-            uri: exchange.head.uri.clone(),
-            host: guard::host_of(&exchange.head).to_owned(),
-            headers: exchange.head.headers.clone(),
-            service: exchange.target.service.clone().unwrap_or_default(),
-            address,
-            secure_transport: secure,
-        };
+        let request = exchange.signed_request();
         let pending = self.entry_point.identify(request).await.map_err(|status| exchange.admin_error(status))?;
         let may_upload = pending.granted_role() >= Some(OperatorRole::Deployer);
         let (limit, mut hash) = (if may_upload { limit } else { SMALL_BYTES_MAX }, BodyHash::default());

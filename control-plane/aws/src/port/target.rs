@@ -21,6 +21,8 @@ pub(super) struct Target {
     pub(super) service: Option<String>,
     /// The region in the signature's scope, if it is well-formed.
     pub(super) region: Option<String>,
+    /// Whether the request has a SigV4 credential scope.
+    pub(super) has_scope: bool,
 }
 
 impl Target {
@@ -29,10 +31,20 @@ impl Target {
         if let Some(credential) = credential(head) {
             let mut scope = credential.rsplit('/').skip(1).map(str::to_owned);
             let service = Some(scope.next().unwrap_or_default());
-            return Some(Self { service, region: scope.next().filter(|region| is_region(region)) });
+            return Some(Self { service, region: scope.next().filter(|region| is_region(region)), has_scope: true });
+        }
+        // By default, boto3 presigns S3 URLs with signature version 2.
+        let has = |name: &str| parameter(head.uri.query().unwrap_or_default().as_bytes(), name).is_some();
+        if has("AWSAccessKeyId") && !has("Action") {
+            return Some(Self { service: Some("s3".to_owned()), ..Self::default() });
         }
         let service = unsigned_service(head).map(str::to_owned);
-        (service.is_some() || is_query_protocol(head)).then_some(Self { service, region: None })
+        (service.is_some() || is_query_protocol(head)).then_some(Self { service, ..Self::default() })
+    }
+
+    /// Returns the service's signing name if Sluice does not implement the service.
+    pub(super) fn outside_service(&self) -> Option<String> {
+        self.service.clone().filter(|name| services::find(name).is_none() && name != "execute-api")
     }
 
     /// Returns the error for a service that the management port does not serve.

@@ -42,6 +42,9 @@ pub(crate) enum Protocol {
 }
 
 impl Protocol {
+    /// The format of S3's errors.
+    pub(crate) const S3: Self = Self::Query(ErrorEnvelope::S3);
+
     /// Returns the protocol that a request uses. For an unknown service, this is the format in which its clients parse errors.
     pub(crate) fn detect(service: Option<&Service>, head: &Parts) -> Self {
         if service.is_some_and(|service| service.operations().any(|operation| operation.route.is_some())) {
@@ -55,8 +58,6 @@ impl Protocol {
             Self::Cbor(codes)
         } else if head.headers.contains_key(json::TARGET) {
             Self::Json(JsonVersion::from_content_type(content_type), codes)
-        } else if signs_as("s3") {
-            Self::Query(ErrorEnvelope::S3)
         } else if signs_as("ec2") {
             Self::Query(ErrorEnvelope::Ec2)
         } else if service.is_some()

@@ -51,8 +51,11 @@ fn are_known(message: &ListAuditRequest) -> Result<(), AdminError> {
     }
     let Some(method) = message.method.as_deref() else { return Ok(()) };
     let wanted = method.to_lowercase();
-    let mut paths =
-        METHODS.iter().map(|known| known.path).chain([super::MANAGEMENT_AUTHORIZE, super::MANAGEMENT_RESET]);
+    let mut paths = METHODS.iter().map(|known| known.path).chain([
+        super::MANAGEMENT_AUTHORIZE,
+        super::MANAGEMENT_RESET,
+        crate::outside::RELAY_METHOD,
+    ]);
     if paths.any(|path| path.to_lowercase().contains(&wanted)) {
         return Ok(());
     }

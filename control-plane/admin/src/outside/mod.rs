@@ -1,0 +1,21 @@
+//! The client for outside services: AWS's services that Sluice does not implement, at the default credential's endpoints.
+//!
+//! Every call is classified, authorized and audited before it is signed. Its host comes from the credential or from the table of
+//! AWS's APIs, never from the request. The relay, S3 reads and dynamic references all use this client.
+
+mod apis;
+mod client;
+mod destination;
+mod error;
+mod gate;
+mod reads;
+mod request;
+mod transport;
+
+pub(crate) use self::gate::{Gate, NodeGate, Outside, RELAY_METHOD};
+pub use self::{
+    client::{OutsideBody, OutsideClient},
+    error::OutsideError,
+    reads::OutsideParameter,
+    request::s3::S3Request,
+};

@@ -1,0 +1,152 @@
+//! Signs and sends outside calls, within limits on concurrency and idle time.
+
+use std::{io, pin::pin, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use http::{Request, Response};
+use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use sluice_compile::Signing;
+use sluice_http_client::{ByteStream, HttpClient};
+use sluice_sign::{Signer, Unsigned};
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore, mpsc},
+    time::timeout,
+};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{
+    client::OutgoingRequest,
+    error::{OutsideError, rejected},
+};
+
+/// The limit on concurrent calls. It is below the management port's connection limit.
+const CALLS_MAX: usize = 128;
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a service may make no progress. A synchronous Step Functions execution takes up to five minutes.
+const SERVICE_IDLE_TIMEOUT: Duration = Duration::from_secs(330);
+/// How long a caller may leave a response unread.
+const CALLER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) struct Transport {
+    permits: Arc<Semaphore>,
+    /// Created by the first call, because loading the system's CA certificates is slow.
+    clients: OnceCell<(HttpClient, Signer)>,
+}
+
+impl Default for Transport {
+    fn default() -> Self {
+        Self { permits: Arc::new(Semaphore::new(CALLS_MAX)), clients: OnceCell::new() }
+    }
+}
+
+impl Transport {
+    pub(super) async fn reserve(&self) -> Result<OwnedSemaphorePermit, OutsideError> {
+        let permit = timeout(QUEUE_TIMEOUT, Arc::clone(&self.permits).acquire_owned()).await;
+        permit.ok().and_then(Result::ok).ok_or_else(|| {
+            OutsideError::Unavailable(format!("the control node is already relaying {CALLS_MAX} calls; try again"))
+        })
+    }
+
+    /// Sends a request. `permit` is released when the response body ends or is dropped.
+    pub(super) async fn send(
+        &self,
+        request: OutgoingRequest,
+        permit: OwnedSemaphorePermit,
+    ) -> Result<Response<ByteStream>, OutsideError> {
+        let OutgoingRequest { mut head, body, content_sha256, signing, account_region, .. } = request;
+        let (http, signer) = self.clients.get_or_init(clients).await;
+        // The first use of a credential selects the region of STS for all its refreshes, so a caller must not choose it.
+        let home = Signing { region: account_region.into(), ..signing.clone() };
+        signer.current_key(&home).await.map_err(signing_error)?;
+        signer.sign_parts(&signing, &mut head, &content_sha256).await.map_err(signing_error)?;
+
+        let host = head.uri.host().unwrap_or_default().to_owned();
+        let progress = Arc::new(Notify::new());
+        let notifier = Arc::clone(&progress);
+        let body = body.inspect(move |_| notifier.notify_one()).boxed();
+        let mut response = pin!(http.stream(Request::from_parts(head, body), CONNECT_TIMEOUT));
+        let reason = loop {
+            // Cancel safe: the response future outlives the loop.
+            tokio::select! {
+                result = &mut response => match result {
+                    Ok(response) => return Ok(response.map(|body| with_timeouts(body, permit))),
+                    Err(error) => break error.to_string(),
+                },
+                notified = timeout(SERVICE_IDLE_TIMEOUT, progress.notified()) => if notified.is_err() {
+                    break format!("no response within {SERVICE_IDLE_TIMEOUT:?}");
+                },
+            }
+        };
+        Err(OutsideError::Unavailable(format!(
+            "the call to {} at {host} failed: {reason}; check the endpoints of the credential {}",
+            signing.service, signing.credential.name
+        )))
+    }
+}
+
+fn signing_error(error: Unsigned) -> OutsideError {
+    match error {
+        Unsigned::NoKey { .. } => OutsideError::Unavailable(format!("on the control node, {error}")),
+        Unsigned::Unfit(reason) => rejected(reason),
+    }
+}
+
+async fn clients() -> (HttpClient, Signer) {
+    let certificates = tokio::task::spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates.unwrap_or_default());
+    let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default TLS versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let tls = Arc::new(tls);
+    (HttpClient::new(Arc::clone(&tls)), Signer::new(Handle::current(), tls))
+}
+
+/// Copies `body` in a task, so that a caller that stops reading also times out. A timeout ends the stream with an error.
+fn with_timeouts(mut body: ByteStream, permit: OwnedSemaphorePermit) -> ByteStream {
+    let (sender, receiver) = mpsc::channel::<Bytes>(1);
+    let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        let _permit = permit;
+        while let Some(chunk) = timeout(SERVICE_IDLE_TIMEOUT, body.next()).await? {
+            sender.send_timeout(chunk?, CALLER_IDLE_TIMEOUT).await.map_err(io::Error::other)?;
+        }
+        Ok::<(), io::Error>(())
+    }));
+    let chunks = stream::try_unfold((receiver, task), |(mut receiver, task)| async move {
+        match receiver.recv().await {
+            Some(chunk) => Ok(Some((chunk, (receiver, task)))),
+            None => task.await.unwrap_or_else(|error| Err(io::Error::other(error))).map(|()| None),
+        }
+    });
+    chunks.boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn unread_responses_fill_the_limit_and_then_time_out() {
+        let (transport, mut bodies) = (Transport::default(), Vec::new());
+        for _ in 0..CALLS_MAX {
+            let endless = stream::repeat_with(|| Ok(Bytes::from_static(b"a"))).boxed();
+            bodies.push(with_timeouts(endless, transport.reserve().await.unwrap()));
+        }
+        assert!(transport.reserve().await.is_err());
+        tokio::time::sleep(CALLER_IDLE_TIMEOUT).await;
+        assert_eq!(transport.permits.available_permits(), CALLS_MAX);
+        assert!(bodies[0].next().await.unwrap().is_ok());
+        assert!(bodies[0].next().await.unwrap().is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_response_ends_with_an_error() {
+        let mut body = with_timeouts(stream::pending().boxed(), Transport::default().reserve().await.unwrap());
+        assert_eq!(body.next().await.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+}
