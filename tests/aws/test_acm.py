@@ -1,9 +1,12 @@
-"""Certificate Manager. The cluster has no ACME issuer, so requested certificates stay pending and no directory is contacted."""
+"""Certificate Manager. The cluster has no ACME issuer, so no directory is contacted."""
+
+import ssl
 
 import pytest
 from cryptography import x509
 from edge_support import import_certificate
-from harness import error_of
+from harness import error_of, eventually
+from secure_cluster import start_control_nodes
 from tls_support import Edge, new_domain_name
 
 
@@ -62,12 +65,11 @@ def members_of(response):
 
 def test_a_requested_certificate_is_pending_until_it_is_issued(edge, acm):
     name = new_domain_name()
-    request = {"DomainName": name, "SubjectAlternativeNames": [f"a.{name}", name], "ValidationMethod": "DNS", "IdempotencyToken": "once"}
+    request = {"DomainName": name, "SubjectAlternativeNames": [f"a.{name}", name], "IdempotencyToken": "once"}
     key = members_of(acm.request_certificate(**request))
     assert members_of(acm.request_certificate(**request)) == key
     detail = acm.describe_certificate(**key)["Certificate"]
     assert (detail["Status"], detail["SubjectAlternativeNames"]) == ("PENDING_VALIDATION", [name, f"a.{name}"])
-    assert [option["ResourceRecord"]["Type"] for option in detail["DomainValidationOptions"]] == ["CNAME", "CNAME"]
     assert error_of(acm.get_certificate, **key)[1] == "RequestInProgressException"
     identity = edge.authority.issue(name)
     assert "ACME" in error_of(acm.import_certificate, **key, Certificate=identity.pem, PrivateKey=identity.key_pem)[2]
@@ -87,3 +89,30 @@ def test_a_requested_certificate_is_pending_until_it_is_issued(edge, acm):
 def test_a_request_that_acme_cannot_satisfy_is_rejected(acm, members, text):
     _, code, message = error_of(acm.request_certificate, **{"DomainName": "a.example.test", **members})
     assert code == "ValidationException" and text in message, message
+
+
+def test_a_development_cluster_signs_a_certificate_with_a_validation_method(edge, acm):
+    name = new_domain_name()
+    key = members_of(acm.request_certificate(DomainName=name, SubjectAlternativeNames=[f"a.{name}"], ValidationMethod="DNS"))
+    acm.get_waiter("certificate_validated").wait(**key, WaiterConfig={"Delay": 0.1, "MaxAttempts": 300})
+    detail = acm.describe_certificate(**key)["Certificate"]
+    assert detail["Status"] == "ISSUED"
+    assert [option["ResourceRecord"]["Type"] for option in detail["DomainValidationOptions"]] == ["CNAME", "CNAME"]
+    edge.cluster.client("apigatewayv2").create_domain_name(DomainName=name, DomainNameConfigurations=[key])
+    context = ssl.create_default_context(cadata=acm.get_certificate(**key)["CertificateChain"])
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    with edge.connect(name, context) as connection:
+        assert ("DNS", f"a.{name}") in connection.getpeercert()["subjectAltName"]
+
+
+def test_other_clusters_sign_no_certificate(tmp_path):
+    with start_control_nodes(tmp_path, "--plaintext") as nodes:
+        acm = nodes.client("acm", nodes.create_user("ci", "deployer"))
+        key = members_of(acm.request_certificate(DomainName="a.example.test", ValidationMethod="DNS"))
+
+        def has_failed():
+            assert "no certificate authority is configured" in error_of(acm.get_certificate, **key)[2]
+
+        eventually(has_failed)
+        (option,) = acm.describe_certificate(**key)["Certificate"]["DomainValidationOptions"]
+        assert (option["ValidationStatus"], option["ResourceRecord"]["Type"]) == ("PENDING_VALIDATION", "CNAME")

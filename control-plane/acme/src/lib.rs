@@ -8,6 +8,7 @@ mod attempt;
 mod backoff;
 mod error;
 mod expiry;
+mod local_authority;
 mod manager;
 mod order;
 mod renewal_info;

@@ -27,6 +27,7 @@ use crate::{
     account::Account,
     attempt::Attempt,
     error::AcmeError,
+    local_authority::LocalAuthority,
     order,
     renewal_info::RenewalChecks,
     store::{COMMIT_TIMEOUT, Store, default_issuer, for_each},
@@ -47,6 +48,7 @@ pub struct AcmeManager {
     store: Arc<Store>,
     issued: Counter,
     failed: Counter,
+    local_authority: Option<Arc<LocalAuthority>>,
 }
 
 impl AcmeManager {
@@ -54,7 +56,13 @@ impl AcmeManager {
     pub fn new(raft: Raft, fleet: Fleet, keys: Keyring, node_id: String, metrics: &Metrics) -> Self {
         let store = Arc::new(Store { raft, fleet, keys, node_id, registration: Semaphore::new(1) });
         let counter = |result| metrics.counter(&ACME_ATTEMPTS, &[result]);
-        Self { store, issued: counter("issued"), failed: counter("failed") }
+        Self { store, issued: counter("issued"), failed: counter("failed"), local_authority: None }
+    }
+
+    /// Lets the node sign the certificates that have a Certificate Manager validation method but no issuer. Only for development.
+    #[must_use]
+    pub fn with_local_authority(self) -> Self {
+        Self { local_authority: Some(Arc::default()), ..self }
     }
 
     /// Obtains and renews certificates whenever this node is the leader. The future may be dropped at any time.
@@ -126,7 +134,12 @@ impl AcmeManager {
 
     /// Obtains the certificate of `attempt`. On failure, also returns the certificate authority's `Retry-After` in seconds, if any.
     async fn obtain(&self, attempt: &mut Attempt) -> Result<(), (AcmeError, Option<i64>)> {
-        let issuer = attempt.issuer().map_err(|error| (error, None))?;
+        let issuer = match (attempt.issuer(), &self.local_authority) {
+            (Err(_), Some(authority)) if attempt.certificate.validation_method.is_some() => {
+                return authority.issue(attempt).await.map_err(|error| (error, None));
+            }
+            (issuer, _) => issuer.map_err(|error| (error, None))?,
+        };
         let transport = Transport::new(&issuer).map_err(|error| (error, None))?;
         let ordering = async {
             let account = Account::open(&self.store, &issuer, transport.clone()).await?;
