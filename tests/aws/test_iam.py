@@ -377,3 +377,11 @@ def test_apply_round_trips_a_role_and_retains_policy_versions(cluster, iam, role
     assert len(iam.list_policy_versions(PolicyArn=policy)["Versions"]) == 2
     found = iam.get_policy_version(PolicyArn=policy, VersionId="v2")["PolicyVersion"]
     assert found["IsDefaultVersion"] and found["Document"] == json.loads(permission(action="s3:*"))
+
+
+def test_common_aws_managed_policies_are_listed_before_they_are_attached(iam):
+    def find(**filters):
+        return list(iam.get_paginator("list_policies").paginate(**filters).search("Policies[?PolicyName=='AWSLambdaMSKExecutionRole'].Arn"))
+
+    assert find() == find(Scope="AWS", PathPrefix="/service-role/") == ["arn:aws:iam::aws:policy/service-role/AWSLambdaMSKExecutionRole"]
+    assert find(Scope="Local") == find(OnlyAttached=True) == []

@@ -7,8 +7,8 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import ACCOUNT, REGION, assert_sets_every_member, error_of, eventually
-from lambda_support import ROLE, code, create_function, invoke, unique
+from harness import ACCOUNT, REGION, archive, assert_sets_every_member, error_of, eventually
+from lambda_support import ROLE, code, create_function, definition, deploy, expect, invoke, unique
 
 INVALID = (400, "InvalidParameterValueException")
 NOT_FOUND = (404, "ResourceNotFoundException")
@@ -31,7 +31,6 @@ UNSUPPORTED = {
     "VpcConfig": {"SubnetIds": ["subnet-1"], "SecurityGroupIds": ["sg-1"]},
     "KMSKeyArn": f"arn:aws:kms:{REGION}:{ACCOUNT}:key/k",
     "CodeSigningConfigArn": f"arn:aws:lambda:{REGION}:{ACCOUNT}:code-signing-config:csc-0123456789abcdefg",
-    "Layers": [f"arn:aws:lambda:{REGION}:{ACCOUNT}:layer:l:1"],
     "FileSystemConfigs": [{"Arn": "arn:aws:elasticfilesystem:x", "LocalMountPath": "/mnt/a"}],
     "ImageConfig": {"Command": ["run"]},
     "TenancyConfig": {"TenantIsolationMode": "PER_TENANT"},
@@ -115,7 +114,7 @@ def test_every_member_round_trips(client, name):
     }
     known = client.meta.service_model.operation_model("CreateFunction").input_shape.members
     rejected = {*UNSUPPORTED, "CapacityProviderConfig", "RuntimeConfig", "AcceleratorConfig"} & set(known)
-    assert_sets_every_member(client, "CreateFunction", request, rejected)
+    assert_sets_every_member(client, "CreateFunction", request, {*rejected, "Layers"})  # test_lambda_layers.py covers layers.
     assert client.create_function(**request)["Version"] == "1"
     client.update_function_configuration(FunctionName=name, SnapStart=snap_start, **SETTINGS)
     client.update_function_code(FunctionName=name, ZipFile=code("two"), Architectures=["arm64"])
@@ -144,13 +143,13 @@ def test_empty_members_clear_settings_as_terraform_sends_them(client):
 
 
 def test_settings_that_cannot_work_are_rejected(client, name):
-    sources = {"S3Bucket": {"S3Bucket": "code", "S3Key": "k"}, "ImageUri": {"ImageUri": "image"}}
+    sources = {"ImageUri": {"ImageUri": "image"}}
     requests = {member: {member: value} for member, value in UNSUPPORTED.items()}
     for member, request in {**requests, **{member: {"Code": one} for member, one in sources.items()}}.items():
         status, kind, message = error_of(create_function, client=client, **request)
         assert (status, kind) == INVALID and message.startswith(f"Sluice does not support {member}: ")
     before = members(client.get_function_configuration(FunctionName=name))
-    for request in [requests["VpcConfig"], {"Runtime": "java21"}, {"Timeout": 901}, {"Role": "not the ARN of a role"}]:
+    for request in [requests["VpcConfig"], {"Runtime": "custom"}, {"Timeout": 901}, {"Role": "not the ARN of a role"}]:
         assert error_of(client.update_function_configuration, FunctionName=name, Description="x", **request)[0] == 400
     assert error_of(client.update_function_code, FunctionName=name, ZipFile=b"text")[:2] == INVALID
     assert error_of(client.get_function, FunctionName="a b")[1] == "ValidationException"
@@ -317,3 +316,33 @@ def test_unknown_runtimes_and_reserved_variables_are_rejected(client, name):
         created = error_of(create_function, client=client, **request)
         assert created[:2] == INVALID and expected in created[2]
         assert error_of(client.update_function_configuration, FunctionName=name, **request) == created
+
+
+@pytest.mark.parametrize("runtime", ["java21", "ruby3.3", "dotnet8", "go1.x"])
+def test_every_runtime_family_is_accepted(client, runtime):
+    created = create_function(client, Runtime=runtime)
+    client.delete_function(FunctionName=created["FunctionName"])
+    assert created["Runtime"] == runtime
+
+
+def test_an_update_retains_reserved_variables_that_the_cli_has_set(cluster, client):
+    source = "exports.handler = async () => [process.env.AWS_ACCESS_KEY_ID, process.env.COLOR]"
+    name = create_function(client, Code={"ZipFile": archive({"index.js": source})})["FunctionName"]
+    cluster.cli("function", "set", name, "--variable", "AWS_ACCESS_KEY_ID=own", "--variable", "COLOR=red")
+    assert client.get_function_configuration(FunctionName=name)["Environment"] == {"Variables": {"COLOR": "red"}}
+    client.update_function_configuration(FunctionName=name, Environment={"Variables": {"COLOR": "blue"}})
+    assert invoke(client, name)[1] == ["own", "blue"]
+
+
+def test_a_function_has_the_region_in_which_it_was_created(cluster, client, apigateway):
+    created = create_function(cluster.client("lambda", region_name="eu-west-1"), Publish=True)
+    arn = f"arn:aws:lambda:eu-west-1:{ACCOUNT}:function:{created['FunctionName']}"
+    assert created["FunctionArn"] == client.update_function_configuration(FunctionName=arn)["FunctionArn"] == arn
+    alias = client.create_alias(FunctionName=arn, Name="live", FunctionVersion="1")["AliasArn"]
+    assert alias == f"{arn}:live"
+    allowed, other = (deploy(apigateway, definition(alias)) for _ in range(2))
+    grant = {"StatementId": "api", "Action": "lambda:InvokeFunction", "Principal": "apigateway.amazonaws.com"}
+    added = client.add_permission(FunctionName=alias, SourceArn=f"arn:aws:execute-api:eu-west-1:{ACCOUNT}:{allowed}/*", **grant)
+    assert alias in added["Statement"]
+    expect(cluster, allowed, arn=alias)
+    expect(cluster, other, status=500)

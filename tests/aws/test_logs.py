@@ -245,3 +245,19 @@ def test_a_function_group_is_independent_of_the_stored_group(cluster, logs, cust
     assert groups(logs, group)[0]["retentionInDays"] == 7
     logs.delete_log_group(logGroupName=group)
     assert groups(logs, group) == []
+
+
+def test_resource_policies_are_stored(cluster):
+    logs = cluster.client("logs")
+    statement = {"Effect": "Allow", "Principal": {"Service": "delivery.logs.amazonaws.com"}, "Action": "logs:PutLogEvents", "Resource": "*"}
+    document = json.dumps({"Version": "2012-10-17", "Statement": statement})
+    logs.create_log_group(logGroupName="/with/policy")
+    (group,) = logs.describe_log_groups(logGroupNamePrefix="/with/policy")["logGroups"]
+    for key, scope in [({"policyName": "delivery/all"}, "ACCOUNT"), ({"resourceArn": group["logGroupArn"]}, "RESOURCE")]:
+        stored = logs.put_resource_policy(**key, policyDocument=document)["resourcePolicy"]
+        assert {**key, "policyDocument": document}.items() <= stored.items()
+        assert error_of(logs.put_resource_policy, **key, policyDocument="text")[1] == "InvalidParameterException"
+        assert error_of(logs.delete_resource_policy, **key, expectedRevisionId="0")[1] == "OperationAbortedException"
+        assert logs.describe_resource_policies(policyScope=scope)["resourcePolicies"] == [stored]
+        logs.delete_resource_policy(**key)
+        assert error_of(logs.delete_resource_policy, **key)[1] == "ResourceNotFoundException"

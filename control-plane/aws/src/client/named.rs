@@ -35,20 +35,23 @@ impl AdminClient {
         }
     }
 
-    /// Creates or replaces the configuration object `name`. `build` computes the new value from the current one, and runs again after a
-    /// write conflict.
+    /// Creates or replaces the configuration object `name`, and returns it as stored. `build` computes the new value from the current one,
+    /// and runs again after a write conflict.
     pub(crate) async fn upsert_named<D: Document>(
         &self,
         name: &str,
         mut build: impl FnMut(Option<D>) -> Result<D> + Send,
-    ) -> Result<()> {
+    ) -> Result<D> {
         let deadline = Instant::now() + UPDATE_TIMEOUT;
         let _guard = DOCUMENT_LOCKS.lock(&format!("{}/{}", D::KIND.as_str_name(), stored_name(name))).await;
         loop {
             let current = self.find_named::<D>(name).await?;
             let version = current.as_ref().map_or(0, |current| current.version);
             let document = build(current.map(|current| current.document))?;
-            let Err(error) = self.put(document, Some(version)).await else { return Ok(()) };
+            let error = match self.put(document, Some(version)).await {
+                Ok(stored) => return Ok(stored),
+                Err(error) => error,
+            };
             let is_race = [Code::Aborted, Code::AlreadyExists, Code::NotFound].into_iter().any(|code| error.is(code));
             if !is_race || Instant::now() >= deadline {
                 return Err(error);

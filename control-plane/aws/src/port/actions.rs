@@ -3,10 +3,11 @@
 //! A resource is named as its handler finds it, not as the client spelled it, so that no spelling bypasses a `Deny`.
 //! The admin services check further actions that depend on the stored state, such as `apigateway:UpdateRestApiPolicy`.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod lambda;
+
+use std::collections::BTreeSet;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Map, Value};
 use sluice_model::{
     AwsAccount,
@@ -22,16 +23,6 @@ use crate::{
 
 /// The characters that are escaped in a path label.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-/// The Lambda operations whose resource is a version or alias if the request has a qualifier.
-const QUALIFIED_OPERATIONS: [&str; 7] = [
-    "Invoke",
-    "GetFunction",
-    "GetFunctionConfiguration",
-    "DeleteFunction",
-    "GetPolicy",
-    "AddPermission",
-    "RemovePermission",
-];
 /// The names of the API Gateway request fields and patch paths that specify an IAM role.
 const ROLE_MEMBERS: [&str; 5] =
     ["credentials", "authorizerCredentials", "cloudwatchRoleArn", "credentialsArn", "authorizerCredentialsArn"];
@@ -127,35 +118,6 @@ impl ActionSource<'_> {
         Ok(self.with_pass_role(main, roles))
     }
 
-    fn lambda(&self) -> Result<Vec<IamAction>, AwsError> {
-        #[derive(Default, Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Members {
-            function_name: Option<String>,
-            role: Option<String>,
-            /// Collects the remaining fields, which makes serde reject any input that is not a JSON object.
-            #[serde(flatten)]
-            _others: BTreeMap<String, IgnoredAny>,
-        }
-        let name = self.operation.name;
-        let has_role = matches!(name, "CreateFunction" | "UpdateFunctionConfiguration");
-        let members: Members = if has_role { self.input.members()? } else { Members::default() };
-        // The function, by name or ARN, is the first label of every route.
-        let label = self.operation.route.as_ref().and_then(|route| route.pattern.split(['{', '}']).nth(1));
-        let function = label.map(|label| self.input.label(label)).or(members.function_name.as_deref());
-        let resource = function.map_or("*".to_owned(), |function| {
-            let mut parts = function_parts(function);
-            let function = parts.next().unwrap_or_default();
-            let qualifier = parts.next().or(self.input.query("Qualifier")).filter(|qualifier| !qualifier.is_empty());
-            match qualifier.filter(|_| QUALIFIED_OPERATIONS.contains(&name)) {
-                Some(qualifier) => self.arn("lambda", &format!("function:{function}:{qualifier}")),
-                None => self.arn("lambda", &format!("function:{function}")),
-            }
-        });
-        let action = format!("lambda:{}", if name == "Invoke" { "InvokeFunction" } else { name });
-        Ok(self.with_pass_role(IamAction { action, resource }, members.role.into_iter().collect()))
-    }
-
     fn iam_resources(&self, members: &Value) -> Vec<String> {
         let name = self.operation.name;
         let (kind, names): (_, &[&str]) = match name {
@@ -181,6 +143,9 @@ impl ActionSource<'_> {
         };
         if self.operation.name == "DescribeLogGroups" {
             return vec![arn("")];
+        }
+        if self.operation.name.contains("ResourcePolic") {
+            return texts(members, &["resourceArn"]).map(arn).collect();
         }
         texts(members, &["logGroupName", "logGroupIdentifier", "resourceArn"]).map(arn).collect()
     }
@@ -278,12 +243,6 @@ impl ActionSource<'_> {
     fn arn(&self, service: &str, resource: &str) -> String {
         format!("arn:{}:{service}:{}:{}:{resource}", self.account.partition(), self.account.region(), self.account.id())
     }
-}
-
-/// Splits a function's name, partial ARN or ARN into the name and the qualifier.
-fn function_parts(function: &str) -> impl Iterator<Item = &str> {
-    let function = function.strip_prefix("function:").unwrap_or(function);
-    function.split_once(":function:").map_or(function, |(_, name)| name).split(':')
 }
 
 /// Returns the roles in the members or patch operations of an API Gateway request.

@@ -136,7 +136,7 @@ async fn put(call: Call) -> Result<()> {
         }
         Ok(alarm)
     };
-    call.admin.upsert_named(&name, build).await
+    call.admin.upsert_named(&name, build).await.map(drop)
 }
 
 /// Applies an operation to all named alarms in one change. As on AWS, unknown names are ignored.
@@ -224,7 +224,7 @@ async fn edit(call: &Call, change: impl Fn(&mut Alarm, &TagsInput) + Send + Sync
         change(&mut alarm, &input);
         Ok(alarm)
     };
-    call.admin.upsert_named(input.alarm_name()?, build).await
+    call.admin.upsert_named(input.alarm_name()?, build).await.map(drop)
 }
 
 async fn tag(call: Call) -> Result<()> {

@@ -2,6 +2,7 @@
 
 mod access_keys;
 mod attachments;
+mod aws_policies;
 mod documents;
 mod entity;
 mod errors;

@@ -1,15 +1,15 @@
 //! Managed policies.
 //!
-//! Sluice has no catalog of AWS-managed policies. Any such ARN exists, and its one version shows its effect in Sluice.
+//! Sluice has no full catalog of AWS-managed policies. Any such ARN exists, and its one version shows its effect in Sluice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use sluice_model::AwsAccount;
 use sluice_proto::model::{IamPolicy, IamRole, IamUser};
 
 use super::{
-    documents, entity,
+    aws_policies, documents, entity,
     input::{self, Members, PolicyArn},
     pagination, tags,
 };
@@ -113,14 +113,15 @@ async fn get(call: Call) -> Result<Value> {
     Ok(json!({"Policy": found}))
 }
 
-/// Lists the customer-managed policies, and the AWS-managed policies that are attached.
+/// Lists the customer-managed policies, and the AWS-managed policies that are common or attached.
 async fn list(call: Call) -> Result<Value> {
     let members: Members = call.input.members()?;
     let scope = input::one_of("scope", members.scope.as_deref().unwrap_or("All"), &["All", "AWS", "Local"])?;
     let (account, counts) = (call.admin.account().await?, count_attachments(&call.admin).await?);
     let local = if scope == "AWS" { Vec::new() } else { call.admin.list::<IamPolicy>(&[]).await? };
     let local = local.into_iter().map(|policy| (arn(&account, &policy), counts.get(&policy.policy_name), policy));
-    let of_aws = counts.keys().filter_map(|key| PolicyArn::parse(key)).filter(|_| scope != "Local");
+    let known: BTreeSet<_> = counts.keys().cloned().chain(aws_policies::arns(account.partition())).collect();
+    let of_aws = known.iter().filter_map(|key| PolicyArn::parse(key)).filter(|_| scope != "Local");
     let of_aws = of_aws.map(|arn| (arn.text.to_owned(), counts.get(arn.text), aws_managed(arn)));
     let selected = local.chain(of_aws).filter(|(_, count, policy)| {
         (count.is_some() || !members.only_attached)

@@ -1,6 +1,9 @@
 //! Converts a function or version into Lambda's `FunctionConfiguration`.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    collections::BTreeMap,
+    time::{SystemTime, UNIX_EPOCH},
+};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use prost::Message;
@@ -11,8 +14,10 @@ use sluice_model::{
     function::{LATEST, arn, latest_version},
     limits,
 };
-use sluice_proto::model::{Function, FunctionCode, FunctionVersion, LambdaSettings};
+use sluice_proto::model::{Function, FunctionCode, FunctionLayer, FunctionVersion, LambdaSettings};
 use time::OffsetDateTime;
+
+use super::runtimes::is_reserved;
 
 /// AWS's default size of `/tmp`, in MiB.
 pub(super) const EPHEMERAL_STORAGE_DEFAULT: i32 = 512;
@@ -23,6 +28,7 @@ pub(super) const REVISION_SOURCE: &str = "GetFunction/GetAlias";
 #[derive(Debug)]
 pub(super) struct Configuration<'a> {
     name: &'a str,
+    region: Option<&'a str>,
     qualifier: Option<&'a str>,
     number: &'a str,
     version: FunctionVersion,
@@ -32,7 +38,13 @@ impl<'a> Configuration<'a> {
     /// Returns the configuration of the `$LATEST` version. Its ARN has no version suffix.
     pub(super) fn latest(function: &'a Function) -> Self {
         let version = FunctionVersion { policy: function.policy.clone(), ..latest_version(function) };
-        Self { name: &function.function_name, qualifier: None, number: LATEST, version }
+        Self {
+            name: &function.function_name,
+            region: function.region.as_deref(),
+            qualifier: None,
+            number: LATEST,
+            version,
+        }
     }
 
     /// Returns the function version that `qualifier` selects (`$LATEST` by default), or `None` if there is no such version or alias.
@@ -42,7 +54,8 @@ impl<'a> Configuration<'a> {
         if number == LATEST {
             return Some(Self { qualifier, ..Self::latest(function) });
         }
-        Some(Self { name: &function.function_name, qualifier, number, version: function.versions.get(number)?.clone() })
+        let version = function.versions.get(number)?.clone();
+        Some(Self { name: &function.function_name, region: function.region.as_deref(), qualifier, number, version })
     }
 
     /// Returns a list item for `$LATEST` and for each version, with its sort key.
@@ -72,7 +85,12 @@ impl<'a> Configuration<'a> {
     }
 
     pub(super) fn to_list_item(&self, account: &AwsAccount) -> Value {
-        let Self { name, qualifier, number, version } = self;
+        let Self { name, region, qualifier, number, version } = self;
+        let account = &account.in_region(*region);
+        // Clients send back the variables that they read, and AWS never returns a reserved one.
+        let variables = version.environment.iter().flat_map(|environment| &environment.variables);
+        let variables: BTreeMap<_, _> = variables.filter(|(name, _)| !is_reserved(name)).collect();
+        let layers: Vec<_> = version.layers.iter().map(|layer| render_layer(layer, account)).collect();
         let settings = version.lambda_settings.clone().unwrap_or_default();
         let (sha256, size) = version.code.as_ref().and_then(code_digest).unzip();
         let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
@@ -90,7 +108,8 @@ impl<'a> Configuration<'a> {
             "CodeSha256": sha256,
             "CodeSize": size.unwrap_or(0),
             "LastModified": version.last_modified.and_then(timestamp),
-            "Environment": version.environment.as_ref().map(|environment| json!({"Variables": environment.variables})),
+            "Environment": (!variables.is_empty()).then(|| json!({"Variables": variables})),
+            "Layers": (!layers.is_empty()).then_some(layers),
             "PackageType": "Zip",
             "Architectures": [settings.architecture.as_deref().unwrap_or("x86_64")],
             "EphemeralStorage": {"Size": settings.ephemeral_storage_size.unwrap_or(EPHEMERAL_STORAGE_DEFAULT)},
@@ -100,6 +119,16 @@ impl<'a> Configuration<'a> {
             "LoggingConfig": logging_config(name, &settings),
         })
     }
+}
+
+fn render_layer(layer: &FunctionLayer, account: &AwsAccount) -> Value {
+    // The native API also accepts NAME:VERSION.
+    let arn = if layer.arn.contains(":layer:") {
+        layer.arn.clone()
+    } else {
+        format!("arn:{}:lambda:{}:{}:layer:{}", account.partition(), account.region(), account.id(), layer.arn)
+    };
+    json!({"Arn": arn, "CodeSize": layer.code.as_ref().map(|code| code.size)})
 }
 
 fn logging_config(name: &str, settings: &LambdaSettings) -> Value {
@@ -129,12 +158,12 @@ pub(super) fn revision_id(name: &str, qualifier: &str, contents: &impl Message) 
 }
 
 /// Sets `last_modified` to the current time, increasing it by at least one millisecond.
-pub(super) fn touch(function: &mut Function) {
+pub(super) fn touch(last_modified: &mut Option<i64>) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    function.last_modified = i64::try_from(now).ok().max(function.last_modified.map(|time| time.saturating_add(1)));
+    *last_modified = i64::try_from(now).ok().max(last_modified.map(|time| time.saturating_add(1)));
 }
 
-fn timestamp(epoch_ms: i64) -> Option<String> {
+pub(super) fn timestamp(epoch_ms: i64) -> Option<String> {
     let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(epoch_ms) * 1_000_000).ok()?;
     let (hour, minute, second, millisecond) = time.to_hms_milli();
     Some(format!("{}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}+0000", time.date()))

@@ -2,24 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sluice_proto::model::{Function, Stage};
 use tonic::Code;
 
 use super::{
+    code_source::CodeSource,
     configuration::{Configuration, REVISION_SOURCE, touch},
     errors::{check_enum, check_revision, conflict, invalid_parameter, required},
     pagination::page,
-    settings::{OtherMembers, Settings, set_architecture},
-    target::Target,
+    settings::{Settings, set_architecture},
+    target::{Target, own_region},
     versions,
 };
 use crate::{
     client::{self, Versioned},
-    error::{AwsError, OperationError, Result},
+    error::{OperationError, Result},
     operation::{Call, Operation, operations},
 };
 
@@ -69,25 +68,7 @@ struct UpdateCodeRequest {
     code: CodeSource,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CodeSource {
-    zip_file: Option<String>,
-    #[serde(flatten)]
-    other: OtherMembers,
-}
-
-impl CodeSource {
-    fn into_archive(self) -> Result<Bytes, AwsError> {
-        self.other.reject_unsupported()?;
-        let encoded = self.zip_file.filter(|encoded| !encoded.is_empty());
-        let encoded = encoded.ok_or_else(|| invalid_parameter("Please provide a source for function code."))?;
-        let archive = STANDARD.decode(encoded).map_err(|_| AwsError::serialization("ZipFile is not valid Base64"))?;
-        Ok(archive.into())
-    }
-}
-
-async fn create(Call { admin, input, .. }: Call) -> Result<Value> {
+async fn create(Call { admin, input, region, .. }: Call) -> Result<Value> {
     let CreateRequest { function_name, code, package_type, architectures, publish, tags, settings } =
         input.members()?;
     drop(input);
@@ -99,7 +80,7 @@ async fn create(Call { admin, input, .. }: Call) -> Result<Value> {
             invalid_parameter("Sluice does not support PackageType Image: send a zip archive in ZipFile").into()
         );
     }
-    let archive = required(code, "code")?.into_archive()?;
+    let code = required(code, "code")?;
     if settings.runtime.is_none() {
         let message = "Runtime and Handler are mandatory parameters for functions created with deployment packages.";
         return Err(invalid_parameter(message).into());
@@ -112,10 +93,18 @@ async fn create(Call { admin, input, .. }: Call) -> Result<Value> {
     if admin.find::<Function>(&[&target.name]).await?.is_some() {
         return Err(exists().into());
     }
-    function.code = Some(admin.upload_code(archive).await?);
-    touch(&mut function);
+    function.code = Some(code.read(&admin, region.as_deref()).await?.upload(&admin).await?);
+    function.region = own_region(region.as_deref(), &target.account);
+    touch(&mut function.last_modified);
     let published = publish.unwrap_or(false).then(|| versions::publish(&mut function, None)).transpose()?;
-    let function = match admin.change(vec![client::put(function, Some(0))]).await {
+    let mut reply = admin.change(vec![client::put(function.clone(), Some(0))]).await;
+    // Until all nodes are upgraded, a function has the account's region.
+    if matches!(&reply, Err(OperationError::Admin(error)) if error.details.code == "level")
+        && function.region.take().is_some()
+    {
+        reply = admin.change(vec![client::put(function, Some(0))]).await;
+    }
+    let function = match reply {
         Err(error) if error.is(Code::AlreadyExists) || error.is(Code::Aborted) => return Err(exists().into()),
         reply => target.wait_until_served(reply?).await?,
     };
@@ -172,7 +161,7 @@ async fn update_configuration(call: Call) -> Result<Value> {
     let UpdateConfigurationRequest { revision_id, settings } = call.input.members()?;
     let edit = |function: &mut Function| {
         check_revision(revision_id.as_deref(), &Configuration::latest(function).revision_id(), REVISION_SOURCE)?;
-        touch(function);
+        touch(&mut function.last_modified);
         Ok(settings.apply(function)?)
     };
     describe(&target, &target.update(edit).await?, None).await
@@ -180,7 +169,7 @@ async fn update_configuration(call: Call) -> Result<Value> {
 
 async fn update_code(call: Call) -> Result<Value> {
     let target = Target::from_call(&call).await?.unqualified()?;
-    let Call { admin, input, .. } = call;
+    let Call { admin, input, region, .. } = call;
     let UpdateCodeRequest { architectures, publish, dry_run, revision_id, code } = input.members()?;
     drop(input);
     let prepare = |function: &mut Function| {
@@ -189,16 +178,16 @@ async fn update_code(call: Call) -> Result<Value> {
     };
     let current = target.get().await?;
     prepare(&mut current.clone())?;
-    let archive = code.into_archive()?;
+    let archive = code.read(&admin, region.as_deref()).await?;
     if dry_run == Some(true) {
         return describe(&target, &current, None).await;
     }
-    let code = admin.upload_code(archive).await?;
+    let code = archive.upload(&admin).await?;
     let mut published = None;
     let edit = |function: &mut Function| {
         prepare(function)?;
         function.code = Some(code.clone());
-        touch(function);
+        touch(&mut function.last_modified);
         published = publish.unwrap_or(false).then(|| versions::publish(function, None)).transpose()?;
         Ok(())
     };

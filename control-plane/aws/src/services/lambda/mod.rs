@@ -1,11 +1,13 @@
-//! `lambda`: functions with their versions, aliases and resource policies, all of which are in one `Function` document.
+//! `lambda`: layers, and functions with their versions, aliases and resource policies.
 
 mod aliases;
+mod code_source;
 mod concurrency;
 mod configuration;
 mod errors;
 mod functions;
 mod invoke;
+mod layers;
 mod pagination;
 mod permissions;
 mod runtimes;
@@ -26,6 +28,9 @@ pub(super) const SERVICE: Service = Service {
         concurrency::OPERATIONS,
         tags::OPERATIONS,
         invoke::OPERATIONS,
+        layers::resources::OPERATIONS,
+        layers::versions::OPERATIONS,
+        layers::permissions::OPERATIONS,
     ],
     admin_error: errors::from_admin,
 };

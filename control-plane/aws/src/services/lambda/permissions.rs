@@ -45,10 +45,7 @@ struct AddRequest {
 
 impl AddRequest {
     fn to_statement(&self, target: &Target) -> Result<Value, AwsError> {
-        let id = required(self.statement_id.as_deref(), "statementId")?;
-        if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
-            return Err(pattern_mismatch(id, "statementId", "([a-zA-Z0-9-_]+)"));
-        }
+        let id = statement_id(self.statement_id.as_deref())?;
         let action = required(self.action.as_deref(), "action")?;
         let is_operation =
             |name: &str| name == "*" || (!name.is_empty() && name.bytes().all(|b| b.is_ascii_alphabetic()));
@@ -65,9 +62,9 @@ impl AddRequest {
                 return Err(invalid_parameter(message));
             }
         };
-        let resource = target.arn(target.qualifier.as_deref());
+        // The resource is set later, when the function's region is known.
         let mut statement =
-            json!({"Sid": id, "Effect": "Allow", "Principal": principal, "Action": action, "Resource": resource});
+            json!({"Sid": id, "Effect": "Allow", "Principal": principal, "Action": action, "Resource": null});
         self.add_conditions(&mut statement)?;
         Ok(statement)
     }
@@ -138,32 +135,58 @@ fn edit_statements(
     Ok(())
 }
 
+/// Validates the member `StatementId`.
+pub(super) fn statement_id(id: Option<&str>) -> Result<&str, AwsError> {
+    let id = required(id, "statementId")?;
+    if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
+        return Err(pattern_mismatch(id, "statementId", "([a-zA-Z0-9-_]+)"));
+    }
+    Ok(id)
+}
+
+pub(super) fn add_statement(policy: &mut Option<String>, statement: &Value) -> Result<(), AwsError> {
+    let id = statement["Sid"].as_str().unwrap_or_default();
+    edit_statements(policy, |statements| {
+        if statements.iter().any(|existing| existing["Sid"] == id) {
+            return Err(conflict(format!(
+                "The statement id ({id}) provided already exists. Please provide a new statement id, or remove the \
+                 existing statement."
+            )));
+        }
+        statements.push(statement.clone());
+        Ok(())
+    })?;
+    let size = policy.as_ref().map_or(0, String::len);
+    if size > POLICY_BYTES_MAX {
+        let message = format!("The final policy size ({size}) is bigger than the limit ({POLICY_BYTES_MAX}).");
+        return Err(AwsError::new(StatusCode::BAD_REQUEST, "PolicyLengthExceededException", message));
+    }
+    Ok(())
+}
+
+pub(super) fn remove_statement(policy: &mut Option<String>, id: &str) -> Result<(), AwsError> {
+    if policy.as_deref().is_none_or(is_empty) {
+        return Err(not_found("No policy is associated with the given resource."));
+    }
+    edit_statements(policy, |statements| {
+        let index = statements.iter().position(|statement| statement["Sid"] == id);
+        statements.remove(index.ok_or_else(|| not_found(format!("Statement {id} is not found in resource policy.")))?);
+        Ok(())
+    })
+}
+
 async fn add(call: Call) -> Result<Value> {
     let target = Target::from_call(&call).await?;
     if target.qualifier.as_deref() == Some(LATEST) {
         return Err(invalid_parameter("We currently do not support adding policies for $LATEST.").into());
     }
     let request: AddRequest = call.input.members()?;
-    let (statement, id) = (request.to_statement(&target)?, request.statement_id.as_deref().unwrap_or_default());
+    let mut statement = request.to_statement(&target)?;
     let edit = |function: &mut Function| {
+        statement["Resource"] = target.arn(target.qualifier.as_deref()).into();
         let (policy, revision) = policy_of(&target, function)?;
         check_revision(request.revision_id.as_deref(), &revision, "GetPolicy")?;
-        edit_statements(policy, |statements| {
-            if statements.iter().any(|existing| existing["Sid"] == id) {
-                return Err(conflict(format!(
-                    "The statement id ({id}) provided already exists. Please provide a new statement id, or remove the \
-                     existing statement."
-                )));
-            }
-            statements.push(statement.clone());
-            Ok(())
-        })?;
-        let size = policy.as_ref().map_or(0, String::len);
-        if size > POLICY_BYTES_MAX {
-            let message = format!("The final policy size ({size}) is bigger than the limit ({POLICY_BYTES_MAX}).");
-            return Err(AwsError::new(StatusCode::BAD_REQUEST, "PolicyLengthExceededException", message).into());
-        }
-        Ok(())
+        Ok(add_statement(policy, &statement)?)
     };
     target.update(edit).await?;
     Ok(json!({"Statement": statement.to_string()}))
@@ -182,15 +205,7 @@ async fn remove(call: Call) -> Result<()> {
     let (target, id) = (Target::from_call(&call).await?, call.input.label("statement"));
     let edit = |function: &mut Function| {
         let (policy, revision) = policy_of(&target, function)?;
-        if policy.as_deref().is_none_or(is_empty) {
-            return Err(not_found("No policy is associated with the given resource.").into());
-        }
-        edit_statements(policy, |statements| {
-            let index = statements.iter().position(|statement| statement["Sid"] == id);
-            statements
-                .remove(index.ok_or_else(|| not_found(format!("Statement {id} is not found in resource policy.")))?);
-            Ok(())
-        })?;
+        remove_statement(policy, id)?;
         Ok(check_revision(call.input.query("RevisionId"), &revision, REVISION_SOURCE)?)
     };
     target.update(edit).await.map(drop)

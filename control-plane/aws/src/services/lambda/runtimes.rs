@@ -1,5 +1,7 @@
 //! The runtime identifiers and the reserved environment variables of AWS Lambda.
 
+use std::collections::BTreeMap;
+
 use super::errors::invalid_parameter;
 use crate::error::AwsError;
 
@@ -42,9 +44,19 @@ pub(super) fn check_runtime(runtime: &str) -> Result<(), AwsError> {
     )))
 }
 
-pub(super) fn check_variable_names<'a>(names: impl Iterator<Item = &'a String>) -> Result<(), AwsError> {
-    let reserved: Vec<_> = names.map(String::as_str).filter(|name| RESERVED_VARIABLES.contains(name)).collect();
+pub(super) fn is_reserved(variable: &str) -> bool {
+    RESERVED_VARIABLES.contains(&variable)
+}
+
+/// Replaces a function's variables. Reserved ones, which only the native API can set, are retained.
+pub(super) fn replace_variables(
+    current: &mut BTreeMap<String, String>,
+    requested: BTreeMap<String, String>,
+) -> Result<(), AwsError> {
+    let reserved: Vec<_> = requested.keys().map(String::as_str).filter(|name| is_reserved(name)).collect();
     if reserved.is_empty() {
+        current.retain(|name, _| is_reserved(name));
+        current.extend(requested);
         return Ok(());
     }
     Err(invalid_parameter(format!(

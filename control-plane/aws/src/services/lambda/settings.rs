@@ -5,30 +5,26 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use sluice_model::limits;
-use sluice_proto::model::{Environment, Function, LambdaSettings};
+use sluice_proto::model::{Environment, Function, FunctionLayer, LambdaSettings};
 
 use super::{
     configuration::EPHEMERAL_STORAGE_DEFAULT,
     errors::{check_enum, check_range, invalid_parameter, pattern_mismatch, validation},
-    runtimes::{check_runtime, check_variable_names},
+    layers::parse_version_arn,
+    runtimes::{check_runtime, replace_variables},
 };
 use crate::error::AwsError;
 
 const ROLE_PATTERN: &str = r"arn:(aws[a-zA-Z-]*)?:iam::\d{12}:role/?[a-zA-Z_0-9+=,.@\-_/]+";
 const EPHEMERAL_STORAGE_MAX: i32 = 10_240;
-const SEND_ZIP_FILE: &str = "send the archive itself in ZipFile";
+pub(super) const ARCHITECTURES: &[&str] = &["x86_64", "arm64"];
 const USE_ZIP_FILE: &str = "container images cannot run; send a zip archive in ZipFile";
 const NO_KMS: &str = "KMS keys are not used; remove the key";
 
 /// The request fields that Sluice rejects, each with the reason. They include security settings that it does not enforce.
-const UNSUPPORTED: [(&str, &str); 18] = [
-    ("S3Bucket", SEND_ZIP_FILE),
-    ("S3Key", SEND_ZIP_FILE),
-    ("S3ObjectVersion", SEND_ZIP_FILE),
-    ("S3ObjectStorageMode", SEND_ZIP_FILE),
+const UNSUPPORTED: [(&str, &str); 13] = [
     ("ImageUri", USE_ZIP_FILE),
     ("ImageConfig", USE_ZIP_FILE),
-    ("Layers", "add the layer's files to the function's archive, or install them in /opt on the data nodes"),
     ("FileSystemConfigs", "mount the file system on the data nodes instead"),
     ("VpcConfig", "functions use the network of their data node; remove the setting"),
     ("KMSKeyArn", NO_KMS),
@@ -77,6 +73,7 @@ pub(super) struct Settings {
     timeout: Option<i32>,
     memory_size: Option<i32>,
     environment: Option<Variables>,
+    layers: Option<Vec<String>>,
     ephemeral_storage: Option<Nested>,
     tracing_config: Option<Nested>,
     dead_letter_config: Option<Nested>,
@@ -131,14 +128,24 @@ impl Settings {
             function.description = non_empty(Some(description));
         }
         if let Some(Variables { variables }) = &self.environment {
-            check_variable_names(variables.iter().flat_map(BTreeMap::keys))?;
-            let variables = variables.clone().filter(|variables| !variables.is_empty());
-            function.environment = variables.map(|variables| Environment { variables });
+            let mut current = function.environment.take().unwrap_or_default().variables;
+            replace_variables(&mut current, variables.clone().unwrap_or_default())?;
+            function.environment = (!current.is_empty()).then_some(Environment { variables: current });
+        }
+        if let Some(arns) = &self.layers {
+            if arns.len() > limits::FUNCTION_LAYERS_MAX {
+                return Err(invalid_parameter(format!(
+                    "Cannot reference more than {} layers.",
+                    limits::FUNCTION_LAYERS_MAX
+                )));
+            }
+            arns.iter().try_for_each(|arn| parse_version_arn(arn, "layers").map(drop))?;
+            function.layers = arns.iter().map(|arn| FunctionLayer { arn: arn.clone(), code: None }).collect();
         }
         self.apply_stored(function.lambda_settings.get_or_insert_default())
     }
 
-    /// Validates and sets the settings that are stored only for AWS compatibility, such as the role and tracing mode.
+    /// Validates and sets the role, and the settings that are stored only for AWS compatibility.
     fn apply_stored(&self, stored: &mut LambdaSettings) -> Result<(), AwsError> {
         if let Some(role) = &self.role {
             if !is_role_arn(role) {
@@ -191,7 +198,7 @@ pub(super) fn set_architecture(function: &mut Function, architectures: Option<&[
     match architectures {
         None | Some([]) => {}
         Some([architecture]) => {
-            check_enum(Some(architecture.as_str()), "architectures", &["x86_64", "arm64"])?;
+            check_enum(Some(architecture.as_str()), "architectures", ARCHITECTURES)?;
             function.lambda_settings.get_or_insert_default().architecture = Some(architecture.clone());
         }
         Some(all) => {
@@ -202,7 +209,7 @@ pub(super) fn set_architecture(function: &mut Function, architectures: Option<&[
     Ok(())
 }
 
-fn non_empty(text: Option<&String>) -> Option<String> {
+pub(super) fn non_empty(text: Option<&String>) -> Option<String> {
     text.filter(|text| !text.is_empty()).cloned()
 }
 

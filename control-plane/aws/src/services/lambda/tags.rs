@@ -1,13 +1,15 @@
-//! The tags of a function.
+//! The tags of a function or layer.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sluice_model::layer::LayerRef;
 use sluice_proto::model::Function;
 
 use super::{
     errors::{invalid_parameter, pattern_mismatch, required},
+    layers::LayerTarget,
     target::Target,
 };
 use crate::{
@@ -16,9 +18,9 @@ use crate::{
 };
 
 pub(super) const OPERATIONS: &[Operation] = operations! {
-    ListTags: GET "/2017-03-31/tags/{function}" 200 => list;
-    TagResource: POST "/2017-03-31/tags/{function}" 204 => tag;
-    UntagResource: DELETE "/2017-03-31/tags/{function}" 204 => untag;
+    ListTags: GET "/2017-03-31/tags/{resource}" 200 => list;
+    TagResource: POST "/2017-03-31/tags/{resource}" 204 => tag;
+    UntagResource: DELETE "/2017-03-31/tags/{resource}" 204 => untag;
 };
 
 const ARN_PATTERN: &str = r"arn:(aws[a-zA-Z-]*):lambda:[a-z]{2}(-gov)?-[a-z]+-\d{1}:\d{12}:function:[a-zA-Z0-9-_]+";
@@ -29,8 +31,16 @@ struct TagRequest {
     tags: Option<BTreeMap<String, String>>,
 }
 
-async fn target(call: &Call) -> Result<Target> {
-    let arn = call.input.label("function");
+enum TagOwner {
+    Function(Target),
+    Layer(LayerTarget),
+}
+
+async fn owner(call: &Call) -> Result<TagOwner> {
+    let arn = call.input.label("resource");
+    if LayerRef::parse(arn).is_some_and(|layer| layer.account.is_some()) {
+        return Ok(TagOwner::Layer(LayerTarget::from_name(call, arn).await?));
+    }
     if !arn.starts_with("arn:") || !arn.contains(":function:") {
         return Err(pattern_mismatch(arn, "resource", ARN_PATTERN).into());
     }
@@ -39,12 +49,28 @@ async fn target(call: &Call) -> Result<Target> {
         let message = "Tags on function aliases and versions are not supported. Please specify a function ARN.";
         return Err(invalid_parameter(message).into());
     }
-    Ok(target)
+    Ok(TagOwner::Function(target))
+}
+
+async fn edit_tags(call: &Call, edit: impl Fn(&mut BTreeMap<String, String>) + Sync) -> Result<()> {
+    match owner(call).await? {
+        TagOwner::Layer(target) => target.update_resource(|layer| edit(&mut layer.tags)).await.map(drop),
+        TagOwner::Function(target) => {
+            let edit = |function: &mut Function| {
+                edit(&mut function.tags);
+                Ok(())
+            };
+            target.update(edit).await.map(drop)
+        }
+    }
 }
 
 async fn list(call: Call) -> Result<Value> {
-    let function = target(&call).await?.get().await?;
-    Ok(json!({"Tags": function.tags}))
+    let tags = match owner(&call).await? {
+        TagOwner::Function(target) => target.get().await?.tags,
+        TagOwner::Layer(target) => target.get_resource().await?.tags,
+    };
+    Ok(json!({"Tags": tags}))
 }
 
 async fn tag(call: Call) -> Result<()> {
@@ -52,18 +78,11 @@ async fn tag(call: Call) -> Result<()> {
     if tags.is_empty() {
         return Err(invalid_parameter("An error occurred and the request cannot be processed.").into());
     }
-    let edit = |function: &mut Function| {
-        function.tags.extend(tags.clone());
-        Ok(())
-    };
-    target(&call).await?.update(edit).await.map(drop)
+    edit_tags(&call, |stored| stored.extend(tags.clone())).await
 }
 
 async fn untag(call: Call) -> Result<()> {
     required(call.input.query("tagKeys"), "tagKeys")?;
-    let edit = |function: &mut Function| {
-        function.tags.retain(|key, _| !call.input.query.iter().any(|(name, value)| name == "tagKeys" && value == key));
-        Ok(())
-    };
-    target(&call).await?.update(edit).await.map(drop)
+    let is_removed = |key: &String| call.input.query.iter().any(|(name, value)| name == "tagKeys" && value == key);
+    edit_tags(&call, |stored| stored.retain(|key, _| !is_removed(key))).await
 }

@@ -1,8 +1,13 @@
 //! The function, version or alias that a request names.
 
+use std::sync::OnceLock;
+
 use sluice_model::{
     AwsAccount,
-    check::function::{is_alias_name, is_name},
+    check::{
+        account::is_region,
+        function::{is_alias_name, is_name},
+    },
     function::{LATEST, arn, has_policy},
 };
 use sluice_proto::{admin::ChangeReply, model::Function};
@@ -25,7 +30,14 @@ pub(super) struct Target {
     pub(super) name: String,
     pub(super) qualifier: Option<String>,
     pub(super) account: AwsAccount,
+    /// The function's own region, which is known once the function has been read.
+    region: OnceLock<Option<String>>,
     admin: AdminClient,
+}
+
+/// Returns the region to store with a new function or layer: that of the request's signature, unless it is the account's.
+pub(super) fn own_region(signed: Option<&str>, account: &AwsAccount) -> Option<String> {
+    signed.filter(|region| is_region(region) && *region != account.region()).map(str::to_owned)
 }
 
 /// Splits a function's name, partial ARN or full ARN into the name and the qualifier.
@@ -61,7 +73,7 @@ impl Target {
             return Err(pattern_mismatch(function, "functionName", NAME_PATTERN).into());
         }
         let (name, qualifier) = (name.to_owned(), qualifier.map(str::to_owned));
-        Ok(Self { name, qualifier, account: admin.account().await?, admin: admin.clone() })
+        Ok(Self { name, qualifier, account: admin.account().await?, region: OnceLock::new(), admin: admin.clone() })
     }
 
     /// Rejects a version or alias, for operations that apply to the function itself.
@@ -76,7 +88,11 @@ impl Target {
 
     /// Returns the function's ARN with this qualifier.
     pub(super) fn arn(&self, qualifier: Option<&str>) -> String {
-        arn(&self.account, &self.name, qualifier)
+        arn(&self.account.in_region(self.region.get().and_then(Option::as_deref)), &self.name, qualifier)
+    }
+
+    fn record_region(&self, function: &Function) {
+        self.region.get_or_init(|| function.region.clone());
     }
 
     pub(super) fn not_found(&self, qualifier: Option<&str>) -> AwsError {
@@ -89,7 +105,9 @@ impl Target {
     }
 
     pub(super) async fn get(&self) -> Result<Function> {
-        self.admin.get(&[&self.name]).await.map_err(|error| self.translate(error))
+        let function: Function = self.admin.get(&[&self.name]).await.map_err(|error| self.translate(error))?;
+        self.record_region(&function);
+        Ok(function)
     }
 
     /// Edits the function, waits until data nodes apply the change, and returns the stored function.
@@ -97,6 +115,7 @@ impl Target {
     /// Removing the last resource policy leaves an empty one, because a function with no policy can be called by every API.
     pub(super) async fn update(&self, mut edit: impl FnMut(&mut Function) -> Result<()> + Send) -> Result<Function> {
         let edit = |function: &mut Function| {
+            self.record_region(function);
             let had_policy = has_policy(function);
             edit(function)?;
             if had_policy && !has_policy(function) {
@@ -111,7 +130,9 @@ impl Target {
     /// Waits until the data nodes serve a change of the function, and returns the function as stored.
     pub(super) async fn wait_until_served(&self, reply: ChangeReply) -> Result<Function> {
         self.admin.wait_for_data_nodes(reply.revision).await;
-        Ok(Versioned::from_stored(reply.results.into_iter().next())?.document)
+        let function: Function = Versioned::from_stored(reply.results.into_iter().next())?.document;
+        self.record_region(&function);
+        Ok(function)
     }
 
     /// Returns the reason why some data nodes cannot run the function, if there is one.

@@ -99,7 +99,7 @@ async fn create(call: Call) -> Result<()> {
 }
 
 /// Returns the stored settings of a log group, or the defaults if the group exists only because a stage or function logs to it.
-async fn settings(admin: &AdminClient, name: &str) -> Result<LogGroup> {
+pub(super) async fn settings(admin: &AdminClient, name: &str) -> Result<LogGroup> {
     if let Some(stored) = admin.find_named(name).await? {
         return Ok(stored.document);
     }
@@ -117,7 +117,7 @@ async fn edit(call: &Call, change: impl Fn(&mut LogGroup) + Send + Sync) -> Resu
         change(&mut group);
         Ok(group)
     };
-    call.admin.upsert_named(&name, build).await
+    call.admin.upsert_named(&name, build).await.map(drop)
 }
 
 async fn delete(call: Call) -> Result<()> {

@@ -5,12 +5,13 @@ mod events;
 mod filter_pattern;
 mod groups;
 mod reader;
+mod resource_policies;
 mod streams;
 
 use crate::operation::Service;
 
 pub(super) const SERVICE: Service = Service {
     signing_name: "logs",
-    operations: &[groups::OPERATIONS, events::OPERATIONS],
+    operations: &[groups::OPERATIONS, events::OPERATIONS, resource_policies::OPERATIONS],
     admin_error: errors::from_admin,
 };

@@ -9,3 +9,4 @@ pub(super) mod names_v1;
 pub(super) mod names_v2;
 pub(super) mod routing_rules;
 mod store;
+mod trust_stores;

@@ -171,7 +171,7 @@ async fn get(call: Call) -> Result<Value> {
 
 async fn update(call: Call) -> Result<Value> {
     let patches = patch::read(&call.input, "updateDomainNameInput")?;
-    let domain = store::update(&call, |domain| Ok(apply(domain, &patches)?)).await?;
+    let domain = store::update_settings(&call, |domain| apply(domain, &patches)).await?;
     Ok(render(&domain, &RenderContext::read(&call).await?))
 }
 
@@ -232,13 +232,14 @@ fn render(domain: &DomainName, context: &RenderContext) -> Value {
         "routingMode": store::routing_mode(domain).replace("API_MAPPING", "BASE_PATH_MAPPING"),
         "tags": unless_empty(&domain.tags),
     });
-    let [arn, name, target] = if uses_regional_members(domain) {
-        ["regionalCertificateArn", "regionalCertificateName", "regionalDomainName"]
+    let [arn, name, target, zone] = if uses_regional_members(domain) {
+        ["regionalCertificateArn", "regionalCertificateName", "regionalDomainName", "regionalHostedZoneId"]
     } else {
-        ["certificateArn", "certificateName", "distributionDomainName"]
+        ["certificateArn", "certificateName", "distributionDomainName", "distributionHostedZoneId"]
     };
     members[arn] = json!(context.certificate_arn(domain));
     members[name] = json!(domain.certificate_name);
     members[target] = json!(context.dns_target());
+    members[zone] = json!(store::HOSTED_ZONE_ID);
     members
 }

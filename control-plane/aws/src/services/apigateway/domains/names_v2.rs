@@ -93,7 +93,7 @@ async fn get(call: Call) -> Result<Value> {
 
 async fn update(call: Call) -> Result<Value> {
     let settings: Settings = call.input.members()?;
-    let domain = store::update(&call, |domain| Ok(settings.clone().apply(domain)?)).await?;
+    let domain = store::update_settings(&call, |domain| settings.clone().apply(domain)).await?;
     Ok(render(&domain, &RenderContext::read(&call).await?))
 }
 
@@ -109,6 +109,7 @@ fn render(domain: &DomainName, context: &RenderContext) -> Value {
             "certificateUploadDate": timestamp(domain.created_date),
             "domainNameStatus": "AVAILABLE",
             "endpointType": store::endpoint_type(domain),
+            "hostedZoneId": store::HOSTED_ZONE_ID,
             "ipAddressType": store::ip_address_type(domain),
             "securityPolicy": store::security_policy(domain),
             "ownershipVerificationCertificateArn": domain.ownership_verification_certificate_arn,

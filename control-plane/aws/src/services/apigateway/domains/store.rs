@@ -6,13 +6,14 @@ use sluice_model::{AwsAccount, certificate, ids::SHORT_ID_CHARS};
 use sluice_proto::model::{ApiMapping, Certificate, DomainName, MutualTlsAuthentication};
 use tonic::Code;
 
+use super::trust_stores;
 use crate::{
-    client::{self, Warnings},
+    client::{self, Versioned, Warnings},
     error::{AwsError, Result},
     operation::Call,
     services::apigateway::{
         api::support::{random_id, replace_error},
-        commit::{commit, finish, first_document},
+        commit::{commit, commit_retrying, finish, first_document},
         dispatch::Version,
         errors::{bad_request, conflict},
         members::non_empty,
@@ -22,6 +23,8 @@ use crate::{
 
 pub(super) const REGIONAL: &str = "REGIONAL";
 pub(super) const EDGE: &str = "EDGE";
+/// A placeholder for the hosted zone of a domain's DNS target. Terraform requires one for a Route 53 alias.
+pub(super) const HOSTED_ZONE_ID: &str = "Z0SLUICE000000";
 /// The ID prefix of certificates that were uploaded together with their domain. On AWS, such certificates have no ARN.
 pub(super) const UPLOADED_PREFIX: &str = "uploaded-";
 
@@ -98,7 +101,7 @@ pub(super) fn routing_mode(domain: &DomainName) -> &str {
 
 /// Returns a domain's mutual TLS settings as JSON, or `None` if it has none. An empty object would cause a permanent Terraform diff.
 pub(super) fn render_mutual_tls(domain: &DomainName) -> Option<Value> {
-    let settings = domain.mutual_tls_authentication.as_ref()?;
+    let settings = trust_stores::requested_settings(domain)?;
     Some(json!({"truststoreUri": settings.truststore_uri, "truststoreVersion": settings.truststore_version}))
 }
 
@@ -111,17 +114,18 @@ pub(super) async fn get(call: &Call) -> Result<DomainName> {
     call.admin.get(&[&name(call)]).await
 }
 
-/// Stores a new domain, together with the certificate that the request uploads.
+/// Stores a new domain, together with its trust store from S3 and the certificate that the request uploads.
 pub(super) async fn create(
     call: &Call,
     version: Version,
-    domain: DomainName,
+    mut domain: DomainName,
     uploaded: Option<Certificate>,
 ) -> Result<DomainName> {
     if domain.domain_name.is_empty() {
         return Err(bad_request("No Domain Name specified").into());
     }
     let mut operations: Vec<_> = uploaded.into_iter().map(|one| client::put(one, Some(0))).collect();
+    operations.extend(trust_stores::load(call, &mut domain, &DomainName::default()).await?);
     operations.push(client::put(domain, Some(0)));
     let message = "The domain name you provided already exists.";
     let error = if version == Version::V1 { bad_request(message) } else { conflict(message) };
@@ -137,9 +141,31 @@ pub(super) async fn update(call: &Call, edit: impl FnMut(&mut DomainName) -> Res
     first_document(finish(&call.admin, reply).await)
 }
 
+/// Like [`update`], for an edit that can select another trust store. The domain and its trust store change in one revision.
+pub(super) async fn update_settings(
+    call: &Call,
+    edit: impl Fn(&mut DomainName) -> Result<(), AwsError> + Sync,
+) -> Result<DomainName> {
+    let (original, edit) = (get(call).await?, &edit);
+    let plan = move || async move {
+        let Versioned { document: before, version } = call.admin.get_versioned::<DomainName>(&[&name(call)]).await?;
+        let mut domain = before.clone();
+        edit(&mut domain)?;
+        let mut operations = Vec::from_iter(trust_stores::load(call, &mut domain, &before).await?);
+        operations.push(client::put(domain, Some(version)));
+        Ok(operations)
+    };
+    let mut reply = commit_retrying(&call.admin, &[Code::Aborted], plan).await?;
+    reply.results.reverse();
+    let domain = first_document(reply)?;
+    trust_stores::release(&call.admin, &original, &domain).await;
+    Ok(domain)
+}
+
 pub(super) async fn delete(call: Call) -> Result<()> {
     let domain = get(&call).await?;
     commit(&call.admin, vec![client::delete::<DomainName>(&[&domain.domain_name])]).await?;
+    trust_stores::release(&call.admin, &domain, &DomainName::default()).await;
     if let Some(id) = domain.certificate_id.filter(|id| id.starts_with(UPLOADED_PREFIX)) {
         // This fails if another domain uses the certificate, which must then remain.
         let _ = call.admin.delete::<Certificate>(&[&id]).await;
