@@ -3,7 +3,7 @@
 import os
 from typing import Any
 
-import boto3
+import boto3  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 table = boto3.resource("dynamodb").Table(os.environ["TABLE"])
 
