@@ -89,11 +89,6 @@ impl CredentialKey {
         problems
     }
 
-    /// Encrypts the constant of an integration's request parameter, whatever the parameter's name.
-    pub fn seal_constant(&self, text: &str) -> String {
-        self.seal_text(CONSTANT, text)
-    }
-
     /// Decrypts the credentials of a method in place.
     ///
     /// Returns an error for each credential that cannot be decrypted.

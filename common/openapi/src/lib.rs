@@ -145,7 +145,30 @@ pub fn read_as(
     options: &Options<'_>,
     parameters: &Parameters,
 ) -> Result<Imported, Diagnostics> {
-    let (root, spellings, problems) = parse(text, file_name, parameters)?;
+    read_rewritten(protocol, text, file_name, options, parameters, &|_| Diagnostics::new())
+}
+
+/// Returns a file as JSON with its CloudFormation functions evaluated, or `None` if that fails.
+pub fn evaluate(text: &[u8], file_name: &str, parameters: &Parameters) -> Option<Value> {
+    parse(text, file_name, parameters).ok()?.0
+}
+
+/// Like [`read_as`], but lets `rewrite` change the [evaluated](evaluate) file before it is converted.
+///
+/// # Errors
+/// The errors that `rewrite` returns, or those of the file.
+pub fn read_rewritten(
+    protocol: Option<Protocol>,
+    text: &[u8],
+    file_name: &str,
+    options: &Options<'_>,
+    parameters: &Parameters,
+    rewrite: &dyn Fn(&mut Value) -> Diagnostics,
+) -> Result<Imported, Diagnostics> {
+    let (mut root, spellings, problems) = parse(text, file_name, parameters)?;
+    if let Some(errors) = root.as_mut().map(rewrite).filter(Diagnostics::has_errors) {
+        return Err(errors);
+    }
     let detect = || Some(detect::protocol(root.as_ref()?, text, options.backend.is_some()));
     match protocol.or_else(detect).unwrap_or_default() {
         Protocol::Rest => read_tree(root, spellings, problems, options).map(Imported::Rest),

@@ -19,7 +19,14 @@ pub(crate) fn variable_reader(call: &Call, secrets: &dyn Secrets, view: &StateVi
 
 /// Removes the values of variables from the differences of a dry run, unless the caller may see them.
 pub(crate) fn mask_differences(call: &Call, results: &mut [ObjectResult]) {
-    let functions = results.iter_mut().filter(|result| result.kind == "Function" && !sees_values(call));
+    if !sees_values(call) {
+        mask_variables(results);
+    }
+}
+
+/// Removes the values of variables from differences.
+pub(crate) fn mask_variables(results: &mut [ObjectResult]) {
+    let functions = results.iter_mut().filter(|result| result.kind == "Function");
     let has_values =
         |line: &str| line.starts_with("environment") || (line.starts_with("versions") && line.contains("environment"));
     for line in functions.flat_map(|result| &mut result.differences).filter(|line| has_values(line)) {

@@ -5,16 +5,21 @@ use sluice_proto::model::{Account, Credential, VpcLink};
 
 use super::{
     document::{FileDocument, adopt_id},
+    export::json_of,
     names::Names,
     spec::Spec,
 };
-use crate::{StateView, error::AdminError};
+use crate::{StateView, document::read, error::AdminError};
+
+/// Settings that only admins can change. A file that omits one leaves it in place, so that deployers can apply the file.
+const ADMIN_FIELDS: &[&str] = &["additionalAccountIds", "defaultCredential", "relayServices"];
 
 impl FileDocument for Account {
     const NAME_FIELD: &str = "id";
 
-    fn prepare(_: &mut Spec<'_>, name: &str, _: &StateView, _: &Names) -> Result<(), AdminError> {
+    fn prepare(spec: &mut Spec<'_>, name: &str, view: &StateView, _: &Names) -> Result<(), AdminError> {
         if name == ACCOUNT_ID {
+            spec.inherit(ADMIN_FIELDS, &json_of(&read::by_id::<Self>(view, name).unwrap_or_default()));
             return Ok(());
         }
         let text = format!("the name of the Account object must be `{ACCOUNT_ID}`, found `{name}`");

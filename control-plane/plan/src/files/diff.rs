@@ -60,7 +60,7 @@ fn compare(path: &str, before: Option<&Value>, after: Option<&Value>, lines: &mu
     }
 }
 
-fn below(path: &str, key: &str) -> String {
+pub(super) fn below(path: &str, key: &str) -> String {
     let plain = key.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_' || letter == '-');
     match (path.is_empty(), plain) {
         (true, true) => key.to_owned(),

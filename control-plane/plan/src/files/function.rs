@@ -1,4 +1,4 @@
-//! `kind: Function`: a function that `AWS` and `AWS_PROXY` integrations invoke by name.
+//! `kind: Function`: a function that `AWS` and `AWS_PROXY` integrations invoke by name. `kind: Layer`: its libraries.
 //!
 //! ```yaml
 //! spec:
@@ -10,13 +10,20 @@
 
 use sluice_proto::{
     admin::Object,
-    model::{Function, document},
+    model::{Function, Layer, document},
 };
 
 use crate::{
+    StateView,
     document::read,
     error::AdminError,
-    files::{ObjectPlan, document::NAME_IS_OUTSIDE, export::function_spec, spec::Spec},
+    files::{
+        ObjectPlan,
+        document::{FileDocument, NAME_IS_OUTSIDE},
+        export::{function_spec, json_of},
+        names::Names,
+        spec::Spec,
+    },
     planner::Planner,
 };
 
@@ -46,4 +53,14 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
         _ => unreachable!("the plan of a function returns that function"),
     };
     Ok(ObjectPlan::of_row(object.name.clone(), before, &after, planned))
+}
+
+impl FileDocument for Layer {
+    const NAME_FIELD: &str = "layerName";
+
+    fn prepare(spec: &mut Spec<'_>, name: &str, view: &StateView, _: &Names) -> Result<(), AdminError> {
+        spec.write_out_each("versions", "policy");
+        spec.inherit(&["versions", "lastModified"], &json_of(&read::by_id::<Self>(view, name).unwrap_or_default()));
+        Ok(())
+    }
 }

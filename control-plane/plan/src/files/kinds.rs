@@ -5,7 +5,7 @@ use sluice_model::protocol::Protocol::{Http, Rest, WebSocket};
 use sluice_proto::{admin::Object, model, raft::Table};
 
 use super::{
-    ObjectPlan, SecretMode, alarm, api_key,
+    Files, ObjectPlan, alarm, api_key,
     document::{self, FileDocument},
     export, function,
     names::Names,
@@ -14,7 +14,7 @@ use super::{
 use crate::{StateView, error::AdminError, planner::Planner, secrets::VariableReader};
 
 /// Plans one object.
-type PlanFn = fn(&mut Planner<'_>, &Object, &Names, SecretMode) -> Result<ObjectPlan, AdminError>;
+type PlanFn = fn(&mut Planner<'_>, &Object, &Names, &Files) -> Result<ObjectPlan, AdminError>;
 /// Returns the name and spec of the object with an ID.
 type ExportFn = fn(&StateView, &VariableReader, &str) -> Option<(String, Value)>;
 
@@ -35,6 +35,7 @@ pub static FILE_KINDS: &[FileKind] = &[
     FileKind::document::<model::Account>(),
     FileKind::document::<model::VpcLink>(),
     FileKind::document::<model::Credential>(),
+    FileKind::document::<model::Layer>(),
     FileKind {
         name: "Function",
         table: Table::Function,
@@ -51,19 +52,19 @@ pub static FILE_KINDS: &[FileKind] = &[
     FileKind {
         name: "RestApi",
         table: Table::RestApi,
-        plan: |planner, object, _, secrets| rest_api::plan(planner, object, Rest, secrets),
+        plan: |planner, object, _, files| rest_api::plan(planner, object, Rest, files),
         export: |view, _, id| export::api(view, id, Rest),
     },
     FileKind {
         name: "HttpApi",
         table: Table::RestApi,
-        plan: |planner, object, _, secrets| rest_api::plan(planner, object, Http, secrets),
+        plan: |planner, object, _, files| rest_api::plan(planner, object, Http, files),
         export: |view, _, id| export::api(view, id, Http),
     },
     FileKind {
         name: "WebSocketApi",
         table: Table::RestApi,
-        plan: |planner, object, _, secrets| rest_api::plan(planner, object, WebSocket, secrets),
+        plan: |planner, object, _, files| rest_api::plan(planner, object, WebSocket, files),
         export: |view, _, id| export::api(view, id, WebSocket),
     },
     FileKind::document::<model::DomainName>(),

@@ -46,7 +46,7 @@ pub use export::api_spec;
 pub use kinds::{FILE_KINDS, FileKind};
 pub use names::protocol_of_kind;
 pub use owner::Owner;
-pub use secrets::SecretMode;
+pub use secrets::{SecretMode, references};
 
 use crate::{
     command::{
@@ -74,12 +74,20 @@ pub struct Files {
     pub(crate) secrets: SecretMode,
     /// For a dry run: the sizes of the code archives that the caller would upload first, by digest.
     pub pending_archives: BTreeMap<String, i64>,
+    /// The values of the objects' dynamic references.
+    pub references: Arc<references::ReferenceValues>,
 }
 
 impl Files {
     /// Returns the input of an apply without an owner.
     pub fn new(objects: Vec<Object>, secrets: SecretMode) -> Self {
-        Self { objects: objects.into(), owner: None, secrets, pending_archives: BTreeMap::new() }
+        Self {
+            objects: objects.into(),
+            owner: None,
+            secrets,
+            pending_archives: BTreeMap::new(),
+            references: Arc::default(),
+        }
     }
 }
 
@@ -151,7 +159,7 @@ pub fn plan_files(
     stamp: &Stamp,
     files: &Files,
 ) -> Result<FilesPlan, AdminError> {
-    let Files { objects, owner, secrets, pending_archives } = files;
+    let Files { objects, owner, pending_archives, .. } = files;
     let order = ordered(objects)?;
     let mut dry_run = DryRun::new(base, stamp);
     dry_run.play(&placeholder_rows(pending_archives).into_iter().map(put_row).collect::<Vec<_>>())?;
@@ -164,7 +172,7 @@ pub fn plan_files(
         ids.start_operation(index);
         let mut planner = Planner::new(dry_run.view(), tools, ids, stamp);
         let planned = spec::check_weight(object)
-            .and_then(|()| plan_object(&mut planner, kind, object, &names, *secrets))
+            .and_then(|()| plan_object(&mut planner, kind, object, &names, files))
             .and_then(|planned| owned(planner.view, owner.as_ref(), object, planned))
             .and_then(|planned| play(&mut dry_run, planned, stamp));
         match planned {
@@ -221,14 +229,16 @@ fn plan_object(
     kind: &FileKind,
     object: &Object,
     names: &Names,
-    secrets: SecretMode,
+    files: &Files,
 ) -> Result<ObjectPlan, AdminError> {
-    if secrets == SecretMode::Compare {
-        return (kind.plan)(planner, object, names, secrets);
+    let resolved = files.references.resolve_object(object)?;
+    let object = resolved.as_ref().unwrap_or(object);
+    if files.secrets == SecretMode::Compare {
+        return (kind.plan)(planner, object, names, files);
     }
     let mut object = object.clone();
     let warnings = secrets::replace_in_object(planner, &mut object);
-    let mut planned = (kind.plan)(planner, &object, names, secrets)?;
+    let mut planned = (kind.plan)(planner, &object, names, files)?;
     planned.warnings.extend(warnings);
     Ok(planned)
 }
@@ -313,7 +323,10 @@ fn ordered(objects: &[Object]) -> Result<Vec<(&'static FileKind, usize)>, AdminE
         return Err(AdminError::faults(faults));
     }
     let pairs = FILE_KINDS.iter().flat_map(|kind| (0..objects.len()).map(move |index| (kind, index)));
-    Ok(pairs.filter(|(kind, index)| kind.name == objects[*index].kind).collect())
+    let mut order: Vec<_> = pairs.filter(|(kind, index)| kind.name == objects[*index].kind).collect();
+    // Exports start with the account, but it can refer to a credential.
+    order.sort_by_key(|(kind, _)| kind.name != "Credential");
+    Ok(order)
 }
 
 /// Returns an object's source location for diagnostics, or its kind and name if it has none.

@@ -28,7 +28,7 @@ use crate::{
     document::read,
     error::AdminError,
     files::{
-        Effect, ObjectPlan, diff,
+        Effect, Files, ObjectPlan, diff,
         document::NAME_IS_OUTSIDE,
         export::{api_spec, stage_spec},
         names, route_api,
@@ -56,13 +56,13 @@ pub(super) fn plan(
     planner: &mut Planner<'_>,
     object: &Object,
     protocol: Protocol,
-    secrets: SecretMode,
+    files: &Files,
 ) -> Result<ObjectPlan, AdminError> {
     let present_id = names::present_api(planner.view, protocol, &object.name)?;
     let view = planner.view;
     let api_id = present_id.clone().unwrap_or_else(|| planner.ids.api(|id| read::api_exists(view, id)));
     let present = present_id.as_ref().and_then(|id| Contents::load(planner.view, id));
-    let ApiSpec { mut contents, stages, mut warnings } = desired(planner, object, protocol, &api_id)?;
+    let ApiSpec { mut contents, stages, mut warnings } = desired(planner, object, protocol, &api_id, files)?;
     if let (Some(present), None) = (&present, &object.openapi) {
         // Files do not contain import warnings or notes, so preserve the stored ones.
         contents.rest_api.warnings.clone_from(&present.rest_api.warnings);
@@ -70,7 +70,7 @@ pub(super) fn plan(
     }
     let owner = Owner { api_id: api_id.clone(), now: seconds(planner.now_ms) };
     let mut contents = settled(contents, present.as_ref(), &owner, planner.ids);
-    if secrets == SecretMode::Ignore {
+    if files.secrets == SecretMode::Ignore {
         warnings.extend(replace_in_methods(&mut contents, present.as_ref()));
         warnings.extend(replace_in_integrations(&mut contents, present.as_ref()));
     }
@@ -119,16 +119,21 @@ fn replace_parts(planner: &Planner<'_>, api: &RestApi, parts: &Parts) -> RowChan
 }
 
 /// Parses an API object. As in an OpenAPI import, the resulting documents refer to each other by path or name.
-fn desired(planner: &Planner<'_>, object: &Object, protocol: Protocol, api_id: &str) -> Result<ApiSpec, AdminError> {
+fn desired(
+    planner: &Planner<'_>,
+    object: &Object,
+    protocol: Protocol,
+    api_id: &str,
+    files: &Files,
+) -> Result<ApiSpec, AdminError> {
     let mut spec = Spec::parse(&planner.tools.schema, &object.spec_json)?;
     let stages = stage::read(&mut spec, protocol);
-    let mut warnings = Vec::new();
-    let contents = match &object.openapi {
+    let (contents, warnings) = match &object.openapi {
         Some(text) => {
             let account = read::aws_account(planner.view);
-            from_openapi(&mut spec, object, text, protocol, api_id, account, &mut warnings)?
+            from_openapi(&mut spec, object, text, protocol, api_id, account, files)?
         }
-        None => from_spec(&mut spec, object, protocol),
+        None => (from_spec(&mut spec, object, protocol), Vec::new()),
     };
     if spec.faults.is_empty() {
         Ok(ApiSpec { contents, stages, warnings })
@@ -144,20 +149,24 @@ fn from_openapi(
     protocol: Protocol,
     api_id: &str,
     account: AwsAccount,
-    warnings: &mut Vec<Diagnostic>,
-) -> Result<Contents, AdminError> {
+    files: &Files,
+) -> Result<(Contents, Vec<Diagnostic>), AdminError> {
     // The caller has already loaded the file that `openapi` points to.
     spec.take("openapi");
     let backend = spec.take_text("backend");
     let parameters = Parameters::new(spec.take_text_map("parameters"), account);
     spec.nothing_left();
     let options = Options { api_id, name: Some(&object.name), backend: backend.as_deref(), ..Options::default() };
-    match sluice_openapi::read_as(Some(protocol), text.as_bytes(), &object.source, &options, &parameters) {
-        Ok(imported) => {
-            let (contents, found) = Contents::from_import(imported);
-            warnings.extend(found);
-            Ok(contents)
-        }
+    let resolve = |root: &mut serde_json::Value| files.references.resolve_openapi(root);
+    match sluice_openapi::read_rewritten(
+        Some(protocol),
+        text.as_bytes(),
+        &object.source,
+        &options,
+        &parameters,
+        &resolve,
+    ) {
+        Ok(imported) => Ok(Contents::from_import(imported)),
         Err(diagnostics) => {
             let error = AdminError::faults(diagnostics.into_messages()).under("openapi");
             let faults = std::mem::take(&mut spec.faults).into_iter().chain(error.diagnostics);

@@ -4,6 +4,8 @@
 //! replaced before planning: by the stored value at the same place, or by a placeholder if there is none. The result then depends
 //! only on where the file has secrets, not on their values.
 
+pub mod references;
+
 use std::collections::BTreeMap;
 
 use serde_json::Value;
@@ -13,21 +15,52 @@ use sluice_model::{
         integration::aggregation::{all_parameters, all_parameters_mut, parameter_path},
     },
     credential::{is_credential, is_secret_mapping},
+    match_document,
 };
 use sluice_proto::{
     admin::Object,
-    model::{Account, Aggregation, Alarm, Certificate, Credential, Diagnostic, Function, IamAccessKey, Method, Portal},
+    model::{Aggregation, Diagnostic, Kind, Method},
 };
 
 use crate::{
     contents::Contents,
     document::{read, resource_kind::ResourceKind},
     error::fault,
+    files::export::json_of,
     planner::Planner,
+    secrets::VariableReader,
 };
 
 /// A value that is valid for every kind of secret.
 const PLACEHOLDER: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+/// The fields that planning encrypts, outside APIs. `*` stands for any key of a map.
+pub(super) const SECRET_FIELDS: &[(Kind, &str)] = &[
+    (Kind::Account, "acmeIssuer.externalAccountKey"),
+    (Kind::Alarm, "signingSecret"),
+    (Kind::ApiKey, "value"),
+    (Kind::Certificate, "acme.issuer.externalAccountKey"),
+    (Kind::Certificate, "privateKey"),
+    (Kind::ClientCertificate, "privateKey"),
+    (Kind::Credential, "secretAccessKey"),
+    (Kind::Credential, "sessionToken"),
+    (Kind::Function, "environment.variables.*"),
+    (Kind::Function, "versions.*.environment.variables.*"),
+    (Kind::IamAccessKey, "secretAccessKey"),
+    (Kind::Portal, "signIn.clientSecret"),
+];
+
+fn secret_fields(kind: &str) -> impl Iterator<Item = (Kind, Vec<&'static str>)> {
+    let fields = SECRET_FIELDS.iter().filter(move |(known, _)| format!("{known:?}") == kind);
+    fields.map(|(kind, pattern)| (*kind, pattern.split('.').collect()))
+}
+
+/// Returns whether planning encrypts the field at `path` in an object of this kind.
+fn is_secret_field(kind: &str, path: &[String]) -> bool {
+    secret_fields(kind).any(|(_, pattern)| {
+        pattern.len() == path.len() && pattern.iter().zip(path).all(|(step, key)| *step == "*" || *step == key.as_str())
+    })
+}
 
 /// Whether a plan compares the secrets in files with the stored ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,72 +74,51 @@ pub enum SecretMode {
 
 /// Replaces an object's secrets with stored values or placeholders, and warns that they were not compared. Does not handle APIs.
 pub(super) fn replace_in_object(planner: &Planner<'_>, object: &mut Object) -> Vec<Diagnostic> {
+    let Some((kind, _)) = secret_fields(&object.kind).next() else { return Vec::new() };
     // Planning reports a spec that is not an object.
     let Ok(Value::Object(mut spec)) = serde_json::from_str(&object.spec_json) else { return Vec::new() };
     let mut warnings = Vec::new();
-    let mut replace = |at: String, value: Option<&mut Value>, stored: Option<String>| {
-        let Some(value) = value.filter(|value| !value.is_null()) else { return };
-        // Stored function variables are decrypted for comparison, so a match would reveal their values.
-        if object.kind == "Function" || value.as_str().is_none_or(|given| Some(given) != stored.as_deref()) {
-            warnings.push(not_compared(format!("spec.{at}")));
-        }
-        *value = stored.unwrap_or_else(|| PLACEHOLDER.to_owned()).into();
-    };
-    match object.kind.as_str() {
-        "Credential" => {
-            let stored = stored::<Credential>(planner, object);
-            replace("secretAccessKey".into(), spec.get_mut("secretAccessKey"), stored.secret_access_key);
-            replace("sessionToken".into(), spec.get_mut("sessionToken"), stored.session_token);
-        }
-        "IamAccessKey" => {
-            let stored = stored::<IamAccessKey>(planner, object).secret_access_key;
-            replace("secretAccessKey".into(), spec.get_mut("secretAccessKey"), stored);
-        }
-        "Portal" => {
-            let stored = stored::<Portal>(planner, object).sign_in.and_then(|sign_in| sign_in.client_secret);
-            let secret = spec.get_mut("signIn").and_then(|sign_in| sign_in.get_mut("clientSecret"));
-            replace("signIn.clientSecret".into(), secret, stored);
-        }
-        "Account" => {
-            let stored = stored::<Account>(planner, object).acme_issuer.and_then(|issuer| issuer.external_account_key);
-            let key = spec.get_mut("acmeIssuer").and_then(|issuer| issuer.get_mut("externalAccountKey"));
-            replace("acmeIssuer.externalAccountKey".into(), key, stored);
-        }
-        "Certificate" => {
-            let issuer = stored::<Certificate>(planner, object).acme.and_then(|acme| acme.issuer);
-            let key = spec.get_mut("acme").and_then(|acme| acme.pointer_mut("/issuer/externalAccountKey"));
-            replace(
-                "acme.issuer.externalAccountKey".into(),
-                key,
-                issuer.and_then(|issuer| issuer.external_account_key),
-            );
-        }
-        "Alarm" => {
-            let stored = stored::<Alarm>(planner, object).signing_secret;
-            replace("signingSecret".into(), spec.get_mut("signingSecret"), stored);
-        }
-        "Function" => {
-            let function = planner.opened_function(stored::<Function>(planner, object));
-            let mut stored = function.environment.unwrap_or_default().variables;
-            let variables = spec.get_mut("environment").and_then(|environment| environment.get_mut("variables"));
-            for (name, value) in variables.and_then(Value::as_object_mut).into_iter().flatten() {
-                replace(format!("environment.variables[{name:?}]"), Some(value), stored.remove(name));
-            }
-            for (number, version) in spec.get_mut("versions").and_then(Value::as_object_mut).into_iter().flatten() {
-                let stored = function.versions.get(number).and_then(|version| version.environment.as_ref());
-                let variables = version.pointer_mut("/environment/variables").and_then(Value::as_object_mut);
-                for (name, value) in variables.into_iter().flatten() {
-                    let stored = stored.and_then(|stored| stored.variables.get(name).cloned());
-                    replace(format!("versions[{number:?}].environment.variables[{name:?}]"), Some(value), stored);
-                }
-            }
-        }
+    if kind == Kind::ApiKey {
         // Without a value, an existing key retains its own and a new key gets a random one.
-        "ApiKey" => warnings.extend(spec.shift_remove("value").map(|_| not_compared("spec.value".into()))),
-        _ => return warnings,
+        warnings.extend(spec.shift_remove("value").map(|_| not_compared("spec.value".into())));
     }
-    object.spec_json = Value::Object(spec).to_string();
+    let (mut spec, stored) = (Value::Object(spec), stored_json(planner, kind, object).unwrap_or_default());
+    for (_, pattern) in secret_fields(&object.kind) {
+        for (at, value, stored) in select("spec".to_owned(), &pattern, &mut spec, &stored) {
+            // A private key cannot be guessed, and must match its certificate.
+            if pattern == ["privateKey"] && *value != PLACEHOLDER {
+                continue;
+            }
+            // Stored function variables are decrypted for comparison, so a match would reveal their values.
+            if kind == Kind::Function || *value != *stored {
+                warnings.push(not_compared(at));
+            }
+            *value = stored.as_str().unwrap_or(PLACEHOLDER).into();
+        }
+    }
+    object.spec_json = spec.to_string();
     warnings
+}
+
+/// Returns the path, given value and stored value of each field that matches `pattern`.
+fn select<'a>(
+    at: String,
+    pattern: &[&str],
+    given: &'a mut Value,
+    stored: &'a Value,
+) -> Vec<(String, &'a mut Value, &'a Value)> {
+    let Some((&step, rest)) = pattern.split_first() else {
+        return if given.is_null() { Vec::new() } else { vec![(at, given, stored)] };
+    };
+    let mut fields = Vec::new();
+    for (key, member) in given.as_object_mut().into_iter().flatten() {
+        if step == "*" {
+            fields.extend(select(format!("{at}[{key:?}]"), rest, member, &stored[key]));
+        } else if step == key.as_str() {
+            fields.extend(select(format!("{at}.{key}"), rest, member, &stored[key]));
+        }
+    }
+    fields
 }
 
 /// Replaces the credentials in method integrations with stored values or placeholders, with a warning for each replacement. `desired` must
@@ -180,9 +192,10 @@ fn is_secret(parameter: &str, value: &str) -> bool {
     }
 }
 
-fn stored<N: ResourceKind + Default>(planner: &Planner<'_>, object: &Object) -> N {
-    let found = read::find::<N>(planner.view, std::slice::from_ref(&object.name));
-    found.map(|found| found.document).unwrap_or_default()
+fn stored_json(planner: &Planner<'_>, kind: Kind, object: &Object) -> Option<Value> {
+    let (mut stored, _) = read::document(planner.view, kind, std::slice::from_ref(&object.name))?;
+    VariableReader::unrestricted(&*planner.tools.secrets, planner.view).document(&mut stored);
+    Some(match_document!(stored.kind?, document => json_of(&document)))
 }
 
 fn not_compared(at: String) -> Diagnostic {

@@ -72,6 +72,15 @@ impl<'a> Spec<'a> {
         &mut self.fields
     }
 
+    /// Copies the `fields` that the spec omits from the `stored` document. An explicit null leaves a field unset.
+    pub(super) fn inherit(&mut self, fields: &[&str], stored: &Value) {
+        for &field in fields {
+            if self.fields.entry(field).or_insert_with(|| stored[field].clone()).is_null() {
+                self.fields.shift_remove(field);
+            }
+        }
+    }
+
     /// Removes a field and returns its value.
     pub(super) fn take(&mut self, field: &'static str) -> Option<Value> {
         self.taken.push(field);

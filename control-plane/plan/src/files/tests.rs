@@ -3,8 +3,12 @@
 use serde_json::json;
 use sluice_proto::{admin::Object, model::Kind, raft::Table};
 
-use super::FILE_KINDS;
-use crate::{secrets::VariableReader, testing::new_cluster};
+use super::{FILE_KINDS, secrets::SECRET_FIELDS};
+use crate::{
+    document::schema::{Schema, Shape},
+    secrets::VariableReader,
+    testing::new_cluster,
+};
 
 /// The kinds that are not objects of their own in files.
 const WITHOUT_FILE_FORM: &[Kind] = &[
@@ -68,4 +72,34 @@ fn documents_are_exported_as_they_were_applied() {
         assert_eq!((&*exported.name, serde_json::from_str(&exported.spec_json).ok()), (name, Some(spec)));
         assert_eq!(cluster.apply(vec![exported]).unwrap().rows, [], "{kind}");
     }
+}
+
+/// Returns the paths of the text fields in `shape`, down to `depth` levels.
+fn text_fields(schema: &Schema, shape: &Shape, path: &str, depth: usize) -> Vec<String> {
+    let below = |name: &str, shape: &Shape| text_fields(schema, shape, &crate::error::join(path, name), depth - 1);
+    match shape {
+        Shape::Text => vec![path.to_owned()],
+        Shape::Message(name) if depth > 0 => {
+            schema.fields(name).iter().flat_map(|(name, shape)| below(name, shape)).collect()
+        }
+        Shape::Map(item) | Shape::List(item) if depth > 0 => below("*", item),
+        _ => Vec::new(),
+    }
+}
+
+#[test]
+fn every_field_that_is_named_like_a_secret_is_listed_as_one() {
+    let endings = ["secret", "password", "token", "privatekey", "accesskey", "accountkey", "environment.variables.*"];
+    let schema = Schema::new();
+    let mut found = vec![(Kind::ApiKey, "value".to_owned())];
+    for (kind, _) in CATALOG.iter().filter(|(kind, _)| !WITHOUT_FILE_FORM.contains(kind)) {
+        let mut paths = text_fields(&schema, &Shape::Message(format!("{kind:?}")), "", 6);
+        // Files cannot set the state of an ACME order.
+        paths.retain(|path| {
+            !path.starts_with("acmeStatus") && endings.iter().any(|end| path.to_lowercase().ends_with(end))
+        });
+        found.extend(paths.into_iter().map(|path| (*kind, path)));
+    }
+    found.sort_by_key(|(kind, path)| format!("{kind:?} {path}"));
+    assert_eq!(found.iter().map(|(kind, path)| (*kind, path.as_str())).collect::<Vec<_>>(), SECRET_FIELDS);
 }

@@ -195,3 +195,47 @@ fn s3_actions_become_methods_and_paths() {
         assert_eq!(compiled(&integration(&uri), &credentials(&[])).unwrap().verb.unwrap(), method);
     }
 }
+
+/// Returns credentials whose default is `main`, and whose `broken` cannot be decrypted.
+fn with_default(endpoint: Option<&str>) -> Credentials {
+    let endpoints = endpoint.map(|url| ("*".to_owned(), url.to_owned())).into_iter().collect();
+    let main = Credential { name: "main".into(), profile: Some("p".into()), endpoints, ..Credential::default() };
+    let broken = Credential { name: "broken".into(), secret_access_key: Some("sealed:QUJD".into()), ..main.clone() };
+    let account = sluice_proto::model::Account { default_credential: Some("main".into()), ..Default::default() };
+    let rows = [main.encode_to_vec(), broken.encode_to_vec()];
+    Credentials::open(
+        rows.iter().map(Vec::as_slice),
+        &CredentialKey::of(&[1; 32], None),
+        Some(&account.encode_to_vec()),
+    )
+}
+
+#[test]
+fn only_a_role_without_a_credential_uses_the_default() {
+    let credentials = with_default(Some("http://store:9000"));
+    let proxy = compiled(&integration("eu-west-1:pictures.s3:path/a"), &credentials).unwrap();
+    assert_eq!((&*proxy.uri.origin.host, &*proxy.uri.path), ("store", &[Piece::Literal("/pictures/a".into())][..]));
+    assert_eq!(&*proxy.signing.unwrap().credential.name, "main");
+    assert_eq!(credentials.for_role("broken"), None);
+}
+
+#[test]
+fn the_default_signs_nothing_that_could_reveal_a_key() {
+    let default = with_default(None);
+    for target in
+        ["us-east-1:sts", "us-east-1:IAM", "us-east-1:abc.execute-api", "compute-1:host", "elb.us-east-1:host"]
+    {
+        let integration = integration(&format!("{target}:path/"));
+        assert_eq!(compiled(&integration, &default).unwrap_err(), "credential-restricted", "{target}");
+        assert!(compiled(&integration, &credentials(&[])).is_ok(), "{target}");
+    }
+    let main = with_default(Some("http://store")).get("main").unwrap();
+    for (url, is_allowed) in [
+        ("https://lambda.eu-west-1.amazonaws.com/2015-03-31", true),
+        ("http://store", true),
+        ("https://lambda.eu-west-1.amazonaws.com.example", false),
+        ("http://store.example", false),
+    ] {
+        assert_eq!(main.check_function_url(url, "").is_ok(), is_allowed, "{url}");
+    }
+}

@@ -3,10 +3,13 @@
 //! The receiving node decompresses and parses the file on a blocking thread, validates it and stages it in chunks. One commit then replaces
 //! the API's parts, so an invalid file changes nothing.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures_util::Stream;
-use sluice_model::{limits::IMPORT_BYTES_MAX, protocol::Protocol};
+use sluice_model::{AwsAccount, dynamic_reference::DynamicReference, limits::IMPORT_BYTES_MAX, protocol::Protocol};
 use sluice_openapi::{BasePath, Options, source::Parameters};
 use sluice_plan::{
     StateView,
@@ -14,6 +17,10 @@ use sluice_plan::{
     contents::{Contents, Owner, Parts, merged, overwritten, settled},
     document::{ids::Ids, read},
     error::{AdminError, Reason, in_words},
+    files::{
+        SecretMode,
+        references::{self, ReferenceValues},
+    },
     planner::{DryRun, Planner, Tools, changed_apis, seconds},
     protocol::check_unchanged,
 };
@@ -42,6 +49,7 @@ use crate::{
             aws_import,
             inflate::{inflated, too_large},
         },
+        config::references::look_up,
         import_limit,
     },
 };
@@ -119,11 +127,16 @@ pub(super) async fn import<R: Replica>(
     let size = upload.bytes.len() as u64;
     // Held by the thread too, which may outlive the call.
     let held = place.clone();
+    let account = read::aws_account(&view);
+    let prepared = run_blocking(move || prepare(upload, start, account).map(|prepared| (prepared, held)));
+    let ((upload, start, found), held) = prepared.await??;
+    let values = Arc::new(look_up(&admin.outside(call), found, SecretMode::Compare).await?);
+    let references = Arc::clone(&values);
     let parsed = run_blocking(move || {
         let _place = held;
-        parse(view, upload, start, api_id, update)
+        parse(view, upload, start, api_id, update, &references)
     });
-    let parsed = parsed.await??;
+    let parsed = parsed.await?.map_err(|error| values.redact_error(error))?;
     tell(replies, "parsed", size, size).await;
 
     let parsed = Arc::new(parsed);
@@ -134,7 +147,7 @@ pub(super) async fn import<R: Replica>(
             let mut ids = ids.clone();
             // The first id was the API's.
             ids.api(|_| false);
-            planned(&view, &tools, &parsed, stamp, attempt, &mut ids)
+            planned(&view, &tools, &parsed, stamp, attempt, &mut ids).map_err(|error| values.redact_error(error))
         }
     };
     let how = How { place: Place::Anywhere, weight: Weight::Heavy };
@@ -244,12 +257,25 @@ fn target(view: &StateView, start: &ImportStart, ids: &mut Ids) -> Result<(Strin
     }
 }
 
+/// Decompresses the file and finds its dynamic references.
+fn prepare(
+    mut upload: Upload,
+    mut start: ImportStart,
+    account: AwsAccount,
+) -> Result<(Upload, ImportStart, BTreeSet<DynamicReference>), AdminError> {
+    (upload.bytes, start.file_name) = inflated(upload.bytes, &start.file_name, IMPORT_BYTES_MAX)?;
+    let found =
+        references::in_openapi(&upload.bytes, &start.file_name, &Parameters::new(upload.values.clone(), account));
+    Ok((upload, start, found))
+}
+
 fn parse<T: Tables>(
     view: View<T>,
     Upload { bytes, values, aws, protocol }: Upload,
     start: ImportStart,
     api_id: String,
     update: Option<Mode>,
+    references: &ReferenceValues,
 ) -> Result<Parsed, AdminError> {
     let (name, fail_on_warnings) = (start.name.filter(|name| !name.is_empty()), start.fail_on_warnings);
     if let Some(AwsImport { clone_from: Some(source), rest_api, .. }) = &aws {
@@ -262,7 +288,7 @@ fn parse<T: Tables>(
     // AWS updates an API from a file that has no title.
     let existing = existing.filter(|_| aws.is_some());
     drop(view);
-    let (text, file_name) = inflated(bytes, &start.file_name, IMPORT_BYTES_MAX)?;
+    let (text, file_name) = (bytes, start.file_name);
     let base_path = match start.basepath.as_deref() {
         None | Some("ignore") => BasePath::Ignore,
         Some("prepend") => BasePath::Prepend,
@@ -273,7 +299,8 @@ fn parse<T: Tables>(
         }
     };
     let options = Options { api_id: &api_id, name: name.as_deref(), backend: start.backend.as_deref(), base_path };
-    let read = |options| sluice_openapi::read_as(protocol, &text, &file_name, &options, &parameters);
+    let resolve = |root: &mut serde_json::Value| references.resolve_openapi(root);
+    let read = |options| sluice_openapi::read_rewritten(protocol, &text, &file_name, &options, &parameters, &resolve);
     let imported = match (read(options), &existing) {
         (Err(problems), Some(api)) if problems.iter().any(|problem| problem.code == "name-missing") => {
             read(Options { name: Some(&api.document.name), ..options })
@@ -282,6 +309,7 @@ fn parse<T: Tables>(
     };
     let imported = imported.map_err(|diagnostics| AdminError::faults(diagnostics.into_messages()))?;
     let (mut contents, mut warnings) = Contents::from_import(imported);
+    references.redact(&mut warnings);
     // With a name, the import renames an existing API, as AWS does.
     let name = name.or_else(|| aws.as_ref().map(|_| contents.rest_api.name.clone()));
     if let Some(aws) = &aws {

@@ -157,9 +157,11 @@ fn prepared(view: &StateView, tools: &Tools, mut request: TestMethodRequest) -> 
     let entries = tested_entries(view, tools, &mut request, &entries, &stage)?;
     let mut needed = callees_needed(&entries, &stage);
     needed.extend(stage.client_certificate_id.clone().map(|id| (Table::ClientCertificate, id)));
+    let default_credential = read::default_credential(view);
+    needed.extend(default_credential.clone().map(|name| (Table::Credential, name)));
     let mut rows = rows(view, needed);
-    if request.authorizer_id.is_some() {
-        // The account document lists the issuers of Cognito user pools.
+    if request.authorizer_id.is_some() || default_credential.is_some() {
+        // The account document lists the issuers of Cognito user pools, and names the default credential.
         let value = view.get(Table::Account, &[ACCOUNT_ID]).map(|row| row.bytes);
         rows.extend(value.map(|value| Row { table: Table::Account.into(), key: ACCOUNT_ID.into(), number: 0, value }));
     }

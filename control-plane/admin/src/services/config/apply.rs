@@ -1,9 +1,11 @@
 //! `Config.Apply`: applies configuration files in one commit.
 
+use std::sync::Arc;
+
 use sluice_plan::{
     document::ids::Ids,
     error::AdminError,
-    files::{Files, Owner, SecretMode, plan_files},
+    files::{Files, Owner, SecretMode, plan_files, references},
 };
 use sluice_proto::{
     admin::{ApplyReply, ApplyRequest, ObjectResult},
@@ -13,13 +15,16 @@ use sluice_proto::{
 use sluice_state::View;
 
 use crate::{
-    access::{call::Call, function_variables::mask_differences},
+    access::{
+        call::Call,
+        function_variables::{mask_differences, mask_variables},
+    },
     node::{blocking::run_blocking, replica::Replica},
     proposal::{
         commit::{Done, How, Intent, Place, Weight, commit},
         view::barrier,
     },
-    services::{admin::Admin, audit::attempted},
+    services::{admin::Admin, audit::attempted, config::references::look_up},
 };
 
 type Told = (Vec<ObjectResult>, Vec<Diagnostic>);
@@ -39,10 +44,21 @@ pub(super) async fn apply<R: Replica>(
         files.pending_archives = message.pending_archives;
     }
     let objects = files.objects.clone();
+    let found = {
+        let (view, objects) = (admin.replica.view(), objects.clone());
+        run_blocking(move || objects.iter().flat_map(|object| references::in_object(&view, object)).collect())
+    };
+    let found = found.await?;
+    files.references = Arc::new(look_up(&admin.outside(call), found, secrets).await?);
     let plan = {
         let (tools, files) = (admin.tools.clone(), files);
         move |view: View<R::Tables>, stamp: &Stamp, _| -> Result<Intent<Told>, AdminError> {
-            let planned = plan_files(&view, &tools, &mut ids.clone(), stamp, &files)?;
+            let planned = plan_files(&view, &tools, &mut ids.clone(), stamp, &files);
+            let mut planned = planned.map_err(|error| files.references.redact_error(error))?;
+            if files.references.has_secret() {
+                files.references.redact(&mut planned.warnings);
+                mask_variables(&mut planned.results);
+            }
             let told = (planned.results, planned.warnings);
             Ok(Intent { uploads: planned.uploads, rows: planned.rows, told })
         }

@@ -6,6 +6,7 @@ mod export;
 mod get;
 mod list;
 mod methods;
+pub(crate) mod references;
 mod related;
 mod replay;
 #[cfg(test)]
