@@ -66,6 +66,7 @@ pub(crate) async fn assemble(
     let keepers = ClusterQuerier::new(observer.clone(), raft.clone());
     let watch = Watch::new(raft.clone(), keepers.for_alarms(), identity.node_id.clone(), keys.clone(), &metrics);
     let acme = AcmeManager::new(raft.clone(), fleet.clone(), keys.clone(), identity.node_id.clone(), &metrics);
+    let acme = if settings.development { acme.with_local_authority() } else { acme };
     let admin = AdminSettings { node_id: identity.node_id.clone(), keys, certificate_lifetime };
     let soft_state =
         SoftState { sessions: Arc::new(sessions), alarm_progress: Arc::new(JudgedAlarms(watch.progress())) };
