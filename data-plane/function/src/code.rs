@@ -63,19 +63,10 @@ impl Code {
     }
 
     fn unpacked(archive: impl Read + Seek, name: &str, own: &Path, user: Option<FunctionUser>) -> Result<Self, String> {
-        let folder = own.join(FOLDER);
-        let made =
-            make_folder(own).and_then(|()| make_folder(&folder)).and_then(|()| TempDir::with_prefix_in(name, &folder));
-        let unpacked = made.map_err(|error| {
-            format!("cannot create a directory for the function's code in {}: {error}", folder.display())
-        })?;
+        let unpacked = create_directory(own, name)?;
         unpack(archive, unpacked.path(), CODE_UNPACKED_BYTES_MAX)
             .map_err(|problem| format!("the function's code cannot be unpacked: {problem}"))?;
-        if let Some(user) = user {
-            give(unpacked.path(), user).map_err(|error| {
-                format!("cannot change the owner of the function's code to the user set by --functions-user: {error}")
-            })?;
-        }
+        set_owner(unpacked.path(), user)?;
         Ok(Self::Unpacked(unpacked))
     }
 
@@ -105,6 +96,22 @@ pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(FOLDER_MODE))
 }
 
+/// Creates an empty directory for unpacked files. Its name starts with `prefix`.
+pub(crate) fn create_directory(own: &Path, prefix: &str) -> Result<TempDir, String> {
+    let folder = own.join(FOLDER);
+    let created =
+        make_folder(own).and_then(|()| make_folder(&folder)).and_then(|()| TempDir::with_prefix_in(prefix, &folder));
+    created
+        .map_err(|error| format!("cannot create a directory for the function's code in {}: {error}", folder.display()))
+}
+
+/// Makes `user`, if there is one, the owner of unpacked files.
+pub(crate) fn set_owner(directory: &Path, user: Option<FunctionUser>) -> Result<(), String> {
+    user.map_or(Ok(()), |user| give(directory, user)).map_err(|error| {
+        format!("cannot change the owner of the function's code to the user set by --functions-user: {error}")
+    })
+}
+
 /// Recursively changes the owner of `place` to `user`.
 fn give(place: &Path, user: FunctionUser) -> io::Result<()> {
     lchown(place, Some(user.uid), Some(user.gid))?;
@@ -116,7 +123,8 @@ fn give(place: &Path, user: FunctionUser) -> io::Result<()> {
     Ok(())
 }
 
-fn unpack(archive: impl Read + Seek, folder: &Path, bytes_max: u64) -> Result<(), String> {
+/// Unpacks an archive into the empty directory `folder`. Returns the total size of its files.
+pub(crate) fn unpack(archive: impl Read + Seek, folder: &Path, bytes_max: u64) -> Result<u64, String> {
     let said = |error: &dyn std::fmt::Display| error.to_string();
     let mut archive = ZipArchive::new(archive).map_err(|error| said(&error))?;
     if archive.len() > CODE_ENTRIES_MAX {
@@ -153,7 +161,7 @@ fn unpack(archive: impl Read + Seek, folder: &Path, bytes_max: u64) -> Result<()
     for (path, target) in links.into_checked().map_err(|error| error.to_string())? {
         symlink(target, folder.join(&path)).map_err(|error| format!("{path:?}: {error}"))?;
     }
-    Ok(())
+    Ok(bytes_max - left)
 }
 
 #[cfg(test)]

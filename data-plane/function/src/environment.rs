@@ -1,9 +1,12 @@
 //! Environment variables that the node adds to those of a function, and that depend on the rest of the configuration.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use sluice_compile::LocalFunction;
+
+use crate::runtime::role::{RoleEnvironment, RoleKeys};
 
 /// Provides environment variables that the node adds to a function's own.
 pub trait ExtraEnvironment: Debug + Send + Sync {
@@ -14,39 +17,53 @@ pub trait ExtraEnvironment: Debug + Send + Sync {
     fn variables(&self, function: &LocalFunction) -> Vec<(&'static str, String)>;
 }
 
+/// The sources of the variables that the node adds.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct EnvironmentSources {
+    pub(crate) extra: Option<Arc<dyn ExtraEnvironment>>,
+    pub(crate) role_keys: Option<Arc<RoleKeys>>,
+}
+
+/// The version of each source.
+type SourceVersions = (Option<u64>, Option<(u64, u64)>);
+
+impl EnvironmentSources {
+    fn versions(&self) -> SourceVersions {
+        (self.extra.as_ref().map(|extra| extra.version()), self.role_keys.as_ref().map(|keys| keys.version()))
+    }
+}
+
 /// The extra variables that one process starts with.
 pub(crate) struct ProcessEnvironment<'a> {
-    source: Option<&'a dyn ExtraEnvironment>,
-    function: &'a Arc<LocalFunction>,
-    version: u64,
-    variables: Vec<(&'static str, String)>,
+    sources: &'a EnvironmentSources,
+    function: &'a LocalFunction,
+    versions: SourceVersions,
+    pub(crate) variables: BTreeMap<String, String>,
+    /// The reason that the function has no AWS access key.
+    pub(crate) missing_key: Option<String>,
 }
 
 impl<'a> ProcessEnvironment<'a> {
-    pub(crate) fn new(source: Option<&'a dyn ExtraEnvironment>, function: &'a Arc<LocalFunction>) -> Self {
-        let (version, variables) =
-            source.map(|source| (source.version(), source.variables(function))).unwrap_or_default();
-        Self { source, function, version, variables }
-    }
-
-    /// Returns the function's definition with the node's extra environment variables merged in.
-    pub(crate) fn function(&self) -> Arc<LocalFunction> {
-        if self.variables.is_empty() {
-            return Arc::clone(self.function);
+    pub(crate) async fn new(sources: &'a EnvironmentSources, function: &'a LocalFunction) -> Self {
+        let versions = sources.versions();
+        let RoleEnvironment { mut variables, missing_key } = match &sources.role_keys {
+            Some(keys) => keys.environment(function).await,
+            None => RoleEnvironment::default(),
+        };
+        // The role's key takes precedence over the placeholder key for `@connections`.
+        for (name, value) in sources.extra.iter().flat_map(|extra| extra.variables(function)) {
+            variables.entry(name.to_owned()).or_insert(value);
         }
-        let LocalFunction { digest, document, account, version } = &**self.function;
-        let mut document = document.clone();
-        let own = &mut document.environment.get_or_insert_default().variables;
-        for (name, value) in &self.variables {
-            own.entry((*name).to_owned()).or_insert_with(|| value.clone());
-        }
-        Arc::new(LocalFunction { digest: *digest, document, account: account.clone(), version: version.clone() })
+        Self { sources, function, versions, variables, missing_key }
     }
 
     /// Returns whether the extra variables have changed, so that the process must be replaced. Reports each change only once.
-    pub(crate) fn is_outdated(&mut self) -> bool {
-        let Some(source) = self.source else { return false };
-        let version = source.version();
-        std::mem::replace(&mut self.version, version) != version && source.variables(self.function) != self.variables
+    pub(crate) async fn is_outdated(&mut self) -> bool {
+        if self.sources.versions() == self.versions {
+            return false;
+        }
+        let current = Self::new(self.sources, self.function).await;
+        self.versions = current.versions;
+        current.variables != self.variables
     }
 }

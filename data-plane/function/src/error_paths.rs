@@ -10,12 +10,11 @@ use sluice_model::lossy_json;
 /// The characters that are encoded in the `file:` URLs by which Node.js names ES modules.
 const URL_ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'?').add(b'{').add(b'}');
 
-/// Rewrites the directories of the function's code and of the runtime scripts in every string of a JSON error.
-pub(crate) fn with_lambda_paths(error: Bytes, code: Option<&Path>, runtime: &Path) -> Bytes {
+/// Replaces each directory with its alias, in order, in every string of a JSON error.
+pub(crate) fn with_lambda_paths(error: Bytes, aliases: &[(&Path, &str)]) -> Bytes {
     let Ok(mut value) = lossy_json::from_slice::<Value>(&error) else { return error };
     let mut is_changed = false;
-    // The code comes first, because unpacked code is inside the other directory.
-    for (directory, alias) in code.map(|code| (code, "/var/task")).into_iter().chain([(runtime, "/var/runtime")]) {
+    for &(directory, alias) in aliases {
         for path in [directory.canonicalize(), std::path::absolute(directory)].into_iter().flatten() {
             let path = path.to_string_lossy();
             let path = path.trim_end_matches('/');
@@ -62,13 +61,14 @@ mod tests {
 
     #[test]
     fn only_whole_directories_are_replaced() {
+        let aliases = [(Path::new("/my app/"), "/var/task"), (Path::new("/node"), "/var/runtime")];
         for (error, expected) in [
             (r#"["/my app/a.js", "file:///my%20app/a.mjs"]"#, r#"["/var/task/a.js","file:///var/task/a.mjs"]"#),
             (r#"{"a":"(/node/nodejs.cjs:1)\n/my app"}"#, r#"{"a":"(/var/runtime/nodejs.cjs:1)\n/var/task"}"#),
             (r#""/my apples /v1/node/7""#, r#""/my apples /v1/node/7""#),
             (r#"{"a": 1.50}"#, r#"{"a": 1.50}"#),
         ] {
-            assert_eq!(with_lambda_paths(error.into(), Some(Path::new("/my app/")), Path::new("/node")), expected);
+            assert_eq!(with_lambda_paths(error.into(), &aliases), expected);
         }
     }
 }

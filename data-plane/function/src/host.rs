@@ -13,18 +13,19 @@ use sluice_confine::Mechanisms;
 use sluice_model::{Digest, function::LATEST};
 use sluice_pipeline::{LineSink, Outcome, SnapshotSource};
 use sluice_proto::admin::NodeHealth;
+use sluice_sign::Signer;
 use sluice_telemetry::{Counter, Gauge, Metrics, bound, metric};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::warn;
 
 use crate::FunctionSettings;
 use crate::archives::{Archives, Finished};
 use crate::code::Code;
 use crate::download::{CodeSource, DownloadError};
-use crate::environment::ExtraEnvironment;
+use crate::environment::{EnvironmentSources, ExtraEnvironment};
 use crate::error::error;
 use crate::events::backlog::{AsyncEvent, Backlog, EVENTS_MAX};
 use crate::events::queue::{EventQueue, Queued};
@@ -36,6 +37,8 @@ use crate::logs::Logs;
 use crate::pool::{Call, Pool};
 use crate::printed::Sinks;
 use crate::process::{News, Start};
+use crate::runtime::program::first_missing_runtime;
+use crate::runtime::role::{CredentialAccess, RoleKeys};
 use crate::warden::Warden;
 
 /// Capacity of the invocation channel that all functions share. The host drains it immediately.
@@ -65,7 +68,7 @@ pub struct Host {
     logs: Logs,
     archives: Archives,
     health: watch::Sender<NodeHealth>,
-    environment: Option<Arc<dyn ExtraEnvironment>>,
+    environment: EnvironmentSources,
     pools: HashMap<Digest, Pool>,
     processes: JoinSet<()>,
     /// The number of function processes that have started and not yet exited.
@@ -91,7 +94,7 @@ impl Host {
         let host = Self {
             archives: Archives::open(&settings.folder, Instant::now()),
             health: watch::Sender::default(),
-            environment: None,
+            environment: EnvironmentSources::default(),
             isolation: Arc::new(Isolation::new(&settings, Mechanisms::default(), None)),
             store: store.clone(),
             recovered,
@@ -147,7 +150,14 @@ impl Host {
     /// Sets the source of environment variables that functions get besides their own.
     #[must_use]
     pub fn with_environment(mut self, environment: Arc<dyn ExtraEnvironment>) -> Self {
-        self.environment = Some(environment);
+        self.environment.extra = Some(environment);
+        self
+    }
+
+    /// Gives functions the keys and endpoints of their roles' credentials in `source`.
+    #[must_use]
+    pub fn with_role_keys(mut self, source: Arc<dyn SnapshotSource>, signer: Signer, access: CredentialAccess) -> Self {
+        self.environment.role_keys = Some(Arc::new(RoleKeys::new(source, signer, access)));
         self
     }
 
@@ -163,6 +173,8 @@ impl Host {
 
     /// Runs the functions configured in `source` until `stop` is cancelled, then stops all their processes.
     pub async fn run(mut self, source: Arc<dyn SnapshotSource>, stop: CancellationToken) {
+        let _refresh =
+            self.environment.role_keys.clone().map(|keys| AbortOnDropHandle::new(tokio::spawn(keys.refresh())));
         let mut looks = interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -188,7 +200,7 @@ impl Host {
                 _ = looks.tick() => {
                     self.look(&*source);
                     self.retry_events(&*source);
-                    self.report_downloads();
+                    self.report_health();
                 }
                 () = stop.cancelled() => break,
             }
@@ -203,7 +215,7 @@ impl Host {
     fn finish_download(&mut self, Finished { sha256, result, is_repeated }: Finished, source: &dyn SnapshotSource) {
         if let Err(reason) = result {
             let message = format!("cannot download the function's code: {reason}");
-            for pool in self.pools.values_mut().filter(|pool| pool.archive() == sha256) {
+            for pool in self.pools.values_mut().filter(|pool| pool.archives().any(|archive| archive == sha256)) {
                 if !is_repeated {
                     let function = &pool.installed.function.document.function_name;
                     warn!(%function, %reason, "cannot download function code; will retry");
@@ -218,13 +230,18 @@ impl Host {
         self.look(source);
     }
 
-    fn report_downloads(&self) {
+    fn report_health(&self) {
         let errors = self.pools.values().filter_map(|pool| {
-            let error = self.archives.last_error(pool.archive())?;
+            let error = pool.archives().find_map(|archive| self.archives.last_error(archive))?;
             Some(format!("{}: {error}", pool.installed.function.document.function_name))
         });
         let first = errors.min().unwrap_or_default();
-        self.health.send_modify(|health| health.function_code_error = first);
+        let missing =
+            first_missing_runtime(self.pools.values().map(|pool| &pool.installed.function.document).collect());
+        self.health.send_modify(|health| {
+            health.function_code_error = first;
+            health.function_runtime_error = missing.unwrap_or_default();
+        });
     }
 
     fn retry_events(&mut self, source: &dyn SnapshotSource) {
@@ -309,7 +326,8 @@ impl Host {
         let now = Instant::now();
         while let Some(pool) = self.pools.get_mut(&digest).filter(|pool| pool.wants_process(now)) {
             // Calls wait here, so that a slow download holds none of the node's processes.
-            if !self.archives.demand(pool.archive(), now) {
+            let missing = pool.archives().filter(|archive| !self.archives.demand(archive, now)).count();
+            if missing > 0 {
                 return;
             }
             if self.running >= self.settings.processes_max {
@@ -375,7 +393,7 @@ impl Host {
         for digest in wanting.map(|(digest, _)| *digest).collect::<Vec<_>>() {
             self.start_wanted(digest);
         }
-        self.pools.values().for_each(|pool| self.archives.prefetch(pool.archive(), now));
+        self.pools.values().flat_map(Pool::archives).for_each(|archive| self.archives.prefetch(archive, now));
         self.archives.remove_unused(now);
     }
 }

@@ -35,29 +35,3 @@ pub fn launch_if_asked() {
         std::process::exit(0);
     }
 }
-
-#[cfg(test)]
-pub(crate) const VARIABLE_PREFIX: &str = "";
-
-/// Collects a program's arguments and environment.
-pub(crate) fn command<'a>(
-    program: &[std::ffi::OsString],
-    _: Option<FunctionUser>,
-    environment: impl Iterator<Item = (&'a str, std::ffi::OsString)>,
-) -> Command {
-    let mut command = Command::new(THIS_PROGRAM);
-    command.arg("-").args(program).envs(environment);
-    command
-}
-
-/// Converts the result of [`command`]. `own` is the node's functions directory.
-pub(crate) fn program(command: &Command, own: &std::path::Path) -> crate::isolation::Program {
-    crate::isolation::Program {
-        arguments: command.get_args().skip(1).map(ToOwned::to_owned).collect(),
-        environment: command
-            .get_envs()
-            .filter_map(|(name, value)| Some((name.to_str()?.to_owned(), value?.to_owned())))
-            .collect(),
-        readable: vec![own.join("nodejs.cjs"), own.join("python_runtime.py")],
-    }
-}

@@ -8,7 +8,7 @@
 //! - Each process has its own process group. The group is killed on a timeout, at the memory limit, after the idle timeout, and when the
 //!   node exits for any reason.
 //!
-//! `isolation` confines the processes, and `events` holds asynchronous invocations.
+//! `runtime` prepares a process's layers, command and keys, `isolation` confines it, and `events` holds asynchronous invocations.
 
 mod archives;
 mod code;
@@ -27,8 +27,8 @@ mod output;
 mod pool;
 mod printed;
 mod process;
-mod program;
 mod response_stream;
+mod runtime;
 mod runtime_api;
 mod warden;
 
@@ -40,6 +40,7 @@ pub use host::Host;
 pub use isolation::HiddenPaths;
 pub use launch::{FunctionUser, launch_if_asked};
 pub use logs::Logs;
+pub use runtime::role::{CredentialAccess, has_own_credentials};
 
 use std::path::PathBuf;
 use std::time::Duration;

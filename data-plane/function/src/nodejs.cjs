@@ -10,6 +10,8 @@ const { pathToFileURL } = require('node:url');
 const api = process.env.AWS_LAMBDA_RUNTIME_API;
 const root = process.env.LAMBDA_TASK_ROOT;
 
+if (process.env._SLUICE_CONNECTIONS_URL) require('./connections.cjs');
+
 /**
  * The one connection to the Runtime API, which is that of a data node: requests go out at once, answers come in their order, each with a
  * length and with names in small letters. The HTTP client of Node.js costs an event twice the time that the handler has.
@@ -67,9 +69,15 @@ function described(error) {
   return { errorType: typeof error, errorMessage: String(error), trace: [] };
 }
 
+const SDK_HINT = 'Run `sluice addon install nodejs` on each data node. If the add-on lacks this package, bundle it with the function.';
+
 /** Writes an error to the log; returns it as Lambda describes it. */
 function written(error) {
   const said = described(error);
+  if (/Cannot find (module|package) '@aws-sdk\//.test(said.errorMessage)) {
+    said.errorMessage += `\n${SDK_HINT}`;
+    console.error(SDK_HINT);
+  }
   console.error(said.trace.length > 0 ? said.trace.join('\n') : `${said.errorType}: ${said.errorMessage}`);
   return said;
 }

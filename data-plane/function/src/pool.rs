@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use sluice_compile::LocalFunction;
-use sluice_model::limits;
+use sluice_model::{function::all_code, limits};
 use sluice_pipeline::{LocalEvent, Outcome};
 use sluice_proto::model::Function;
+use tempfile::TempDir;
 use tokio::sync::{OnceCell, oneshot};
 
 use crate::code::Code;
@@ -35,8 +36,8 @@ pub(crate) struct Call {
 #[derive(Debug)]
 pub(crate) struct Installed {
     pub(crate) function: Arc<LocalFunction>,
-    /// The function's code directory, which is located or unpacked when the first process starts.
-    pub(crate) code: OnceCell<Code>,
+    /// The function's code and merged layers, which are located or unpacked when the first process starts.
+    pub(crate) code: OnceCell<(Code, Option<TempDir>)>,
 }
 
 /// A function's processes.
@@ -97,9 +98,9 @@ impl Pool {
         Some(call)
     }
 
-    /// Returns the digest of the function's uploaded archive; empty if it has none.
-    pub(crate) fn archive(&self) -> &str {
-        self.installed.function.document.code.as_ref().map_or("", |code| &code.sha256)
+    /// Returns the digests of the function's code and layers. The digest is empty for code that was not uploaded.
+    pub(crate) fn archives(&self) -> impl Iterator<Item = &str> {
+        all_code(&self.installed.function.document).map(|code| &*code.sha256)
     }
 
     /// Fails all waiting calls with `error`.

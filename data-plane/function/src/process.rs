@@ -3,46 +3,40 @@
 //! A process handles one event at a time. If it dies before reading the event, the event goes to another process. If it dies afterwards,
 //! the invocation fails, because it may have had side effects. The whole process group is killed when the process ends.
 
+mod child;
+
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::StatusCode;
 use nix::unistd::Pid;
-use sluice_compile::LocalFunction;
-use sluice_model::{Digest, function::arn, limits};
-use sluice_pipeline::{LocalEvent, Outcome};
-use tokio::process::{Child, Command};
+use sluice_model::{Digest, function::arn};
+use sluice_pipeline::Outcome;
+use tokio::process::Command;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until, timeout};
-use tracing::warn;
+use tokio::time::Instant;
 
+use self::child::{End, Running};
 use crate::code::Code;
-use crate::environment::{ExtraEnvironment, ProcessEnvironment};
-use crate::error::{error, executable_memory_hint, exited, out_of_memory, timed_out};
+use crate::environment::{EnvironmentSources, ProcessEnvironment};
+use crate::error::error;
 use crate::error_paths::with_lambda_paths;
-use crate::isolation::{Isolation, Sandbox, peer::Session};
+use crate::isolation::{Isolation, peer::Session};
 use crate::launch::FunctionUser;
 use crate::logs::Logs;
-use crate::memory;
 use crate::output::Output;
 use crate::pool::{Call, Installed};
 use crate::printed::Printed;
-use crate::program;
+use crate::runtime::{Directories, clients_directory, layers, program};
 use crate::runtime_api::{Ask, Given, RuntimeApi};
-use crate::warden::{Group, Warden};
+use crate::warden::Warden;
 
 /// Time allowed for initialization, in addition to the function's timeout. AWS allows 10 s, then retries with the function's timeout.
 const INIT_MAX: Duration = Duration::from_secs(10);
-/// How often the memory of a process is checked while it initializes or handles an event.
-const BUSY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// How often the memory of an idle process is checked. It can still grow, because timers and threads keep running.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long to wait for a killed process to exit.
-const GONE_WITHIN: Duration = Duration::from_secs(5);
 
 /// A status update from a function process to the host.
 #[derive(Debug)]
@@ -70,17 +64,20 @@ pub(crate) struct Start {
     pub(crate) folder: PathBuf,
     pub(crate) user: Option<FunctionUser>,
     pub(crate) news: mpsc::Sender<(Digest, News)>,
-    pub(crate) environment: Option<Arc<dyn ExtraEnvironment>>,
+    pub(crate) environment: EnvironmentSources,
 }
 
 impl Start {
     /// Runs the process until it exits. Dropping the future kills it.
     pub(crate) async fn run(self) {
-        let environment = ProcessEnvironment::new(self.environment.as_deref(), &self.installed.function);
+        let environment = ProcessEnvironment::new(&self.environment, &self.installed.function).await;
+        if let Some(reason) = &environment.missing_key {
+            self.log(&format!("the function gets no AWS access key: {reason}"));
+        }
         let last = match self.begin(&environment).await {
             Ok(process) => process.serve(&self, environment).await,
             Err(failure) => {
-                self.logs.write(&self.installed.function.document.function_name, "", &failure);
+                self.log(&failure);
                 News::Failed(self.public_error(error("Runtime.InvalidEntrypoint", &failure)))
             }
         };
@@ -89,7 +86,18 @@ impl Start {
 
     /// Replaces local directory paths in an error payload with Lambda's standard paths, so that callers do not see the node's paths.
     fn public_error(&self, error: Bytes) -> Bytes {
-        with_lambda_paths(error, self.installed.code.get().map(Code::folder), &self.folder)
+        let (clients, mut aliases) = (clients_directory(&self.folder), Vec::new());
+        if let Some((code, layers)) = self.installed.code.get() {
+            aliases.push((code.folder(), "/var/task"));
+            aliases.extend(layers.as_ref().map(|layers| (layers.path(), "/opt")));
+        }
+        // The functions directory comes last, because it contains the others.
+        aliases.extend([(&*clients, "/var/runtime"), (&*self.folder, "/var/runtime")]);
+        with_lambda_paths(error, &aliases)
+    }
+
+    fn log(&self, message: &str) {
+        self.logs.write(&self.installed.function.document.function_name, "", message);
     }
 
     async fn tell(&self, news: News) {
@@ -101,15 +109,23 @@ impl Start {
         let function = Arc::clone(&self.installed.function);
         let code = self.installed.code.get_or_try_init(|| async {
             let (function, folder, user) = (Arc::clone(&function), self.folder.clone(), self.user);
-            let finding = tokio::task::spawn_blocking(move || Code::of(&function.document, &folder, user));
+            let finding = tokio::task::spawn_blocking(move || {
+                Ok((Code::of(&function.document, &folder, user)?, layers::install(&function.document, &folder, user)?))
+            });
             finding.await.unwrap_or_else(|panic| Err(panic.to_string()))
         });
-        let code = code.await?;
+        let (code, layers) = code.await?;
+        let layers = layers.as_ref().map(|layers| layers.path());
+        if layers.is_some_and(|layers| layers.join("extensions").is_dir()) {
+            self.log("a layer has Lambda extensions in /opt/extensions, which Sluice does not run");
+        }
         let listener = RuntimeApi::listen().await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        let sandbox = self.isolation.sandbox(code, None)?;
-        let program = program::command(&environment.function(), code.folder(), address, (&self.folder, self.user))?;
-        let mut command = sandbox.command(crate::launch::program(&program, &self.folder)).map_err(failed)?;
+        let sandbox = self.isolation.sandbox(code, layers)?;
+        let (task_root, layer_root) = (sandbox.task_root(), sandbox.layer_root());
+        let directories = Directories { node: &self.folder, code: code.folder(), layers, task_root, layer_root };
+        let program = program::build(&function, &environment.variables, directories, address).await?;
+        let mut command = sandbox.command(program).map_err(failed)?;
         let (output, writer) = Output::new().map_err(failed)?;
         command.stdin(Stdio::null()).stdout(writer.try_clone().map_err(failed)?).stderr(writer);
         let child = Command::from(command).kill_on_drop(true).spawn().map_err(failed)?;
@@ -181,7 +197,7 @@ impl Process {
             };
             // No call means that the process is no longer needed.
             let Some(call) = call else { break };
-            if environment.is_outdated() || self.program.sandbox.is_outdated() {
+            if environment.is_outdated().await || self.program.sandbox.is_outdated() {
                 start.tell(News::Returned(call)).await;
                 break;
             }
@@ -299,143 +315,5 @@ async fn asked_for_event(api: &mut RuntimeApi) -> oneshot::Sender<Given> {
             Some(_) => {}
             None => std::future::pending().await,
         }
-    }
-}
-
-/// The child process of a function, with its output.
-#[derive(Debug)]
-struct Running {
-    child: Child,
-    /// The child's process group. Dropping it kills the child and its descendants.
-    group: Option<Group>,
-    sandbox: Sandbox,
-    output: Output,
-    function: Arc<LocalFunction>,
-    logs: Logs,
-    /// The request ID of the current or most recent invocation.
-    request_id: String,
-    /// The current invocation's output that has not been flushed yet.
-    printed: Printed,
-    /// The last line that the process printed.
-    last_line: String,
-    /// The time of the last memory check. It is not reset between invocations, so that a series of short ones is checked too.
-    memory_checked: Instant,
-}
-
-/// The reason that a process ended or must be killed.
-enum End {
-    Exited(ExitStatus),
-    OutOfMemory,
-    TimedOut,
-}
-
-impl Running {
-    /// Awaits `work` while logging the process's output. Fails if the process exits, exceeds its memory limit or reaches the deadline
-    /// `until`. An idle process has no deadline.
-    async fn during<T>(&mut self, work: impl Future<Output = T>, until: Option<Instant>) -> Result<T, End> {
-        let mut work = std::pin::pin!(work);
-        let check_interval = if until.is_some() { BUSY_CHECK_INTERVAL } else { IDLE_CHECK_INTERVAL };
-        loop {
-            // All branches are cancel-safe. Output comes last, so that a flood of it cannot postpone the limits.
-            tokio::select! {
-                biased;
-                done = &mut work => return Ok(done),
-                status = self.child.wait() => return Err(End::Exited(status.unwrap_or_default())),
-                () = sleep_until(self.memory_checked + check_interval) => {
-                    if self.exceeds_memory() {
-                        if until.is_none() {
-                            self.report_idle_out_of_memory();
-                        }
-                        return Err(End::OutOfMemory);
-                    }
-                }
-                () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Err(End::TimedOut),
-                () = self.output.readable() => self.read(),
-            }
-        }
-    }
-
-    fn exceeds_memory(&mut self) -> bool {
-        self.memory_checked = Instant::now();
-        let limit = u64::from(program::memory_mib(&self.function.document).unsigned_abs());
-        self.child.id().is_some_and(|process| memory::exceeds(process, limit))
-    }
-
-    /// Logs that an idle process exceeded its memory limit, since there is no caller to receive the error.
-    fn report_idle_out_of_memory(&self) {
-        let function = &self.function.document.function_name;
-        let reason = out_of_memory(program::memory_mib(&self.function.document));
-        self.logs.write(function, "", &format!("{reason} while it was idle"));
-        warn!(%function, reason, "idle function process exceeded its memory limit");
-    }
-
-    fn is_alive(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
-    }
-
-    fn timeout(&self) -> Duration {
-        let seconds = self.function.document.timeout.unwrap_or(limits::FUNCTION_TIMEOUT_S_DEFAULT);
-        Duration::from_secs(seconds.unsigned_abs().into())
-    }
-
-    /// Attributes further output to `event`.
-    fn began(&mut self, event: &LocalEvent) {
-        // Flush output that the function wrote after its previous response.
-        self.hand_over(StatusCode::OK);
-        self.request_id.clone_from(&event.request_id);
-        self.printed = Printed::of(event);
-    }
-
-    /// Reads and logs the available output of the process.
-    fn read(&mut self) {
-        let function = &self.function.document.function_name;
-        self.output.read(|line| {
-            self.printed.add(self.logs.write(function, &self.request_id, line), line);
-            line.clone_into(&mut self.last_line);
-        });
-    }
-
-    /// Adds the current invocation's output to the next batch for the log sinks.
-    fn hand_over(&mut self, status: StatusCode) {
-        self.printed.hand_over(&self.function.document.function_name, status, &self.logs.sinks);
-    }
-
-    /// Builds the error payload for an invocation whose process ended.
-    fn failure(&mut self, end: &End) -> Bytes {
-        self.read();
-        let (kind, why) = match end {
-            End::Exited(status) => ("Runtime.ExitError", exited(*status)),
-            End::OutOfMemory => ("Runtime.OutOfMemory", out_of_memory(program::memory_mib(&self.function.document))),
-            End::TimedOut => ("Sandbox.Timedout", timed_out(self.timeout())),
-        };
-        let message = format!("RequestId: {} Error: {why}", self.request_id);
-        let time_ms = self.logs.write(&self.function.document.function_name, &self.request_id, &message);
-        self.printed.add(time_ms, &message);
-        error(kind, &message)
-    }
-
-    /// Builds the error payload for a failed initialization. The last output line usually gives the cause.
-    fn unstarted(&mut self, end: &End) -> Bytes {
-        self.read();
-        let why = match end {
-            End::Exited(status) => format!("its process exited with {status}"),
-            End::OutOfMemory => "its process exceeded the function's memory limit".to_owned(),
-            End::TimedOut => "its process timed out before requesting the first event".to_owned(),
-        };
-        let hint = if matches!(end, End::Exited(_)) { executable_memory_hint() } else { "" };
-        let message = format!("the function cannot start: {why}: {}{hint}", self.last_line);
-        self.logs.write(&self.function.document.function_name, "", &message);
-        error("Runtime.ExitError", &message)
-    }
-
-    /// Kills the process and its whole process group.
-    async fn end(mut self) {
-        drop(self.group.take());
-        drop(timeout(GONE_WITHIN, self.child.wait()).await);
-        self.read();
-        self.hand_over(StatusCode::OK);
-        // Deleting the temporary files can take seconds.
-        let sandbox = self.sandbox;
-        drop(tokio::task::spawn_blocking(move || drop(sandbox)));
     }
 }

@@ -168,6 +168,7 @@ impl DataNode {
         let cores = cores.map_err(StartFailure::Core)?;
         metrics.gauge(&metric::BUILD, &[env!("CARGO_PKG_VERSION")]).set(1.0);
         let host = web_sockets::start(&shared.web_sockets, host, &tasks, &stop)?;
+        let host = host.map(|host| functions::with_role_keys(host, &settings, configuration.source(), &shared));
         let logs = host.as_ref().map(Host::logs).unwrap_or_default();
         let backlog = host.as_ref().map(Host::backlog);
         if let Some(tests) = configuration.tests() {

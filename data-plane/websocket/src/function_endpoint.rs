@@ -3,6 +3,9 @@
 //! It listens on loopback, and stays open during a drain so that `$disconnect` handlers can still post. Each function
 //! gets a URL with a secret of its own, which identifies the function. Signatures are ignored, so a function can use
 //! whatever AWS credentials it needs for other services.
+//!
+//! The bundled runtimes redirect `https://HOST/STAGE/@connections/ID` here. They first send `OPTIONS` with that host, and get 204 if
+//! the URL belongs to this cluster or 421 if not.
 
 use std::{
     convert::Infallible,
@@ -13,12 +16,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode, header::HOST};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use sluice_compile::{CompiledStage, LocalFunction, Snapshot};
-use sluice_function::ExtraEnvironment;
+use sluice_function::{ExtraEnvironment, has_own_credentials};
 use sluice_pipeline::{ManagementRequest, Served, connection_id_in_path};
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -34,17 +37,8 @@ const ENDPOINT_VARIABLE: &str = "AWS_ENDPOINT_URL_APIGATEWAYMANAGEMENTAPI";
 /// Dummy AWS credentials for functions that configure none, because AWS SDKs refuse to send a request without credentials.
 const PLACEHOLDER_CREDENTIALS: [(&str, &str); 2] =
     [("AWS_ACCESS_KEY_ID", "sluice-local-function"), ("AWS_SECRET_ACCESS_KEY", "not-a-secret")];
-/// The environment variables that configure AWS credentials. A function that sets any of them gets no dummy credentials.
-const CREDENTIAL_VARIABLES: [&str; 8] = [
-    "AWS_ACCESS_KEY_ID",
-    "AWS_PROFILE",
-    "AWS_CONFIG_FILE",
-    "AWS_SHARED_CREDENTIALS_FILE",
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_EC2_METADATA_SERVICE_ENDPOINT",
-];
+/// The variable from which the bundled runtimes take this endpoint. A function may give [`ENDPOINT_VARIABLE`] another value.
+const REDIRECT_VARIABLE: &str = "_SLUICE_CONNECTIONS_URL";
 /// The maximum number of concurrent HTTP connections to this endpoint. Further connections wait.
 const CONNECTIONS_MAX: usize = 8_192;
 /// The backoff after a failed accept.
@@ -116,11 +110,18 @@ impl FunctionEndpoint {
             return forbidden(&format!("Use the value of {ENDPOINT_VARIABLE} as the endpoint, without a stage name"));
         };
         let Some((served, stages)) = self.configuration() else { return gone() };
-        let Some(id) = ConnectionId::parse(connection_id) else { return gone() };
         let cluster_key = &served.lookup_key;
-        let Some(stage) = stages.iter().find(|stage| id.belongs_to(cluster_key, &stage.api_id, &stage.name)) else {
-            return gone();
-        };
+        let stage = ConnectionId::parse(connection_id)
+            .and_then(|id| stages.iter().find(|stage| id.belongs_to(cluster_key, &stage.api_id, &stage.name)));
+        if parts.method == Method::OPTIONS {
+            // An authentic ID suffices, because `domainName` is whichever name or address the client connected to.
+            let host = parts.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+            let is_local = stage.is_some() || is_own_host(&served.snapshot, &stages, host);
+            let mut response = Response::default();
+            *response.status_mut() = if is_local { StatusCode::NO_CONTENT } else { StatusCode::MISDIRECTED_REQUEST };
+            return response;
+        }
+        let Some(stage) = stage else { return gone() };
         let (api_id, stage_name, method) = (&*stage.api_id, &*stage.name, &parts.method);
         if !served.snapshot.function_may_manage_connections(function, stage, method.as_str(), now_seconds()) {
             return forbidden(&format!(
@@ -182,13 +183,20 @@ impl ExtraEnvironment for FunctionEndpoint {
         if !stages.iter().any(may_manage) {
             return Vec::new();
         }
-        let mut variables = vec![(ENDPOINT_VARIABLE, format!("http://{}/{name}/{}", self.address, self.secret(name)))];
-        let own = function.document.environment.as_ref();
-        if !own.is_some_and(|own| CREDENTIAL_VARIABLES.iter().any(|name| own.variables.contains_key(*name))) {
+        let url = format!("http://{}/{name}/{}", self.address, self.secret(name));
+        let mut variables = vec![(ENDPOINT_VARIABLE, url.clone()), (REDIRECT_VARIABLE, url)];
+        if !has_own_credentials(function) {
             variables.extend(PLACEHOLDER_CREDENTIALS.map(|(name, value)| (name, value.to_owned())));
         }
         variables
     }
+}
+
+/// Returns whether `host` is a custom domain of the cluster, or the default host of one of its WebSocket APIs.
+fn is_own_host(snapshot: &Snapshot, stages: &Stages, host: &str) -> bool {
+    let host = host.rsplit_once(':').map_or(host, |(name, _)| name);
+    let api_id = host.split_once(".execute-api.").map(|(api_id, _)| api_id);
+    stages.iter().any(|stage| Some(&*stage.api_id) == api_id) || snapshot.domains.find(host).is_some()
 }
 
 fn web_socket_stages(snapshot: &Snapshot) -> Stages {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use nix::unistd::{User, geteuid};
-use sluice_function::{FunctionSettings, FunctionUser, Functions, Host};
+use sluice_function::{CredentialAccess, FunctionSettings, FunctionUser, Functions, Host};
 use sluice_pipeline::SnapshotSource;
 use sluice_proto::admin::NodeHealth;
 use sluice_telemetry::Metrics;
@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
+use crate::traffic::Shared;
 use crate::{error::StartFailure, node::confinement, settings::Options};
 
 /// The directory for function files, within the data directory.
@@ -49,6 +50,17 @@ pub(crate) fn of(
     let (host, gaps) = confinement::apply(host, options, user).map_err(StartFailure::Core)?;
     health.send_modify(|health| health.confinement_gaps = gaps);
     Ok(Some((functions, host)))
+}
+
+/// Gives functions their roles' keys. Code can copy a key, so only a development node also uses unmarked credentials.
+pub(crate) fn with_role_keys(
+    host: Host,
+    settings: &Settings,
+    source: Arc<dyn SnapshotSource>,
+    shared: &Shared,
+) -> Host {
+    let access = if settings.development { CredentialAccess::All } else { CredentialAccess::Marked };
+    host.with_role_keys(source, shared.signer.clone(), access)
 }
 
 /// Runs the function host on a single-threaded runtime until `stop` is cancelled.

@@ -159,6 +159,19 @@ def report_error(error: Exception, request_id: str) -> bytes:
     return json.dumps(body).encode()
 
 
+class MissingSdkFinder:
+    """Adds the remedy to the error of an `import` statement for the AWS SDK, if no other finder has the package."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> None:
+        # importlib.util.find_spec, with which libraries test for optional packages, must still return None.
+        if name in ("boto3", "botocore") and sys._getframe(2).f_code.co_name == "_find_and_load_unlocked":
+            later = sys.meta_path[sys.meta_path.index(self) + 1 :]
+            if any(finder.find_spec(name, None) for finder in later if hasattr(finder, "find_spec")):
+                return
+            remedy = "run `sluice addon install python` on each data node, or bundle the package with the function"
+            raise ModuleNotFoundError(f"No module named '{name}'; {remedy}", name=name)
+
+
 def has_aws_client() -> bool:
     """A copy of awslambdaric that was compiled for another Python version cannot be imported, and is ignored."""
     try:
@@ -172,6 +185,10 @@ def has_aws_client() -> bool:
 def main() -> None:
     cast("Any", sys.stdout).reconfigure(errors="backslashreplace")
     own_directory = os.path.dirname(os.path.realpath(__file__))
+    if endpoint := os.environ.get("_SLUICE_CONNECTIONS_URL"):
+        sys.path.insert(0, own_directory)
+        importlib.import_module("sluice_connections").install(endpoint)
+    sys.meta_path.append(MissingSdkFinder())
     sys.path[:] = [os.environ["LAMBDA_TASK_ROOT"], *(entry for entry in sys.path if entry != own_directory)]
     if has_aws_client():
         sys.argv[1:] = [os.environ["_HANDLER"]]
