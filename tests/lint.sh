@@ -28,6 +28,8 @@ if select_files '*.py'; then
     sluice_pip ruff==0.17.8 mypy==2.5.0
     python3 -m ruff check --no-cache "${files[@]}"
     if select_files '*.py' ':!tests/' ':!*/tests/*'; then
+        # The SAML example imports these.
+        sluice_pip signxml==5.2.0 cryptography==51.0.1
         python3 -m mypy --strict --cache-dir "$SLUICE_CACHE/mypy" "${files[@]}"
     fi
 fi

@@ -105,6 +105,8 @@ sluice_quick_tools() {
     sluice_pip ruff==0.17.8 mypy==2.5.0 || true
     command -v javac >/dev/null 2>&1 || sluice_install_packages default-jdk-headless || true
     command -v ruby >/dev/null 2>&1 || sluice_install_packages ruby || true
+    sluice_pip signxml==5.2.0 cryptography==51.0.1 || true
+    sluice_pip chalice==1.34.0 botocore==1.45.8 || true
     # Last, so that the versions above take precedence over moto's dependencies.
     sluice_pip 'moto[server]==5.2.7' || true
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::{Value, json};
-use sluice_model::{AwsAccount, code::archive_key, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, code::archive_key, ids::ACCOUNT_ID, level};
 use sluice_proto::{
     admin::{ApplyReply, ApplyRequest, ExportReply, ExportRequest, Object, ObjectResult},
     model::{Diagnostic, document},
@@ -20,6 +20,7 @@ use crate::{
         kinds::ACCOUNT,
         session::{Session, config},
     },
+    commands::admin::cluster::cluster_status,
     error::{CliError, Exit, diagnostic_json},
     input::{
         archive::Archive,
@@ -56,7 +57,14 @@ impl Files {
         let values = self.parameters.values()?;
         let sources = SourceFiles::read(&self.files)?;
         let account = if sources.needs_account() { aws_account(session).await? } else { AwsAccount::default() };
-        sources.resolve(values, account)
+        let configuration = sources.resolve(values, account)?;
+        // An older leader would store the reference itself as the secret.
+        if configuration.has_dynamic_secrets && cluster_status(session).await?.level < level::THIRD {
+            let message = "a secret contains a `{{resolve:...}}` reference, which needs release 0.3.0 on all nodes; \
+                           upgrade them, or read the secret with valueFrom";
+            return Err(CliError::new(Exit::Failed, "level", message));
+        }
+        Ok(configuration)
     }
 }
 
@@ -139,7 +147,7 @@ enum Commit {
 
 impl Apply {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
-        let Configuration { objects, warnings, secret_fields, archives } = self.files.load(session).await?;
+        let Configuration { objects, warnings, secret_fields, archives, .. } = self.files.load(session).await?;
         let commit = if self.dry_run { Commit::No } else { Commit::Yes };
         if self.ownership.prune && commit == Commit::Yes && !self.consent.yes {
             let planned = apply(session, objects.clone(), &archives, &self.ownership, Commit::No).await?;
@@ -157,7 +165,7 @@ impl Diff {
     /// Runs `sluice diff`. The exit status is 1 if there are differences, and 2 or more for errors.
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
         let compare = async {
-            let Configuration { objects, warnings, secret_fields, archives } = self.files.load(session).await?;
+            let Configuration { objects, warnings, secret_fields, archives, .. } = self.files.load(session).await?;
             Ok((apply(session, objects, &archives, &self.ownership, Commit::No).await?, warnings, secret_fields))
         };
         let (reply, warnings, secret_fields) = compare.await.map_err(|failure: CliError| match failure.exit {

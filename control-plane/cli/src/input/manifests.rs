@@ -60,6 +60,8 @@ pub(crate) struct Configuration {
     pub(crate) objects: Vec<Object>,
     pub(crate) warnings: Vec<model::Diagnostic>,
     pub(crate) secret_fields: SecretFields,
+    /// Whether a secret is a `{{resolve:...}}` reference, which the cluster must resolve.
+    pub(crate) has_dynamic_secrets: bool,
     /// The function code to upload, each with the field that names it.
     pub(crate) archives: Vec<(String, Archive)>,
 }
@@ -103,6 +105,7 @@ impl SourceFiles {
             resolver: Resolver::new(&parameters),
             objects: Vec::new(),
             secret_fields: SecretFields::default(),
+            has_dynamic_secrets: false,
             archives: Vec::new(),
             problems: Diagnostics::new(),
         };
@@ -124,6 +127,7 @@ impl SourceFiles {
             objects: reader.objects,
             warnings: diagnostics.into_messages(),
             secret_fields: reader.secret_fields,
+            has_dynamic_secrets: reader.has_dynamic_secrets,
             archives: reader.archives,
         })
     }
@@ -167,6 +171,7 @@ struct Reader<'p> {
     resolver: Resolver<'p>,
     objects: Vec<Object>,
     secret_fields: SecretFields,
+    has_dynamic_secrets: bool,
     archives: Vec<(String, Archive)>,
     problems: Diagnostics,
 }
@@ -268,13 +273,13 @@ impl Reader<'_> {
 
     /// Rejects unresolved placeholders in secret fields, because the placeholder text itself would be stored as the secret.
     fn reject_unresolved_secrets(&mut self, source: &str, spec: &Map<String, Value>) {
-        let is_unresolved =
-            |text: &str| text.contains("{{resolve:") || text.contains("${AWS::") || text.starts_with("${");
+        let is_unresolved = |text: &str| text.contains("${AWS::") || text.starts_with("${");
         for field in SECRET_FIELDS {
             let value =
                 field.split_once('.').map_or_else(|| spec.get(field), |(outer, inner)| spec.get(outer)?.get(inner));
+            self.has_dynamic_secrets |= value.and_then(Value::as_str).is_some_and(|text| text.contains("{{resolve:"));
             if value.and_then(Value::as_str).is_some_and(is_unresolved) {
-                let message = "the secret contains an unresolved `{{resolve:...}}` or `${...}` reference";
+                let message = "the secret contains an unresolved `${...}` reference";
                 let error = Diagnostic::error("variable-unresolved", format!("{source}.spec.{field}"), message);
                 self.problems
                     .push(error.hint("read the secret with valueFrom: {env: NAME} or valueFrom: {file: PATH}"));

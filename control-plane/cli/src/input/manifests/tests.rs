@@ -184,9 +184,7 @@ fn utf16_files_are_read() {
 #[test]
 fn an_unresolved_reference_in_a_secret_is_an_error() {
     for (kind, field, value) in [
-        ("ApiKey", "value", "'{{resolve:secretsmanager:partner-key}}'"),
         ("ApiKey", "value", "'key-of-${AWS::StackName}'"),
-        ("IamAccessKey", "secretAccessKey", "!Sub '{{resolve:ssm:key}}'"),
         ("Credential", "sessionToken", "'${SESSION_TOKEN}'"),
         ("Alarm", "signingSecret", "!Sub '${Secret'"),
     ] {
@@ -195,8 +193,15 @@ fn an_unresolved_reference_in_a_secret_is_an_error() {
         let error = failure.diagnostics.iter().find(|one| one.severity == "error").unwrap();
         assert!(error.code == "variable-unresolved" && error.at.ends_with(field), "{error:?}");
     }
-    let file = "kind: ApiKey\nname: a\nspec: {description: '{{resolve:ssm:text}}'}\n";
-    assert_eq!(read_with(&[folder(&[("a.yaml", file)]).path().into()], &[]).unwrap().warnings.len(), 1);
+}
+
+#[test]
+fn a_dynamic_reference_in_a_secret_is_flagged() {
+    for (field, is_secret) in [("value", true), ("description", false)] {
+        let file = "kind: ApiKey\nname: a\nspec: {FIELD: '{{resolve:ssm:text}}'}\n".replace("FIELD", field);
+        let configuration = read_with(&[folder(&[("a.yaml", &file)]).path().into()], &[]).unwrap();
+        assert_eq!((configuration.has_dynamic_secrets, configuration.warnings.len()), (is_secret, 0));
+    }
 }
 
 #[test]
