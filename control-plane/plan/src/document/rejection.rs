@@ -120,6 +120,9 @@ fn way_out(rejected: &Rejected) -> String {
         (Some(row), Some(other)) if (row.table(), other.table()) == (Table::Credential, Table::Stage) => {
             "first remove the uses of this credential from the API, and redeploy the stage".to_owned()
         }
+        (Some(_), Some(other)) if other.table() == Table::Account => {
+            "first run `sluice account set --default-credential none`".to_owned()
+        }
         (Some(row), Some(other)) if row.table() == Table::IamPolicy => {
             let noun = if other.table() == Table::IamRole { "role" } else { "user" };
             let names = [&other.key[..], &row.key].concat().join(" ");

@@ -15,7 +15,7 @@ use sluice_plan::{
 };
 use sluice_proto::{
     admin::{DownloadCodeRequest, UploadCodeRequest},
-    model::{Function, FunctionCode, Kind},
+    model::{Function, FunctionCode, FunctionLayer, Kind, Layer, LayerVersion},
     raft::Table,
 };
 use sluice_rpc::admin::functions_server::Functions as _;
@@ -162,4 +162,28 @@ async fn only_code_that_stays_unreferenced_for_the_grace_period_is_deleted() {
     assert_eq!(after_periods(4).await, [1, 5]);
     assert!(downloaded(&admin, &shared).await.unwrap() == large_zip("shared"));
     assert_eq!(downloaded(&admin, &unused).await.unwrap_err().code(), tonic::Code::NotFound);
+}
+
+#[tokio::test]
+async fn a_layer_archive_is_deleted_only_after_its_version_and_its_functions() {
+    let (admin, mut collector, mut now) = (founded(), Collector::default(), Instant::now());
+    let version =
+        LayerVersion { code: Some(uploaded(&admin, &zip_of(&[("a", b"a")])).await), ..LayerVersion::default() };
+    let layer = Layer { layer_name: "shared".into(), versions: [("1".into(), version)].into(), ..Layer::default() };
+    assert!(founded_at(level::SECOND).refused(put(layer.clone())).await.1.contains("level"));
+    let layers = vec![FunctionLayer { arn: "shared:1".into(), code: None }];
+    let code = FunctionCode { directory: "/srv".into(), ..FunctionCode::default() };
+    for (operation, archives) in [
+        (put(layer), 1),
+        (put(Function { layers, ..function("f", &code) }), 1),
+        (delete(Kind::Layer, &["shared"]), 1),
+        (put(function("f", &code)), 0),
+    ] {
+        admin.done(operation).await;
+        for _ in 0..2 {
+            now += GRACE_PERIOD;
+            collector.collect(&admin, now).await.unwrap();
+        }
+        assert_eq!(stored(&admin)[0], archives);
+    }
 }
