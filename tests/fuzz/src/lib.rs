@@ -15,6 +15,7 @@ pub mod admin_messages;
 pub mod backup;
 pub mod commands;
 pub mod documents;
+pub mod dynamic_references;
 pub mod filter_patterns;
 pub mod json_weights;
 pub mod keys;
@@ -62,10 +63,11 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 28] = [
+pub const TARGETS: [Target; 29] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
+    dynamic_references::TARGET,
     filter_patterns::TARGET,
     keys::TARGET,
     lossy_json::TARGET,

@@ -284,6 +284,11 @@ fn the_weight_of_any_json_text_covers_its_values() {
 }
 
 #[test]
+fn no_dynamic_reference_is_overlooked() {
+    mutated("dynamic_references");
+}
+
+#[test]
 fn the_size_check_accepts_any_valid_admin_message() {
     mutated("admin_messages");
 }
