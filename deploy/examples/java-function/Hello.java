@@ -1,13 +1,16 @@
-import java.util.function.UnaryOperator;
+import java.util.Map;
 
-/** A handler for a proxy integration. It receives the event as JSON and returns the response as JSON. */
-public class Hello implements UnaryOperator<String> {
-    @Override
-    public String apply(String event) {
-        if (!event.contains("\"httpMethod\"")) {
-            throw new IllegalArgumentException("expected the event of a proxy integration");
-        }
-        System.out.println("received " + event.length() + " characters");
-        return "{\"statusCode\": 200, \"body\": \"Hello from Java!\"}";
+/** A handler for proxy integrations. It declares only the event fields that it uses, so it needs no library. */
+public class Hello {
+    public static class Request {
+        public Map<String, String> queryStringParameters;
+    }
+
+    public Map<String, Object> handleRequest(Request request) {
+        Map<String, String> query = request.queryStringParameters == null ? Map.of() : request.queryStringParameters;
+        return Map.of(
+            "statusCode", 200,
+            "headers", Map.of("Content-Type", "text/plain; charset=utf-8"),
+            "body", "Hello, " + query.getOrDefault("name", "Java") + "!");
     }
 }
