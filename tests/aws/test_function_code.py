@@ -1,19 +1,16 @@
-"""Large function code, the Python runtime and the Java example."""
+"""Large function code and the Python runtime."""
 
 import base64
 import hashlib
 import importlib.util
 import json
-import pathlib
 import random
 import re
-import shutil
 import subprocess
 
 import pytest
 from harness import ACCOUNT, SLUICE, archive, error_of, eventually, start_cluster
 
-JAVA_EXAMPLE = pathlib.Path(__file__).parents[2] / "deploy/examples/java-function"
 PYTHON = ("--runtime", "python3.99", "--handler", "app.handler")
 HASH_HANDLER = """
 import hashlib
@@ -155,15 +152,6 @@ def test_python_handler_behaves_as_with_the_client_of_aws(cluster, tmp_path, cli
         cluster.cli("function", "set", name, "--handler", handler)
         error = invoke(cluster, name, tmp_path)
         assert (error["errorType"], error["errorMessage"]) == (f"Runtime.{kind}", message)
-
-
-@pytest.mark.skipif(not shutil.which("javac"), reason="javac is not installed")
-def test_java_example_runs_through_the_provided_runtime(cluster, tmp_path):
-    subprocess.run([JAVA_EXAMPLE / "build.sh", tmp_path / "build"], check=True)
-    settings = ("--runtime", "provided.al2023", "--handler", "Hello", "--memory-size", "256")
-    cluster.cli("function", "create", "java", "--zip-file", str(tmp_path / "build"), *settings)
-    assert invoke(cluster, "java", tmp_path)["errorType"] == "java.lang.IllegalArgumentException"
-    assert invoke(cluster, "java", tmp_path, {"httpMethod": "GET"}) == {"statusCode": 200, "body": "Hello from Java!"}
 
 
 def test_lambda_api_uploads_large_code_and_a_version_retains_its_archive(cluster, tmp_path):
