@@ -153,9 +153,18 @@ def test_data_directory_cannot_be_used_as_code(machine):
     machine.place("inside", machine.root / "shared/link")
 
     def is_refused():
-        assert "move the function's code out of it" in str(machine.control.run("function", "invoke", "inside"))
+        assert "hidden from functions" in machine.control.run("function", "invoke", "inside").stderr
 
     eventually(is_refused)
+
+
+def test_secret_in_a_directory_that_was_closed_at_launch_is_hidden(machine):
+    directory = machine.root / "home/.config"
+    os.chown(directory, 65534, 65534)
+    directory.chmod(0)
+    expression = f"os.chmod('{directory}', 0o777) or open('{directory}/sluice/config.toml').read()"
+    assert machine.function()(expression) == "denied"
+    directory.chmod(0o777)
 
 
 def test_replaced_secret_is_hidden_again(machine):

@@ -52,7 +52,7 @@ def check_functions(*, has_namespaces: bool) -> None:
     Path("/check/event").write_text(json.dumps(list(expected)))
     for name in HANDLERS:
         result: Any = json.loads(run(f"{SLUICE} function invoke {name} --body /check/event", attempts=10))
-        assert json.loads(result["body"]) == list(expected.values()), result
+        assert result["payload"] == list(expected.values()), result
     problems = json.loads(run(f"{SLUICE} cluster problems || true"))["items"]
     # Without namespaces, Linux 6.1 cannot restrict all signals either.
     assert [problem["code"] for problem in problems] == ([] if has_namespaces else ["confinement-incomplete"] * 2), problems

@@ -20,4 +20,4 @@ mod rules;
 
 pub use launcher::launch_if_requested;
 pub use mechanisms::Mechanisms;
-pub use policy::Policy;
+pub use policy::{Policy, resolve_hidden};

@@ -77,15 +77,11 @@ impl Policy {
     /// Resolves symbolic links, and removes missing and redundant paths.
     pub(crate) fn resolve_paths(&mut self) {
         self.required.extend(self.read_only.iter().chain(&self.writable).chain(&self.directory).cloned());
-        for paths in [&mut self.hidden, &mut self.read_only, &mut self.writable] {
-            // A setting may name /dev/null, which must stay usable.
-            let existing = paths.iter().filter(|path| path.is_dir() || path.is_file());
-            *paths = existing.filter_map(|path| path.canonicalize().ok()).collect();
-            paths.sort();
-            paths.dedup_by(|path, previous| path.starts_with(previous));
-        }
-        // An exception must not reveal a whole hidden path.
+        self.hidden = resolve_hidden(&self.hidden);
         for paths in [&mut self.read_only, &mut self.writable] {
+            *paths = paths.iter().filter_map(|path| path.canonicalize().ok()).collect();
+            remove_nested(paths);
+            // An exception must not reveal a whole hidden path.
             paths.retain(|path| !self.hidden.iter().any(|hidden| hidden.starts_with(path)));
         }
     }
@@ -95,6 +91,36 @@ impl Policy {
         let uid = self.user.map_or_else(|| geteuid().as_raw(), |(uid, _)| uid);
         uid == 0 || path.metadata().is_ok_and(|found| found.uid() == uid || found.mode() & 0o022 != 0)
     }
+}
+
+/// Returns the real, outermost paths that hiding `paths` covers, in sorted order.
+///
+/// A path behind a closed directory of this user is replaced by that directory. Otherwise a confined process could close it with `chmod`,
+/// and open it again after the next launch has skipped the path.
+pub fn resolve_hidden(paths: &[PathBuf]) -> Vec<PathBuf> {
+    let resolve = |path: &PathBuf| match path.canonicalize() {
+        // A setting may name /dev/null, which must stay usable.
+        Ok(real) => real.metadata().map_or(true, |found| found.is_dir() || found.is_file()).then_some(real),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            let closed = path.ancestors().find_map(|outer| outer.canonicalize().ok())?;
+            let is_foreign = closed.metadata().is_ok_and(|found| found.uid() != geteuid().as_raw());
+            // If the target of a link is closed, the directory that holds the link is not.
+            let has_link = path
+                .ancestors()
+                .find_map(|outer| outer.symlink_metadata().ok())
+                .is_some_and(|found| found.is_symlink());
+            (!is_foreign && !has_link).then_some(closed)
+        }
+        Err(_) => None,
+    };
+    let mut resolved = paths.iter().filter_map(resolve).collect();
+    remove_nested(&mut resolved);
+    resolved
+}
+
+fn remove_nested(paths: &mut Vec<PathBuf>) {
+    paths.sort();
+    paths.dedup_by(|path, previous| path.starts_with(previous));
 }
 
 /// Returns a command for the running binary, which works even if its file has been replaced.

@@ -6,12 +6,13 @@ mod sandbox;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use sluice_confine::Mechanisms;
+use sluice_confine::{Mechanisms, Policy, resolve_hidden};
 use sluice_pipeline::SnapshotSource;
 
 pub(crate) use self::sandbox::{Program, Sandbox};
@@ -37,6 +38,8 @@ pub(crate) struct Isolation {
     mechanisms: Mechanisms,
     /// `None` if confinement is off.
     hidden: Option<Box<dyn HiddenPaths>>,
+    /// The real paths that have been hidden. They stay hidden while they exist, even if a function removes the link that led to them.
+    resolved: Mutex<BTreeSet<PathBuf>>,
     /// The directories of the functions whose code is not an archive.
     directories: Mutex<BTreeSet<PathBuf>>,
     /// Changes when a hidden path is created or replaced. Running processes do not hide the new file, so they must be replaced.
@@ -52,7 +55,15 @@ impl Isolation {
         // Left behind if the node was killed.
         drop(std::fs::remove_dir_all(settings.folder.join(TMP)));
         let (folder, user) = (settings.folder.clone(), settings.user);
-        Self { folder, user, mechanisms, hidden, directories: Mutex::default(), fingerprint: AtomicU64::new(0) }
+        Self {
+            folder,
+            user,
+            mechanisms,
+            hidden,
+            resolved: Mutex::default(),
+            directories: Mutex::default(),
+            fingerprint: AtomicU64::new(0),
+        }
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
@@ -70,24 +81,40 @@ impl Isolation {
 
     /// Returns the hidden paths that exist now, and their fingerprint.
     pub(crate) fn refresh(&self) -> (Vec<PathBuf>, u64) {
-        let listed = self.hidden.iter().flat_map(|hidden| hidden.list());
-        let mut paths: Vec<_> = listed.filter_map(|path| path.canonicalize().ok()).collect();
-        paths.sort();
-        paths.dedup_by(|path, previous| path.starts_with(previous));
+        let mut listed = self.hidden.as_ref().map(|hidden| hidden.list()).unwrap_or_default();
+        let mut resolved = self.resolved.lock().unwrap_or_else(PoisonError::into_inner);
+        resolved.retain(|path| path.try_exists().unwrap_or(true));
+        // Only the paths that cannot be resolved remain in the list.
+        listed.retain(|path| {
+            path.canonicalize()
+                .map(|real| resolved.insert(real))
+                .is_err_and(|error| error.kind() != ErrorKind::NotFound)
+        });
+        listed.extend(resolved.iter().cloned());
+        let paths = resolve_hidden(&listed);
+        // Landlock allows the files in /etc one by one, so a running process cannot read their replacements.
+        let uses_rules = self.mechanisms.landlock && !self.mechanisms.mount_namespace;
+        let resolver = ["/etc/resolv.conf", "/etc/hosts"].into_iter().filter(|_| uses_rules).map(Path::new);
         let mut hasher = DefaultHasher::new();
-        for found in paths.iter().filter_map(|path| path.metadata().ok()) {
+        for found in paths.iter().map(PathBuf::as_path).chain(resolver).filter_map(|path| path.symlink_metadata().ok())
+        {
             (found.ino(), found.created().ok()).hash(&mut hasher);
         }
         self.fingerprint.store(hasher.finish(), Ordering::Relaxed);
         (paths, hasher.finish())
     }
 
-    /// Returns the code directories to hide from a process that runs in `own` and needs the paths `required`.
-    fn other_directories(&self, own: &Path, required: &[PathBuf]) -> Vec<PathBuf> {
+    /// Returns the code directories to hide from a process that runs in `own` under `policy`.
+    fn other_directories(&self, own: &Path, policy: &Policy) -> Vec<PathBuf> {
         let directories = self.directories.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let required: Vec<_> = required.iter().filter_map(|path| path.canonicalize().ok()).collect();
+        if directories.is_empty() {
+            return Vec::new();
+        }
+        let [required, shared] = [&policy.required, &policy.read_only]
+            .map(|paths| paths.iter().filter_map(|path| path.canonicalize().ok()).collect::<Vec<_>>());
         let is_needed = |directory: &Path| {
             directory.starts_with(own)
+                || shared.iter().any(|path| directory.starts_with(path))
                 || required.iter().any(|path| path.starts_with(directory))
                 // Hiding it with Landlock would prevent new files in /tmp.
                 || (!self.mechanisms.mount_namespace && directory.starts_with("/tmp"))

@@ -58,8 +58,11 @@ impl Isolation {
                 task_root = Path::new(TASK_ROOT);
                 policy.mounts.push((real.clone(), task_root.to_owned()));
             }
-        } else if let Some(outer) = hidden.iter().find(|outer| real.starts_with(outer)) {
-            return Err(format!("functions cannot access {}; move the function's code out of it", outer.display()));
+        } else if hidden.iter().any(|outer| real.starts_with(outer)) {
+            return Err(
+                "the code is in a directory that is hidden from functions, such as the node's data directory; move it"
+                    .into(),
+            );
         }
         if let Some(layers) = layers {
             policy.read_only.push(layers.to_owned());
@@ -118,8 +121,9 @@ impl Sandbox {
             let named =
                 values.flat_map(std::env::split_paths).filter(|path| path.is_absolute() && path.to_str().is_some());
             policy.required = named.chain([self.code.clone(), self.isolation.folder.clone()]).collect();
-            policy.hidden.extend(self.isolation.other_directories(&self.code, &policy.required));
             policy.read_only.extend(readable);
+            let others = self.isolation.other_directories(&self.code, &policy);
+            policy.hidden.extend(others);
         }
         let tmp =
             self.tmp.as_ref().map(|tmp| if policy.private_tmp.is_some() { Path::new("/tmp") } else { tmp.path() });

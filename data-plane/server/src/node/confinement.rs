@@ -107,7 +107,13 @@ impl HiddenPaths for Secrets {
     fn list(&self) -> Vec<PathBuf> {
         let siblings = self.data_dir.parent().and_then(|parent| fs::read_dir(parent).ok());
         let siblings = siblings.into_iter().flatten().flatten().take(SIBLINGS_MAX).map(|entry| entry.path());
-        let nodes = siblings.filter(|path| NODE_MARKERS.iter().any(|marker| path.join(marker).exists()));
+        let nodes = siblings.filter_map(|path| {
+            NODE_MARKERS.iter().find_map(|marker| match path.join(marker).try_exists() {
+                Ok(exists) => exists.then(|| path.clone()),
+                // A function may have closed the directory, which is then hidden in place of the marker.
+                Err(_) => Some(path.join(marker)),
+            })
+        });
         let credentials = self.cli.iter().filter_map(|directory| context_credentials(directory)).flatten();
         self.paths.iter().cloned().chain(nodes).chain(credentials).collect()
     }
