@@ -17,8 +17,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use crate::traffic::Shared;
-use crate::{error::StartFailure, node::confinement, settings::Options};
+use crate::{
+    error::StartFailure,
+    node::confinement,
+    settings::{Options, Settings},
+    traffic::Shared,
+};
 
 /// The directory for function files, within the data directory.
 const FOLDER: &str = "functions";
@@ -93,7 +97,6 @@ fn pass(folder: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::Settings;
 
     #[test]
     fn functions_run_as_a_user_that_is_there_or_not_at_all() {
