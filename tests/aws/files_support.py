@@ -19,7 +19,7 @@ def apply(nodes, *documents, operator=None):
 
 
 def effects(result):
-    return [item["effect"] for item in result["objects"]]
+    return [item["effect"] for item in result["items"]]
 
 
 def failure(nodes, *arguments, operator=None):

@@ -25,7 +25,7 @@ def test_every_api_type_follows_the_default_without_a_deployment(tmp_path):
         aggregate = rest_api("aggregate", {"type": "AGGREGATE", "aggregation": {"calls": [{"name": "tables", **call}]}})
         result = cluster.cli("apply", "-f", write(tmp_path, rest, aggregate, spare, *default_credential(url)))
         assert json.dumps(result).count("default-credential-used") == 2
-        rest_id, aggregate_id = (item["id"] for item in result["objects"][:2])
+        rest_id, aggregate_id = (item["id"] for item in result["items"][:2])
         http = HttpApi(cluster)
         queue = {"IntegrationSubtype": "SQS-PurgeQueue", "RequestParameters": {"QueueUrl": url}}
         http.route("GET /", IntegrationType="AWS_PROXY", PayloadFormatVersion="1.0", CredentialsArn=ROLE, **queue)

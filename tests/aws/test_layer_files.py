@@ -47,7 +47,8 @@ def test_layers_survive_exports_pruning_and_restores(nodes, tmp_path_factory):
     assert apply(nodes, function("tools:2")) == ["unchanged"]
     with start_control_nodes(tmp_path_factory.mktemp("other"), "--plaintext") as other:
         assert effects(other.cli("apply", *exported[:2])) == ["created"]
-        other.cli("cluster", "restore", nodes.directory / "backup", "--yes")
+        key = nodes.directory / "control-0/cluster.key"
+        other.cli("cluster", "restore", nodes.directory / "backup", "--yes", "--cluster-key-file", key)
         assert export(other, "Layer").read_text() == exported[3].read_text()
 
 
