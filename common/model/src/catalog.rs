@@ -152,6 +152,7 @@ macro_rules! with_kinds {
                         || account.default_credential.is_some()
                         || !account.relay_services.is_empty()
                         || !account.layer_mappings.is_empty()
+                        || !account.stack_resource_types.is_empty()
                 }],
                 key: [id], id: Account, name: id, indexed: false,
                 read_only: ["id"],
@@ -414,6 +415,15 @@ tables! {
         table("chunk of code", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
     CodeArchive:
         table("code archive", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
+
+    // CloudFormation stacks and their artifacts.
+    StackExport: table("stack export", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    Stack: table("stack", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    StackRecord: table("stack record", THIRD, Some(3), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    StackObject: table("stack ownership", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    StagingBucket: table("staging bucket", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    StagedObject: table("staged object", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    StagingParameter: table("parameter", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
 
     // Alarm evaluation.
     AlarmState: table("state of alarm", FIRST, Some(1), Visibility::Never, ChangeRule::AlarmHistory, OnRestore::Merged),

@@ -46,6 +46,7 @@ const SECRET: &[u8] = b"secret of an access key";
 /// The AEAD associated data for session tokens. Tokens are sent to backends, so no other secret may decrypt as one.
 const SESSION_TOKEN: &[u8] = b"session token of an access key";
 const KEY: &[u8] = b"key";
+const STACK_DATA: &[u8] = b"stack data";
 
 /// The key that encrypts and decrypts the credentials in a cluster's configuration.
 #[derive(Clone, PartialEq, Eq)]
@@ -121,6 +122,16 @@ impl CredentialKey {
             *value = self.open_secret(what, value)?;
         }
         Some(credential)
+    }
+
+    /// Encrypts data of a stack, such as its template or parameters.
+    pub fn seal_stack_data(&self, data: &[u8]) -> Vec<u8> {
+        self.seal_bytes(STACK_DATA, data)
+    }
+
+    /// Decrypts the result of [`Self::seal_stack_data`]. Returns `None` if it was modified or has another key.
+    pub fn open_stack_data(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        self.open_bytes(STACK_DATA, sealed)
     }
 
     /// Encrypts a plaintext secret with the label `what`. Reports an error for the field `at` if it was encrypted with another key or

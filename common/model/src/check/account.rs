@@ -17,6 +17,14 @@ use crate::{
 /// The longest region name: it must fit into a DNS label.
 const REGION_BYTES_MAX: usize = 63;
 const ADDITIONAL_IDS_MAX: usize = 100;
+/// The valid values of `stackResourceTypes`.
+pub const STACK_RESOURCE_TYPES: [&str; 5] = [
+    "AWS::DynamoDB::Table",
+    "AWS::S3::Bucket",
+    "AWS::SNS::Topic",
+    "AWS::SQS::Queue",
+    "AWS::StepFunctions::StateMachine",
+];
 /// The signing names of the services that Sluice implements.
 const OWN_SERVICES: [&str; 10] =
     ["acm", "apigateway", "cloudformation", "execute-api", "iam", "lambda", "logs", "monitoring", "sts", "wafv2"];
@@ -46,6 +54,9 @@ pub fn check(account: &Account) -> Diagnostics {
     }
     check_region(account.region.as_deref(), &mut checker);
     check_relay(account, &mut checker);
+    for (index, name) in account.stack_resource_types.iter().enumerate() {
+        checker.one_of(&format!("stackResourceTypes[{index}]"), name, &STACK_RESOURCE_TYPES);
+    }
     super::layer::check_mappings(&account.layer_mappings, &mut checker);
     if let Some(throttle) = &account.throttle_settings {
         checker.throttle("throttleSettings", throttle);

@@ -42,6 +42,7 @@ fn account_change(view: &StateView, planned: &Account) -> Option<String> {
         ("additionalAccountIds", planned.additional_account_ids != stored.additional_account_ids),
         ("defaultCredential", planned.default_credential != stored.default_credential),
         ("relayServices", planned.relay_services != stored.relay_services),
+        ("stackResourceTypes", planned.stack_resource_types != stored.stack_resource_types),
     ];
     fields.into_iter().find(|(_, is_changed)| *is_changed).map(|(field, _)| format!("changing {field}"))
 }

@@ -12,7 +12,7 @@ use super::{
 use crate::{StateView, document::read, error::AdminError};
 
 /// Settings that only admins can change. A file that omits one leaves it in place, so that deployers can apply the file.
-const ADMIN_FIELDS: &[&str] = &["additionalAccountIds", "defaultCredential", "relayServices"];
+const ADMIN_FIELDS: &[&str] = &["additionalAccountIds", "defaultCredential", "relayServices", "stackResourceTypes"];
 
 impl FileDocument for Account {
     const NAME_FIELD: &str = "id";
