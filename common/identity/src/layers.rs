@@ -43,6 +43,11 @@ pub fn grpc_server() -> Server {
 pub struct CallerSlot(Arc<OnceLock<Peer>>);
 
 impl CallerSlot {
+    /// Sets the caller of a request that is authenticated elsewhere.
+    pub fn record(&self, peer: &Peer) {
+        self.0.get_or_init(|| peer.clone());
+    }
+
     /// Returns the caller, or `None` if authentication has not run or has failed.
     pub fn peer(&self) -> Option<&Peer> {
         self.0.get()
