@@ -1,0 +1,187 @@
+//! The caller of a stack operation. Its identity is stored with the operation, and every step is authorized again as that caller.
+
+use std::{
+    collections::BTreeSet,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use prost::Message as _;
+use sluice_identity::OperatorRole;
+use sluice_plan::{
+    StateView,
+    error::{AdminError, Reason},
+};
+use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, RowChange};
+use tonic::Status;
+
+use super::stack_store::{StackSnapshot, StackStore};
+use crate::{
+    access::{
+        call::Call,
+        forwarded,
+        origin::Origin,
+        permission::{Action, Permission, Resource},
+        principal::Principal,
+        stack_step::StackStep,
+    },
+    node::clock::now_ms,
+    proposal::summary::ROW_CHARS_MAX,
+    services::audit::DENIED,
+};
+
+/// The method name in the audit entries of CloudFormation operations.
+const METHOD: &str = "/aws.Management/CloudFormation";
+/// The time limit of a request, which may include a transform.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The client of one request about stacks.
+#[derive(Debug)]
+pub struct StackCaller {
+    store: StackStore,
+    call: Call,
+}
+
+impl StackStore {
+    /// Returns the caller of a gRPC request that has passed the entry point.
+    pub fn caller_of<T>(&self, request: &tonic::Request<T>) -> StackCaller {
+        StackCaller { store: self.clone(), call: Call::from_request(request) }
+    }
+
+    pub(super) fn caller(&self, principal: Principal, address: SocketAddr) -> StackCaller {
+        let origin = Origin { address: address.to_string(), taken_by: self.node_id.clone(), method: METHOD.to_owned() };
+        let call =
+            Call::new(principal, Action::Read, Resource::Kinds(BTreeSet::new()), Instant::now() + REQUEST_TIMEOUT);
+        StackCaller { store: self.clone(), call: call.with_origin(origin) }
+    }
+
+    /// Checks that the caller with a stored [`StackCaller::identity`] is still a deployer who may perform `actions`, or else the
+    /// original request. Returns the credential and the client address for the calls of `step`.
+    ///
+    /// # Errors
+    /// `Unauthenticated` or `PermissionDenied`.
+    pub fn authorize_step(
+        &self,
+        identity: &[u8],
+        step: Arc<StackStep>,
+        actions: Option<Vec<IamAction>>,
+    ) -> Result<(StackCredential, SocketAddr), Status> {
+        let mut identity = ForwardRequest::decode(identity).map_err(|error| Status::internal(error.to_string()))?;
+        if let (Some(iam), Some(actions)) = (&mut identity.iam_caller, actions) {
+            iam.actions = actions;
+        }
+        let address = identity.caller_address.parse().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
+        let (credential, snapshot) = (StackCredential { identity: Arc::new(identity), step }, self.snapshot()?);
+        let caller = self.caller(snapshot.read(|view| credential.principal(view, snapshot.now_ms()))?, address);
+        caller.reauthorize(&snapshot)?;
+        caller.require_write()?;
+        Ok((credential, address))
+    }
+}
+
+impl StackCaller {
+    /// Returns the caller's name in the audit trail.
+    pub fn actor(&self) -> &str {
+        &self.call.actor
+    }
+
+    /// Returns the caller's identity, for [`StackStore::authorize_step`]. It confers the caller's rights, so store it encrypted.
+    pub fn identity(&self) -> Vec<u8> {
+        let caller_address = self.call.audited().unwrap_or_default().address;
+        ForwardRequest { caller_address, ..forwarded::request_for(&self.call.principal) }.encode_to_vec()
+    }
+
+    /// Returns whether the caller is at least a deployer, and so may see function variables.
+    pub fn is_deployer(&self) -> bool {
+        self.call.principal.operator_role() >= Some(OperatorRole::Deployer)
+    }
+
+    /// Checks that the caller is at least a deployer.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn require_deployer(&self) -> Result<(), AdminError> {
+        self.audited(self.call.require(OperatorRole::Deployer, "this stack operation"))
+    }
+
+    /// Checks that the request may change stacks.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn require_write(&self) -> Result<(), AdminError> {
+        self.require_deployer()?;
+        let permission = Permission { action: Action::Write, resource: Resource::Kinds(BTreeSet::new()) };
+        self.audited(permission.check(&self.call.principal))
+    }
+
+    /// Checks the request's IAM action on a stack's full ARN, which the request need not contain.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn check_stack(&self, snapshot: &StackSnapshot, arn: &str) -> Result<(), AdminError> {
+        let Principal::Iam(principal) = &self.call.principal else { return Ok(()) };
+        let main = principal.caller.actions.first().cloned().unwrap_or_default();
+        let actions = [IamAction { resource: arn.to_owned(), ..main }];
+        self.audited(snapshot.read(|view| principal.check_actions(view, &actions)))
+    }
+
+    /// Returns a state that includes everything committed before the call.
+    ///
+    /// # Errors
+    /// `Denied` unless the caller may read the configuration. `Unavailable` without a leader.
+    pub async fn snapshot(&self) -> Result<StackSnapshot, AdminError> {
+        let snapshot = self.store.fresh_snapshot().await?;
+        self.reauthorize(&snapshot)?;
+        Ok(snapshot)
+    }
+
+    /// Commits stack records, with `summary` in the audit trail.
+    ///
+    /// # Errors
+    /// `Denied`, or the state machine's rejection.
+    pub async fn commit(&self, summary: String, rows: Vec<RowChange>) -> Result<(), AdminError> {
+        self.require_write()?;
+        self.store.backend.commit_for(&self.call, summary, rows).await
+    }
+
+    fn reauthorize(&self, snapshot: &StackSnapshot) -> Result<(), AdminError> {
+        self.audited(snapshot.read(|view| self.call.reauthorize(view, snapshot.now_ms())))?;
+        self.audited(self.call.require(OperatorRole::Viewer, "reading stacks"))
+    }
+
+    /// Adds a denial to the audit trail.
+    fn audited(&self, result: Result<(), AdminError>) -> Result<(), AdminError> {
+        if result.as_ref().is_err_and(|error| error.reason == Reason::Denied) {
+            let main = match &self.call.principal {
+                Principal::Iam(principal) => principal.caller.actions.first(),
+                Principal::Peer(_) => None,
+            };
+            let row = main.map(|IamAction { action, resource }| {
+                format!("{action} on {resource}").chars().filter(|c| !c.is_control()).take(ROW_CHARS_MAX).collect()
+            });
+            self.store.recorder.take(AuditEntry {
+                actor: self.call.actor.clone(),
+                call: Some(AuditCall { rows: Vec::from_iter(row), ..self.call.audited().unwrap_or_default() }),
+                outcome: DENIED.to_owned(),
+                time_ms: now_ms(0),
+                ..AuditEntry::default()
+            });
+        }
+        result
+    }
+}
+
+/// A stored caller, for the calls of one step. Only [`StackStore::authorize_step`] creates one.
+#[derive(Debug, Clone)]
+pub struct StackCredential {
+    identity: Arc<ForwardRequest>,
+    pub(super) step: Arc<StackStep>,
+}
+
+impl StackCredential {
+    /// Looks the caller up again, as the leader does for a forwarded call.
+    pub(super) fn principal(&self, view: &StateView, now_ms: u64) -> Result<Principal, Status> {
+        forwarded::principal(view, &self.identity, now_ms)
+    }
+}

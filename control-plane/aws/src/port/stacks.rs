@@ -1,0 +1,42 @@
+//! Adds CloudFormation to the management port. Stacks call the other services, so they are not in `services`.
+
+use futures_util::future::BoxFuture;
+use sluice_admin::EntryPoint;
+use sluice_model::AwsAccount;
+use sluice_proto::raft::IamAction;
+
+use super::actions::ActionSource;
+use crate::{
+    error::AwsError,
+    operation::{Input, Operation, Service},
+    services,
+    stacks::{self, Engine},
+};
+
+/// Runs the operations of CloudFormation stacks while this node is the leader. May be dropped at any time.
+pub fn run_stacks(entry_point: EntryPoint) -> BoxFuture<'static, ()> {
+    Box::pin(stacks::supervise(Engine { entry_point, actions: step_actions }))
+}
+
+/// Looks up any service of the port by its signing name.
+pub(super) fn find_service(signing_name: &str) -> Option<&'static Service> {
+    if signing_name == stacks::SERVICE.signing_name { Some(&stacks::SERVICE) } else { services::find(signing_name) }
+}
+
+/// Returns the IAM actions of a client's request.
+pub(super) fn request_actions(service: &Service, source: &ActionSource<'_>) -> Result<Vec<IamAction>, AwsError> {
+    if service.signing_name == stacks::SERVICE.signing_name {
+        return stacks::iam_actions(source.operation, source.input, source.account);
+    }
+    source.actions(service.signing_name)
+}
+
+fn step_actions(
+    service: &Service,
+    operation: &Operation,
+    input: &Input,
+    account: &AwsAccount,
+) -> Result<Vec<IamAction>, AwsError> {
+    // Resources always name the user that they act on.
+    ActionSource { operation, input, account, caller_arn: "*" }.actions(service.signing_name)
+}

@@ -1,0 +1,232 @@
+//! Change sets. Starting an operation deletes a stack's other change sets, so none is ever outdated.
+
+use http::StatusCode;
+use serde_json::{Value, json};
+
+use super::{
+    describe::{render_version, timestamp},
+    request::{Request, required},
+};
+use crate::{
+    error::{AwsError, Result},
+    operation::{Call, Operation, operations},
+    stacks::{
+        errors::{invalid, rejection},
+        lifecycle::{self, USER_INITIATED},
+        plan,
+        record::{Change, ChangeAction, ChangeSet, OnFailure, Stack, StackOperation, Status},
+        store::{CHANGE_SET, State, Transaction},
+    },
+};
+
+pub(super) const OPERATIONS: &[Operation] = operations! {
+    CreateChangeSet => create;
+    DescribeChangeSet => describe;
+    ExecuteChangeSet => execute;
+    DeleteChangeSet => delete;
+    ListChangeSets => list;
+};
+
+/// The change sets of one stack. The oldest empty one makes room for a new one, because the SAM CLI never deletes those.
+const CHANGE_SETS_MAX: usize = 25;
+const NO_CHANGES: &str =
+    "The submitted information didn't contain changes. Submit different information to create a change set.";
+
+async fn create(call: Call) -> Result<Value> {
+    let request = Request::new(call)?;
+    let (caller, members) = (&request.caller, &request.members);
+    caller.require_write()?;
+    let name = required(members.change_set_name.as_deref(), "ChangeSetName")?;
+    lifecycle::check_name("ChangeSetName", name)?;
+    let state = request.state().await?;
+    let planned = target_stack(&request, &state)?;
+    let proposal = request.proposal(state, &planned).await?;
+    let plan = Box::pin(plan::plan(&request.admin, caller, &planned, proposal)).await?;
+    let arn_start = planned.id.split(":stack/").next().unwrap_or_default();
+    let id = format!("{arn_start}:changeSet/{name}/{}-{}", uuid::Uuid::new_v4(), planned.name);
+    Transaction::run(caller, |transaction| {
+        let stored = lifecycle::reload(&transaction.state, caller, &planned)?;
+        let existing = transaction.state.change_sets(&planned)?;
+        match existing.iter().find(|other| other.name == name) {
+            Some(same) if same.token.is_some() && same.token.as_deref() == request.token() => {
+                return Ok(json!({"Id": same.id, "StackId": planned.id}));
+            }
+            Some(other) if !is_executed(&planned, other) => {
+                return Err(rejection("AlreadyExistsException", format!("ChangeSet [{name}] already exists")));
+            }
+            None if existing.len() >= CHANGE_SETS_MAX => {
+                let oldest =
+                    existing.iter().filter(|other| other.changes.is_none()).min_by_key(|other| other.created_ms);
+                let message = format!("The stack has {CHANGE_SETS_MAX} change sets; execute or delete one");
+                let oldest = oldest.ok_or_else(|| rejection("LimitExceededException", message))?;
+                transaction.prune(&planned, |other| other.id != oldest.id)?;
+            }
+            _ => {}
+        }
+        match stored {
+            Some(stack) => transaction.put_stack(&stack),
+            None => transaction.set_status(
+                &mut planned.clone(),
+                Status::ReviewInProgress,
+                Some(USER_INITIATED.to_owned()),
+            )?,
+        }
+        let mut change_set = ChangeSet {
+            id: id.clone(),
+            name: name.to_owned(),
+            description: members.description.clone(),
+            token: members.client_request_token.clone(),
+            created_ms: transaction.state.0.now_ms(),
+            on_failure: members.on_failure,
+            version: plan.version.clone(),
+            changes: plan.changes.clone(),
+        };
+        match plan.changes {
+            Some(_) => {
+                transaction.put_definition(&planned, &plan.version.definition, &plan.definition, &plan.artifacts)
+            }
+            None => change_set.version.definition.clone_from(&planned.version.definition),
+        }
+        transaction.put(&planned, CHANGE_SET, name, &change_set);
+        transaction.summary = format!("create change set {name} of stack {}", planned.name);
+        Ok(json!({"Id": id, "StackId": planned.id}))
+    })
+    .await
+}
+
+fn target_stack(request: &Request, state: &State) -> Result<Stack> {
+    let name = request.stack_name()?;
+    match (request.members.change_set_type.as_deref().unwrap_or("UPDATE"), state.find(&request.caller, name)?) {
+        ("CREATE", None) => lifecycle::new_stack(state, name, request.region.as_deref()),
+        ("CREATE", Some(stack)) if stack.status == Status::ReviewInProgress => Ok(stack),
+        ("CREATE", Some(_)) => Err(invalid(format!("Stack [{name}] already exists and cannot be created again"))),
+        ("UPDATE", _) if request.members.on_failure == Some(OnFailure::Delete) => {
+            Err(invalid("OnStackFailure DELETE needs the ChangeSetType CREATE"))
+        }
+        ("UPDATE", Some(stack)) => lifecycle::check_updatable(&stack).map(|()| stack),
+        ("UPDATE", None) => Err(invalid(format!("Stack [{name}] does not exist"))),
+        (other, _) => Err(invalid(format!("Sluice does not support the ChangeSetType {other}; use CREATE or UPDATE"))),
+    }
+}
+
+fn find(request: &Request, state: &State) -> Result<Option<(Stack, ChangeSet)>> {
+    let name = required(request.members.change_set_name.as_deref(), "ChangeSetName")?;
+    let Some(stack) = state.find(&request.caller, request.stack_name()?)? else { return Ok(None) };
+    let change_set = state.change_sets(&stack)?.into_iter().find(|one| one.name == name || one.id == name);
+    Ok(change_set.map(|change_set| (stack, change_set)))
+}
+
+pub(super) fn require(request: &Request, state: &State) -> Result<(Stack, ChangeSet)> {
+    find(request, state)?.ok_or_else(|| {
+        let name = request.members.change_set_name.as_deref().unwrap_or_default();
+        AwsError::new(StatusCode::NOT_FOUND, "ChangeSetNotFound", format!("ChangeSet [{name}] does not exist")).into()
+    })
+}
+
+async fn describe(call: Call) -> Result<Value> {
+    let request = Request::new(call)?;
+    let (stack, change_set) = require(&request, &request.state().await?)?;
+    let mut members = summary(&stack, &change_set);
+    render_version(&mut members, &change_set.version, &request.caller);
+    members["OnStackFailure"] = json!(change_set.on_failure);
+    members["Changes"] = change_set.changes.iter().flatten().map(render_change).collect();
+    Ok(members)
+}
+
+async fn list(call: Call) -> Result<Value> {
+    let request = Request::new(call)?;
+    let state = request.state().await?;
+    let stack = request.stack(&state)?;
+    let pending =
+        state.change_sets(&stack)?.into_iter().filter(|one| stack.status.is_running() || !is_executed(&stack, one));
+    Ok(json!({"Summaries": pending.map(|one| summary(&stack, &one)).collect::<Value>()}))
+}
+
+async fn execute(call: Call) -> Result<()> {
+    let request = Request::new(call)?;
+    Transaction::run(&request.caller, |transaction| {
+        let (mut stack, change_set) = require(&request, &transaction.state)?;
+        match execution_status(&stack, &change_set) {
+            "AVAILABLE" => {
+                let options =
+                    StackOperation { change_set: Some(change_set.id), ..request.options(change_set.on_failure)? };
+                lifecycle::deploy(transaction, &request.caller, &mut stack, change_set.version, options)
+            }
+            // The SAM CLI sends no token when it repeats a call whose response was lost.
+            "EXECUTE_IN_PROGRESS" if stack.operation.token.as_deref() == request.token() => Ok(()),
+            _ if is_executed(&stack, &change_set) && lifecycle::is_retry(&stack, request.token()) => Ok(()),
+            status => Err(rejection(
+                "InvalidChangeSetStatus",
+                format!(
+                    "ChangeSet [{}] cannot be executed in its current execution status of [{status}]",
+                    change_set.id
+                ),
+            )),
+        }
+    })
+    .await
+}
+
+async fn delete(call: Call) -> Result<()> {
+    let request = Request::new(call)?;
+    Transaction::run(&request.caller, |transaction| {
+        let Some((stack, change_set)) = find(&request, &transaction.state)? else { return Ok(()) };
+        if stack.status.is_running() {
+            return Err(rejection(
+                "InvalidChangeSetStatus",
+                "Cannot delete ChangeSet in execution status EXECUTE_IN_PROGRESS",
+            ));
+        }
+        transaction.summary = format!("delete change set {} of stack {}", change_set.name, stack.name);
+        transaction.put_stack(&stack);
+        transaction.prune(&stack, |other| other.id != change_set.id)
+    })
+    .await
+}
+
+fn is_executed(stack: &Stack, change_set: &ChangeSet) -> bool {
+    stack.operation.change_set.as_ref() == Some(&change_set.id)
+}
+
+fn execution_status(stack: &Stack, change_set: &ChangeSet) -> &'static str {
+    match stack.status {
+        _ if change_set.changes.is_none() => "UNAVAILABLE",
+        _ if !is_executed(stack, change_set) => "AVAILABLE",
+        status if status.is_running() => "EXECUTE_IN_PROGRESS",
+        Status::CreateComplete | Status::UpdateComplete => "EXECUTE_COMPLETE",
+        _ => "EXECUTE_FAILED",
+    }
+}
+
+fn summary(stack: &Stack, change_set: &ChangeSet) -> Value {
+    let is_empty = change_set.changes.is_none();
+    json!({
+        "StackId": stack.id,
+        "StackName": stack.name,
+        "ChangeSetId": change_set.id,
+        "ChangeSetName": change_set.name,
+        "Description": change_set.description,
+        "CreationTime": timestamp(change_set.created_ms),
+        "Status": if is_empty { "FAILED" } else { "CREATE_COMPLETE" },
+        "StatusReason": is_empty.then_some(NO_CHANGES),
+        "ExecutionStatus": execution_status(stack, change_set),
+        "IncludeNestedStacks": false,
+    })
+}
+
+fn render_change(change: &Change) -> Value {
+    let details = change.properties.iter().map(|(name, replaces)| {
+        let target = json!({"Attribute": "Properties", "Name": name, "RequiresRecreation": if *replaces { "Always" } else { "Never" }});
+        json!({"Target": target, "Evaluation": "Static", "ChangeSource": "DirectModification"})
+    });
+    let replacement = if change.is_replacement() { "True" } else { "False" };
+    json!({"Type": "Resource", "ResourceChange": {
+        "Action": change.action,
+        "LogicalResourceId": change.logical_id,
+        "PhysicalResourceId": change.physical_id,
+        "ResourceType": change.resource_type,
+        "Replacement": (change.action == ChangeAction::Modify).then_some(replacement),
+        "Scope": Vec::from_iter((!change.properties.is_empty()).then_some("Properties")),
+        "Details": details.collect::<Value>(),
+    }})
+}

@@ -1,0 +1,270 @@
+//! Reads CloudFormation requests. The operations share most of their members.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+use serde_json::Value;
+use sluice_admin::StackCaller;
+use sluice_cloudformation::TEMPLATE_BYTES_MAX;
+use sluice_model::limits::{TAG_KEY_CHARS_MAX, TAG_VALUE_CHARS_MAX, TAGS_MAX};
+
+use crate::{
+    client::AdminClient,
+    error::Result,
+    operation::Call,
+    stacks::{
+        errors::{invalid, reworded},
+        plan::{self, AUTO_EXPAND, IAM, NAMED_IAM, Proposal},
+        record::{OnFailure, Stack, StackOperation, Version},
+        store::State,
+    },
+};
+
+const PAGE_SIZE: usize = 100;
+const TEXT_BYTES_MAX: usize = 2_048;
+pub(super) const NO_STACK_POLICIES: &str = "Sluice does not support stack policies; restrict the caller with IAM policies, or set UpdateReplacePolicy and DeletionPolicy";
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(super) struct Members {
+    stack_name: Option<String>,
+    pub(super) change_set_name: Option<String>,
+    pub(super) change_set_type: Option<String>,
+    pub(super) description: Option<String>,
+    template_body: Option<String>,
+    #[serde(rename = "TemplateURL")]
+    template_url: Option<String>,
+    pub(super) template_stage: Option<String>,
+    use_previous_template: bool,
+    parameters: Vec<Parameter>,
+    capabilities: BTreeSet<String>,
+    tags: Option<Vec<Tag>>,
+    resource_types: Option<Vec<String>>,
+    #[serde(rename = "RoleARN")]
+    role_arn: Option<String>,
+    #[serde(alias = "ClientToken")]
+    pub(super) client_request_token: Option<String>,
+    disable_rollback: bool,
+    #[serde(alias = "OnStackFailure")]
+    pub(super) on_failure: Option<OnFailure>,
+    pub(super) timeout_in_minutes: Option<u32>,
+    retain_except_on_create: bool,
+    pub(super) enable_termination_protection: Option<bool>,
+    pub(super) retain_resources: BTreeSet<String>,
+    pub(super) resources_to_skip: BTreeSet<String>,
+    pub(super) deletion_mode: Option<String>,
+    pub(super) logical_resource_id: Option<String>,
+    pub(super) physical_resource_id: Option<String>,
+    pub(super) stack_status_filter: Vec<String>,
+    pub(super) export_name: Option<String>,
+    pub(super) next_token: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Parameter {
+    parameter_key: String,
+    parameter_value: Option<String>,
+    use_previous_value: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Tag {
+    key: String,
+    value: String,
+}
+
+impl Members {
+    /// Returns the name or ID of the stack. The ID of a change set ends with a UUID, a hyphen and its stack's name.
+    pub(super) fn stack(&self) -> Option<&str> {
+        let of_change_set =
+            || self.change_set_name.as_ref()?.rsplit_once('/')?.1.get(uuid::fmt::Hyphenated::LENGTH + 1..);
+        self.stack_name.as_deref().or_else(of_change_set)
+    }
+}
+
+pub(super) struct Request {
+    pub(super) admin: AdminClient,
+    pub(super) caller: StackCaller,
+    pub(super) region: Option<String>,
+    pub(super) members: Members,
+}
+
+impl Request {
+    pub(super) fn new(Call { admin, input, region, .. }: Call) -> Result<Self> {
+        reject_unsupported(&input.members()?)?;
+        let members: Members = input.members()?;
+        let texts = [&members.description, &members.role_arn, &members.client_request_token, &members.stack_name];
+        if texts.into_iter().flatten().any(|text| text.len() > TEXT_BYTES_MAX) {
+            return Err(invalid(format!("A name, token or description is longer than {TEXT_BYTES_MAX} bytes")));
+        }
+        Ok(Self { caller: admin.channel().stack_caller(), admin, region, members })
+    }
+
+    pub(super) async fn state(&self) -> Result<State> {
+        State::read_as(&self.caller).await
+    }
+
+    pub(super) fn stack_name(&self) -> Result<&str> {
+        required(self.members.stack(), "StackName")
+    }
+
+    pub(super) fn stack(&self, state: &State) -> Result<Stack> {
+        state.require(&self.caller, self.stack_name()?)
+    }
+
+    pub(super) fn token(&self) -> Option<&str> {
+        self.members.client_request_token.as_deref()
+    }
+
+    /// Returns the options of the operation that the request starts. `on_failure` comes from a change set.
+    pub(super) fn options(&self, on_failure: Option<OnFailure>) -> Result<StackOperation> {
+        let on_failure = match (on_failure.or(self.members.on_failure), self.members.disable_rollback) {
+            (Some(_), true) => return Err(invalid("Specify either DisableRollback or OnFailure, but not both")),
+            (None, true) => OnFailure::DoNothing,
+            (given, false) => given.unwrap_or_default(),
+        };
+        Ok(StackOperation {
+            token: self.members.client_request_token.clone(),
+            on_failure,
+            retain_except_on_create: self.members.retain_except_on_create,
+            ..StackOperation::default()
+        })
+    }
+
+    /// Returns the text of `TemplateBody` or `TemplateURL`. A URL only names an S3 object; its host is never contacted.
+    pub(super) async fn template(&self) -> Result<Option<String>> {
+        let url = match (&self.members.template_body, &self.members.template_url) {
+            (Some(_), Some(_)) => return Err(invalid("Specify either TemplateBody or TemplateURL, but not both")),
+            (body, None) => return Ok(body.clone()),
+            (None, Some(url)) => url,
+        };
+        let (bucket, key, version) =
+            s3_location(url).ok_or_else(|| invalid("TemplateURL must be the URL of an S3 object"))?;
+        let client = self.admin.channel().outside().in_region(self.region.as_deref());
+        let bytes = Box::pin(client.get_object(&bucket, &key, version.as_deref(), TEMPLATE_BYTES_MAX)).await;
+        let bytes =
+            bytes.map_err(|error| reworded(tonic::Status::from(error).into(), |text| format!("S3 error: {text}")))?;
+        String::from_utf8(bytes.into()).map(Some).map_err(|_| invalid("The template is not UTF-8"))
+    }
+
+    /// Returns the template and settings that the request proposes for `stack`.
+    pub(super) async fn proposal(&self, state: State, stack: &Stack) -> Result<Proposal> {
+        let members = &self.members;
+        if let Some(unknown) =
+            members.capabilities.iter().find(|name| ![IAM, NAMED_IAM, AUTO_EXPAND].contains(&name.as_str()))
+        {
+            return Err(invalid(format!(
+                "The capability {unknown} is not valid; use {IAM}, {NAMED_IAM} or {AUTO_EXPAND}"
+            )));
+        }
+        let text = match (self.template().await?, members.use_previous_template) {
+            (text, false) => text,
+            (None, true) => state.definition(stack, &stack.version.definition)?.map(|definition| definition.original),
+            (Some(_), true) => None,
+        };
+        let text = text.ok_or_else(|| {
+            invalid("Specify exactly one of TemplateBody, TemplateURL and, in an update, UsePreviousTemplate")
+        })?;
+        let document = plan::parse(text.clone()).await?;
+        let version = Version {
+            tags: members.tags.as_deref().map(read_tags).transpose()?.unwrap_or_else(|| stack.version.tags.clone()),
+            capabilities: members.capabilities.iter().cloned().collect(),
+            role_arn: members.role_arn.clone().or_else(|| stack.version.role_arn.clone()),
+            ..Version::default()
+        };
+        let (parameters, inherited_secrets) = self.parameters(stack)?;
+        Ok(Proposal {
+            text,
+            document,
+            parameters,
+            inherited_secrets,
+            allowed_types: members.resource_types.clone(),
+            version,
+        })
+    }
+
+    /// Returns the parameter values, and the names of those that reuse a `NoEcho` value.
+    fn parameters(&self, stack: &Stack) -> Result<(BTreeMap<String, String>, BTreeSet<String>)> {
+        let (mut values, mut secret) = (BTreeMap::new(), BTreeSet::new());
+        for Parameter { parameter_key: key, parameter_value, use_previous_value } in &self.members.parameters {
+            let mut value = parameter_value.clone().unwrap_or_default();
+            if *use_previous_value {
+                let previous = stack.version.parameters.get(key).filter(|_| value.is_empty()).ok_or_else(|| {
+                    invalid(format!(
+                        "Invalid input for parameter key {key}. Cannot specify usePreviousValue as true together with a \
+                         value, or for a parameter key not in the previous template"
+                    ))
+                })?;
+                value.clone_from(&previous.value);
+                secret.extend(previous.no_echo.then(|| key.clone()));
+            }
+            values.insert(key.clone(), value);
+        }
+        Ok((values, secret))
+    }
+
+    /// Returns the page of `items` that follows the key in `NextToken`, and the next token.
+    pub(super) fn page<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        key: impl Fn(&T) -> String,
+    ) -> (Vec<T>, Option<String>) {
+        let mut items: Vec<_> = items.into_iter().filter(|item| Some(key(item)) > self.members.next_token).collect();
+        items.sort_by_cached_key(&key);
+        let next = (items.len() > PAGE_SIZE).then(|| key(&items[PAGE_SIZE - 1]));
+        items.truncate(PAGE_SIZE);
+        (items, next)
+    }
+}
+
+pub(super) fn required<T>(value: Option<T>, member: &str) -> Result<T> {
+    value.ok_or_else(|| invalid(format!("{member} must be specified")))
+}
+
+/// Rejects the settings that Sluice cannot enforce. Clients send an empty list as an empty string.
+fn reject_unsupported(members: &Value) -> Result<()> {
+    let is_set = |value: &Value| !value.is_null() && value != "" && value != "false";
+    if members.as_object().into_iter().flatten().any(|(name, value)| name.starts_with("StackPolicy") && is_set(value)) {
+        return Err(invalid(NO_STACK_POLICIES));
+    }
+    let paths = [
+        "/NotificationARNs",
+        "/RollbackConfiguration/RollbackTriggers",
+        "/ResourcesToImport",
+        "/ImportExistingResources",
+        "/DeploymentMode",
+    ];
+    match paths.into_iter().find(|path| members.pointer(path).is_some_and(is_set)) {
+        Some(path) => Err(invalid(format!("Sluice does not support {}; omit it", path[1..].replace('/', ".")))),
+        None => Ok(()),
+    }
+}
+
+fn read_tags(tags: &[Tag]) -> Result<BTreeMap<String, String>> {
+    let fits = |tag: &Tag| {
+        (1..=TAG_KEY_CHARS_MAX).contains(&tag.key.chars().count()) && tag.value.chars().count() <= TAG_VALUE_CHARS_MAX
+    };
+    if tags.len() > TAGS_MAX || !tags.iter().all(fits) {
+        return Err(invalid(format!(
+            "A stack can have {TAGS_MAX} tags, with keys of 1 to {TAG_KEY_CHARS_MAX} and values of up to {TAG_VALUE_CHARS_MAX} characters"
+        )));
+    }
+    Ok(tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect())
+}
+
+/// Returns the bucket, key and version in a path-style URL, or in a virtual-hosted URL of AWS.
+fn s3_location(url: &str) -> Option<(String, String, Option<String>)> {
+    let url: http::Uri = url.replace(' ', "%20").parse().ok()?;
+    let (host, path) = (url.host()?, percent_decode_str(url.path().strip_prefix('/')?).decode_utf8().ok()?);
+    let (bucket, key) = match host.rsplit_once(".s3").filter(|(_, domain)| domain.contains(".amazonaws.com")) {
+        Some((bucket, _)) => (bucket, &*path),
+        None if url.scheme_str() == Some("s3") => (host, &*path),
+        None => path.trim_start_matches('/').split_once('/')?,
+    };
+    let version =
+        form_urlencoded::parse(url.query().unwrap_or_default().as_bytes()).find(|(name, _)| name == "versionId");
+    Some((bucket.to_owned(), key.to_owned(), version.map(|(_, version)| version.into_owned())))
+}

@@ -1,0 +1,186 @@
+//! Lets a resource type call operations as the stack's caller.
+
+use std::sync::Arc;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use serde_json::Value;
+use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, OutsideClient, StackOwner, StackStep, StackStore};
+use sluice_model::{AwsAccount, CredentialKey};
+use sluice_proto::raft::{IamAction, Table};
+use tonic::Status;
+
+use super::{
+    record::{Instance, Stack},
+    resource_type::{Physical, StepError},
+    store::State,
+};
+use crate::{
+    client::AdminClient,
+    error::{AwsError, Result},
+    operation::{Call, Caller, Input, Operation, Output, Service},
+    services,
+};
+
+/// Returns the IAM actions that the management port requires for a request.
+type ActionTable = fn(&Service, &Operation, &Input, &AwsAccount) -> Result<Vec<IamAction>, AwsError>;
+
+/// The services of one node that runners use.
+#[derive(Clone)]
+pub(crate) struct Engine {
+    pub(crate) entry_point: EntryPoint,
+    pub(crate) actions: ActionTable,
+}
+
+impl Engine {
+    pub(super) fn store(&self) -> &StackStore {
+        self.entry_point.stack_store()
+    }
+
+    /// Returns this node's state. On the leader, it includes every change that a runner has committed.
+    pub(super) fn state(&self) -> Result<State> {
+        Ok(State(self.store().snapshot()?))
+    }
+}
+
+/// One step on one resource.
+pub(crate) struct Context {
+    engine: Engine,
+    stack: Arc<Stack>,
+    lease: String,
+    owner: StackOwner,
+    step: Arc<StackStep>,
+    account: AwsAccount,
+    cluster_account: AwsAccount,
+    key: CredentialKey,
+}
+
+impl Context {
+    pub(super) fn new(
+        engine: &Engine,
+        stack: &Arc<Stack>,
+        lease: &str,
+        instance: &Instance,
+        table: Option<Table>,
+    ) -> Result<Self> {
+        let (state, owner) = (engine.state()?, instance.owner(stack));
+        Ok(Self {
+            engine: engine.clone(),
+            stack: Arc::clone(stack),
+            lease: lease.to_owned(),
+            step: Arc::new(StackStep::new(owner.clone(), lease, table, instance.row_key.clone())),
+            owner,
+            account: state.account(Some(&stack.region)),
+            cluster_account: state.account(None),
+            key: state.0.key().clone(),
+        })
+    }
+
+    /// Checks the IAM actions of an operation, and returns its call.
+    pub(crate) fn authorize(&self, service: &Service, operation: &Operation, input: Input) -> Result<Call, StepError> {
+        let actions = (self.engine.actions)(service, operation, &input, &self.cluster_account)?;
+        let admin = self.client(Some(actions))?;
+        Ok(Call { admin, input, caller: Caller { identity: None }, region: Some(self.stack.region.clone()) })
+    }
+
+    /// Runs an operation. `service` is a signing name or `apigatewayv2`.
+    pub(crate) async fn call(&self, service: &str, name: &str, input: Input) -> Result<Value, StepError> {
+        let is_v2 = service == "apigatewayv2";
+        let unknown = || AwsError::unknown_operation(name);
+        let service = services::find(if is_v2 { "apigateway" } else { service }).ok_or_else(unknown)?;
+        let operation = service.operations().find(|operation| {
+            operation.name == name
+                && is_v2 == operation.route.as_ref().is_some_and(|route| route.pattern.starts_with("/v2/"))
+        });
+        let operation = operation.ok_or_else(unknown)?;
+        match services::run(service, operation, self.authorize(service, operation, input)?).await {
+            Ok(Output::Members(members)) => Ok(members),
+            Ok(_) => Ok(Value::Null),
+            Err(error) => Err(StepError::from_operation(service, error)),
+        }
+    }
+
+    /// Checks one IAM action, and returns a client for direct access to documents.
+    pub(crate) fn admin(&self, action: &str, resource: &str) -> Result<AdminClient, StepError> {
+        self.client(Some(vec![IamAction { action: action.to_owned(), resource: resource.to_owned() }]))
+    }
+
+    /// Returns a client that is authorized for `actions`, or else for the request that started the operation.
+    pub(super) fn client(&self, actions: Option<Vec<IamAction>>) -> Result<AdminClient, StepError> {
+        let (credential, address) =
+            self.engine.store().authorize_step(&self.stack.operation.identity, Arc::clone(&self.step), actions)?;
+        Ok(AdminClient::new(AdminChannel::new(
+            self.engine.entry_point.clone(),
+            ClientCredential::Stack(credential),
+            address,
+        )))
+    }
+
+    /// Returns a client for staged artifacts and outside services. It authorizes each call.
+    pub(super) fn outside(&self) -> Result<OutsideClient, StepError> {
+        Ok(self.client(None)?.channel().outside().in_region(Some(&self.stack.region)))
+    }
+
+    /// Confirms with a majority that this runner has not been replaced. Needed before an effect outside the cluster.
+    pub(super) async fn confirm_lease(&self) -> Result<State> {
+        let snapshot = self.engine.store().fresh_snapshot().await?;
+        snapshot.renew_lease(&self.stack.key, &self.lease)?;
+        Ok(State(snapshot))
+    }
+
+    pub(crate) async fn read_object(
+        &self,
+        bucket: &str,
+        key: &str,
+        version: Option<&str>,
+        bytes_max: usize,
+    ) -> Result<Bytes, StepError> {
+        Ok(self.outside()?.get_object(bucket, key, version, bytes_max).await.map_err(Status::from)?)
+    }
+
+    /// Sets the result that is committed with the step's first change, for a new leader to continue from.
+    pub(crate) fn set_receipt(&self, physical: &Physical) {
+        self.step
+            .set_result(STANDARD.encode(self.key.seal_stack_data(&serde_json::to_vec(physical).unwrap_or_default())));
+    }
+
+    /// Returns `STACK-LOGICALID-SUFFIX`, which is the same in every step on this physical resource.
+    pub(crate) fn generated_name(&self, chars_max: usize) -> String {
+        let (stack, logical_id) = (self.stack_name(), self.logical_id());
+        let available = chars_max.saturating_sub(self.seed().len() + 2);
+        let stack_chars = stack.len().min(available.saturating_sub(logical_id.len()).max(available / 2));
+        let id_chars = available - stack_chars;
+        format!("{stack:.stack_chars$}-{logical_id:.id_chars$}-{}", self.seed())
+    }
+
+    pub(crate) fn seed(&self) -> &str {
+        &self.owner.instance
+    }
+
+    /// Returns the account, in the stack's region.
+    pub(crate) fn account(&self) -> &AwsAccount {
+        &self.account
+    }
+
+    pub(crate) fn stack_name(&self) -> &str {
+        &self.stack.name
+    }
+
+    pub(crate) fn logical_id(&self) -> &str {
+        &self.owner.logical_id
+    }
+
+    pub(crate) fn is_rollback(&self) -> bool {
+        self.stack.status.is_rollback()
+    }
+
+    /// Returns whether this stack created a row.
+    pub(crate) fn owns(&self, table: Table, key: &[&str]) -> bool {
+        let key: Vec<_> = key.iter().map(|part| (*part).to_owned()).collect();
+        self.engine
+            .state()
+            .ok()
+            .and_then(|state| state.0.owner(table, &key))
+            .is_some_and(|owner| owner.stack == self.stack.key)
+    }
+}

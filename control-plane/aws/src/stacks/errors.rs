@@ -1,0 +1,51 @@
+//! CloudFormation's errors. Clients match several of these texts.
+
+use http::StatusCode;
+use sluice_model::Diagnostics;
+
+use crate::error::{AwsError, OperationError};
+
+impl From<sluice_admin::AdminError> for OperationError {
+    fn from(error: sluice_admin::AdminError) -> Self {
+        tonic::Status::from(error).into()
+    }
+}
+
+pub(super) fn rejection(code: &'static str, message: impl Into<String>) -> OperationError {
+    AwsError::new(StatusCode::BAD_REQUEST, code, message).into()
+}
+
+pub(super) fn invalid(message: impl Into<String>) -> OperationError {
+    rejection("ValidationError", message)
+}
+
+pub(super) fn stack_not_found(name: &str) -> OperationError {
+    invalid(format!("Stack with id {name} does not exist"))
+}
+
+/// Returns an error that lists all problems of a template, each with its place.
+pub(super) fn template_error(problems: Diagnostics) -> OperationError {
+    let lines = problems.iter().map(|problem| {
+        let place = if problem.at.is_empty() { String::new() } else { format!("[{}] ", problem.at) };
+        let hint = if problem.hint.is_empty() { String::new() } else { format!("; {}", problem.hint) };
+        format!("{place}{}{hint}", problem.message)
+    });
+    invalid(format!("Template error: {}", lines.collect::<Vec<_>>().join("\n")))
+}
+
+pub(super) fn message(error: &OperationError) -> &str {
+    match error {
+        OperationError::Aws(error) => &error.message,
+        OperationError::Admin(error) => &error.message,
+    }
+}
+
+/// Rewrites the message of an error, and retains its type.
+pub(super) fn reworded(mut error: OperationError, rewrite: impl FnOnce(&str) -> String) -> OperationError {
+    let text = rewrite(message(&error));
+    match &mut error {
+        OperationError::Aws(error) => error.message = text,
+        OperationError::Admin(error) => error.message = text,
+    }
+    error
+}

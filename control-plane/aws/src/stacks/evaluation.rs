@@ -1,0 +1,215 @@
+//! Evaluates a template against the resources that exist, and tracks which values are secret.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use sluice_admin::OutsideClient;
+use sluice_cloudformation::{Inputs, Resource, RetentionPolicy, Template, Values};
+use sluice_model::{
+    AwsAccount,
+    dynamic_reference::{self, START, Segment},
+};
+use tonic::Status;
+
+use super::{
+    errors::{invalid, template_error},
+    outside,
+    record::{Retention, Settings, Stack, Version},
+    resource_type::{Physical, Properties, ResourceType, StepError},
+    resources,
+    secrets::{Secrets, reads, strings},
+    store::State,
+};
+use crate::error::Result;
+
+/// CloudFormation's limit for a whole template.
+const REFERENCES_MAX: usize = 60;
+
+pub(super) fn find_type(name: &str, logical_id: &str, is_mapped: bool) -> Option<&'static dyn ResourceType> {
+    if is_mapped {
+        return outside::find(name).map(|_| &outside::Mapped as &dyn ResourceType);
+    }
+    resources::find(name, logical_id).or_else(|| Some(outside::find(name)? as &dyn ResourceType))
+}
+
+pub(super) fn inputs(document: &Value, stack: &Stack, version: &Version, account: &AwsAccount) -> Result<Inputs> {
+    let declared = sluice_cloudformation::parameters(document).map_err(template_error)?;
+    let values = version.parameters.iter().map(|(name, value)| (name.clone(), value.effective().to_owned())).collect();
+    Ok(Inputs::new(&declared, &values, account, &stack.name, &stack.id))
+}
+
+impl Version {
+    /// Returns the `NoEcho` values, and the items of those that are lists.
+    pub(super) fn secrets(&self) -> Secrets {
+        let mut secrets = Secrets::default();
+        for parameter in self.parameters.values().filter(|parameter| parameter.no_echo) {
+            secrets.extend(parameter.effective().split(',').map(str::trim).chain([parameter.effective()]));
+        }
+        secrets
+    }
+}
+
+/// A template, and the values of the resources that have been evaluated so far.
+pub(super) struct Evaluation {
+    pub(super) template: Template,
+    pub(super) document: Value,
+    pub(super) values: KnownValues,
+    /// The secrets of the whole stack.
+    pub(super) secrets: Secrets,
+    no_echo: Vec<String>,
+}
+
+#[derive(Default)]
+pub(super) struct KnownValues {
+    pub(super) resources: BTreeMap<String, Physical>,
+    exports: BTreeMap<String, String>,
+}
+
+impl Values for KnownValues {
+    fn reference(&self, logical_id: &str) -> Option<String> {
+        Some(self.resources.get(logical_id)?.id.clone())
+    }
+
+    fn attribute(&self, logical_id: &str, name: &str) -> Option<Value> {
+        self.resources.get(logical_id)?.attributes.get(name).cloned()
+    }
+
+    fn export(&self, name: &str) -> Option<String> {
+        self.exports.get(name).cloned()
+    }
+}
+
+impl Evaluation {
+    pub(super) fn new(state: &State, stack: &Stack, version: &Version, document: Value) -> Result<Self> {
+        let inputs = inputs(&document, stack, version, &state.account(Some(&stack.region)))?;
+        let template = Template::new(&document, inputs).map_err(template_error)?;
+        let (mut values, mut secrets) = (KnownValues::default(), version.secrets());
+        for name in template.imports() {
+            let export = state.export(name)?.filter(|export| export.stack_id != stack.id);
+            let output =
+                export.ok_or_else(|| invalid(format!("No export named {name} found in another stack")))?.output;
+            secrets.extend(output.is_sensitive.then_some(output.value.as_str()));
+            values.exports.insert(name.clone(), output.value);
+        }
+        let no_echo =
+            version.parameters.iter().filter(|(_, value)| value.no_echo).map(|(name, _)| name.clone()).collect();
+        Ok(Self { template, document, values, secrets, no_echo })
+    }
+
+    /// Returns whether an expression of the template reads a `NoEcho` parameter.
+    pub(super) fn reads_secret(&self, expression: &Value) -> bool {
+        self.no_echo.iter().any(|name| reads(expression, name))
+    }
+
+    /// Returns a property as the template has it.
+    pub(super) fn expression(&self, resource: &Resource, property: &str) -> &Value {
+        &self.document["Resources"][&resource.logical_id]["Properties"][property]
+    }
+
+    /// Returns the settings of a resource with the evaluated `properties`. Dynamic references are not resolved yet.
+    pub(super) fn settings(&self, resource: &Resource, properties: Properties) -> Settings {
+        let declared =
+            outside::mapping(resource).map_or(properties, |mapping| mapping.as_object().cloned().unwrap_or_default());
+        let mut secrets = Secrets::default();
+        for (name, value) in &declared {
+            let (expression, texts) = (self.expression(resource, name), strings(value));
+            secrets.extend(self.secrets.iter().filter(|secret| texts.iter().any(|text| text.contains(secret))));
+            if self.reads_secret(expression) {
+                let literals: std::collections::BTreeSet<_> = strings(expression).into_iter().collect();
+                secrets.extend(texts.into_iter().filter(|text| !literals.contains(text)));
+            }
+        }
+        let retention = |policy| match policy {
+            RetentionPolicy::Delete => Retention::Delete,
+            RetentionPolicy::RetainExceptOnCreate => Retention::RetainExceptOnCreate,
+            _ => Retention::Retain,
+        };
+        Settings {
+            declared,
+            resolved: BTreeMap::new(),
+            secrets,
+            dependencies: resource.dependencies.clone(),
+            on_delete: retention(resource.deletion_policy),
+            on_replace: retention(resource.update_replace_policy),
+        }
+    }
+}
+
+impl Settings {
+    /// Returns the strings that contain dynamic references.
+    pub(super) fn references(&self) -> Vec<String> {
+        self.declared.values().flat_map(strings).filter(|text| text.contains(START)).map(str::to_owned).collect()
+    }
+
+    /// Looks up the dynamic references.
+    pub(super) async fn resolve(&mut self, client: &OutsideClient) -> Result<(), StepError> {
+        let mut count = 0;
+        for text in self.references() {
+            if self.resolved.contains_key(&text) {
+                continue;
+            }
+            let mut resolved = String::new();
+            for segment in dynamic_reference::parse(&text).map_err(|error| StepError::new(error.to_string()))? {
+                match segment {
+                    Segment::Text(literal) => resolved.push_str(literal),
+                    Segment::Reference(_) if count == REFERENCES_MAX => {
+                        return Err(StepError::new(format!(
+                            "A resource can have at most {REFERENCES_MAX} dynamic references"
+                        )));
+                    }
+                    Segment::Reference(reference) => {
+                        count += 1;
+                        let value = client.resolve(&reference).await.map_err(Status::from)?;
+                        self.secrets.extend(reference.is_secret().then_some(value.as_str()));
+                        resolved.push_str(&value);
+                    }
+                }
+            }
+            // An outside endpoint would resolve it with rights that the caller may lack.
+            if resolved.contains(START) {
+                return Err(StepError::new("The value of a dynamic reference cannot contain another reference"));
+            }
+            self.resolved.insert(text, resolved);
+        }
+        Ok(())
+    }
+
+    /// Returns the properties with their dynamic references replaced.
+    pub(super) fn properties(&self) -> Properties {
+        let mut properties = self.declared.clone();
+        let mut pending: Vec<_> = properties.values_mut().collect();
+        while let Some(value) = pending.pop() {
+            match value {
+                Value::String(text) => {
+                    if let Some(resolved) = self.resolved.get(text.as_str()) {
+                        text.clone_from(resolved);
+                    }
+                }
+                Value::Array(items) => pending.extend(items),
+                Value::Object(members) => pending.extend(members.values_mut()),
+                _ => {}
+            }
+        }
+        properties
+    }
+
+    /// Returns the values of a function's variables.
+    pub(super) fn variables(&self) -> impl Iterator<Item = &str> {
+        let declared = self.declared.get("Environment").map(strings).unwrap_or_default();
+        declared.into_iter().map(|text| self.resolved.get(text).map_or(text, String::as_str))
+    }
+
+    /// Masks the resource's secrets and function variables in a message.
+    pub(super) fn redact(&self, message: &str) -> String {
+        let mut secrets = self.secrets.clone();
+        secrets.extend(self.variables());
+        secrets.redact(message)
+    }
+
+    /// Returns the properties that differ in `new`, and whether each replaces the resource.
+    pub(super) fn differences(&self, new: &Self, resource_type: &dyn ResourceType) -> BTreeMap<String, bool> {
+        let names = self.declared.keys().chain(new.declared.keys());
+        let changed = names.filter(|name| self.declared.get(*name) != new.declared.get(*name));
+        changed.map(|name| (name.clone(), resource_type.is_replaced_by(name))).collect()
+    }
+}

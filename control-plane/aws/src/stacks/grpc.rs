@@ -1,0 +1,141 @@
+//! The `Stacks` admin service, for the CLI and the console.
+
+use sluice_admin::StackStore;
+use sluice_model::limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
+use sluice_proto::admin::{
+    DeleteStackReply, DeleteStackRequest, FindStackOwnerReply, FindStackOwnerRequest, GetStackReply, GetStackRequest,
+    ListStackEventsReply, ListStackEventsRequest, ListStacksReply, ListStacksRequest, StackEvent, StackOutput,
+    StackResource, StackSummary,
+};
+use sluice_rpc::admin::stacks_server::{Stacks, StacksServer};
+use tonic::{Request, Response, Status, service::Routes};
+
+use super::{
+    lifecycle::{self, Retained},
+    record::{self, Stack},
+    store::State,
+};
+use crate::error::OperationError;
+
+/// Adds the `Stacks` service to the routes that the admin entry point serves.
+pub fn add_stacks_service(routes: Routes, store: StackStore) -> Routes {
+    routes.add_service(StacksServer::new(StackService(store)))
+}
+
+struct StackService(StackStore);
+
+#[tonic::async_trait]
+impl Stacks for StackService {
+    async fn list(&self, request: Request<ListStacksRequest>) -> Result<Response<ListStacksReply>, Status> {
+        let mut stacks = State(self.0.caller_of(&request).snapshot().await?).stacks().map_err(status)?;
+        stacks.retain(|stack| stack.status != record::Status::DeleteComplete);
+        stacks.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(Response::new(ListStacksReply { stacks: stacks.iter().map(summary).collect() }))
+    }
+
+    async fn get(&self, request: Request<GetStackRequest>) -> Result<Response<GetStackReply>, Status> {
+        let (caller, name) = (self.0.caller_of(&request), &request.get_ref().stack);
+        let state = State(caller.snapshot().await?);
+        let stack = state.find(&caller, name).map_err(status)?.ok_or_else(|| not_found(name))?;
+        let parameters = stack.version.parameters.iter();
+        let outputs = stack.outputs.iter().map(|output| StackOutput {
+            key: output.key.clone(),
+            value: output.value_for(&caller).to_owned(),
+            description: output.description.clone().unwrap_or_default(),
+            export_name: output.export_name.clone().unwrap_or_default(),
+        });
+        let resources = state.resources(&stack).map_err(status)?.into_values().map(|instance| StackResource {
+            physical_id: instance.physical_id().to_owned(),
+            logical_id: instance.logical_id,
+            resource_type: instance.resource_type,
+            status: instance.status.to_string(),
+            status_reason: instance.reason.unwrap_or_default(),
+            updated_ms: instance.updated_ms,
+        });
+        Ok(Response::new(GetStackReply {
+            stack: Some(summary(&stack)),
+            parameters: parameters
+                .map(|(name, parameter)| (name.clone(), parameter.masked_for(&caller).value))
+                .collect(),
+            outputs: outputs.collect(),
+            resources: resources.collect(),
+            tags: stack.version.tags.clone(),
+        }))
+    }
+
+    async fn list_events(
+        &self,
+        request: Request<ListStackEventsRequest>,
+    ) -> Result<Response<ListStackEventsReply>, Status> {
+        let caller = self.0.caller_of(&request);
+        let ListStackEventsRequest { stack: name, page_size, page_token } = request.into_inner();
+        let state = State(caller.snapshot().await?);
+        let stack = state.find(&caller, &name).map_err(status)?.ok_or_else(|| not_found(&name))?;
+        let size = if page_size == 0 { PAGE_SIZE_DEFAULT } else { page_size.min(PAGE_SIZE_MAX) };
+        let token = Some(page_token.as_str()).filter(|token| !token.is_empty());
+        let (events, next) = state.events(&stack, token, size as usize).map_err(status)?;
+        let events = events.into_iter().map(|event| StackEvent {
+            number: event.number,
+            time_ms: event.time_ms,
+            logical_id: event.logical_id,
+            physical_id: event.physical_id,
+            resource_type: event.resource_type,
+            status: event.status.to_string(),
+            status_reason: event.reason.unwrap_or_default(),
+            client_request_token: event.token.unwrap_or_default(),
+        });
+        Ok(Response::new(ListStackEventsReply { events: events.collect(), next_page_token: next.unwrap_or_default() }))
+    }
+
+    async fn find_owner(
+        &self,
+        request: Request<FindStackOwnerRequest>,
+    ) -> Result<Response<FindStackOwnerReply>, Status> {
+        let state = State(self.0.caller_of(&request).snapshot().await?);
+        let owner = state.0.owner_of(&request.into_inner().r#ref.unwrap_or_default())?.unwrap_or_default();
+        let stack = state.stack_by_key(&owner.stack).map_err(status)?;
+        let reply = stack.map(|stack| FindStackOwnerReply {
+            stack_id: stack.id,
+            stack_name: stack.name,
+            logical_id: owner.logical_id,
+        });
+        Ok(Response::new(reply.unwrap_or_default()))
+    }
+
+    async fn delete(&self, request: Request<DeleteStackRequest>) -> Result<Response<DeleteStackReply>, Status> {
+        let (caller, DeleteStackRequest { stack, retain_resources }) =
+            (self.0.caller_of(&request), request.into_inner());
+        let retained = Retained::Named(retain_resources.into_iter().collect());
+        let stack_id = lifecycle::delete(&caller, &stack, retained, None).await.map_err(status)?;
+        Ok(Response::new(DeleteStackReply { stack_id: stack_id.ok_or_else(|| not_found(&stack))? }))
+    }
+}
+
+fn summary(stack: &Stack) -> StackSummary {
+    StackSummary {
+        stack_id: stack.id.clone(),
+        stack_name: stack.name.clone(),
+        status: stack.status.to_string(),
+        status_reason: stack.reason.clone().unwrap_or_default(),
+        description: stack.version.description.clone().unwrap_or_default(),
+        created_ms: stack.created_ms,
+        updated_ms: stack.updated_ms.unwrap_or_default(),
+        termination_protection: stack.termination_protection,
+        actor: stack.operation.actor.clone(),
+    }
+}
+
+fn not_found(name: &str) -> Status {
+    sluice_admin::AdminError::not_found(format!("stack {name} does not exist; run `sluice stack list`")).into()
+}
+
+fn status(error: OperationError) -> Status {
+    match error {
+        OperationError::Aws(error) => {
+            sluice_admin::AdminError::new(sluice_admin::Reason::Invalid, error.message).into()
+        }
+        OperationError::Admin(error) => {
+            Status::with_details(error.code, error.message, prost::Message::encode_to_vec(&error.details).into())
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Starts the operations of a stack. The runner on the leader continues them.
+
+use std::collections::BTreeSet;
+
+use sluice_admin::StackCaller;
+
+use super::{
+    errors::{invalid, rejection},
+    outputs,
+    record::{OnFailure, Stack, StackOperation, Status, Version},
+    store::{IDLE, RUNNING, State, Transaction, stack_arn},
+};
+use crate::error::{OperationError, Result};
+
+/// CloudFormation's default quota.
+const STACKS_MAX: usize = 2_000;
+const NAME_CHARS_MAX: usize = 128;
+pub(super) const USER_INITIATED: &str = "User Initiated";
+
+pub(super) fn check_name(member: &str, name: &str) -> Result<()> {
+    let is_valid = name.len() <= NAME_CHARS_MAX
+        && name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    if is_valid {
+        return Ok(());
+    }
+    Err(invalid(format!(
+        "{member} must start with a letter, and have at most {NAME_CHARS_MAX} letters, digits and hyphens"
+    )))
+}
+
+/// Returns a stack that is not stored yet.
+pub(super) fn new_stack(state: &State, name: &str, region: Option<&str>) -> Result<Stack> {
+    check_name("StackName", name)?;
+    state.0.check_level()?;
+    if state.stack_keys(IDLE).len() + state.stack_keys(RUNNING).len() >= STACKS_MAX {
+        return Err(rejection(
+            "LimitExceededException",
+            format!("The cluster has {STACKS_MAX} stacks; delete one first"),
+        ));
+    }
+    let account = state.account(region.filter(|region| sluice_model::check::account::is_region(region)));
+    let key = uuid::Uuid::new_v4().to_string();
+    Ok(Stack {
+        id: stack_arn(&account, name, &key),
+        key,
+        name: name.to_owned(),
+        region: account.region().to_owned(),
+        created_ms: state.0.now_ms(),
+        ..Stack::default()
+    })
+}
+
+pub(super) fn already_exists(name: &str) -> OperationError {
+    rejection("AlreadyExistsException", format!("Stack [{name}] already exists"))
+}
+
+pub(super) fn check_updatable(stack: &Stack) -> Result<()> {
+    match stack.status {
+        Status::CreateComplete | Status::UpdateComplete | Status::UpdateRollbackComplete => Ok(()),
+        status if status.has_failed_changes() => Ok(()),
+        status => Err(invalid(format!("Stack:{} is in {status} state and can not be updated.", stack.id))),
+    }
+}
+
+/// Returns the stored form of a stack that a plan was made for, or `None` if it is new. Fails if the plan is outdated.
+pub(super) fn reload(state: &State, caller: &StackCaller, planned: &Stack) -> Result<Option<Stack>> {
+    match state.find(caller, &planned.name)? {
+        Some(stack) if stack.id != planned.id => Err(already_exists(&stack.name)),
+        Some(stack) if stack.operation.id == planned.operation.id && stack.status == planned.status => Ok(Some(stack)),
+        None if planned.status == Status::ReviewInProgress && state.stack_by_key(&planned.key)?.is_none() => Ok(None),
+        _ => Err(invalid(format!("Stack [{}] was changed by another request; try again", planned.name))),
+    }
+}
+
+/// Returns whether a request repeats the one that started the stack's last operation.
+pub(super) fn is_retry(stack: &Stack, token: Option<&str>) -> bool {
+    token.is_some() && stack.operation.token.as_deref() == token
+}
+
+/// Starts an operation with the rights of `caller`. If another one is running, it stops after its current step.
+pub(super) fn start(
+    transaction: &mut Transaction,
+    caller: &StackCaller,
+    stack: &mut Stack,
+    status: Status,
+    options: StackOperation,
+) -> Result<()> {
+    if options.token.as_ref().is_some_and(|token| token.len() > NAME_CHARS_MAX) {
+        return Err(invalid(format!("ClientRequestToken can have at most {NAME_CHARS_MAX} characters")));
+    }
+    stack.operation = StackOperation {
+        id: uuid::Uuid::new_v4().to_string(),
+        actor: caller.actor().to_owned(),
+        identity: caller.identity(),
+        generation: transaction.state.generation(),
+        started_ms: transaction.state.0.now_ms(),
+        ..options
+    };
+    let verb = match status {
+        Status::CreateInProgress => "create",
+        Status::UpdateInProgress => "update",
+        Status::DeleteInProgress => "delete",
+        _ => "roll back",
+    };
+    transaction.summary = format!("{verb} stack {}", stack.name);
+    transaction.prune(stack, |change_set| stack.operation.change_set.as_ref() == Some(&change_set.id))?;
+    let reason = Some(USER_INITIATED.to_owned());
+    if stack.status.is_running() {
+        (stack.status, stack.reason, stack.lacks_event) = (status, reason, true);
+        transaction.put_stack(stack);
+        return Ok(());
+    }
+    transaction.set_status(stack, status, reason)
+}
+
+/// Starts to create or update a stack.
+pub(super) fn deploy(
+    transaction: &mut Transaction,
+    caller: &StackCaller,
+    stack: &mut Stack,
+    version: Version,
+    options: StackOperation,
+) -> Result<()> {
+    for name in &version.imports {
+        transaction.state.export(name)?.ok_or_else(|| invalid(format!("No export named {name} found")))?;
+    }
+    let former = std::mem::replace(&mut stack.version, version);
+    if stack.status == Status::ReviewInProgress {
+        stack.disable_rollback = options.on_failure == OnFailure::DoNothing;
+        stack.updated_ms = options.change_set.as_ref().map(|_| transaction.state.0.now_ms());
+        return start(transaction, caller, stack, Status::CreateInProgress, options);
+    }
+    check_updatable(stack)?;
+    if stack.status == Status::CreateFailed {
+        // The resources that the user chose to preserve must survive a rollback of this update.
+        stack.epoch += 1;
+    }
+    stack.previous.get_or_insert(former);
+    stack.updated_ms = Some(transaction.state.0.now_ms());
+    start(transaction, caller, stack, Status::UpdateInProgress, options)
+}
+
+/// The resources that a deletion leaves in place, besides those that the template retains.
+pub(super) enum Retained {
+    Named(BTreeSet<String>),
+    /// Those whose deletion has failed.
+    Failed,
+}
+
+/// Starts to delete a stack. Returns its ID, or `None` if it does not exist.
+pub(super) async fn delete(
+    caller: &StackCaller,
+    name: &str,
+    retained: Retained,
+    token: Option<String>,
+) -> Result<Option<String>> {
+    Transaction::run(caller, |transaction| {
+        let Some(mut stack) = transaction.state.find(caller, name)? else { return Ok(None) };
+        let refusal = |condition: &str| Err(invalid(format!("Stack [{name}] cannot be deleted while {condition}")));
+        match stack.status {
+            Status::DeleteInProgress | Status::DeleteComplete => return Ok(Some(stack.id)),
+            _ if stack.termination_protection => return refusal("TerminationProtection is enabled"),
+            Status::CreateInProgress | Status::RollbackInProgress => {}
+            status if status.is_running() => return refusal(&format!("in status {status}")),
+            _ => {}
+        }
+        let skipped = match &retained {
+            Retained::Named(ids) => ids.clone(),
+            Retained::Failed => {
+                let instances = transaction.state.instances(&stack)?.into_iter();
+                instances.filter(|one| one.status == Status::DeleteFailed).map(|one| one.logical_id).collect()
+            }
+        };
+        if !skipped.is_empty() && stack.status != Status::DeleteFailed {
+            return Err(invalid("Resources can be retained only when the stack is in the DELETE_FAILED state; set a DeletionPolicy instead"));
+        }
+        check_resources(&transaction.state, &stack, &skipped)?;
+        outputs::publish(transaction, &mut stack, Vec::new())?;
+        stack.deleted_ms = Some(transaction.state.0.now_ms());
+        let options = StackOperation { token: token.clone(), skipped, ..StackOperation::default() };
+        start(transaction, caller, &mut stack, Status::DeleteInProgress, options)?;
+        Ok(Some(stack.id))
+    })
+    .await
+}
+
+/// Checks that the stack has resources with these logical IDs.
+pub(super) fn check_resources(state: &State, stack: &Stack, ids: &BTreeSet<String>) -> Result<()> {
+    let resources = if ids.is_empty() { return Ok(()) } else { state.resources(stack)? };
+    let unknown = ids.iter().find(|id| !resources.contains_key(*id));
+    unknown.map_or(Ok(()), |id| Err(invalid(format!("Resource {id} does not exist for stack {}", stack.name))))
+}

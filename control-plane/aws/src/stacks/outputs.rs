@@ -1,0 +1,94 @@
+//! The outputs and exports of a stack.
+
+use std::{collections::BTreeSet, sync::LazyLock};
+
+use regex::{Captures, Regex};
+use sluice_proto::model::RestApi;
+
+use super::{
+    errors::{invalid, template_error},
+    evaluation::Evaluation,
+    record::{Export, Instance, Output, Stack},
+    store::{State, Transaction},
+};
+use crate::{error::Result, services::Gateway};
+
+static API_URL: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(https|wss)://([a-z0-9]{1,64})\.execute-api\.[a-z0-9-]+\.amazonaws\.com(\.cn)?")
+        .expect("the pattern is valid")
+});
+
+/// Evaluates the outputs. The URLs of this cluster's APIs are rewritten to reach `gateway`.
+pub(super) fn evaluate<'a>(
+    state: &State,
+    evaluation: &Evaluation,
+    instances: impl Iterator<Item = &'a Instance>,
+    gateway: &Gateway,
+) -> Result<Vec<Output>> {
+    let (mut secrets, mut variables, mut public) = (evaluation.secrets.clone(), BTreeSet::new(), BTreeSet::new());
+    for instance in instances {
+        variables.extend(instance.settings.variables());
+        public.insert(instance.physical_id());
+        let attributes = instance.physical.iter().flat_map(|physical| &physical.attributes);
+        secrets.extend(attributes.filter(|(name, _)| name.contains("Secret")).filter_map(|(_, value)| value.as_str()));
+    }
+    let rewrite = |url: &Captures<'_>| match state.0.document::<RestApi>(&url[2]) {
+        Some(api) if &url[1] == "wss" => gateway.endpoint(&api),
+        // The `@connections` URL of a WebSocket API uses HTTP.
+        Some(api) => gateway.endpoint(&RestApi { protocol_type: None, ..api }),
+        None => url[0].to_owned(),
+    };
+    let outputs = evaluation.template.outputs(&evaluation.values).map_err(template_error)?;
+    let outputs = outputs.into_iter().map(|output| {
+        let key = output.key;
+        let value =
+            output.value.ok_or_else(|| invalid(format!("[Outputs.{key}] reads an attribute that has no value")))?;
+        let is_sensitive = evaluation.reads_secret(&evaluation.document["Outputs"][&key])
+            || secrets.occur_in(&value)
+            || (variables.contains(value.as_str()) && !public.contains(value.as_str()));
+        let value = API_URL.replace_all(&value, rewrite).into_owned();
+        Ok(Output { key, value, description: output.description, export_name: output.export_name, is_sensitive })
+    });
+    outputs.collect()
+}
+
+/// Checks that the stack can replace its outputs with `outputs`.
+pub(super) fn check_exports(state: &State, stack: &Stack, outputs: &[Output]) -> Result<()> {
+    for (name, _) in changed_exports(&stack.outputs, outputs) {
+        let importers = state.importers(name)?;
+        if !importers.is_empty() {
+            let remains = outputs.iter().any(|output| output.export_name.as_deref() == Some(name));
+            let verb = if remains { "updated" } else { "deleted" };
+            return Err(invalid(format!("Export {name} cannot be {verb} as it is in use by {}", importers.join(", "))));
+        }
+    }
+    let mut names = BTreeSet::new();
+    for name in outputs.iter().filter_map(|output| output.export_name.as_deref()) {
+        let other = state.export(name)?.filter(|export| export.stack_id != stack.id).map(|export| export.stack_name);
+        if let Some(exporter) = other.or_else(|| (!names.insert(name)).then(|| stack.name.clone())) {
+            return Err(invalid(format!("Export with name {name} is already exported by stack {exporter}")));
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the stack's outputs and exports. A changed export is deleted first, which fails if a stack has just imported it.
+pub(super) fn publish(transaction: &mut Transaction, stack: &mut Stack, outputs: Vec<Output>) -> Result<()> {
+    check_exports(&transaction.state, stack, &outputs)?;
+    changed_exports(&stack.outputs, &outputs).for_each(|(name, _)| transaction.delete_export(name));
+    for output in outputs.iter().filter(|output| !stack.outputs.contains(output)) {
+        if let Some(name) = &output.export_name {
+            let export = Export { stack_id: stack.id.clone(), stack_name: stack.name.clone(), output: output.clone() };
+            let is_own = stack.outputs.iter().any(|old| old.export_name == output.export_name);
+            transaction.put_export(name, &export, (!is_own).then_some(0));
+        }
+    }
+    stack.outputs = outputs;
+    Ok(())
+}
+
+/// Returns the exports of `old` that `new` lacks, or has with another value.
+fn changed_exports<'a>(old: &'a [Output], new: &'a [Output]) -> impl Iterator<Item = (&'a str, &'a Output)> {
+    let exports = old.iter().filter_map(|output| Some((output.export_name.as_deref()?, output)));
+    exports.filter(|(_, old)| !new.iter().any(|new| new.export_name == old.export_name && new.value == old.value))
+}

@@ -1,0 +1,324 @@
+//! Turns a request into a checked template and the list of its changes. Nothing is stored here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use sluice_admin::{OutsideClient, StackCaller};
+use sluice_cloudformation::{self as cloudformation, Resource, TEMPLATE_BYTES_MAX};
+use sluice_model::{
+    AwsAccount, Diagnostics,
+    dynamic_reference::{self, Segment},
+};
+use tonic::Status;
+
+use super::{
+    errors::{invalid, rejection, reworded, template_error},
+    evaluation::{self, Evaluation, find_type},
+    outputs, outside,
+    record::{Change, ChangeAction, Definition, Instance, ParameterValue, Settings, Stack, Version},
+    resource_type::ResourceType,
+    resources,
+    store::State,
+    transform,
+};
+use crate::{client::AdminClient, error::Result, services::Gateway};
+
+pub(super) const SAM_TRANSFORM: &str = "AWS::Serverless-2016-10-31";
+pub(super) const IAM: &str = "CAPABILITY_IAM";
+pub(super) const NAMED_IAM: &str = "CAPABILITY_NAMED_IAM";
+pub(super) const AUTO_EXPAND: &str = "CAPABILITY_AUTO_EXPAND";
+/// The limit on the included files of a template together, and on the processed template.
+const EXPANDED_BYTES_MAX: usize = 4 * TEMPLATE_BYTES_MAX;
+
+/// A template with its settings, as a client sends it.
+pub(super) struct Proposal {
+    pub(super) text: String,
+    pub(super) document: Value,
+    pub(super) parameters: BTreeMap<String, String>,
+    /// The parameters that reuse a `NoEcho` value. They stay masked even if the template drops `NoEcho`.
+    pub(super) inherited_secrets: BTreeSet<String>,
+    /// The patterns of the resource types that the template may have.
+    pub(super) allowed_types: Option<Vec<String>>,
+    /// The tags, capabilities and role.
+    pub(super) version: Version,
+}
+
+pub(super) struct Plan {
+    pub(super) version: Version,
+    pub(super) definition: Definition,
+    /// The S3 objects that the resources read, as `bucket/key`.
+    pub(super) artifacts: BTreeSet<String>,
+    /// `None` if the stack is up to date.
+    pub(super) changes: Option<Vec<Change>>,
+}
+
+/// Runs work that grows with the size of a template.
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?
+}
+
+pub(super) async fn parse(bytes: impl AsRef<[u8]> + Send + 'static) -> Result<Value> {
+    blocking(move || cloudformation::parse(bytes.as_ref()).map_err(template_error)).await
+}
+
+pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stack, proposal: Proposal) -> Result<Plan> {
+    let Proposal { text, document, parameters, inherited_secrets, allowed_types, mut version } = proposal;
+    let client = admin.channel().outside().in_region(Some(&stack.region));
+    version.definition = uuid::Uuid::new_v4().to_string();
+    version.parameters = parameter_values(&client, &document, &parameters).await?;
+    version.parameters.iter_mut().for_each(|(name, value)| value.no_echo |= inherited_secrets.contains(name));
+    let secrets = version.secrets();
+    let planned = Box::pin(async move {
+        let account = State::read_as(caller).await?.account(Some(&stack.region));
+        let processed = expand(&client, document, stack, &version, &account).await?;
+        let (gateway, state, stack) = (Gateway::find(admin).await?, State::read_as(caller).await?, stack.clone());
+        blocking(move || {
+            let evaluation = Evaluation::new(&state, &stack, &version, processed)?;
+            check(&state, &evaluation, &version, allowed_types.as_deref())?;
+            compare(&state, &stack, evaluation, version, text, &gateway)
+        })
+        .await
+    });
+    planned.await.map_err(|error| reworded(error, |text| secrets.redact(text)))
+}
+
+async fn parameter_values(
+    client: &OutsideClient,
+    document: &Value,
+    given: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, ParameterValue>> {
+    let declared = cloudformation::parameters(document).map_err(template_error)?;
+    let mut values = cloudformation::parameter_values(&declared, given).map_err(template_error)?;
+    let mut parameters = BTreeMap::new();
+    for parameter in declared {
+        let (value, mut resolved) = (values.remove(&parameter.name).unwrap_or_default(), None);
+        if parameter.is_ssm() {
+            let found = client.get_parameter(&value).await.map_err(|error| {
+                let place = format!("Unable to fetch parameters [{value}] from parameter store for this account");
+                reworded(Status::from(error).into(), |text| format!("{place}: {text}"))
+            })?;
+            if found.is_secure {
+                return Err(invalid(format!(
+                    "The parameter {value} is a SecureString; use an ssm-secure dynamic reference"
+                )));
+            }
+            resolved = Some(found.value);
+        }
+        parameters.insert(parameter.name, ParameterValue { value, resolved, no_echo: parameter.no_echo });
+    }
+    Ok(parameters)
+}
+
+/// Applies `AWS::Include`, and then the SAM transform.
+async fn expand(
+    client: &OutsideClient,
+    mut document: Value,
+    stack: &Stack,
+    version: &Version,
+    account: &AwsAccount,
+) -> Result<Value> {
+    let too_large =
+        || invalid(format!("The expanded template is larger than {EXPANDED_BYTES_MAX} bytes; split the stack"));
+    let inputs = evaluation::inputs(&document, stack, version, account)?;
+    let (mut files, mut total) = (BTreeMap::new(), 0);
+    for location in cloudformation::include_locations(&document, &inputs).map_err(template_error)? {
+        let in_file = |error| reworded(error, |text| format!("Transform AWS::Include failed for {location}: {text}"));
+        let (bucket, key) = location.trim_start_matches("s3://").split_once('/').unwrap_or_default();
+        let bytes = client.get_object(bucket, key, None, TEMPLATE_BYTES_MAX).await;
+        let bytes = bytes.map_err(|error| in_file(Status::from(error).into()))?;
+        total += bytes.len();
+        if total > EXPANDED_BYTES_MAX {
+            return Err(too_large());
+        }
+        let file = parse(bytes).await.map_err(in_file)?;
+        files.insert(location, file);
+    }
+    let parameters = inputs.parameters().clone();
+    let mut document = blocking(move || {
+        cloudformation::expand_includes(&mut document, &inputs, &files).map_err(template_error)?;
+        Ok(document)
+    })
+    .await?;
+    let transforms = cloudformation::transforms(&document);
+    if transforms.contains(&SAM_TRANSFORM) {
+        // The translator removes the whole section, so a macro would be ignored.
+        if let Some(other) = transforms.iter().find(|name| ![SAM_TRANSFORM, "AWS::LanguageExtensions"].contains(name)) {
+            return Err(invalid(format!("Sluice does not support the transform {other}; remove it from the template")));
+        }
+        let transformed = transform::sam(document, &parameters, account).await;
+        document = transformed.map_err(|error| invalid(format!("Transform {SAM_TRANSFORM} failed with: {error}")))?;
+    }
+    if document.to_string().len() > EXPANDED_BYTES_MAX { Err(too_large()) } else { Ok(document) }
+}
+
+/// Returns the IAM capability that a resource needs.
+pub(super) fn capability(type_name: &str, has_property: impl Fn(&str) -> bool) -> Option<&'static str> {
+    let kind = type_name.strip_prefix("AWS::IAM::")?;
+    let is_named = ["Role", "User", "Group", "ManagedPolicy"].contains(&kind) && has_property(&format!("{kind}Name"));
+    Some(if is_named { NAMED_IAM } else { IAM })
+}
+
+pub(super) fn missing_capability(name: &str) -> crate::error::OperationError {
+    rejection("InsufficientCapabilitiesException", format!("Requires capabilities : [{name}]"))
+}
+
+/// Reports everything in a template that Sluice or the request does not allow.
+fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_types: Option<&[String]>) -> Result<()> {
+    let (mut problems, account, mut needed) = (Diagnostics::new(), state.settings(), None);
+    for resource in evaluation.template.resources() {
+        let (name, id, is_mapped) =
+            (resource.resource_type.as_str(), &resource.logical_id, outside::mapping(resource).is_some());
+        let mut report =
+            |path: &str, problem: String| problems.error("unsupported", format!("Resources.{id}{path}"), problem);
+        let covers =
+            |pattern: &String| pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start));
+        if allowed_types.is_some_and(|patterns| !patterns.iter().any(covers)) {
+            report("", format!("the request's ResourceTypes do not allow {name}"));
+        }
+        let Some(resource_type) = find_type(name, id, is_mapped) else {
+            let reason = if is_mapped {
+                "only an outside resource can be mapped to an existing one".to_owned()
+            } else {
+                resources::unsupported(name)
+            };
+            report("", if reason.contains(name) { reason } else { format!("{name}: {reason}") });
+            continue;
+        };
+        if (is_mapped || resources::find(name, id).is_none())
+            && let Err(problem) = outside::check_allowed(&account, name)
+        {
+            report("", problem);
+        }
+        let settings = evaluation.settings(resource, resource.preview.clone());
+        let section = if is_mapped { outside::MAPPING_PATH } else { "Properties" };
+        for (path, problem) in property_problems(evaluation, resource, resource_type, &settings) {
+            report(format!(".{section}.{path}").trim_end_matches('.'), problem);
+        }
+        for attribute in &resource.attributes {
+            if is_mapped && !settings.declared.contains_key(attribute) {
+                report(&format!(".{section}"), format!("the template reads the attribute {attribute}; add its value"));
+            } else if !resource_type.has_attribute(attribute) {
+                report("", format!("Sluice does not support the attribute {attribute} of {name}"));
+            }
+        }
+        needed = needed.max(capability(name, |property| resource.preview.contains_key(property)));
+    }
+    if problems.has_errors() {
+        return Err(template_error(problems));
+    }
+    let missing =
+        needed.filter(|needed| !version.capabilities.iter().any(|given| given == needed || given == NAMED_IAM));
+    missing.map_or(Ok(()), |name| Err(missing_capability(name)))
+}
+
+fn property_problems(
+    evaluation: &Evaluation,
+    resource: &Resource,
+    resource_type: &dyn ResourceType,
+    settings: &Settings,
+) -> Vec<(String, String)> {
+    let mut problems = resource_type.check(&settings.declared);
+    for (property, value) in &settings.declared {
+        let mut is_secret = evaluation.reads_secret(evaluation.expression(resource, property));
+        for text in super::secrets::strings(value) {
+            match dynamic_reference::parse(text) {
+                Ok(segments) => {
+                    is_secret |=
+                        segments.iter().any(|segment| matches!(segment, Segment::Reference(one) if one.is_secret()));
+                }
+                Err(error) => problems.push((property.clone(), error.to_string())),
+            }
+        }
+        let is_name =
+            ["Name", "StageName"].contains(&property.as_str()) || resource_type.name_property() == Some(property);
+        if is_secret && is_name {
+            let problem =
+                "a name appears in events and in the audit trail, so it cannot use a NoEcho parameter or a secret";
+            problems.push((property.clone(), problem.to_owned()));
+        }
+    }
+    problems
+}
+
+/// Lists the differences between a checked template and the stack.
+fn compare(
+    state: &State,
+    stack: &Stack,
+    mut evaluation: Evaluation,
+    mut version: Version,
+    original: String,
+    gateway: &Gateway,
+) -> Result<Plan> {
+    let (existing, mut changes, mut artifacts) = (state.resources(stack)?, Vec::new(), BTreeSet::new());
+    let mut removed: BTreeMap<_, _> = existing.iter().collect();
+    for resource in evaluation.template.resources() {
+        let properties = evaluation.template.properties(resource, &evaluation.values).map_err(template_error)?;
+        artifacts.extend(properties.values().filter_map(artifact));
+        let current = removed.remove(&resource.logical_id).filter(|instance| instance.is_usable());
+        let change = change_of(resource, &evaluation.settings(resource, properties), current)?;
+        if let Some(physical) = current.and_then(|instance| instance.physical.clone())
+            && !change.as_ref().is_some_and(Change::is_replacement)
+        {
+            evaluation.values.resources.insert(resource.logical_id.clone(), physical);
+        }
+        changes.extend(change);
+    }
+    changes.extend(removed.into_values().map(|instance| change_to(instance, ChangeAction::Remove, BTreeMap::new())));
+    version.description = evaluation.template.description().map(str::to_owned);
+    version.imports = evaluation.template.imports().clone();
+    // Where the outputs are known already, a conflict is reported before anything changes.
+    let outputs = outputs::evaluate(state, &evaluation, existing.values(), gateway).ok();
+    if let Some(outputs) = &outputs {
+        outputs::check_exports(state, stack, outputs)?;
+    }
+    let is_current = changes.is_empty()
+        && !stack.status.has_failed_changes()
+        && (&version.parameters, &version.tags) == (&stack.version.parameters, &stack.version.tags)
+        && outputs.as_ref() == Some(&stack.outputs)
+        && state.definition(stack, &stack.version.definition)?.is_some_and(|old| old.processed == evaluation.document);
+    let definition = Definition { original, processed: evaluation.document };
+    Ok(Plan { version, definition, artifacts, changes: (!is_current).then_some(changes) })
+}
+
+fn change_of(resource: &Resource, settings: &Settings, current: Option<&Instance>) -> Result<Option<Change>> {
+    let (logical_id, resource_type) = (resource.logical_id.clone(), resource.resource_type.clone());
+    let Some(current) = current else {
+        return Ok(Some(Change {
+            action: ChangeAction::Add,
+            logical_id,
+            physical_id: None,
+            resource_type,
+            properties: BTreeMap::new(),
+        }));
+    };
+    let is_same_type =
+        current.resource_type == resource_type && current.is_mapped == outside::mapping(resource).is_some();
+    let handler = find_type(&resource_type, &logical_id, current.is_mapped).filter(|_| is_same_type).ok_or_else(|| {
+        invalid(format!(
+            "Update of resource type is not permitted. The new template modifies the type or the mapping of [{logical_id}]; \
+             use another logical ID"
+        ))
+    })?;
+    let (old, properties) = (&current.settings, current.settings.differences(settings, handler));
+    let is_modified = !properties.is_empty()
+        || current.attempt.is_some()
+        || (old.on_delete, old.on_replace) != (settings.on_delete, settings.on_replace);
+    Ok(is_modified.then(|| change_to(current, ChangeAction::Modify, properties)))
+}
+
+fn change_to(instance: &Instance, action: ChangeAction, properties: BTreeMap<String, bool>) -> Change {
+    Change {
+        action,
+        logical_id: instance.logical_id.clone(),
+        physical_id: instance.physical.as_ref().map(|physical| physical.id.clone()),
+        resource_type: instance.resource_type.clone(),
+        properties,
+    }
+}
+
+/// Returns the S3 object that a property such as `Code` or `BodyS3Location` names.
+fn artifact(property: &Value) -> Option<String> {
+    let member = |name: &str| property[name].as_str().or(property[format!("S3{name}")].as_str());
+    let trust_store = || Some(property["TruststoreUri"].as_str()?.strip_prefix("s3://")?.to_owned());
+    member("Bucket").zip(member("Key")).map(|(bucket, key)| format!("{bucket}/{key}")).or_else(trust_store)
+}

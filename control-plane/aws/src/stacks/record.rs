@@ -1,0 +1,310 @@
+//! The stored state of stacks, as encrypted JSON. Later releases must read these fields, and give new ones a default.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sluice_admin::{StackCaller, StackOwner};
+
+use super::{
+    resource_type::{Physical, Properties},
+    secrets::{MASK, Secrets},
+};
+
+pub(super) const STACK_TYPE: &str = "AWS::CloudFormation::Stack";
+
+/// The status of a stack or a resource.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub(super) enum Status {
+    #[default]
+    ReviewInProgress,
+    CreateInProgress,
+    CreateFailed,
+    CreateComplete,
+    RollbackInProgress,
+    RollbackFailed,
+    RollbackComplete,
+    UpdateInProgress,
+    UpdateFailed,
+    UpdateCompleteCleanupInProgress,
+    UpdateComplete,
+    UpdateRollbackInProgress,
+    UpdateRollbackFailed,
+    UpdateRollbackCompleteCleanupInProgress,
+    UpdateRollbackComplete,
+    DeleteInProgress,
+    DeleteFailed,
+    DeleteComplete,
+    DeleteSkipped,
+}
+
+impl Status {
+    /// Returns whether a stack in this status needs a runner.
+    pub(super) fn is_running(self) -> bool {
+        self.is_rollback()
+            || matches!(
+                self,
+                Self::CreateInProgress
+                    | Self::UpdateInProgress
+                    | Self::UpdateCompleteCleanupInProgress
+                    | Self::DeleteInProgress
+            )
+    }
+
+    /// Returns whether an operation has failed without a rollback.
+    pub(super) fn has_failed_changes(self) -> bool {
+        matches!(self, Self::CreateFailed | Self::UpdateFailed)
+    }
+
+    pub(super) fn is_rollback(self) -> bool {
+        matches!(
+            self,
+            Self::RollbackInProgress | Self::UpdateRollbackInProgress | Self::UpdateRollbackCompleteCleanupInProgress
+        )
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(out)
+    }
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Stack {
+    /// The UUID at the end of `id`. It starts the key of each of the stack's rows.
+    pub(super) key: String,
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) region: String,
+    pub(super) status: Status,
+    pub(super) reason: Option<String>,
+    /// Whether a request has interrupted the runner, which has yet to add the event for `status`.
+    pub(super) lacks_event: bool,
+    pub(super) created_ms: u64,
+    pub(super) updated_ms: Option<u64>,
+    pub(super) deleted_ms: Option<u64>,
+    pub(super) termination_protection: bool,
+    /// The settings of the creation. Terraform replaces a stack if they appear to change.
+    pub(super) disable_rollback: bool,
+    pub(super) timeout_minutes: Option<u32>,
+    /// The version that is deployed, or is being deployed.
+    pub(super) version: Version,
+    /// The version to which an update rolls back.
+    pub(super) previous: Option<Version>,
+    /// Counts the states to which a rollback could return. A rollback undoes what has the current number.
+    pub(super) epoch: u64,
+    pub(super) operation: StackOperation,
+    pub(super) outputs: Vec<Output>,
+}
+
+/// The settings of one creation or update.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Version {
+    /// The ID of the [`Definition`].
+    pub(super) definition: String,
+    pub(super) description: Option<String>,
+    pub(super) parameters: BTreeMap<String, ParameterValue>,
+    pub(super) tags: BTreeMap<String, String>,
+    pub(super) capabilities: Vec<String>,
+    /// Only reported. A stack always has its caller's rights.
+    pub(super) role_arn: Option<String>,
+    pub(super) imports: BTreeSet<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ParameterValue {
+    pub(super) value: String,
+    /// The value of the SSM parameter that `value` names.
+    pub(super) resolved: Option<String>,
+    pub(super) no_echo: bool,
+}
+
+impl ParameterValue {
+    /// Masks a `NoEcho` value. Viewers see no value, because any parameter can be a function variable.
+    pub(super) fn masked_for(&self, caller: &StackCaller) -> Self {
+        if caller.is_deployer() && !self.no_echo {
+            self.clone()
+        } else {
+            Self { value: MASK.to_owned(), resolved: None, no_echo: true }
+        }
+    }
+
+    pub(super) fn effective(&self) -> &str {
+        self.resolved.as_deref().unwrap_or(&self.value)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Definition {
+    pub(super) original: String,
+    /// The template after includes and transforms, so that a new leader needs neither.
+    pub(super) processed: Value,
+}
+
+/// The running or last operation of a stack.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct StackOperation {
+    pub(super) id: String,
+    pub(super) actor: String,
+    /// The caller's identity, until the operation ends.
+    pub(super) identity: Vec<u8>,
+    /// The generation of the configuration. It differs after a restore.
+    pub(super) generation: String,
+    pub(super) started_ms: u64,
+    pub(super) token: Option<String>,
+    pub(super) change_set: Option<String>,
+    pub(super) on_failure: OnFailure,
+    pub(super) retain_except_on_create: bool,
+    /// The logical IDs that a deletion retains or a rollback skips.
+    pub(super) skipped: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub(super) enum OnFailure {
+    #[default]
+    Rollback,
+    DoNothing,
+    Delete,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Output {
+    pub(super) key: String,
+    pub(super) value: String,
+    pub(super) description: Option<String>,
+    pub(super) export_name: Option<String>,
+    /// Whether the value may reveal a secret or a function variable.
+    pub(super) is_sensitive: bool,
+}
+
+impl Output {
+    pub(super) fn value_for(&self, caller: &StackCaller) -> &str {
+        if self.is_sensitive && !caller.is_deployer() { MASK } else { &self.value }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Export {
+    pub(super) stack_id: String,
+    pub(super) stack_name: String,
+    pub(super) output: Output,
+}
+
+/// One physical resource. During a replacement, a logical ID has two.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Instance {
+    /// Also the suffix of generated names.
+    pub(super) id: String,
+    pub(super) logical_id: String,
+    pub(super) resource_type: String,
+    /// Whether the resource stands for an outside one that the stack did not create.
+    pub(super) is_mapped: bool,
+    /// Orders the stack's instances by age.
+    pub(super) sequence: u64,
+    pub(super) created_epoch: u64,
+    pub(super) status: Status,
+    pub(super) reason: Option<String>,
+    pub(super) updated_ms: u64,
+    pub(super) physical: Option<Physical>,
+    /// The key of the row that the creation wrote.
+    pub(super) row_key: Option<Vec<String>>,
+    /// The settings of the creation, or of the last complete update.
+    pub(super) settings: Settings,
+    /// The settings of an update that is running, or that failed halfway.
+    pub(super) attempt: Option<Settings>,
+    /// An epoch, and the settings before the first update in it.
+    pub(super) previous: Option<(u64, Settings)>,
+}
+
+impl Instance {
+    pub(super) fn owner(&self, stack: &Stack) -> StackOwner {
+        StackOwner::new(&stack.key, &self.id, &self.logical_id)
+    }
+
+    /// Returns whether the creation is complete and the deletion has not started.
+    pub(super) fn is_usable(&self) -> bool {
+        matches!(
+            self.status,
+            Status::CreateComplete | Status::UpdateInProgress | Status::UpdateFailed | Status::UpdateComplete
+        )
+    }
+
+    pub(super) fn physical_id(&self) -> &str {
+        self.physical.as_ref().map_or("", |physical| &physical.id)
+    }
+}
+
+/// A resource's entry in the template, evaluated.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Settings {
+    /// The properties, with dynamic references as written.
+    pub(super) declared: Properties,
+    /// The resolved form of each string that contains a dynamic reference.
+    pub(super) resolved: BTreeMap<String, String>,
+    pub(super) secrets: Secrets,
+    pub(super) dependencies: BTreeSet<String>,
+    pub(super) on_delete: Retention,
+    pub(super) on_replace: Retention,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Retention {
+    #[default]
+    Delete,
+    Retain,
+    RetainExceptOnCreate,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Event {
+    pub(super) number: u64,
+    pub(super) time_ms: u64,
+    pub(super) logical_id: String,
+    pub(super) physical_id: String,
+    pub(super) resource_type: String,
+    pub(super) status: Status,
+    pub(super) reason: Option<String>,
+    pub(super) token: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct ChangeSet {
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) description: Option<String>,
+    pub(super) token: Option<String>,
+    pub(super) created_ms: u64,
+    pub(super) on_failure: Option<OnFailure>,
+    pub(super) version: Version,
+    /// `None` if executing the change set would have no effect.
+    pub(super) changes: Option<Vec<Change>>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Change {
+    pub(super) action: ChangeAction,
+    pub(super) logical_id: String,
+    pub(super) physical_id: Option<String>,
+    pub(super) resource_type: String,
+    /// Each modified property, and whether it replaces the resource.
+    pub(super) properties: BTreeMap<String, bool>,
+}
+
+impl Change {
+    pub(super) fn is_replacement(&self) -> bool {
+        self.properties.values().any(|replaces| *replaces)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum ChangeAction {
+    Add,
+    Modify,
+    Remove,
+}

@@ -1,0 +1,199 @@
+//! The state of one runner, and its commits.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use sluice_proto::raft::{RowChange, RowRef, Table};
+
+use crate::{
+    error::{OperationError, Result},
+    stacks::{
+        context::{Context, Engine},
+        evaluation::find_type,
+        record::{Event, Instance, Stack, Status},
+        resource_type::{ResourceType, StepError},
+        store::{CONFLICT_RETRIES_MAX, INSTANCE, State, Transaction, is_conflict},
+    },
+};
+
+/// How often a phase is repeated before an unavailable service fails the resource.
+const RETRIES_MAX: u32 = 3;
+pub(super) const REASON_CHARS_MAX: usize = 2_000;
+
+/// Runs one phase of a stack's operation, such as its rollback.
+///
+/// An `Err` from a method interrupts the run. A resource's failure is not an error: it is recorded.
+pub(super) struct Run {
+    pub(super) engine: Engine,
+    pub(super) stack: Arc<Stack>,
+    /// The instances of each logical ID, oldest first.
+    pub(super) instances: BTreeMap<String, Vec<Instance>>,
+    pub(super) last_sequence: u64,
+    stack_version: u64,
+    lease: String,
+    retries: u32,
+}
+
+impl Run {
+    /// Takes the stack's lease and loads its state. Returns `None` if the stack has no operation.
+    pub(super) async fn start(engine: &Engine, key: &str, retries: u32) -> Result<Option<Self>> {
+        let running =
+            |state: &State| -> Result<_> { Ok(state.stack_by_key(key)?.filter(|stack| stack.status.is_running())) };
+        let state = State(engine.store().fresh_snapshot().await?);
+        if running(&state)?.is_none() {
+            return Ok(None);
+        }
+        let (lease, change) = state.0.take_lease(key);
+        engine.store().commit(vec![change]).await?;
+        // No former runner can commit from here on, so the receipts are final.
+        let state = State(engine.store().fresh_snapshot().await?);
+        let Some(stack) = running(&state)? else { return Ok(None) };
+        let (mut instances, mut last_sequence) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        for mut instance in state.instances(&stack)? {
+            apply_receipt(&state, &stack, &mut instance, Precedence::Receipt)?;
+            last_sequence = instance.sequence;
+            instances.entry(instance.logical_id.clone()).or_default().push(instance);
+        }
+        let (stack_version, stack) = (state.version(Table::Stack, &[key]), Arc::new(stack));
+        Ok(Some(Self { engine: engine.clone(), stack, instances, last_sequence, stack_version, lease, retries }))
+    }
+
+    /// Returns the instance that a logical ID refers to.
+    pub(super) fn current(&self, logical_id: &str) -> Option<&Instance> {
+        self.instances.get(logical_id)?.iter().rfind(|instance| instance.is_usable())
+    }
+
+    pub(super) fn context(&self, instance: &Instance) -> Result<Context> {
+        let table = type_of(instance).ok().and_then(ResourceType::table);
+        Context::new(&self.engine, &self.stack, &self.lease, instance, table)
+    }
+
+    /// Fails with `Cancelled` if a request has changed the stack since the run started.
+    pub(super) fn check_unchanged(&self, state: &State) -> Result<()> {
+        if state.version(Table::Stack, &[&self.stack.key]) == self.stack_version {
+            return Ok(());
+        }
+        Err(tonic::Status::cancelled("a request has changed the stack").into())
+    }
+
+    /// Commits a transaction, if this run still has the lease.
+    async fn commit<T>(&self, build: impl Fn(&mut Transaction) -> Result<T>) -> Result<T> {
+        let mut retries = 0;
+        loop {
+            let mut transaction = Transaction::new(self.engine.state()?);
+            transaction.rows.push(transaction.state.0.renew_lease(&self.stack.key, &self.lease)?);
+            let result = build(&mut transaction)?;
+            match self.engine.store().commit(transaction.rows).await {
+                Err(error) if is_conflict(&error) && retries < CONFLICT_RETRIES_MAX => retries += 1,
+                committed => return Ok(committed.map(|()| result)?),
+            }
+        }
+    }
+
+    /// Ends the phase: edits the stack and sets its status.
+    pub(super) async fn transition(
+        &self,
+        status: Status,
+        reason: Option<String>,
+        edit: impl Fn(&mut Transaction, &mut Stack) -> Result<()>,
+    ) -> Result<()> {
+        self.commit(|transaction| {
+            self.check_unchanged(&transaction.state)?;
+            let mut stack = Stack::clone(&self.stack);
+            edit(transaction, &mut stack)?;
+            transaction.prune(&stack, |_| status != Status::DeleteComplete)?;
+            let reason = reason.as_ref().map(|reason| reason.chars().take(REASON_CHARS_MAX).collect());
+            transaction.set_status(&mut stack, status, reason)
+        })
+        .await
+    }
+
+    /// Stores an instance, or removes a deleted one. With `event`, sets its status and adds an event.
+    pub(super) async fn save(
+        &mut self,
+        instance: &mut Instance,
+        event: Option<(Status, Option<String>)>,
+    ) -> Result<()> {
+        let is_removed = matches!(event, Some((Status::DeleteComplete | Status::DeleteSkipped, _)));
+        let (stack, unsaved) = (&*self.stack, &*instance);
+        let saved = self.commit(|transaction| {
+            let mut instance = unsaved.clone();
+            let receipt = apply_receipt(&transaction.state, stack, &mut instance, Precedence::Instance)?;
+            transaction.rows.extend(receipt);
+            if let Some((status, reason)) = event.clone() {
+                (instance.status, instance.reason, instance.updated_ms) =
+                    (status, reason.clone(), transaction.state.0.now_ms());
+                let (logical_id, resource_type) = (instance.logical_id.clone(), instance.resource_type.clone());
+                let physical_id = instance.physical_id().to_owned();
+                transaction.add_event(
+                    stack,
+                    Event { logical_id, physical_id, resource_type, status, reason, ..Event::default() },
+                )?;
+            }
+            if is_removed {
+                transaction.delete(stack, INSTANCE, &instance.id);
+                let released = own_row(&instance).map(|row| transaction.state.0.release(&instance.owner(stack), &row));
+                transaction.rows.extend(released.into_iter().flatten());
+            } else {
+                transaction.put(stack, INSTANCE, &instance.id, &instance);
+            }
+            Ok(instance)
+        });
+        *instance = saved.await?;
+        let siblings = self.instances.entry(instance.logical_id.clone()).or_default();
+        siblings.retain(|other| other.id != instance.id);
+        siblings.extend((!is_removed).then(|| instance.clone()));
+        siblings.sort_by_key(|instance| instance.sequence);
+        Ok(())
+    }
+
+    /// Interrupts the run if `error` may be temporary, so that the next run repeats the step.
+    pub(super) fn retry_if_transient(&self, error: &StepError, message: &str) -> Result<()> {
+        if error.is_transient() && self.retries < RETRIES_MAX {
+            return Err(OperationError::from(tonic::Status::unavailable(message)));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the current step on `instance` has changed the configuration.
+    pub(super) fn has_receipt(&self, instance: &Instance) -> Result<bool> {
+        Ok(self.engine.state()?.0.receipt(&instance.owner(&self.stack)).is_some())
+    }
+
+    /// Returns whether the instance's object was deleted, even if another one has its name now.
+    pub(super) fn is_lost(&self, instance: &Instance) -> Result<bool> {
+        let Some(row) = own_row(instance) else { return Ok(false) };
+        Ok(self.engine.state()?.0.owner(row.table(), &row.key) != Some(instance.owner(&self.stack)))
+    }
+}
+
+pub(super) fn type_of(instance: &Instance) -> Result<&'static dyn ResourceType, StepError> {
+    find_type(&instance.resource_type, &instance.logical_id, instance.is_mapped)
+        .ok_or_else(|| StepError::new(format!("The leader's release does not support {}", instance.resource_type)))
+}
+
+fn own_row(instance: &Instance) -> Option<RowRef> {
+    Some(RowRef { table: type_of(instance).ok()?.table()?.into(), key: instance.row_key.clone()? })
+}
+
+/// The source that has the newer state of a physical resource.
+#[derive(PartialEq, Eq)]
+enum Precedence {
+    Receipt,
+    Instance,
+}
+
+/// Copies the result of a step's committed change into the instance. Returns the change that deletes the receipt.
+fn apply_receipt(
+    state: &State,
+    stack: &Stack,
+    instance: &mut Instance,
+    newer: Precedence,
+) -> Result<Option<RowChange>> {
+    let Some((receipt, deletion)) = state.0.receipt(&instance.owner(stack)) else { return Ok(None) };
+    instance.row_key.get_or_insert(receipt.key);
+    if let Some(result) = receipt.result.filter(|_| newer == Precedence::Receipt || instance.physical.is_none()) {
+        instance.physical = Some(state.open(&STANDARD.decode(result).unwrap_or_default())?);
+    }
+    Ok(Some(deletion))
+}

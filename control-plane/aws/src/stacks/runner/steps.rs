@@ -1,0 +1,226 @@
+//! Creates, updates and deletes one resource. Each step records its intent, makes its calls, and records the result.
+
+use std::time::Duration;
+
+use sluice_cloudformation::Resource;
+use sluice_model::ids::id_from_random;
+
+use super::run::{REASON_CHARS_MAX, Run, type_of};
+use crate::{
+    error::Result,
+    stacks::{
+        errors::template_error,
+        evaluation::Evaluation,
+        outside,
+        record::{Instance, Settings, Status},
+        resource_type::{Properties, StepError},
+    },
+};
+
+/// The time limit of one step. An outside table with indexes can take many minutes.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3_600);
+const INSTANCE_ID_CHARS: usize = 12;
+const REPLACEMENT: &str = "Requested update requires the creation of a new physical resource; hence creating one.";
+const LOST: &str = "The resource was deleted outside the stack";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Succeeded,
+    Failed,
+}
+
+impl Run {
+    /// Brings one resource to the state that the template describes.
+    pub(super) async fn converge(&mut self, evaluation: &Evaluation, resource: &Resource) -> Result<Outcome> {
+        let current = self.current(&resource.logical_id).cloned();
+        let mut new = self.new_instance(resource);
+        let prepared = self.prepare(evaluation, resource, current.as_ref(), &mut new).await;
+        match (prepared, current) {
+            (Err(mut error), Some(mut current)) => {
+                error.message = new.settings.redact(&error.message);
+                self.fail(&mut current, Status::UpdateFailed, &error).await
+            }
+            (Err(error), None) => self.fail(&mut new, Status::CreateFailed, &error).await,
+            (Ok(false), Some(current)) => self.update(current, new.settings).await,
+            (Ok(_), current) => self.create(new, current.map(|_| REPLACEMENT.to_owned())).await,
+        }
+    }
+
+    fn new_instance(&mut self, resource: &Resource) -> Instance {
+        self.last_sequence += 1;
+        Instance {
+            id: id_from_random(uuid::Uuid::new_v4().as_bytes(), INSTANCE_ID_CHARS).to_ascii_uppercase(),
+            logical_id: resource.logical_id.clone(),
+            resource_type: resource.resource_type.clone(),
+            is_mapped: outside::mapping(resource).is_some(),
+            sequence: self.last_sequence,
+            created_epoch: self.stack.epoch,
+            ..Instance::default()
+        }
+    }
+
+    /// Evaluates and checks the settings of `new`. Returns whether they need a new physical resource.
+    async fn prepare(
+        &self,
+        evaluation: &Evaluation,
+        resource: &Resource,
+        current: Option<&Instance>,
+        new: &mut Instance,
+    ) -> Result<bool, StepError> {
+        let properties =
+            evaluation.template.resolved_properties(resource, &evaluation.values).map_err(template_error)?;
+        new.settings = evaluation.settings(resource, properties);
+        // As in CloudFormation, dynamic references are resolved again only when the resource changes.
+        if let Some(old) = current.map(|current| &current.settings).filter(|old| old.declared == new.settings.declared)
+        {
+            new.settings.resolved.clone_from(&old.resolved);
+            new.settings.secrets.extend(old.secrets.iter());
+            return Ok(false);
+        }
+        if !new.settings.references().is_empty() {
+            let client = self.context(new)?.outside()?;
+            Box::pin(new.settings.resolve(&client)).await?;
+        }
+        let resource_type = type_of(new)?;
+        let problems = resource_type.check(&new.settings.properties());
+        if !problems.is_empty() {
+            let problems: Vec<_> = problems.iter().map(|(path, problem)| format!("[{path}] {problem}")).collect();
+            return Err(StepError::new(format!("Properties validation failed: {}", problems.join("; "))));
+        }
+        let Some(current) = current else { return Ok(true) };
+        // A new value behind an unchanged reference must not rename the resource in place.
+        let [old, target] = [&current.settings, &new.settings]
+            .map(|one| Settings { declared: one.properties(), ..Settings::default() });
+        let differences = old.differences(&target, resource_type);
+        let replaces = differences.values().any(|replaces| *replaces);
+        let is_same_name = |name: &str| target.declared.contains_key(name) && !differences.contains_key(name);
+        if replaces && resource_type.name_property().is_some_and(is_same_name) {
+            return Err(StepError::new(format!(
+                "CloudFormation cannot update a stack when a custom-named resource requires replacing. Rename {} and update \
+                 the stack again.",
+                current.physical_id()
+            )));
+        }
+        Ok(replaces)
+    }
+
+    async fn create(&mut self, mut instance: Instance, reason: Option<String>) -> Result<Outcome> {
+        for other in self.instances.get(&instance.logical_id).cloned().unwrap_or_default() {
+            let is_same =
+                other.resource_type == instance.resource_type && other.settings.declared == instance.settings.declared;
+            if other.status == Status::CreateInProgress && is_same {
+                instance = other;
+            } else if !other.is_usable() {
+                // The remains of a failed step may hold the name.
+                self.delete(other).await?;
+            }
+        }
+        if instance.status != Status::CreateInProgress {
+            self.save(&mut instance, Some((Status::CreateInProgress, reason))).await?;
+        }
+        let (context, properties) = (self.context(&instance)?, instance.settings.properties());
+        if instance.physical.is_none() {
+            match limited(async { type_of(&instance)?.create(&context, &properties).await }).await {
+                Ok(physical) => instance.physical = Some(physical),
+                Err(error) => return self.fail(&mut instance, Status::CreateFailed, &error).await,
+            }
+            if !self.has_receipt(&instance)? {
+                self.save(&mut instance, None).await?;
+            }
+        }
+        let completed = limited(async {
+            type_of(&instance)?.complete(&context, instance.physical.get_or_insert_default(), &properties).await
+        });
+        match completed.await {
+            Ok(()) => self.succeed(&mut instance, Status::CreateComplete).await,
+            Err(error) => self.fail(&mut instance, Status::CreateFailed, &error).await,
+        }
+    }
+
+    /// Updates a resource in place. First undoes an unfinished update to other settings.
+    pub(super) async fn update(&mut self, mut instance: Instance, target: Settings) -> Result<Outcome> {
+        if instance.previous.as_ref().is_none_or(|(epoch, _)| *epoch != self.stack.epoch) {
+            instance.previous = Some((self.stack.epoch, instance.settings.clone()));
+        }
+        let (old, new) = (instance.settings.properties(), target.properties());
+        if instance.attempt.is_none() && old == new {
+            let is_changed = std::mem::replace(&mut instance.settings, target) != instance.settings;
+            if !matches!(instance.status, Status::CreateComplete | Status::UpdateComplete) {
+                return self.succeed(&mut instance, Status::UpdateComplete).await;
+            } else if is_changed {
+                self.save(&mut instance, None).await?;
+            }
+            return Ok(Outcome::Succeeded);
+        }
+        if self.is_lost(&instance)? {
+            let error = StepError::new(format!("{LOST}; give it a new logical ID to create it again"));
+            return self.fail(&mut instance, Status::UpdateFailed, &error).await;
+        }
+        let is_untouched = instance.attempt.is_none();
+        let attempted = instance.attempt.get_or_insert_with(|| target.clone()).properties();
+        let event = (instance.status != Status::UpdateInProgress).then_some((Status::UpdateInProgress, None));
+        self.save(&mut instance, event).await?;
+        let mut result = Ok(());
+        if attempted != new {
+            result = self.call_update(&mut instance, &attempted, &old).await;
+            if result.is_ok() && old != new {
+                instance.attempt = Some(target.clone());
+                self.save(&mut instance, None).await?;
+            }
+        }
+        if result.is_ok() && old != new {
+            result = self.call_update(&mut instance, &old, &new).await;
+        }
+        let Err(mut error) = result else {
+            (instance.settings, instance.attempt) = (target, None);
+            return self.succeed(&mut instance, Status::UpdateComplete).await;
+        };
+        error.message = target.redact(&error.message);
+        // An update without effect needs no rollback, which would fail as well if the caller lacks the permission.
+        let may_have_effect = error.is_transient()
+            || self.has_receipt(&instance)?
+            || (outside::find(&instance.resource_type).is_some() && !error.is_denied());
+        if is_untouched && !may_have_effect {
+            instance.attempt = None;
+        }
+        self.fail(&mut instance, Status::UpdateFailed, &error).await
+    }
+
+    async fn call_update(&self, instance: &mut Instance, old: &Properties, new: &Properties) -> Result<(), StepError> {
+        let context = self.context(instance)?;
+        limited(type_of(instance)?.update(&context, instance.physical.get_or_insert_default(), old, new)).await
+    }
+
+    pub(super) async fn delete(&mut self, mut instance: Instance) -> Result<Outcome> {
+        if instance.status != Status::DeleteInProgress {
+            self.save(&mut instance, Some((Status::DeleteInProgress, None))).await?;
+        }
+        let is_lost = self.is_lost(&instance)?;
+        if let Some(physical) = instance.physical.as_ref().filter(|_| !is_lost) {
+            let (context, properties) = (self.context(&instance)?, instance.settings.properties());
+            let deleted = limited(async { type_of(&instance)?.delete(&context, physical, &properties).await }).await;
+            if let Some(error) = deleted.err().filter(|error| !error.is_not_found()) {
+                return self.fail(&mut instance, Status::DeleteFailed, &error).await;
+            }
+        }
+        let reason = is_lost.then(|| "The resource was already deleted".to_owned());
+        self.save(&mut instance, Some((Status::DeleteComplete, reason))).await.map(|()| Outcome::Succeeded)
+    }
+
+    pub(super) async fn succeed(&mut self, instance: &mut Instance, status: Status) -> Result<Outcome> {
+        self.save(instance, Some((status, None))).await.map(|()| Outcome::Succeeded)
+    }
+
+    async fn fail(&mut self, instance: &mut Instance, status: Status, error: &StepError) -> Result<Outcome> {
+        let all_settings = instance.attempt.iter().chain([&instance.settings]);
+        let reason = all_settings.fold(error.message.clone(), |text, settings| settings.redact(&text));
+        let reason: String = self.stack.version.secrets().redact(&reason).chars().take(REASON_CHARS_MAX).collect();
+        self.retry_if_transient(error, &reason)?;
+        self.save(instance, Some((status, Some(reason)))).await.map(|()| Outcome::Failed)
+    }
+}
+
+async fn limited<T>(step: impl Future<Output = Result<T, StepError>>) -> Result<T, StepError> {
+    let result = tokio::time::timeout(STEP_TIMEOUT, step).await;
+    result.unwrap_or_else(|_| Err(StepError::new("The resource did not stabilize within one hour")))
+}

@@ -1,0 +1,340 @@
+//! Reads and writes the records of stacks.
+//!
+//! A request's transaction depends on the version of the stack's row, and a runner's on its lease. While a stack has a runner,
+//! requests write only the stack's row and change sets, so the two rarely conflict.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Serialize, de::DeserializeOwned};
+use sluice_admin::{AdminError, Reason, STACK_ARTIFACTS, StackCaller, StackSnapshot};
+use sluice_model::{AwsAccount, ids::ACCOUNT_ID, part::key_is_valid};
+use sluice_proto::{
+    model::Account,
+    raft::{DeleteRow, PutRow, RowChange, RowRef, Table, row_change},
+};
+
+use super::{
+    errors::{invalid, stack_not_found},
+    record::{ChangeSet, Definition, Event, Export, Instance, STACK_TYPE, Stack, Status},
+};
+use crate::error::Result;
+
+/// The indexed names of stack rows.
+pub(super) const RUNNING: &str = "running";
+pub(super) const IDLE: &str = "idle";
+pub(super) const DELETED: &str = "deleted";
+
+/// The classes of records: the second part of their keys.
+pub(super) const INSTANCE: &str = "resource";
+pub(super) const CHANGE_SET: &str = "change-set";
+const EVENT: &str = "event";
+const DEFINITION: &str = "definition";
+
+/// The events that a stack retains: enough for the failed update of 500 resources and its rollback.
+const EVENTS_MAX: u64 = 2_500;
+/// More than the rows of one class that the other limits allow.
+const ROWS_MAX: usize = 1_000_000;
+/// Smaller records count toward the normal size limit of a command.
+const LARGE_RECORD_BYTES: usize = 16 * 1024;
+pub(super) const CONFLICT_RETRIES_MAX: usize = 16;
+
+/// Typed reads of one snapshot.
+pub(super) struct State(pub(super) StackSnapshot);
+
+impl State {
+    pub(super) async fn read_as(caller: &StackCaller) -> Result<Self> {
+        Ok(Self(caller.snapshot().await?))
+    }
+
+    pub(super) fn seal(&self, record: &impl Serialize) -> Vec<u8> {
+        self.0.key().seal_stack_data(&serde_json::to_vec(record).unwrap_or_default())
+    }
+
+    pub(super) fn open<T: DeserializeOwned>(&self, sealed: &[u8]) -> Result<T> {
+        let record = self.0.key().open_stack_data(sealed).and_then(|json| serde_json::from_slice(&json).ok());
+        Ok(record.ok_or_else(|| tonic::Status::data_loss("a stack record cannot be read; restore it from a backup"))?)
+    }
+
+    fn get<T: DeserializeOwned>(&self, table: Table, key: &[&str]) -> Result<Option<T>> {
+        let stored = key_is_valid(key).then(|| self.0.read(|view| view.get(table, key))).flatten();
+        stored.map(|stored| self.open(&stored.bytes)).transpose()
+    }
+
+    fn list<T: DeserializeOwned>(&self, table: Table, prefix: &[&str]) -> Result<Vec<T>> {
+        let page = self.0.read(|view| view.list(table, prefix, None, ROWS_MAX));
+        page.items.iter().map(|(_, stored)| self.open(&stored.bytes)).collect()
+    }
+
+    /// Returns the version of a row, or 0 if it does not exist.
+    pub(super) fn version(&self, table: Table, key: &[&str]) -> u64 {
+        self.0.read(|view| view.get(table, key)).map_or(0, |stored| stored.version)
+    }
+
+    pub(super) fn generation(&self) -> String {
+        self.0.read(|view| view.revision().generation.to_string())
+    }
+
+    pub(super) fn settings(&self) -> Account {
+        self.0.document(ACCOUNT_ID).unwrap_or_default()
+    }
+
+    pub(super) fn account(&self, region: Option<&str>) -> AwsAccount {
+        AwsAccount::from_document(&self.settings()).in_region(region)
+    }
+
+    /// Returns the keys of the stacks that are [`RUNNING`], [`IDLE`] or [`DELETED`].
+    pub(super) fn stack_keys(&self, group: &str) -> Vec<String> {
+        self.0.read(|view| view.by_name(Table::Stack, group)).into_iter().flatten().collect()
+    }
+
+    pub(super) fn stacks(&self) -> Result<Vec<Stack>> {
+        self.list(Table::Stack, &[])
+    }
+
+    pub(super) fn stack_by_key(&self, key: &str) -> Result<Option<Stack>> {
+        self.get(Table::Stack, &[key])
+    }
+
+    /// Finds a stack by its name or ID, and checks the request's IAM action on it. A deleted stack has no name.
+    pub(super) fn find(&self, caller: &StackCaller, name: &str) -> Result<Option<Stack>> {
+        let key = match name.rsplit_once('/') {
+            Some((_, key)) => key.to_owned(),
+            None => self.0.read(|view| view.by_unique(Table::Stack, &unique(name))).unwrap_or_default().concat(),
+        };
+        let stack = self.stack_by_key(&key)?.filter(|stack| stack.name == name || stack.id == name);
+        if let Some(stack) = &stack {
+            caller.check_stack(&self.0, &stack_arn(&self.account(None), &stack.name, &stack.key))?;
+        }
+        Ok(stack)
+    }
+
+    pub(super) fn require(&self, caller: &StackCaller, name: &str) -> Result<Stack> {
+        self.find(caller, name)?.ok_or_else(|| stack_not_found(name))
+    }
+
+    /// Returns all instances of a stack, oldest first.
+    pub(super) fn instances(&self, stack: &Stack) -> Result<Vec<Instance>> {
+        let mut instances: Vec<Instance> = self.list(Table::StackRecord, &[&stack.key, INSTANCE])?;
+        instances.sort_by_key(|instance| instance.sequence);
+        Ok(instances)
+    }
+
+    /// Returns one instance for each logical ID: the newest usable one, or else the newest.
+    pub(super) fn resources(&self, stack: &Stack) -> Result<BTreeMap<String, Instance>> {
+        let mut instances = self.instances(stack)?;
+        instances.sort_by_key(Instance::is_usable);
+        let mut resources = BTreeMap::new();
+        resources.extend(instances.into_iter().map(|instance| (instance.logical_id.clone(), instance)));
+        Ok(resources)
+    }
+
+    /// Returns a page of events, newest first, and the token of the next page.
+    pub(super) fn events(
+        &self,
+        stack: &Stack,
+        token: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<Event>, Option<String>)> {
+        let before = token.map(str::parse).transpose().map_err(|_| invalid("The page token is not valid"))?;
+        let after = before.map(|number| vec![stack.key.clone(), EVENT.to_owned(), event_id(number)]);
+        let page =
+            self.0.read(|view| view.list(Table::StackRecord, &[stack.key.as_str(), EVENT], after.as_deref(), limit));
+        let events = page.items.iter().map(|(_, stored)| self.open(&stored.bytes)).collect::<Result<Vec<Event>>>()?;
+        let next = events.last().filter(|_| page.more).map(|event| event.number.to_string());
+        Ok((events, next))
+    }
+
+    pub(super) fn change_sets(&self, stack: &Stack) -> Result<Vec<ChangeSet>> {
+        self.list(Table::StackRecord, &[&stack.key, CHANGE_SET])
+    }
+
+    pub(super) fn definition(&self, stack: &Stack, id: &str) -> Result<Option<Definition>> {
+        self.get(Table::StackRecord, &[&stack.key, DEFINITION, id])
+    }
+
+    pub(super) fn export(&self, name: &str) -> Result<Option<Export>> {
+        self.get(Table::StackExport, &[&export_key(name)])
+    }
+
+    pub(super) fn exports(&self) -> Result<Vec<Export>> {
+        self.list(Table::StackExport, &[])
+    }
+
+    /// Returns the names of the stacks that import an export.
+    pub(super) fn importers(&self, name: &str) -> Result<Vec<String>> {
+        let rows = self.0.read(|view| view.refs_to(Table::StackExport, &[export_key(name)], ROWS_MAX));
+        let stacks = rows.iter().filter_map(|(_, key)| self.stack_by_key(&key.concat()).transpose());
+        stacks.map(|stack| Ok(stack?.name)).collect()
+    }
+}
+
+/// Changes of one stack's records, to commit atomically. Reads do not see them.
+pub(super) struct Transaction {
+    pub(super) state: State,
+    pub(super) rows: Vec<RowChange>,
+    /// The request's description in the audit trail.
+    pub(super) summary: String,
+    last_event: Option<u64>,
+}
+
+impl Transaction {
+    pub(super) fn new(state: State) -> Self {
+        Self { state, rows: Vec::new(), summary: String::new(), last_event: None }
+    }
+
+    /// Builds and commits the transaction of a request. Starts again after a concurrent change.
+    pub(super) async fn run<T>(caller: &StackCaller, mut build: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
+        caller.require_write()?;
+        let mut retries = 0;
+        loop {
+            let mut transaction = Self::new(State::read_as(caller).await?);
+            let result = build(&mut transaction)?;
+            if transaction.rows.is_empty() {
+                return Ok(result);
+            }
+            match caller.commit(transaction.summary, transaction.rows).await {
+                Err(error) if is_conflict(&error) && retries < CONFLICT_RETRIES_MAX => retries += 1,
+                committed => return Ok(committed.map(|()| result)?),
+            }
+        }
+    }
+
+    fn put_row(&mut self, table: Table, key: &[&str], document: Vec<u8>, options: PutRow) {
+        let (row, allow_large) = (Some(row(table, key)), document.len() > LARGE_RECORD_BYTES);
+        let put = PutRow { row, allow_large, document: document.into(), ..options };
+        self.rows.push(RowChange { kind: Some(row_change::Kind::Put(put)) });
+    }
+
+    fn delete_row(&mut self, row: RowRef) {
+        let delete = DeleteRow { row: Some(row), expected_version: None };
+        self.rows.push(RowChange { kind: Some(row_change::Kind::Delete(delete)) });
+    }
+
+    pub(super) fn put(&mut self, stack: &Stack, class: &str, id: &str, record: &impl Serialize) {
+        self.put_row(Table::StackRecord, &[&stack.key, class, id], self.state.seal(record), PutRow::default());
+    }
+
+    pub(super) fn delete(&mut self, stack: &Stack, class: &str, id: &str) {
+        self.delete_row(row(Table::StackRecord, &[&stack.key, class, id]));
+    }
+
+    /// Writes the stack's row, once per transaction. The row refers to its imports, so that they cannot be deleted.
+    pub(super) fn put_stack(&mut self, stack: &Stack) {
+        let imports: BTreeSet<_> = stack.previous.iter().chain([&stack.version]).flat_map(|one| &one.imports).collect();
+        let (group, unique) = match stack.status {
+            Status::DeleteComplete => (DELETED, Bytes::new()),
+            status => (if status.is_running() { RUNNING } else { IDLE }, unique(&stack.name)),
+        };
+        let options = PutRow {
+            name: group.to_owned(),
+            unique,
+            refs: imports.into_iter().map(|name| row(Table::StackExport, &[&export_key(name)])).collect(),
+            expected_version: Some(self.state.version(Table::Stack, &[&stack.key])),
+            ..PutRow::default()
+        };
+        self.put_row(Table::Stack, &[&stack.key], self.state.seal(stack), options);
+    }
+
+    /// Sets the stack's status, adds the event, and writes the stack's row.
+    pub(super) fn set_status(&mut self, stack: &mut Stack, status: Status, reason: Option<String>) -> Result<()> {
+        (stack.status, stack.reason, stack.lacks_event) = (status, reason.clone(), false);
+        if !status.is_running() {
+            stack.operation.identity.clear();
+        }
+        self.put_stack(stack);
+        let (logical_id, physical_id, resource_type) = (stack.name.clone(), stack.id.clone(), STACK_TYPE.to_owned());
+        self.add_event(stack, Event { logical_id, physical_id, resource_type, status, reason, ..Event::default() })
+    }
+
+    pub(super) fn add_event(&mut self, stack: &Stack, event: Event) -> Result<()> {
+        let newest = self.state.events(stack, None, 1)?.0.pop().unwrap_or_default();
+        let number = self.last_event.unwrap_or(newest.number) + 1;
+        self.last_event = Some(number);
+        // The SAM CLI skips events that are not later than the last one that it has seen.
+        let time_ms = self.state.0.now_ms().max(newest.time_ms + 1);
+        let event = Event { number, time_ms, token: stack.operation.token.clone(), ..event };
+        self.put(stack, EVENT, &event_id(number), &event);
+        if number > EVENTS_MAX {
+            self.delete(stack, EVENT, &event_id(number - EVENTS_MAX));
+        }
+        Ok(())
+    }
+
+    /// Stores a template, and protects its staged `artifacts` from eviction.
+    pub(super) fn put_definition(
+        &mut self,
+        stack: &Stack,
+        id: &str,
+        definition: &Definition,
+        artifacts: &BTreeSet<String>,
+    ) {
+        self.put(stack, DEFINITION, id, definition);
+        let options = PutRow { name: STACK_ARTIFACTS.to_owned(), ..PutRow::default() };
+        let list = serde_json::to_vec(artifacts).unwrap_or_default();
+        self.put_row(Table::StackRecord, &[&stack.key, STACK_ARTIFACTS, id], list, options);
+    }
+
+    /// Deletes the change sets that `retain` rejects, and the templates that are then unused.
+    pub(super) fn prune(&mut self, stack: &Stack, retain: impl Fn(&ChangeSet) -> bool) -> Result<()> {
+        let (retained, removed): (Vec<_>, Vec<_>) = self.state.change_sets(stack)?.into_iter().partition(retain);
+        removed.iter().for_each(|change_set| self.delete(stack, CHANGE_SET, &change_set.name));
+        let versions =
+            retained.iter().map(|change_set| &change_set.version).chain(&stack.previous).chain([&stack.version]);
+        let used: BTreeSet<_> = versions.map(|version| &version.definition).collect();
+        let stored = self
+            .state
+            .0
+            .read(|view| view.list(Table::StackRecord, &[stack.key.as_str(), STACK_ARTIFACTS], None, ROWS_MAX));
+        for id in stored.items.iter().filter_map(|(key, _)| key.last()).filter(|id| !used.contains(id)) {
+            self.delete(stack, DEFINITION, id);
+            self.delete(stack, STACK_ARTIFACTS, id);
+        }
+        Ok(())
+    }
+
+    pub(super) fn put_export(&mut self, name: &str, export: &Export, expected_version: Option<u64>) {
+        let options = PutRow { expected_version, ..PutRow::default() };
+        self.put_row(Table::StackExport, &[&export_key(name)], self.state.seal(export), options);
+    }
+
+    pub(super) fn delete_export(&mut self, name: &str) {
+        self.delete_row(row(Table::StackExport, &[&export_key(name)]));
+    }
+
+    /// Removes a deleted stack and its events.
+    pub(super) fn purge(&mut self, stack: &Stack) {
+        let records = self.state.0.read(|view| view.list(Table::StackRecord, &[&stack.key], None, ROWS_MAX));
+        records
+            .items
+            .into_iter()
+            .for_each(|(key, _)| self.delete_row(RowRef { table: Table::StackRecord.into(), key }));
+        self.delete_row(row(Table::Stack, &[&stack.key]));
+    }
+}
+
+/// Returns whether a transaction was rejected because its snapshot was outdated.
+pub(super) fn is_conflict(error: &AdminError) -> bool {
+    matches!(error.reason, Reason::VersionChanged | Reason::Conflict | Reason::NotFound | Reason::Referenced)
+}
+
+pub(super) fn stack_arn(account: &AwsAccount, name: &str, key: &str) -> String {
+    format!("arn:{}:cloudformation:{}:{}:stack/{name}/{key}", account.partition(), account.region(), account.id())
+}
+
+fn row(table: Table, key: &[&str]) -> RowRef {
+    RowRef { table: table.into(), key: key.iter().map(|part| (*part).to_owned()).collect() }
+}
+
+fn unique(stack_name: &str) -> Bytes {
+    Bytes::copy_from_slice(blake3::hash(stack_name.as_bytes()).as_bytes())
+}
+
+fn export_key(name: &str) -> String {
+    blake3::hash(name.as_bytes()).to_hex().to_string()
+}
+
+/// Returns an ID that sorts the newest event first.
+fn event_id(number: u64) -> String {
+    format!("{:016x}", u64::MAX - number)
+}
