@@ -23,6 +23,8 @@ class ControlNodes:
     def __init__(self, directory, stack, tls):
         self.directory = directory
         self.endpoints = []
+        self.processes = []
+        self._peers = []
         self.ca_file = directory / "control-0/identity/ca.pem" if tls else None
         self._admin_urls = []
         self._stack = stack
@@ -42,6 +44,8 @@ class ControlNodes:
         log = self._stack.enter_context(data.with_suffix(".log").open("w"))
         process = self._stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
         self._stack.callback(process.kill)
+        self.processes.append(process)
+        self._peers.append(peer)
         self._admin_urls.append(f"{scheme}://{admin}")
         self.endpoints.append(f"{scheme}://{http}")
 
@@ -57,6 +61,16 @@ class ControlNodes:
         token = self.directory / f"join-{len(self.endpoints)}.token"
         token.write_text(self.cli("cluster", "token", "create", "--role", "control")["token"])
         self.start_node("--join", self._admin_urls[0], "--join-token-file", token)
+
+    def leader(self):
+        """Waits until all nodes vote, and returns the index of the leader."""
+
+        def find():
+            states = {member["peerAddress"]: member["state"] for member in self.cli("cluster", "status")["members"]}
+            assert sorted(states.values()) == ["leader"] + ["voter"] * (len(self._peers) - 1)
+            return [states[peer] for peer in self._peers].index("leader")
+
+        return eventually(find, timeout=60)
 
     def run(self, *arguments, operator=None):
         """Runs a `sluice` command as an operator from `create_operator`, or as the first admin."""

@@ -1,0 +1,53 @@
+"""Measures the deployment of CloudFormation stacks on three control nodes with TLS: stacks.py PATH_OF_SLUICE [RUNS]. Needs boto3."""
+
+import os
+import statistics
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+os.environ["SLUICE_BINARY"] = str(Path(sys.argv[1]).resolve())
+sys.path.insert(0, str(Path(__file__).parents[1] / "aws"))
+
+from secure_cluster import start_control_nodes
+from stack_support import Stack, function, mock_api, ref, resource
+
+RUNS = int(sys.argv[2]) if len(sys.argv) > 2 else 3
+
+
+def template(size):
+    """Returns one REST API in which each path has a method, a function and its permission."""
+    resources = mock_api("bench")
+    for number in range(size):
+        name, path = f"Function{number}", f"Path{number}"
+        uri = {"Fn::Sub": f"arn:aws:apigateway:${{AWS::Region}}:lambda:path/2015-03-31/functions/${{{name}.Arn}}/invocations"}
+        method = {"HttpMethod": "GET", "AuthorizationType": "NONE", "Integration": {"Type": "AWS_PROXY", "IntegrationHttpMethod": "POST", "Uri": uri}}
+        resources |= {
+            name: function(name),
+            f"Permission{number}": resource("Lambda::Permission", FunctionName=ref(name), Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com"),
+            path: resource("ApiGateway::Resource", RestApiId=ref("Api"), ParentId={"Fn::GetAtt": ["Api", "RootResourceId"]}, PathPart=path),
+            f"Get{number}": resource("ApiGateway::Method", RestApiId=ref("Api"), ResourceId=ref(path), **method),
+        }
+    resources = dict(list(resources.items())[:size])
+    resources["Deploymentbench"]["DependsOn"] = [name for name in resources if name.startswith("Get")]
+    return resources
+
+
+def measure(client, size):
+    """Returns the seconds from the request to the last event, for the creation and the deletion."""
+    stack, resources, seconds = Stack(client), template(size), []
+    for operation in [lambda: stack.create(resources), stack.delete]:
+        start = time.time()
+        seconds.append(operation().events()[-1]["Timestamp"].timestamp() - start)
+    return seconds
+
+
+with tempfile.TemporaryDirectory() as directory, start_control_nodes(Path(directory), count=3) as nodes:
+    nodes.leader()
+    cloudformation = nodes.client("cloudformation", nodes.create_user("bench", "deployer"))
+    runs = [{size: measure(cloudformation, size) for size in (10, 50, 500)} for _ in range(RUNS)]
+    for index, verb in enumerate(["create", "delete"]):
+        medians = {size: statistics.median(run[size][index] for run in runs) for size in runs[0]}
+        print(verb, ", ".join(f"{size} resources {median:.2f} s" for size, median in medians.items()), f"500/50: {medians[500] / medians[50]:.1f}", sep="; ")
+    print("targets: create 10 resources in under 3 s; 500/50 at most 12")
