@@ -111,8 +111,8 @@ def test_only_this_clusters_connection_urls_are_redirected(tmp_path, addon_env):
     aws_client = python_layer("awslambdaric", "runtime_client", "simplejson", "snapshot_restore_py")
     aws_client = {name.removeprefix("python/"): content for name, content in aws_client.items()}
     functions = [
-        ("python", "python3.99", {"app.py": PYTHON, "awslambdaric.py": "raise ImportError"}),
-        ("aws-client", "python3.99", aws_client | {"app.py": PYTHON + "import sys; assert 'awslambdaric.bootstrap' in sys.modules"}),
+        ("python", f"python3.{sys.version_info.minor}", {"app.py": PYTHON, "awslambdaric.py": "raise ImportError"}),
+        ("aws-client", f"python3.{sys.version_info.minor}", aws_client | {"app.py": PYTHON + "import sys; assert 'awslambdaric.bootstrap' in sys.modules"}),
         ("nodejs", "nodejs20.x", {"app.mjs": NODEJS}),
     ]
     with (

@@ -93,7 +93,7 @@ def test_a_function_gets_only_a_marked_credential(control, client):
 
 
 def test_a_temporary_key_is_refreshed_while_idle_and_own_variables_win(control, client, key_source):
-    control.cli("credential", "create", "app", "--source", "container", "--for-functions", "--endpoint", "sqs=http://127.0.0.1:1")
+    control.cli("credential", "create", "app", "--source", "EcsContainer", "--for-functions", "--endpoint", "sqs=http://127.0.0.1:1")
     create_function(client, "app", CODE)
     assert invoke(client, "app")["AWS_SESSION_TOKEN"] == "token"
 
