@@ -109,7 +109,7 @@ fn text_that_stays_unresolved_and_unused_parameters_are_warnings() {
     let (value, warnings) = resolve_with(yaml, &parameters(&[("AWS::region", "x")]));
     assert_eq!(value, Some(json!(["${AWS::StackName}", "{{resolve:ssm:key}}"])));
     let codes: Vec<_> = warnings.iter().map(|warning| &*warning.code).collect();
-    assert_eq!(codes, ["variable-unresolved", "variable-unresolved", "parameter-unused"]);
+    assert_eq!(codes, ["variable-unresolved", "parameter-unused"]);
 }
 
 #[test]

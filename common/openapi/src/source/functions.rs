@@ -175,7 +175,6 @@ impl Resolver<'_> {
             let hint = "add the closing `}`, or write `${!` for a literal `${`";
             self.report(Diagnostic::warning("variable-unresolved", "", message).hint(hint));
         }
-        self.warn_of_dynamic_reference(&text);
         Some(text.into())
     }
 
@@ -184,7 +183,6 @@ impl Resolver<'_> {
         if !text.contains('{') {
             return text;
         }
-        self.warn_of_dynamic_reference(&text);
         let mut pieces = text.split("${AWS::");
         let mut replaced = pieces.next().unwrap_or_default().to_owned();
         for piece in pieces {
@@ -205,14 +203,6 @@ impl Resolver<'_> {
             }
         }
         replaced
-    }
-
-    fn warn_of_dynamic_reference(&mut self, text: &str) {
-        if text.contains("{{resolve:") {
-            let message = "the dynamic reference `{{resolve:...}}` is not resolved and is left as written";
-            let hint = "replace it with a Ref, and pass the value with --parameter";
-            self.report(Diagnostic::warning("variable-unresolved", "", message).hint(hint));
-        }
     }
 }
 
