@@ -8,7 +8,16 @@ import boto3
 import pytest
 from aws_proxy import aws_proxy, code_path
 from harness import ACCOUNT, REGION, archive, start_cluster
-from lambda_support import ROLE, code, create_function, definition, deploy, expect, invoke, unique
+from lambda_support import (
+    ROLE,
+    code,
+    create_function,
+    definition,
+    deploy,
+    expect,
+    invoke,
+    unique,
+)
 from migrate_support import migrate, run
 
 
