@@ -2,7 +2,7 @@
 # Installs the clients, linters and older releases that tests use, under SLUICE_CACHE. Source it after deploy/toolchain.sh.
 
 # Tests talk to loopback only.
-export AWS_EC2_METADATA_DISABLED=true
+export AWS_EC2_METADATA_DISABLED=true SAM_CLI_TELEMETRY=0 CDK_DISABLE_CLI_TELEMETRY=true
 
 # Prints the cache directory for a list of packages. Changing a version changes the directory.
 sluice_tool_directory() {
@@ -65,16 +65,26 @@ sluice_helm() {
     [[ "$PATH" == "$prefix/bin:"* ]] || export PATH="$prefix/bin:$PATH"
 }
 
-# Installs version 1 of the AWS CLI, and sets AWSCLI_1 to its launcher. It needs another botocore than the tests, so only
-# the launcher has it in PYTHONPATH.
-sluice_aws_cli() {
+# Installs the package $1, and prints the path of a launcher named $3 that runs its module $2. Only the launcher has the package in PYTHONPATH.
+sluice_python_launcher() {
     local packages python
-    packages=$(PYTHONPATH='' && sluice_pip awscli==1.46.3 >&2 && echo "$PYTHONPATH") || return 1
-    python=$(python3 -c 'import sys; print(sys.executable)')
-    export AWSCLI_1="$packages/aws"
-    [ ! -x "$AWSCLI_1" ] || return 0
-    printf '#!/usr/bin/env bash\nPYTHONPATH=%q exec %q -m awscli "$@"\n' "$packages" "$python" >"$AWSCLI_1"
-    chmod +x "$AWSCLI_1"
+    packages=$(PYTHONPATH='' && sluice_pip "$1" >&2 && echo "$PYTHONPATH") || return 1
+    if [ ! -x "$packages/$3" ]; then
+        python=$(python3 -c 'import sys; print(sys.executable)')
+        printf '#!/usr/bin/env bash\nPYTHONPATH=%q exec %q -m %q "$@"\n' "$packages" "$python" "$2" >"$packages/$3"
+        chmod +x "$packages/$3"
+    fi
+    echo "$packages/$3"
+}
+
+# Installs version 1 of the AWS CLI, and sets AWSCLI_1 to its launcher. It needs another botocore than the tests.
+sluice_aws_cli() {
+    AWSCLI_1=$(sluice_python_launcher awscli==1.46.3 awscli aws) && export AWSCLI_1
+}
+
+# Installs the SAM CLI, and sets SAM_CLI to its launcher. Like the AWS CLI, it needs its own botocore.
+sluice_sam_cli() {
+    SAM_CLI=$(sluice_python_launcher aws-sam-cli==1.170.0 samcli sam) && export SAM_CLI
 }
 
 # Installs the Autobahn WebSocket test suite, which needs Python 2.7, and prints its directory.
@@ -91,6 +101,7 @@ sluice_quick_tools() {
     sluice_helm || true
     sluice_pip boto3==1.45.8 botocore==1.45.8 pytest==9.2.0 || true
     sluice_aws_cli || true
+    sluice_sam_cli || true
     sluice_pip awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
     sluice_pip fastapi==0.168.4 uvicorn==0.58.0 flask==3.1.3 pydantic==2.14.4 || true
     sluice_pip websockets==17.4 || true
@@ -116,6 +127,8 @@ sluice_slow_tools() {
     # Java's Velocity and JSONPath, which mapping templates are compared with.
     sluice_install_packages default-jdk-headless libcommons-lang-java libjsonpath-java velocity
     sluice_helm || command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
+    if sluice_npm aws-cdk@2.1149.0 aws-cdk-lib@2.278.0 constructs@10.8.1; then export CDK_CLI="${NODE_PATH##*:}/.bin/cdk"; fi
+    if sluice_npm osls@4.3.1; then export OSLS_CLI="${NODE_PATH##*:}/.bin/osls"; fi
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true

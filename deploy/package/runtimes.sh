@@ -39,7 +39,7 @@ done
 ln -s /etc/ssl/certs/ca-certificates.crt "$layer/usr/lib/ssl/cert.pem"
 
 addons="$layer/usr/local/lib/sluice/addons"
-SLUICE_ADDON_DIR=$addons "$sluice" addon install python nodejs >&2
+SLUICE_ADDON_DIR=$addons "$sluice" addon install python nodejs sam >&2
 # Type declarations are most of the SDK's size, and pip's bytecode names a temporary directory.
 find "$addons" -type d \( -name dist-types -o -name __pycache__ \) -prune -exec rm -r {} +
 # The image is read-only, so without bytecode every cold start would compile its imports.

@@ -17,6 +17,7 @@ use crate::{
         migrate,
         monitoring::{alarm, logs, metrics, top},
         setup::{init, join, join_command},
+        stack,
     },
 };
 
@@ -133,7 +134,7 @@ pub(crate) enum Command {
     /// Manage layers: archives of libraries that functions share
     #[command(subcommand)]
     Layer(layer::Command),
-    /// Install the AWS SDKs that functions expect, on this machine
+    /// Install the AWS SDKs that functions expect, and the SAM translator, on this machine
     #[command(subcommand)]
     Addon(addon::Command),
     /// Query and tail request logs
@@ -175,6 +176,9 @@ pub(crate) enum Command {
     Diff(apply::Diff),
     /// Print the cluster's configuration in the file format that `sluice apply` reads
     Get(apply::Get),
+    /// Show and delete the CloudFormation stacks that SAM, the CDK and Serverless deploy
+    #[command(subcommand)]
+    Stack(stack::Command),
     /// Copy APIs, functions, usage plans and API keys from an AWS account
     #[command(subcommand)]
     Migrate(migrate::Command),

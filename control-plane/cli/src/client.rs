@@ -16,6 +16,7 @@ pub(crate) mod resource_kind;
 mod retry;
 pub(crate) mod rollout;
 pub(crate) mod session;
+mod stack_owner;
 mod wrong_endpoint;
 
 use std::{

@@ -10,3 +10,4 @@ pub(crate) mod local;
 pub(crate) mod migrate;
 pub(crate) mod monitoring;
 pub(crate) mod setup;
+pub(crate) mod stack;

@@ -83,7 +83,7 @@ impl ResourceKind {
     /// Fetches and prints one resource.
     pub(crate) async fn get(&self, session: &Session, ids: &[&str], show_value: ShowValue) -> Result<(), CliError> {
         let stored = session.get(self, ids, show_value).await.map_err(|failure| self.with_list_hint(failure, ids))?;
-        session.show(&self.json(&stored));
+        session.show_with_owner(self.named(ids), self.json(&stored)).await;
         Ok(())
     }
 

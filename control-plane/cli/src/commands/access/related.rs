@@ -43,7 +43,7 @@ pub(crate) async fn get(
         });
         fields.extend(enforcement.map(|value| ("decided".to_owned(), value)));
     }
-    session.show(&value);
+    session.show_with_owner(resource_kind.named(&[id]), value).await;
     Ok(())
 }
 

@@ -241,7 +241,7 @@ impl Command {
                 let api_id = session.id_of(&API, &api).await?;
                 let mut shown = with_type(API.json(&session.get(&API, &[&api_id], ShowValue::No).await?));
                 shown["brokenOn"] = broken_on(session, &api_id).await?;
-                session.show(&shown);
+                session.show_with_owner(API.named(&[&api_id]), shown).await;
                 Ok(())
             }
             Self::Set { api, assignments } => {

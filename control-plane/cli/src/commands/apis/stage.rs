@@ -186,6 +186,6 @@ async fn get(session: &Session, ids: &[&str; 2]) -> Result<(), CliError> {
     if let Some(deployment) = shown["deploymentId"].as_str().filter(|id| !id.is_empty()) {
         shown["undeployedChanges"] = changes_since(session, ids[0], deployment).await?.into();
     }
-    session.show(&shown);
+    session.show_with_owner(STAGE.named(ids), shown).await;
     Ok(())
 }

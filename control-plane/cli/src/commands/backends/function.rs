@@ -177,7 +177,7 @@ impl Command {
             Self::Get { function, freshness } => {
                 let session = &session.reading(freshness);
                 let stored = session.get(&FUNCTION, &[&function], ShowValue::No).await?;
-                session.show(&without_archive(FUNCTION.json(&stored)));
+                session.show_with_owner(FUNCTION.named(&[&function]), without_archive(FUNCTION.json(&stored))).await;
                 Ok(())
             }
             Self::Delete { function, consent } => FUNCTION.delete(session, &[&function], &function, consent).await,

@@ -114,7 +114,10 @@ impl Command {
             Self::List(page) => CERTIFICATE.list(session, &[], &page).await,
             Self::Get(GetArgs { name, freshness }) => {
                 let session = &session.reading(freshness);
-                shared::show_with_certificates(session, shared::read(session, &CERTIFICATE, &name).await?.0);
+                let (document, _) = shared::read(session, &CERTIFICATE, &name).await?;
+                session
+                    .show_with_owner(CERTIFICATE.named(&[&name]), shared::summarize_certificates(session, document))
+                    .await;
                 Ok(())
             }
             Self::Delete(arguments) => arguments.run(session, &CERTIFICATE).await,

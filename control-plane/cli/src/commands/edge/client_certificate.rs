@@ -92,7 +92,9 @@ impl Command {
                 if pem {
                     session.output.text(client["pemEncodedCertificate"].as_str().unwrap_or_default().trim_end());
                 } else {
-                    shared::show_with_certificates(session, client);
+                    session
+                        .show_with_owner(kind.named(&[&name]), shared::summarize_certificates(session, client))
+                        .await;
                 }
                 Ok(())
             }

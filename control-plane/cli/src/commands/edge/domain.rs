@@ -186,7 +186,8 @@ impl Command {
             Self::List(page) => DOMAIN.list(session, &[], &page).await,
             Self::Get { domain, freshness } => {
                 let session = &session.reading(freshness);
-                session.show(&shared::read::<serde_json::Value>(session, &DOMAIN, &domain).await?.0);
+                let (document, _) = shared::read(session, &DOMAIN, &domain).await?;
+                session.show_with_owner(DOMAIN.named(&[&domain]), document).await;
                 Ok(())
             }
             Self::Delete { domain, consent } => DOMAIN.delete(session, &[&domain], &domain, consent).await,

@@ -40,6 +40,7 @@ pub(crate) const FLAGS: Flags = &[
 /// Maps field names in errors to the flags of `sluice account`.
 pub(crate) const ACCOUNT_FLAGS: Flags = &[
     ("defaultCredential", "--default-credential"),
+    ("stackResourceTypes", "--stack-resource-types"),
     ("relayServices", "--relay-services"),
     ("acmeIssuer.directoryUrl", "--acme-directory"),
     ("acmeIssuer.termsOfServiceAgreed", "--acme-accept-terms"),

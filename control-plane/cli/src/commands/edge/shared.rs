@@ -105,9 +105,9 @@ pub(super) async fn commit(
     Ok((verb, reply))
 }
 
-/// Prints a document. A table shows the subject, issuer and expiry of its certificates and revocation lists
+/// Prepares a document for printing. A table shows the subject, issuer and expiry of its certificates and revocation lists
 /// instead of PEM and keys.
-pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
+pub(super) fn summarize_certificates(session: &Session, mut document: Value) -> Value {
     let is_table = session.output.format() == Format::Table;
     if let Some(fields) = document.as_object_mut().filter(|_| is_table) {
         fields.shift_remove("privateKey");
@@ -129,7 +129,7 @@ pub(super) fn show_with_certificates(session: &Session, mut document: Value) {
             }
         }
     }
-    session.show(&document);
+    document
 }
 
 fn revocation_summary(pem: &str) -> Value {

@@ -124,7 +124,10 @@ impl Command {
             Self::List(page) => TRUST_STORE.list(session, &[], &page).await,
             Self::Get(GetArgs { name, freshness }) => {
                 let session = &session.reading(freshness);
-                shared::show_with_certificates(session, shared::read(session, &TRUST_STORE, &name).await?.0);
+                let (document, _) = shared::read(session, &TRUST_STORE, &name).await?;
+                session
+                    .show_with_owner(TRUST_STORE.named(&[&name]), shared::summarize_certificates(session, document))
+                    .await;
                 Ok(())
             }
             Self::Delete(arguments) => arguments.run(session, &TRUST_STORE).await,

@@ -1,4 +1,4 @@
-//! `addon`: installs the packages that AWS Lambda provides to functions, on this machine.
+//! `addon`: installs the packages that AWS Lambda provides to functions, and the SAM translator, on this machine.
 
 mod catalog;
 mod install;

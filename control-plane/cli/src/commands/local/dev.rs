@@ -68,7 +68,8 @@ pub(crate) struct Dev {
     ports: Option<Ports>,
     #[command(flatten)]
     import: Import,
-    /// URL of a server, such as moto, with the AWS services that Sluice lacks. Integrations and functions call it, and
+    /// URL of a server, such as moto, with the AWS services that Sluice lacks. Integrations and functions call it, stacks
+    /// create tables and queues in it, and
     /// the management port relays to it, with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or a dummy key.
     /// The URL and key are stored in the data directory
     #[arg(long, value_name = "URL")]

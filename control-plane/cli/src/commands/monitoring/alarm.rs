@@ -154,9 +154,11 @@ async fn list(session: &Session, page: &Page) -> Result<(), CliError> {
 }
 
 async fn get(session: &Session, alarm: String) -> Result<(), CliError> {
-    let message = DescribeAlarmsRequest { alarm_name: Some(alarm), ..DescribeAlarmsRequest::default() };
+    let message = DescribeAlarmsRequest { alarm_name: Some(alarm.clone()), ..DescribeAlarmsRequest::default() };
     let (items, _) = describe(session, message).await?;
-    items.into_iter().for_each(|line| session.show(&line_json(line)));
+    for line in items {
+        session.show_with_owner(ALARM.named(&[&alarm]), line_json(line)).await;
+    }
     Ok(())
 }
 

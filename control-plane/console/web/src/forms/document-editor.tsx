@@ -13,6 +13,7 @@ import { CodeEditor, TextDiff } from "../ui/on-demand";
 import { ErrorNotice } from "../ui/states";
 import { notify } from "../ui/toasts";
 import { Form } from "./form";
+import { StackOwner } from "./stack-owner";
 
 interface EditorProps<K extends KindName> extends Parent {
   kind: K;
@@ -105,6 +106,7 @@ export function DocumentEditor<K extends KindName>({ kind, item, initial = {}, c
   };
   return (
     <Form draft={draft} setDraft={setDraft} error={action.error} readOnly={!canWrite()} isNew={!base} onSubmit={() => action.run(save)}>
+      {item && <StackOwner kind={kind} ids={item.ids} />}
       <div class={`editor-header ${header ? "" : "bare"}`}>
         {header}
         {children && <Segmented label="Editor" options={["Form", "JSON"]} value={text === undefined ? "Form" : "JSON"} onChange={switchTo} />}

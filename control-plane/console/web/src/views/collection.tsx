@@ -7,6 +7,7 @@ import { listPage, useItem, type DocumentOf, type Item, type KindName } from "..
 import { canWrite } from "../api/session";
 import { DeleteButton } from "../forms/action-button";
 import { DocumentEditor } from "../forms/document-editor";
+import { StackOwner } from "../forms/stack-owner";
 import { useDebounced } from "../lib/query";
 import { NEW, href, navigate, useParameter } from "../lib/router";
 import { Button, Card, SearchBox } from "../ui/basics";
@@ -105,7 +106,7 @@ function Detail<K extends KindName>(props: CollectionProps<K>) {
           <Page title={name} parents={[[props.title, href(base)]]} actions={actions}>
             {Summary && <Summary item={item} />}
             {tabs.length > 0 && <Tabs label={`Sections of ${name}`} links={links} current={href([...base, id, segment])} />}
-            {View ? <View item={item} /> : segment === "settings" ? <DocumentEditor kind={kind} item={item}>{props.fields}</DocumentEditor> : <NotFound />}
+            {View ? <><StackOwner kind={kind} ids={item.ids} /><View item={item} /></> : segment === "settings" ? <DocumentEditor kind={kind} item={item}>{props.fields}</DocumentEditor> : <NotFound />}
           </Page>
         );
       }}

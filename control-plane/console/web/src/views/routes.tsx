@@ -1,5 +1,5 @@
 // The top-level views, by the first segment of their URL. All but the overview are loaded on demand.
-import { Bell, BookOpen, ClipboardList, Gauge, Globe, KeyRound, LayoutDashboard, Network, ScrollText, Settings, ShieldCheck, SquareFunction, Stamp, Users, Webhook, type IconNode } from "lucide";
+import { Bell, BookOpen, Boxes, ClipboardList, Gauge, Globe, KeyRound, LayoutDashboard, Network, ScrollText, Settings, ShieldCheck, SquareFunction, Stamp, Users, Webhook, type IconNode } from "lucide";
 import type { ComponentType } from "preact";
 import { lazy } from "../ui/states";
 import { Overview } from "./monitor/overview";
@@ -24,6 +24,7 @@ export const VIEWS: Record<string, View> = {
   layers: from(() => import("./layers"), "Layers"),
   "vpc-links": from(backends, "VpcLinks"),
   credentials: from(backends, "Credentials"),
+  stacks: from(() => import("./stacks"), "Stacks"),
   keys: from(() => import("./keys"), "Keys"),
   plans: from(() => import("./plans"), "Plans"),
   portals: from(() => import("./portals"), "Portals"),
@@ -55,6 +56,7 @@ export const NAVIGATION: readonly (readonly [group: string, entries: Entry[]])[]
     ["APIs", Webhook, "apis"],
     ["Functions", SquareFunction, "functions", "layers"],
     ["Backends", Network, "vpc-links", "credentials"],
+    ["Stacks", Boxes, "stacks"],
   ]],
   ["Access", [
     ["API keys", KeyRound, "keys"],

@@ -32,6 +32,7 @@ export function Settings() {
             <Section title="Other AWS services">
               <Reference kind="credential" path="defaultCredential" label="Default credential" option={(credential) => credential.name} none="None" hint="For relayed calls, and for roles without a credential of their name. Needs the admin role." />
               <Lines path="relayServices" label="Relayed services" placeholder="dynamodb" hint="Signing names, or * for all that Sluice lacks. Needs the admin role." />
+              <Lines path="stackResourceTypes" label="Resource types that stacks may create there" placeholder="AWS::DynamoDB::Table" hint="Needs the admin role." wide />
               <Pairs path="layerMappings" label="Local layers that replace public ones" item="layer mapping" keyPlaceholder="Layer ARN" valuePlaceholder="NAME or NAME:VERSION" />
             </Section>
             <Section title="Automatic certificates">

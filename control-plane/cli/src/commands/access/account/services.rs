@@ -1,6 +1,7 @@
 //! The flags of `account set` for other AWS services and public layers.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
+use sluice_model::check::account::STACK_RESOURCE_TYPES;
 use sluice_proto::{admin::PatchOperation, model::Account};
 
 use super::NONE;
@@ -16,6 +17,11 @@ pub(super) struct ServiceFlags {
     #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     #[arg(value_name = "SERVICE[,SERVICE...]|none")]
     relay_services: Option<Vec<String>>,
+    /// Resource types, such as AWS::DynamoDB::Table, that stacks may create at other services with the default
+    /// credential; `all` is every supported type. Replaces the current list. Needs the role admin
+    #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+    #[arg(value_name = "TYPE[,TYPE...]|all|none")]
+    stack_resource_types: Option<Vec<String>>,
     /// Use a layer of this cluster in place of the public layer with this ARN; an ARN without a version covers all
     /// versions. `ARN=none` removes the mapping; may be repeated
     #[arg(long, value_parser = variable, value_name = "ARN=NAME[:VERSION]")]
@@ -23,18 +29,25 @@ pub(super) struct ServiceFlags {
 }
 
 impl ServiceFlags {
+    fn resource_types(&self) -> Option<Vec<String>> {
+        let types = self.stack_resource_types.clone()?;
+        Some(if types == ["all"] { STACK_RESOURCE_TYPES.map(str::to_owned).into() } else { types })
+    }
+
     /// Returns the changes to an existing account.
     pub(super) fn operations(&self) -> Vec<PatchOperation> {
         let credential = self.default_credential.iter().map(|name| ("defaultCredential".to_owned(), name.clone()));
         let services = self.relay_services.iter().map(|names| ("relayServices".to_owned(), names.join(",")));
         let mappings = self.layer_mapping.iter().map(|(arn, layer)| (format!("layerMappings/{arn}"), layer.clone()));
-        let fields = credential.chain(services).chain(mappings);
+        let types = self.resource_types().map(|types| ("stackResourceTypes".to_owned(), types.join(",")));
+        let fields = credential.chain(services).chain(types).chain(mappings);
         fields.map(|(path, value)| if value == NONE { remove(path) } else { replace(path, value) }).collect()
     }
 
     /// Returns a new account with only these settings.
     pub(super) fn into_account(self) -> Account {
         Account {
+            stack_resource_types: self.resource_types().filter(|types| *types != [NONE]).unwrap_or_default(),
             default_credential: self.default_credential.filter(|name| name != NONE),
             relay_services: self.relay_services.filter(|names| *names != [NONE]).unwrap_or_default(),
             layer_mappings: self.layer_mapping.into_iter().filter(|(_, layer)| layer != NONE).collect(),

@@ -23,6 +23,7 @@ pub(super) const ADDONS: &[Addon] = &[
         manager: &NPM,
         files: embed!("nodejs": "package.json", "package-lock.json"),
     },
+    Addon { name: "sam", contents: "aws-sam-translator", manager: &PIP, files: embed!("sam": "requirements.txt") },
 ];
 
 const PIP: PackageManager = PackageManager {

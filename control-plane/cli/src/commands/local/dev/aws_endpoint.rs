@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use http::Uri;
-use sluice_model::{check, ids::ACCOUNT_ID};
+use sluice_model::{
+    check::{self, account::STACK_RESOURCE_TYPES},
+    ids::ACCOUNT_ID,
+};
 use sluice_proto::{
     admin::{Patch, operation},
     model::{Account, Credential, Revision, document},
@@ -60,7 +63,7 @@ pub(super) fn credential(url: &str, layout: &Layout) -> Result<Credential, CliEr
     Ok(credential)
 }
 
-/// Makes `credential` the default, relays all services, and waits until the data nodes have the change.
+/// Makes `credential` the default, opens all services to the relay and to stacks, and waits until the data nodes have the change.
 pub(super) async fn configure(session: &Session, credential: &Credential) -> Result<(), CliError> {
     if let Some(document::Kind::Credential(existing)) = session.find(&CREDENTIAL, &[NAME]).await?
         && existing.description() != DESCRIPTION
@@ -81,11 +84,20 @@ pub(super) async fn configure(session: &Session, credential: &Credential) -> Res
 
 async fn commit(session: &Session, credential: Credential) -> Result<Option<Revision>, CliError> {
     let account = if session.find(&ACCOUNT, &[ACCOUNT_ID]).await?.is_some() {
-        let operations = vec![replace("defaultCredential", NAME), replace("relayServices", ALL_SERVICES)];
+        let operations = vec![
+            replace("defaultCredential", NAME),
+            replace("relayServices", ALL_SERVICES),
+            replace("stackResourceTypes", STACK_RESOURCE_TYPES.join(",")),
+        ];
         operation::Kind::Patch(Patch { target: Some(ACCOUNT.named(&[ACCOUNT_ID])), operations, expected_version: None })
     } else {
-        let (default_credential, relay_services) = (Some(NAME.to_owned()), vec![ALL_SERVICES.to_owned()]);
-        put(document::Kind::Account(Account { default_credential, relay_services, ..Account::default() }), Some(0))
+        let account = Account {
+            default_credential: Some(NAME.to_owned()),
+            relay_services: vec![ALL_SERVICES.to_owned()],
+            stack_resource_types: STACK_RESOURCE_TYPES.map(str::to_owned).into(),
+            ..Account::default()
+        };
+        put(document::Kind::Account(account), Some(0))
     };
     Ok(session.change(vec![put(document::Kind::Credential(credential), None), account]).await?.revision)
 }

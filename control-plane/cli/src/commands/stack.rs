@@ -1,0 +1,215 @@
+//! `stack`: shows and deletes CloudFormation stacks. AWS's tools create and update them.
+
+use std::time::Duration;
+
+use clap::{ArgAction, Args, Subcommand};
+use serde_json::{Value, json};
+use sluice_identity::Channel;
+use sluice_proto::admin::{
+    DeleteStackRequest, GetStackReply, GetStackRequest, ListStackEventsRequest, ListStacksRequest, StackEvent,
+    StackOutput, StackResource, StackSummary,
+};
+use sluice_rpc::admin::stacks_client::StacksClient;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    args::{Confirmation, Page, duration},
+    client::{
+        resource_kind::pages,
+        session::{RESPONSE_BYTES_MAX, Session},
+    },
+    error::{CliError, Exit},
+    output::{
+        plural::counted,
+        table::{self, Column, column, time},
+    },
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const STATUS: Column = column("STATUS", "status");
+const REASON: Column = column("REASON", "statusReason");
+const RESOURCE: Column = column("RESOURCE", "logicalId");
+const TYPE: Column = column("TYPE", "resourceType");
+const STACK_COLUMNS: [Column; 4] =
+    [column("NAME", "stackName"), STATUS, time("UPDATED", "lastUpdatedDate"), column("DESCRIPTION", "description")];
+const OUTPUT_COLUMNS: [Column; 3] = [column("OUTPUT", "key"), column("VALUE", "value"), column("EXPORT", "exportName")];
+const RESOURCE_COLUMNS: [Column; 5] = [RESOURCE, TYPE, STATUS, column("ID", "physicalId"), REASON];
+const EVENT_COLUMNS: [Column; 5] = [time("TIME", "timestamp"), RESOURCE, TYPE, STATUS, REASON];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List stacks
+    #[command(after_help = "Example:\n  sluice stack list")]
+    List,
+    /// Show a stack with its parameters, outputs and resources
+    #[command(after_help = "Example:\n  sluice stack get shop")]
+    Get {
+        /// Name or ID of the stack; a deleted stack is found only by its ID
+        stack: String,
+    },
+    /// List the events of a stack, newest first
+    #[command(after_help = "Example:\n  sluice stack events shop --all")]
+    Events {
+        /// Name or ID of the stack; a deleted stack is found only by its ID
+        stack: String,
+        #[command(flatten)]
+        page: Page,
+    },
+    /// Delete a stack and the resources that it created, including tables and queues at other services
+    #[command(
+        after_help = "Examples:\n  sluice stack delete shop --yes\n  sluice stack delete shop --retain Uploads --yes"
+    )]
+    Delete(Delete),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Delete {
+    /// Name or ID of the stack
+    stack: String,
+    /// Leave the resource with this logical ID in place; only after a deletion has failed; may be repeated
+    #[arg(long, value_name = "ID")]
+    retain: Vec<String>,
+    /// Return only after the deletion has finished
+    #[arg(long, default_value_t = true, action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", value_name = "BOOL")]
+    wait: bool,
+    /// How long to wait for the deletion
+    #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "TIME")]
+    wait_timeout: Duration,
+    #[command(flatten)]
+    consent: Confirmation,
+}
+
+impl Command {
+    pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
+        match self {
+            Self::List => {
+                let send = async |channel, request| client(channel).list(request).await;
+                let stacks = session.client.read(session.timeout, ListStacksRequest {}, send).await?.stacks;
+                session.show_list(&STACK_COLUMNS, &stacks.iter().map(summary_json).collect::<Vec<_>>(), None);
+            }
+            Self::Get { stack } => print(session, read(session, &stack).await?),
+            Self::Events { stack, page } => list_events(session, &stack, &page).await?,
+            Self::Delete(delete) => delete.run(session).await?,
+        }
+        Ok(())
+    }
+}
+
+impl Delete {
+    async fn run(self, session: &Session) -> Result<(), CliError> {
+        let found = read(session, &self.stack).await?;
+        let StackSummary { stack_id, stack_name: name, .. } = found.stack.unwrap_or_default();
+        let resources = counted(found.resources.len(), "resource");
+        session.consent(self.consent, &format!("delete stack {name}, which has {resources}"))?;
+        // With the ID, a retry cannot delete a newer stack of the same name.
+        let message = DeleteStackRequest { stack: stack_id.clone(), retain_resources: self.retain };
+        session
+            .client
+            .call(session.timeout, message, async |channel, request| client(channel).delete(request).await)
+            .await?;
+        let started = Instant::now();
+        loop {
+            let stack = read(session, &stack_id).await?.stack.unwrap_or_default();
+            let StackSummary { status, status_reason, .. } = &stack;
+            let is_running = status.ends_with("_IN_PROGRESS");
+            if status == "DELETE_COMPLETE" || (is_running && !self.wait) {
+                let verb = if is_running { "deleting" } else { "deleted" };
+                session.output.either(&summary_json(&stack), &format!("{verb} stack {name}"));
+                return Ok(());
+            }
+            let hint = format!("see `sluice stack events {name}`");
+            if !is_running {
+                return Err(CliError::failed(format!("stack {name} is {status}: {status_reason}; {hint}")));
+            }
+            if started.elapsed() >= self.wait_timeout {
+                return Err(CliError::new(
+                    Exit::Unknown,
+                    "timeout",
+                    format!("stack {name} is still being deleted; {hint}"),
+                ));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn client(channel: Channel) -> StacksClient<Channel> {
+    StacksClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+async fn read(session: &Session, stack: &str) -> Result<GetStackReply, CliError> {
+    let message = GetStackRequest { stack: stack.to_owned() };
+    session.client.read(session.timeout, message, async |channel, request| client(channel).get(request).await).await
+}
+
+async fn list_events(session: &Session, stack: &str, page: &Page) -> Result<(), CliError> {
+    if page.freshness.stale {
+        return Err(CliError::usage("stack events cannot be read with --stale"));
+    }
+    pages(session, &EVENT_COLUMNS, page, async |size, token| {
+        let (page_size, page_token) = (size.unwrap_or_default(), token.unwrap_or_default());
+        let message = ListStackEventsRequest { stack: stack.to_owned(), page_size, page_token };
+        let send = async |channel, request| client(channel).list_events(request).await;
+        let reply = session.client.read(session.timeout, message, send).await?;
+        Ok((reply.events.iter().map(event_json).collect(), reply.next_page_token))
+    })
+    .await
+}
+
+fn print(session: &Session, reply: GetStackReply) {
+    let mut value = summary_json(&reply.stack.unwrap_or_default());
+    value["parameters"] = json!(reply.parameters);
+    value["tags"] = json!(reply.tags);
+    let mut sections = vec![table::fields(&value)];
+    let lists: [(_, &[Column], Vec<Value>); 2] = [
+        ("outputs", &OUTPUT_COLUMNS, reply.outputs.iter().map(output_json).collect()),
+        ("resources", &RESOURCE_COLUMNS, reply.resources.iter().map(resource_json).collect()),
+    ];
+    for (key, columns, rows) in lists {
+        sections.extend((!rows.is_empty()).then(|| table::lines(columns, &rows)));
+        value[key] = rows.into();
+    }
+    session.output.either(&value, &sections.join("\n\n"));
+}
+
+fn summary_json(stack: &StackSummary) -> Value {
+    json!({
+        "stackName": stack.stack_name,
+        "stackId": stack.stack_id,
+        "status": stack.status,
+        "statusReason": stack.status_reason,
+        "description": stack.description,
+        "createdDate": stack.created_ms / 1_000,
+        "lastUpdatedDate": stack.updated_ms.max(stack.created_ms) / 1_000,
+        "terminationProtection": stack.termination_protection,
+        "actor": stack.actor,
+    })
+}
+
+fn output_json(output: &StackOutput) -> Value {
+    json!({"key": output.key, "value": output.value, "description": output.description, "exportName": output.export_name})
+}
+
+fn resource_json(resource: &StackResource) -> Value {
+    json!({
+        "logicalId": resource.logical_id,
+        "physicalId": resource.physical_id,
+        "resourceType": resource.resource_type,
+        "status": resource.status,
+        "statusReason": resource.status_reason,
+        "lastUpdatedDate": resource.updated_ms / 1_000,
+    })
+}
+
+fn event_json(event: &StackEvent) -> Value {
+    json!({
+        "number": event.number,
+        "timestamp": event.time_ms / 1_000,
+        "logicalId": event.logical_id,
+        "physicalId": event.physical_id,
+        "resourceType": event.resource_type,
+        "status": event.status,
+        "statusReason": event.status_reason,
+    })
+}
