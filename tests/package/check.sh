@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the packages of deploy/package.sh, and checks that each serves an API and the web console.
-#   tests/package/check.sh DIRECTORY [CHECK...]    default: checksums deb tarball image lintian
+#   tests/package/check.sh DIRECTORY [CHECK...]    default: checksums deb tarball image functions_image lintian
 #   tests/package/check.sh --cargo-install [--debug]
 # The installations need root or sudo. They run in a private mount namespace, so this machine stays unchanged.
 # --cargo-install builds the checkout's last commit with `cargo install --git`, in a temporary prefix.
@@ -131,10 +131,12 @@ check_tarball() {
     expect_service /usr/local/share/doc/sluice/examples/pets.yaml env
 }
 
-check_image() {
-    local archive rootfs="$work/bundle/rootfs" config user variables run
-    archive=$(package .oci.tar)
-    skopeo copy --quiet "docker-archive:$archive:sluice:$version" "dir:$work/docker"
+# Checks the image with the tag $1, and sets `rootfs` to its files and `run` to a command that runs programs in it.
+expect_image() {
+    local archive config user variables
+    rootfs="$work/bundle/rootfs"
+    archive=$(package "-$1-linux-.*.oci.tar")
+    skopeo copy --quiet "docker-archive:$archive:sluice:$1" "dir:$work/docker"
     skopeo copy --quiet "oci-archive:$archive" "oci:$work/layout:sluice"
     config=$(skopeo inspect --config "oci:$work/layout:sluice")
     umoci unpack --image "$work/layout:sluice" "$work/bundle"
@@ -154,6 +156,25 @@ check_image() {
     # shellcheck disable=SC2016 # the image's shell expands the variable
     [ "$("${run[@]}" /bin/sh -c 'cat "$SSL_CERT_FILE" | grep -c "BEGIN CERTIFICATE"')" -gt 100 ] || fail "the image lacks root certificates"
     expect_service /usr/local/share/doc/sluice/pets.yaml "${run[@]}"
+}
+
+check_image() { expect_image "$version"; }
+
+check_functions_image() {
+    local runtime ready sluice
+    expect_image "$version-functions"
+    mount -t tmpfs tmpfs "$rootfs/tmp"
+    mkdir "$rootfs/tmp/code"
+    echo 'import { S3 } from "@aws-sdk/client-s3"; export const handler = async () => new S3().config.serviceId' >"$rootfs/tmp/code/app.mjs"
+    printf '%s\n' 'import boto3, sqlite3, ssl' 'assert ssl.create_default_context().get_ca_certs()' \
+        'def handler(*_): return boto3.Session("a", "b").client("s3").meta.service_model.service_id' >"$rootfs/tmp/code/app.py"
+    start_server "${run[@]}" sluice -o json dev --ephemeral --ports auto
+    sluice=("${run[@]}" sluice --control "$(jq -r '.admin[0]' <<<"$ready")")
+    for runtime in nodejs20.x python3.11; do
+        "${sluice[@]}" function create "${runtime%.*}" --zip-file /tmp/code --runtime "$runtime" --handler app.handler --function-timeout 60s
+        [[ "$("${sluice[@]}" function invoke "${runtime%.*}")" == '"S3"' ]] || fail "a $runtime function cannot use the AWS SDK"
+    done
+    stop_servers || fail "a server did not exit cleanly"
 }
 
 check_cargo_install() {
@@ -191,7 +212,7 @@ fi
 directory=$(realpath "$1")
 shift
 [ -f "$directory/SHA256SUMS" ] || fail "$directory has no SHA256SUMS; pass the output directory of deploy/package.sh"
-[ $# -gt 0 ] || set -- checksums deb tarball image lintian
+[ $# -gt 0 ] || set -- checksums deb tarball image functions_image lintian
 sluice_install_packages jq skopeo umoci
 if [ "$(id -u)" -eq 0 ]; then sudo=(); else sudo=(sudo); fi
 for check in "$@"; do
@@ -199,11 +220,11 @@ for check in "$@"; do
     case "$check" in
         checksums) (cd "$directory" && sha256sum --check --strict SHA256SUMS) ;;
         lintian) sluice_install_packages lintian && lintian --allow-root --fail-on error "$(package .deb)" || exit 1 ;;
-        deb | tarball | image)
+        deb | tarball | image | functions_image)
             "${sudo[@]}" env -i "PATH=$system_path" "HOME=$work" unshare --mount --pid --fork --kill-child --mount-proc \
                 "$self" --isolated "$directory" "$check" "$work"
             ;;
-        *) fail "unknown check $check; the checks are checksums, deb, tarball, image and lintian" ;;
+        *) fail "unknown check $check; the checks are checksums, deb, tarball, image, functions_image and lintian" ;;
     esac
 done
 step "all checks passed"
