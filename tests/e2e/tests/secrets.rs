@@ -204,7 +204,7 @@ async fn a_function_variable_is_in_no_file_and_survives_rotation_and_a_restore_i
     drop(cli.json(&["cluster", "rotate-key"]));
     has_password(&node).await;
     assert_eq!(cli.json(&["function", "get", "db"])["environment"]["variables"][&name], password);
-    drop(cli.refused(1, &["function", "set", "db", "--variable", &format!("AWS_LAMBDA_X={password}")]));
+    drop(cli.refused(1, &["function", "set", "db", "--variable", &format!("AWS_LAMBDA_RUNTIME_API={password}")]));
     assert_eq!(node.process.stop(), Some(0));
     has_password(&data(&old, "http://127.0.0.1:1")).await;
 
