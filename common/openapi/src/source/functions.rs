@@ -1,48 +1,43 @@
-//! CloudFormation's `Ref`, `Fn::GetAtt`, `Fn::Join` and `Fn::Sub`, and the AWS variables of API Gateway.
+//! Finds the CloudFormation functions and the AWS variables in an API description, and supplies their values.
 //!
-//! Sources: CloudFormation's "Intrinsic function reference", and API Gateway's "AWS variables for OpenAPI import".
+//! Source: API Gateway's "AWS variables for OpenAPI import".
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 use sluice_model::Diagnostic;
 
 use super::{
     context::{Area, Context, Role},
     excerpt,
+    intrinsics::{Function, Scope, is_parameter_name},
     parameters::NO_VALUE,
     resolver::Resolver,
     scalar::Scalar,
     tree::{Content, Entries, Tree},
 };
 
-/// The names of request-time variables, which `Fn::Sub` leaves unchanged. For example, `${stageVariables.host}` needs no escaping.
-const RUNTIME_OBJECTS: [&str; 6] = ["stageVariables", "context", "input", "util", "method", "foreach"];
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Function {
-    Ref,
-    GetAtt,
-    Join,
-    Sub,
+/// The parameters of an import, as one function call sees them.
+struct ImportScope<'a, 'p> {
+    resolver: &'a mut Resolver<'p>,
+    /// The function's name as written.
+    function: &'a str,
 }
 
-impl Function {
-    fn from_name(name: &str) -> Option<Self> {
-        match name {
-            "Ref" | "!Ref" => Some(Self::Ref),
-            "Fn::GetAtt" | "!GetAtt" => Some(Self::GetAtt),
-            "Fn::Join" | "!Join" => Some(Self::Join),
-            "Fn::Sub" | "!Sub" => Some(Self::Sub),
-            _ => None,
-        }
+impl Scope for ImportScope<'_, '_> {
+    /// A value written as a JSON array of strings is returned as a list.
+    fn reference(&mut self, name: &str) -> Value {
+        let value = self.resolver.require(name, self.function);
+        let value = if self.reserve(value.len()) { value } else { "" };
+        serde_json::from_str::<Vec<String>>(value).map_or_else(|_| value.into(), Value::from)
     }
 
-    fn usage(self) -> &'static str {
-        match self {
-            Self::Ref => "a parameter name",
-            Self::GetAtt => "`Resource.Attribute` or [Resource, Attribute]",
-            Self::Join => "[delimiter, [strings]]",
-            Self::Sub => "a string, or [string, {name: string}]",
-        }
+    fn variable(&mut self, name: &str) -> Option<String> {
+        let value = self.resolver.lookup(name);
+        let value = value.or_else(|| is_parameter_name(name).then(|| self.resolver.require(name, self.function)))?;
+        Some(if self.reserve(value.len()) { value.to_owned() } else { String::new() })
+    }
+
+    fn reserve(&mut self, bytes: usize) -> bool {
+        self.resolver.reserve(bytes)
     }
 }
 
@@ -97,11 +92,14 @@ impl Resolver<'_> {
         if self.failures > failures && function != Function::Sub {
             return Some("".into());
         }
-        let result = match function {
-            Function::Ref => argument.as_str().and_then(|parameter| self.reference(parameter, name)),
-            Function::GetAtt => attribute_name(&argument).and_then(|attribute| self.reference(&attribute, name)),
-            Function::Join => self.join(&argument),
-            Function::Sub => self.substitute(&argument, name),
+        let result = function.apply(&argument, &mut ImportScope { resolver: self, function: name });
+        let result = match (function, result) {
+            (Function::Join, Some(Value::String(text))) => Some(self.replace_variables(text).into()),
+            (Function::Sub, Some(Value::String(text))) => {
+                self.warn_of_unclosed_variable(argument.as_str().or(argument[0].as_str()).unwrap_or_default(), name);
+                Some(text.into())
+            }
+            (_, result) => result,
         };
         Some(match result {
             // Parameters are text, but `maxLength` needs a number.
@@ -123,59 +121,12 @@ impl Resolver<'_> {
         "".into()
     }
 
-    /// Returns the value of a CloudFormation parameter. A value written as a JSON array of strings is returned as a list.
-    fn reference(&mut self, parameter: &str, function: &str) -> Option<Value> {
-        if parameter.is_empty() {
-            return None;
-        }
-        let value = self.require(parameter, function);
-        let value = if self.reserve(value.len()) { value } else { "" };
-        Some(serde_json::from_str::<Vec<String>>(value).map_or_else(|_| value.into(), Value::from))
-    }
-
-    fn join(&mut self, argument: &Value) -> Option<Value> {
-        let [Value::String(delimiter), items] = argument.as_array()?.as_slice() else { return None };
-        let items: Vec<&str> = match items {
-            // The value of a CommaDelimitedList parameter.
-            Value::String(list) => list.split(',').map(str::trim).collect(),
-            other => other.as_array()?.iter().map(Value::as_str).collect::<Option<_>>()?,
-        };
-        let fits = self.reserve(delimiter.len().saturating_mul(items.len()));
-        Some(self.replace_variables(if fits { items.join(delimiter) } else { String::new() }).into())
-    }
-
-    fn substitute(&mut self, argument: &Value, function: &str) -> Option<Value> {
-        let no_locals = Map::new();
-        let (template, locals) = match argument {
-            Value::String(template) => (template, &no_locals),
-            other => match other.as_array()?.as_slice() {
-                [Value::String(template)] => (template, &no_locals),
-                [Value::String(template), Value::Object(locals)] if locals.values().all(Value::is_string) => {
-                    (template, locals)
-                }
-                _ => return None,
-            },
-        };
-        let mut pieces = template.split("${");
-        let mut text = pieces.next().unwrap_or_default().to_owned();
-        for piece in pieces {
-            let variable = piece.split_once('}').and_then(|(name, rest)| {
-                let name = name.trim();
-                let local = locals.get(name).and_then(Value::as_str);
-                let value = local.or_else(|| self.lookup(name));
-                Some((value.or_else(|| is_parameter_name(name).then(|| self.require(name, function)))?, rest))
-            });
-            match variable {
-                Some((value, rest)) => text.extend([if self.reserve(value.len()) { value } else { "" }, rest]),
-                None => text.extend(["${", piece.strip_prefix('!').unwrap_or(piece)]),
-            }
-        }
+    fn warn_of_unclosed_variable(&mut self, template: &str, function: &str) {
         if template.rsplit_once("${").is_some_and(|(_, rest)| !rest.contains('}') && !rest.starts_with('!')) {
             let message = format!("a `${{` in `{function}` is not closed and is left as written");
             let hint = "add the closing `}`, or write `${!` for a literal `${`";
             self.report(Diagnostic::warning("variable-unresolved", "", message).hint(hint));
         }
-        Some(text.into())
     }
 
     /// Replaces `${AWS::Region}` and the other pseudo parameters in a string that is not the argument of `Fn::Sub`.
@@ -204,22 +155,4 @@ impl Resolver<'_> {
         }
         replaced
     }
-}
-
-/// Returns the parameter name for the argument of `Fn::GetAtt`: `Resource.Attribute`.
-fn attribute_name(argument: &Value) -> Option<String> {
-    let name = match argument {
-        Value::String(name) => name.clone(),
-        other => other.as_array()?.iter().map(Value::as_str).collect::<Option<Vec<_>>>()?.join("."),
-    };
-    name.contains('.').then_some(name)
-}
-
-/// Returns whether `${name}` in `Fn::Sub` refers to a CloudFormation parameter, rather than to a stage, Velocity or IAM policy variable.
-fn is_parameter_name(name: &str) -> bool {
-    let name = name.strip_prefix("AWS::").unwrap_or(name);
-    let object = name.split('.').next().unwrap_or_default();
-    let is_runtime = name.contains('.') && RUNTIME_OBJECTS.contains(&object);
-    let is_name = !object.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    is_name && !is_runtime
 }

@@ -6,7 +6,9 @@
 mod context;
 mod event;
 mod functions;
+pub mod intrinsics;
 mod json;
+mod long_form;
 pub mod outline;
 mod parameters;
 mod resolver;
@@ -16,6 +18,7 @@ mod yaml;
 
 use std::collections::HashMap;
 
+pub use long_form::long_form;
 pub use parameters::Parameters;
 pub use resolver::{Resolver, Substitution};
 pub use tree::Tree;

@@ -1,0 +1,93 @@
+//! A template as a JSON value, and its limits.
+
+use serde_json::Value;
+use sluice_model::{Diagnostic, Diagnostics, diagnostic::truncate_path};
+
+/// The maximum size of a template's text, or of an included file.
+pub const TEMPLATE_BYTES_MAX: usize = 1 << 20;
+/// The maximum [`weight`] of a template after aliases, includes, loops and transforms, and of the results of its functions.
+pub(crate) const WEIGHT_MAX: usize = 8 << 20;
+/// The weight of a value apart from its text.
+pub(crate) const VALUE_WEIGHT: usize = 32;
+/// A mapping's value can be inserted at the deepest place, and `serde_json` reads at most 128 levels.
+const DEPTH_MAX: usize = 60;
+/// The functions of this transform are always available.
+const LANGUAGE_EXTENSIONS: &str = "AWS::LanguageExtensions";
+
+/// Parses a template or an included file, in JSON or YAML. Short tags become their long form.
+///
+/// # Errors
+/// The text is malformed or exceeds a limit.
+pub fn parse(bytes: &[u8]) -> Result<Value, Diagnostics> {
+    if bytes.len() > TEMPLATE_BYTES_MAX {
+        let message = format!("a template can have at most {TEMPLATE_BYTES_MAX} bytes, found {}", bytes.len());
+        return Err(failure("template-too-large", "", message));
+    }
+    let text = sluice_model::text::decode(bytes).map_err(|error| failure("syntax", "", error.to_string()))?;
+    let document = sluice_openapi::source::long_form(&text)
+        .map_err(|error| failure("syntax", &format!("line {}, column {}", error.line, error.column), error.message))?;
+    check_limits(&document).map(|()| document)
+}
+
+/// Returns the names of the transforms that the caller must apply to the whole template.
+pub fn transforms(document: &Value) -> Vec<&str> {
+    let names = one_or_many(&document["Transform"]).iter().map(|item| item.get("Name").unwrap_or(item));
+    names.map(|name| name.as_str().unwrap_or("(not a name)")).filter(|name| *name != LANGUAGE_EXTENSIONS).collect()
+}
+
+pub(crate) fn check_limits(document: &Value) -> Result<(), Diagnostics> {
+    if depth(document) > DEPTH_MAX {
+        let message = format!("lists and mappings are nested more than {DEPTH_MAX} deep");
+        return Err(failure("template-too-deep", "", message));
+    }
+    if weight(document) > WEIGHT_MAX { Err(too_large("")) } else { Ok(()) }
+}
+
+pub(crate) fn too_large(at: &str) -> Diagnostics {
+    let message = format!("the template expands to more than {} MiB; split it into several stacks", WEIGHT_MAX >> 20);
+    failure("template-too-large", at, message)
+}
+
+pub(crate) fn children(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten().chain(entries(value).map(|(_, child)| child))
+}
+
+/// Returns the entries of a mapping; none for any other value.
+pub(crate) fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+fn depth(value: &Value) -> usize {
+    children(value).map(|child| 1 + depth(child)).max().unwrap_or(0)
+}
+
+/// Estimates the bytes that a value occupies.
+pub(crate) fn weight(value: &Value) -> usize {
+    let keys: usize = entries(value).map(|(key, _)| key.len()).sum();
+    VALUE_WEIGHT + value.as_str().map_or(keys, str::len) + children(value).map(weight).sum::<usize>()
+}
+
+pub(crate) fn one_or_many(value: &Value) -> &[Value] {
+    match value {
+        Value::Null => &[],
+        Value::Array(items) => items,
+        one => std::slice::from_ref(one),
+    }
+}
+
+/// Returns the text of a string, a number or a boolean.
+pub(crate) fn text(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        _ => None,
+    }
+}
+
+pub(crate) fn failure(code: &'static str, at: &str, message: String) -> Diagnostics {
+    Diagnostics::from_iter([Diagnostic::error(code, truncate_path(at.to_owned()), truncate_path(message))])
+}
+
+pub(crate) fn unless_errors<T>(value: T, errors: Diagnostics) -> Result<T, Diagnostics> {
+    if errors.has_errors() { Err(errors) } else { Ok(value) }
+}

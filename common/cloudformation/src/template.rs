@@ -1,0 +1,245 @@
+//! A checked template with its parameter values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value};
+use sluice_model::Diagnostics;
+
+use crate::{
+    document::{check_limits, entries, one_or_many, text, unless_errors},
+    evaluator::{Evaluator, NoValues, Values, is_unknown},
+    functions::flag,
+    order,
+    parameters::Inputs,
+    sections,
+};
+
+/// Whether a resource is deleted when it leaves its stack.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum RetentionPolicy {
+    /// The resource is deleted.
+    #[default]
+    Delete,
+    /// The resource remains.
+    Retain,
+    /// The resource remains, unless the operation that created it is rolled back.
+    RetainExceptOnCreate,
+}
+
+/// A resource whose condition holds.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Resource {
+    /// The name in the template.
+    pub logical_id: String,
+    /// The type, such as `AWS::Lambda::Function`.
+    pub resource_type: String,
+    /// The resources that it refers to, or names in `DependsOn`.
+    pub dependencies: BTreeSet<String>,
+    /// `DeletionPolicy`.
+    pub deletion_policy: RetentionPolicy,
+    /// `UpdateReplacePolicy`.
+    pub update_replace_policy: RetentionPolicy,
+    /// The attributes that the template reads from this resource.
+    pub attributes: BTreeSet<String>,
+    /// The properties, with the values of all resources and exports unknown.
+    pub preview: Map<String, Value>,
+    /// `Metadata`, evaluated like `preview`; null if there is none.
+    pub metadata: Value,
+}
+
+/// An output whose condition holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Output {
+    /// The logical ID.
+    pub key: String,
+    /// `None` if the value is not known yet.
+    pub value: Option<String>,
+    /// The description.
+    pub description: Option<String>,
+    /// The name under which other stacks can import the value.
+    pub export_name: Option<String>,
+}
+
+/// A template whose rules hold, whose references exist and whose resources can be ordered.
+#[derive(Debug, Clone)]
+pub struct Template {
+    document: Value,
+    inputs: Inputs,
+    conditions: BTreeMap<String, bool>,
+    resources: Vec<Resource>,
+    imports: BTreeSet<String>,
+}
+
+impl Template {
+    /// Checks a template whose includes and transforms have been applied.
+    ///
+    /// # Errors
+    /// The problems of the template, each with its path.
+    pub fn new(document: &Value, inputs: Inputs) -> Result<Self, Diagnostics> {
+        check_limits(document)?;
+        sections::check(document)?;
+        let mut evaluator = Evaluator::new(document, &inputs, &NoValues);
+        evaluator.load_conditions()?;
+        check_rules(&mut evaluator, document);
+        unless_errors((), std::mem::take(&mut evaluator.errors))?;
+
+        read_outputs(&mut evaluator, document);
+        let (mut resources, mut attributes) = (Vec::new(), std::mem::take(&mut evaluator.references));
+        for (id, _) in entries(&document["Resources"]) {
+            resources.extend(read_resource(&mut evaluator, &document["Resources"], id));
+            for (id, names) in std::mem::take(&mut evaluator.references) {
+                attributes.entry(id).or_default().extend(names);
+            }
+        }
+        let Evaluator { conditions, imports, errors, .. } = evaluator;
+        unless_errors((), errors)?;
+
+        let active: BTreeSet<_> = resources.iter().map(|resource| resource.logical_id.clone()).collect();
+        for resource in &mut resources {
+            resource.dependencies.retain(|id| active.contains(id));
+            resource.attributes = attributes.remove(&resource.logical_id).unwrap_or_default();
+        }
+        let nodes: Vec<_> = resources.iter().map(|each| (each.logical_id.as_str(), &each.dependencies)).collect();
+        let resources = order::sort("Resources", &nodes)?.into_iter().map(|index| resources[index].clone()).collect();
+        Ok(Self { document: document.clone(), inputs, conditions, resources, imports })
+    }
+
+    /// Returns the resources, each after its dependencies.
+    pub fn resources(&self) -> &[Resource] {
+        &self.resources
+    }
+
+    /// Looks up a resource.
+    pub fn resource(&self, logical_id: &str) -> Option<&Resource> {
+        self.resources.iter().find(|resource| resource.logical_id == logical_id)
+    }
+
+    /// Returns the description.
+    pub fn description(&self) -> Option<&str> {
+        self.document["Description"].as_str()
+    }
+
+    /// Returns the names of the exports that the template reads.
+    pub fn imports(&self) -> &BTreeSet<String> {
+        &self.imports
+    }
+
+    /// Evaluates the properties of a resource. Parts of them can be [unknown](is_unknown).
+    ///
+    /// # Errors
+    /// A function cannot use one of the `values`, or its result is too large.
+    pub fn properties(&self, resource: &Resource, values: &dyn Values) -> Result<Map<String, Value>, Diagnostics> {
+        self.evaluate(values, |evaluator| read_properties(evaluator, &self.document["Resources"], &resource.logical_id))
+    }
+
+    /// Evaluates the properties of a resource completely.
+    ///
+    /// # Errors
+    /// Those of [`Self::properties`], or a value is missing.
+    pub fn resolved_properties(&self, resource: &Resource, values: &dyn Values) -> Result<Map<String, Value>, Diagnostics> {
+        self.evaluate(values, |evaluator| {
+            evaluator.requires_values = true;
+            read_properties(evaluator, &self.document["Resources"], &resource.logical_id)
+        })
+    }
+
+    /// Evaluates the outputs.
+    ///
+    /// # Errors
+    /// Those of [`Self::properties`], or an output is not a string.
+    pub fn outputs(&self, values: &dyn Values) -> Result<Vec<Output>, Diagnostics> {
+        self.evaluate(values, |evaluator| read_outputs(evaluator, &self.document))
+    }
+
+    fn evaluate<T>(&self, values: &dyn Values, read: impl FnOnce(&mut Evaluator<'_>) -> T) -> Result<T, Diagnostics> {
+        let mut evaluator = Evaluator::new(&self.document, &self.inputs, values);
+        evaluator.conditions.clone_from(&self.conditions);
+        unless_errors(read(&mut evaluator), evaluator.errors)
+    }
+}
+
+fn check_rules(evaluator: &mut Evaluator<'_>, document: &Value) {
+    for (name, rule) in entries(&document["Rules"]) {
+        let at = format!("Rules.{name}.RuleCondition");
+        if rule.get("RuleCondition").is_some_and(|test| evaluator.constant(test, at, "a condition", flag) != Some(true)) {
+            continue;
+        }
+        for (index, assertion) in one_or_many(&rule["Assertions"]).iter().enumerate() {
+            let at = format!("Rules.{name}.Assertions[{index}]");
+            if evaluator.constant(&assertion["Assert"], at, "a condition in `Assert`", flag) == Some(false) {
+                let message = assertion["AssertDescription"].as_str().unwrap_or("the parameters violate this rule");
+                evaluator.fail("rule-violated", message.to_owned());
+            }
+        }
+    }
+}
+
+fn read_resource(evaluator: &mut Evaluator<'_>, resources: &Value, id: &str) -> Option<Resource> {
+    let (definition, at) = (&resources[id], format!("Resources.{id}"));
+    if !evaluator.is_active(definition, &at) {
+        return None;
+    }
+    let preview = read_properties(evaluator, resources, id);
+    let mut dependencies: BTreeSet<_> = evaluator.references.keys().cloned().collect();
+    for name in one_or_many(&evaluator.evaluate(&definition["DependsOn"], format!("{at}.DependsOn"))) {
+        match text(name).filter(|name| resources.get(name).is_some()) {
+            Some(name) => dependencies.extend([name]),
+            None => drop(evaluator.fail("reference-unresolved", format!("the template has no resource {name}"))),
+        }
+    }
+    let [deletion_policy, update_replace_policy] = ["DeletionPolicy", "UpdateReplacePolicy"].map(|field| {
+        let convert = |policy: &Value| match policy.as_str().or(policy.is_null().then_some("Delete"))? {
+            "Delete" => Some(RetentionPolicy::Delete),
+            "Retain" => Some(RetentionPolicy::Retain),
+            "RetainExceptOnCreate" => Some(RetentionPolicy::RetainExceptOnCreate),
+            _ => None,
+        };
+        let expected = "Delete, Retain or RetainExceptOnCreate";
+        evaluator.constant(&definition[field], format!("{at}.{field}"), expected, convert).unwrap_or_default()
+    });
+    Some(Resource {
+        logical_id: id.to_owned(),
+        resource_type: evaluator.constant(&definition["Type"], format!("{at}.Type"), "a string", text)?,
+        dependencies,
+        deletion_policy,
+        update_replace_policy,
+        attributes: BTreeSet::new(),
+        preview,
+        metadata: evaluator.evaluate(&definition["Metadata"], format!("{at}.Metadata")),
+    })
+}
+
+fn read_properties(evaluator: &mut Evaluator<'_>, resources: &Value, id: &str) -> Map<String, Value> {
+    let convert = |properties: &Value| {
+        let is_valid = properties.is_null() || (properties.is_object() && !is_unknown(properties));
+        let present = entries(properties).filter(|(_, value)| !value.is_null());
+        is_valid.then(|| present.map(|(name, value)| (name.clone(), value.clone())).collect())
+    };
+    let at = format!("Resources.{id}.Properties");
+    evaluator.constant(&resources[id]["Properties"], at, "a mapping of property names", convert).unwrap_or_default()
+}
+
+fn read_outputs(evaluator: &mut Evaluator<'_>, document: &Value) -> Vec<Output> {
+    let mut outputs: Vec<Output> = Vec::new();
+    for (key, definition) in entries(&document["Outputs"]) {
+        let at = format!("Outputs.{key}");
+        if !evaluator.is_active(definition, &at) {
+            continue;
+        }
+        let value = evaluator.evaluate(&definition["Value"], format!("{at}.Value"));
+        if text(&value).is_none() && !is_unknown(&value) {
+            evaluator.fail("template-invalid", "the value of an output must be a string".to_owned());
+        }
+        let export_name = definition.get("Export").and_then(|export| {
+            evaluator.constant(export, format!("{at}.Export"), "a string in `Name`", |export| text(&export["Name"]))
+        });
+        if export_name.is_some() && outputs.iter().any(|other| other.export_name == export_name) {
+            evaluator.fail("template-invalid", "another output has the same export name".to_owned());
+        }
+        let description = text(&evaluator.evaluate(&definition["Description"], format!("{at}.Description")));
+        outputs.push(Output { key: key.clone(), value: text(&value), description, export_name });
+    }
+    outputs
+}
