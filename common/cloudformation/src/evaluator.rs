@@ -148,16 +148,17 @@ impl<'a> Evaluator<'a> {
     /// Returns `None` for `AWS::NoValue`, which removes a field or a list item.
     fn value(&mut self, value: &Value) -> Option<Value> {
         match value {
-            Value::Array(items) => {
-                Some(items.iter().enumerate().filter_map(|(index, item)| self.child(&format!("[{index}]"), item)).collect())
-            }
+            Value::Array(items) => Some(
+                items.iter().enumerate().filter_map(|(index, item)| self.child(&format!("[{index}]"), item)).collect(),
+            ),
             Value::Object(object) => match self.function_in(object) {
                 Some((name, _)) if object.len() > 1 => {
                     Some(self.fail("intrinsic-invalid", format!("`{name}` must be the only key of its mapping")))
                 }
                 Some((name, argument)) => self.call(name, argument),
                 None => {
-                    let entry = |(key, child): (&String, _)| Some((key.clone(), self.child(&format!(".{key}"), child)?));
+                    let entry =
+                        |(key, child): (&String, _)| Some((key.clone(), self.child(&format!(".{key}"), child)?));
                     Some(Value::Object(object.iter().filter_map(entry).collect()))
                 }
             },
@@ -212,7 +213,8 @@ impl<'a> Evaluator<'a> {
             (_, Some((_, usage, apply))) => apply(&argument).unwrap_or_else(|| self.invalid(name, usage)),
             ("Fn::FindInMap", _) => self.find_in_map(&argument)?,
             ("Fn::GetAZs", _) => {
-                let region = text(&argument).filter(|region| !region.is_empty()).or_else(|| self.variable("AWS::Region"))?;
+                let region =
+                    text(&argument).filter(|region| !region.is_empty()).or_else(|| self.variable("AWS::Region"))?;
                 ["a", "b", "c"].iter().map(|zone| format!("{region}{zone}")).collect()
             }
             ("Fn::ImportValue", _) => {
@@ -231,7 +233,11 @@ impl<'a> Evaluator<'a> {
     }
 
     fn pending(&mut self, subject: &str) -> Value {
-        if self.requires_values { self.fail("value-missing", format!("{subject} has no value")) } else { self.unknown() }
+        if self.requires_values {
+            self.fail("value-missing", format!("{subject} has no value"))
+        } else {
+            self.unknown()
+        }
     }
 
     fn condition(&mut self, name: &Value) -> Value {

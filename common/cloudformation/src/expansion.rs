@@ -32,7 +32,11 @@ pub fn include_locations(document: &Value, inputs: &Inputs) -> Result<BTreeSet<S
 ///
 /// # Errors
 /// A file is missing or does not fit its place, or the result exceeds a limit.
-pub fn expand_includes(document: &mut Value, inputs: &Inputs, files: &BTreeMap<String, Value>) -> Result<(), Diagnostics> {
+pub fn expand_includes(
+    document: &mut Value,
+    inputs: &Inputs,
+    files: &BTreeMap<String, Value>,
+) -> Result<(), Diagnostics> {
     (*document, _) = expand(document, inputs, Some(files))?;
     check_limits(document)
 }
@@ -81,7 +85,9 @@ impl Expander<'_> {
             }
             for fragment in fragments {
                 match fragment {
-                    Value::Object(added) if added.keys().all(|key| !expanded.contains_key(key)) => expanded.extend(added),
+                    Value::Object(added) if added.keys().all(|key| !expanded.contains_key(key)) => {
+                        expanded.extend(added)
+                    }
                     _ => self.fail("an include or a loop beside other keys must give a mapping that repeats no key"),
                 }
             }
@@ -100,7 +106,8 @@ impl Expander<'_> {
         }
         let expected = "a `Location` that starts with s3:// (`sam deploy` uploads local files)";
         let convert = |location: &Value| text(location).filter(|location| location.starts_with("s3://"));
-        let location = self.evaluator.constant(&call["Parameters"]["Location"], self.path.join("."), expected, convert)?;
+        let location =
+            self.evaluator.constant(&call["Parameters"]["Location"], self.path.join("."), expected, convert)?;
         self.locations.insert(location.clone());
         let Some(file) = self.files?.get(&location) else {
             self.fail("the included file was not found");

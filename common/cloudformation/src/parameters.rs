@@ -168,7 +168,8 @@ impl Inputs {
     ) -> Self {
         let entry = |parameter: &Parameter| {
             let value = values.get(&parameter.name)?.as_str();
-            let value: Value = if parameter.is_list() { value.split(',').map(str::trim).collect() } else { value.into() };
+            let value: Value =
+                if parameter.is_list() { value.split(',').map(str::trim).collect() } else { value.into() };
             Some((parameter.name.clone(), value))
         };
         let pseudo = json!({

@@ -70,7 +70,8 @@ impl Section {
 /// Checks a template whose transforms have been applied.
 pub(crate) fn check(document: &Value) -> Result<(), Diagnostics> {
     PARAMETERS.check(document)?;
-    let mut errors: Diagnostics = SECTIONS.iter().filter_map(|section| section.check(document).err()).flatten().collect();
+    let mut errors: Diagnostics =
+        SECTIONS.iter().filter_map(|section| section.check(document).err()).flatten().collect();
     check_fields(document, TOP_LEVEL, "", &mut errors);
     for name in transforms(document) {
         errors.extend(invalid("Transform", format!("the transform `{name}` is not supported")));

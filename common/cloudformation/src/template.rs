@@ -138,7 +138,11 @@ impl Template {
     ///
     /// # Errors
     /// Those of [`Self::properties`], or a value is missing.
-    pub fn resolved_properties(&self, resource: &Resource, values: &dyn Values) -> Result<Map<String, Value>, Diagnostics> {
+    pub fn resolved_properties(
+        &self,
+        resource: &Resource,
+        values: &dyn Values,
+    ) -> Result<Map<String, Value>, Diagnostics> {
         self.evaluate(values, |evaluator| {
             evaluator.requires_values = true;
             read_properties(evaluator, &self.document["Resources"], &resource.logical_id)
@@ -163,7 +167,8 @@ impl Template {
 fn check_rules(evaluator: &mut Evaluator<'_>, document: &Value) {
     for (name, rule) in entries(&document["Rules"]) {
         let at = format!("Rules.{name}.RuleCondition");
-        if rule.get("RuleCondition").is_some_and(|test| evaluator.constant(test, at, "a condition", flag) != Some(true)) {
+        if rule.get("RuleCondition").is_some_and(|test| evaluator.constant(test, at, "a condition", flag) != Some(true))
+        {
             continue;
         }
         for (index, assertion) in one_or_many(&rule["Assertions"]).iter().enumerate() {

@@ -169,14 +169,20 @@ fn constraints_are_enforced_without_quoting_the_value() {
 
 #[test]
 fn size_nesting_and_expansion_are_limited() {
-    let nest = |levels, wrap: fn(String) -> String| with_property(&(0..levels).fold("x".into(), |inner, _| wrap(inner)));
+    let nest =
+        |levels, wrap: fn(String) -> String| with_property(&(0..levels).fold("x".into(), |inner, _| wrap(inner)));
     for (text, code) in [
         (" ".repeat(TEMPLATE_BYTES_MAX + 1), "large"),
         ((0..500).fold(HEAD.to_owned(), |text, index| format!("{text}  R{index}: {{Type: T}}\n")), "large"),
         (nest(70, |inner| format!("[{inner}]")), "deep"),
         (nest(12, |inner| format!("!Sub ['{}', {{a: {inner}}}]", "${a}".repeat(16))), "large"),
         (nest(26, |inner| format!("!ToJsonString [{inner}]")), "large"),
-        (nest(12, |inner| format!("{{'Fn::ForEach::L': [N{0}, [a, b, c, d], {{'${{N{0}}}': {inner}}}]}}", inner.len())), "large"),
+        (
+            nest(12, |inner| {
+                format!("{{'Fn::ForEach::L': [N{0}, [a, b, c, d], {{'${{N{0}}}': {inner}}}]}}", inner.len())
+            }),
+            "large",
+        ),
     ] {
         let error = only_error(&text);
         assert!(error.contains(&format!("template-too-{code}")), "{error}");

@@ -1,0 +1,259 @@
+//! Roles, users, policies and access keys.
+
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+use sluice_proto::model::Kind;
+
+use super::{
+    row::{Lifecycle, ROW, Row, Standard, Update},
+    shape::{Shape, items, shape, text},
+    step::{Request, Result, Step, already_exists, unless_missing},
+};
+use crate::stacks::resource_type::Physical;
+
+pub(super) const ROWS: &[Row] = &[
+    Row {
+        name: "IAM::Role",
+        kind: Some(Kind::IamRole),
+        shape: shape!({
+            RoleName, Path, Description, AssumeRolePolicyDocument: JsonText, MaxSessionDuration: Number, Tags: TAGS,
+            ManagedPolicyArns: [Text], Policies: [{ PolicyName, PolicyDocument: JsonText }],
+        }),
+        required: "AssumeRolePolicyDocument",
+        replaced_by: "RoleName Path",
+        generated_name: Some(("RoleName", 64)),
+        create: "CreateRole",
+        update: Update::Merge("UpdateRole UpdateAssumeRolePolicy DetachRolePolicy DeleteRolePolicy TagRole UntagRole"),
+        delete: "DeleteRole",
+        read: "GetRole",
+        reference: "{RoleName}",
+        attributes: &[("Arn", "{*Arn}"), ("RoleId", "{*RoleId}")],
+        after_create: |step| [managed(step, "AttachRolePolicy"), inline(step, "PutRolePolicy")].concat(),
+        before_delete: |step| [managed(step, "DetachRolePolicy"), inline(step, "DeleteRolePolicy")].concat(),
+        lifecycle: &Role,
+        ..ROW
+    },
+    Row {
+        name: "IAM::User",
+        kind: Some(Kind::IamUser),
+        shape: shape!({ UserName, Path: "/", ManagedPolicyArns: [Text], Tags: TAGS }),
+        replaced_by: "UserName",
+        generated_name: Some(("UserName", 64)),
+        create: "CreateUser",
+        update: Update::Merge("DetachUserPolicy TagUser UntagUser"),
+        delete: "DeleteUser",
+        reference: "{UserName}",
+        attributes: &[("Arn", "{*Arn}")],
+        after_create: |step| managed(step, "AttachUserPolicy"),
+        before_delete: |step| managed(step, "DetachUserPolicy"),
+        ..ROW
+    },
+    Row {
+        name: "IAM::AccessKey",
+        kind: Some(Kind::IamAccessKey),
+        shape: shape!({ UserName, Serial: Number, Status }),
+        required: "UserName",
+        replaced_by: "UserName Serial",
+        create: "CreateAccessKey",
+        update: Update::Call("UpdateAccessKey"),
+        delete: "DeleteAccessKey",
+        reference: "{*AccessKeyId}",
+        attributes: &[("Id", "{*AccessKeyId}"), ("SecretAccessKey", "{*SecretAccessKey}")],
+        prepare: |step| {
+            step.members["AccessKeyId"] = json!(step.id);
+            step.members["Status"] = step.properties["Status"].as_str().unwrap_or("Active").into();
+        },
+        lifecycle: &AccessKey,
+        ..ROW
+    },
+    Row {
+        name: "IAM::ManagedPolicy",
+        kind: Some(Kind::IamPolicy),
+        shape: shape!({
+            ManagedPolicyName as PolicyName, Path, Description, PolicyDocument: JsonText, Roles: [Text], Users: [Text],
+        }),
+        required: "PolicyDocument",
+        replaced_by: "ManagedPolicyName Path Description",
+        generated_name: Some(("ManagedPolicyName", 128)),
+        create: "CreatePolicy",
+        update: Update::Merge("CreatePolicyVersion DeletePolicyVersion"),
+        delete: "DeletePolicy",
+        read: "GetPolicy",
+        reference: "{*Arn}",
+        attributes: &[
+            ("PolicyArn", "{*Arn}"),
+            ("PolicyId", "{*PolicyId}"),
+            ("DefaultVersionId", "{*DefaultVersionId}"),
+        ],
+        lifecycle: &ManagedPolicy,
+        ..ROW
+    },
+    Row {
+        name: "IAM::Policy",
+        shape: shape!({ PolicyName, PolicyDocument: JsonText, Roles: [Text] }),
+        required: "PolicyName PolicyDocument Roles",
+        attributes: &[("Id", "{generated}")],
+        lifecycle: &InlinePolicy,
+        ..ROW
+    },
+    Row {
+        name: "IAM::RolePolicy",
+        shape: shape!({ PolicyName, PolicyDocument: JsonText, RoleName }),
+        required: "PolicyName PolicyDocument RoleName",
+        replaced_by: "PolicyName RoleName",
+        reference: "{PolicyName}|{RoleName}",
+        prepare: |step| step.members["Roles"] = json!([step.text("RoleName")]),
+        lifecycle: &InlinePolicy,
+        ..ROW
+    },
+];
+
+/// Returns a request for each of `ManagedPolicyArns`.
+fn managed(step: &Step<'_>, operation: &'static str) -> Vec<Request> {
+    let (role, user) = (&step.members["RoleName"], &step.members["UserName"]);
+    let request =
+        |arn| step.bare_request(operation).members(&json!({"RoleName": role, "UserName": user, "PolicyArn": arn}));
+    items(&step.members["ManagedPolicyArns"]).map(request).collect()
+}
+
+/// Returns a request for each of `Policies`.
+fn inline(step: &Step<'_>, operation: &'static str) -> Vec<Request> {
+    let request = |policy: &Value| {
+        let (name, document) = (&policy["PolicyName"], &policy["PolicyDocument"]);
+        let members = json!({"RoleName": step.text("RoleName"), "PolicyName": name, "PolicyDocument": document});
+        step.bare_request(operation).members(&members)
+    };
+    items(&step.members["Policies"]).map(request).collect()
+}
+
+/// The policies are added in a second change, because the caller's right to add them can depend on the stored role's path.
+struct Role;
+
+#[tonic::async_trait]
+impl Lifecycle for Role {
+    async fn create(&self, step: &Step<'_>) -> Result<Physical> {
+        step.create(vec![step.request(step.row.create)], json!({})).await
+    }
+
+    async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
+        step.merge(&mut physical.state).await
+    }
+
+    async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
+        // After a failed creation, the role has no policies, and their names may be invalid.
+        match step.call(step.request(step.row.delete)).await {
+            Err(error) if error.code == "DeleteConflict" => Standard.delete(step, physical).await,
+            result => result.map(drop),
+        }
+    }
+}
+
+struct AccessKey;
+
+#[tonic::async_trait]
+impl Lifecycle for AccessKey {
+    async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
+        if step.members["Status"] == "Active" { Ok(()) } else { Standard.update(step, physical).await }
+    }
+}
+
+/// The state lists the roles and users to which the policy was attached.
+struct ManagedPolicy;
+
+impl ManagedPolicy {
+    async fn attach_only_to(step: &Step<'_>, desired: &Value, state: &mut Value) -> Result<()> {
+        for (list, member, attach, detach) in [
+            ("Roles", "RoleName", "AttachRolePolicy", "DetachRolePolicy"),
+            ("Users", "UserName", "AttachUserPolicy", "DetachUserPolicy"),
+        ] {
+            let request = |operation, name: &Value| {
+                step.bare_request(operation).members(&json!({member: name, "PolicyArn": step.id}))
+            };
+            let removed = items(&state[list]).filter(|name| !items(&desired[list]).any(|other| other == *name));
+            let removals: Vec<_> = removed.map(|name| request(detach, name)).collect();
+            let additions = items(&desired[list]).map(|name| request(attach, name)).collect();
+            for removal in removals {
+                unless_missing(step.call(removal).await)?;
+            }
+            step.call_together(additions).await?;
+            state[list] = desired[list].clone();
+        }
+        Ok(())
+    }
+}
+
+#[tonic::async_trait]
+impl Lifecycle for ManagedPolicy {
+    async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
+        Self::attach_only_to(step, &step.members, &mut physical.state).await
+    }
+
+    async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
+        step.merge(&mut physical.state).await?;
+        self.complete(step, physical).await
+    }
+
+    async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
+        Self::attach_only_to(step, &Value::Null, &mut physical.state.clone()).await?;
+        Standard.delete(step, physical).await
+    }
+}
+
+/// A policy in the documents of roles. The state lists the `RoleName` and `PolicyName` of each copy that the stack has written.
+struct InlinePolicy;
+
+impl InlinePolicy {
+    fn copies(step: &Step<'_>) -> Vec<Value> {
+        items(&step.members["Roles"])
+            .map(|role| json!({"RoleName": role, "PolicyName": step.text("PolicyName")}))
+            .collect()
+    }
+
+    /// Returns the requests that replace the copies in `owned` by those in `desired`.
+    async fn changes(step: &Step<'_>, owned: &Value, desired: &[Value]) -> Result<Vec<Request>> {
+        let (document, mut requests) = (text(&step.members["PolicyDocument"]), Vec::new());
+        let mut copies = desired.to_vec();
+        for copy in items(owned) {
+            copies.extend((!copies.contains(copy)).then(|| copy.clone()));
+        }
+        for mut copy in copies {
+            let stored = unless_missing(step.call(step.bare_request("GetRolePolicy").members(&copy)).await)?;
+            if !desired.contains(&copy) {
+                requests.extend(stored.map(|_| step.bare_request("DeleteRolePolicy").members(&copy)));
+                continue;
+            }
+            // A new leader repeats an update, and finds the copy that its predecessor wrote.
+            let is_repeated = |stored: &Value| {
+                step.old.is_some() && percent_decode_str(&text(&stored["PolicyDocument"])).eq(document.bytes())
+            };
+            if stored.is_some_and(|stored| !is_repeated(&stored)) && !items(owned).any(|own| *own == copy) {
+                return Err(already_exists(&format!(
+                    "The policy {} of the role {}",
+                    copy["PolicyName"], copy["RoleName"]
+                )));
+            }
+            copy["PolicyDocument"] = json!(document);
+            requests.push(step.bare_request("PutRolePolicy").members(&copy));
+        }
+        Ok(requests)
+    }
+}
+
+#[tonic::async_trait]
+impl Lifecycle for InlinePolicy {
+    async fn create(&self, step: &Step<'_>) -> Result<Physical> {
+        let copies = Self::copies(step);
+        step.create(Self::changes(step, &Value::Null, &copies).await?, json!({"copies": copies})).await
+    }
+
+    async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
+        let copies = Self::copies(step);
+        step.call_together(Self::changes(step, &physical.state["copies"], &copies).await?).await?;
+        physical.state["copies"] = copies.into();
+        Ok(())
+    }
+
+    async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
+        step.call_together(Self::changes(step, &physical.state["copies"], &[]).await?).await
+    }
+}

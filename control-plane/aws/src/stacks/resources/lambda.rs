@@ -1,0 +1,206 @@
+//! Functions and layers, with their versions, aliases and permissions.
+
+use std::io::{Cursor, Write as _};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+use sluice_proto::model::{Function, Kind};
+use zip::{ZipWriter, write::SimpleFileOptions};
+
+use super::{
+    row::{Lifecycle, ROW, Row, Update},
+    shape::{Problems, Shape, items, shape, text},
+    step::{ATTEMPTS_MAX, Request, Result, Step, contention},
+};
+use crate::{client::Draft, stacks::resource_type::Physical};
+
+pub(super) const ROWS: &[Row] = &[
+    Row {
+        name: "Lambda::Function",
+        kind: Some(Kind::Function),
+        shape: shape!({
+            FunctionName, Role, Runtime, Handler, Description, Architectures: [Text], Layers: [Text], PackageType: "Zip",
+            Code: { S3Bucket, S3Key, S3ObjectVersion, S3ObjectStorageMode: "COPY", ZipFile }, Tags: TagMap,
+            Environment: { Variables: (Text) }, MemorySize: Number, Timeout: Number, EphemeralStorage: { Size: Number },
+            LoggingConfig: { ApplicationLogLevel, LogFormat, LogGroup, SystemLogLevel }, TracingConfig: { Mode },
+            ReservedConcurrentExecutions: Number, DeadLetterConfig: { TargetArn }, SnapStart: { ApplyOn },
+            RuntimeManagementConfig: { UpdateRuntimeOn: "Auto" }, RecursiveLoop: "Allow",
+        }),
+        required: "Code Role",
+        replaced_by: "FunctionName",
+        generated_name: Some(("FunctionName", 64)),
+        labels: "FunctionName",
+        create: "CreateFunction",
+        update: Update::Merge(
+            "UpdateFunctionConfiguration UpdateFunctionCode DeleteFunctionConcurrency TagResource UntagResource",
+        ),
+        delete: "DeleteFunction",
+        reference: "{/FunctionName}",
+        attributes: &[("Arn", "{/FunctionArn}")],
+        check: check_inline_code,
+        prepare: |step| {
+            if let Some(source) = step.members["Code"]["ZipFile"].as_str() {
+                step.members["Code"]["ZipFile"] = json!(archive(&step.text("Runtime"), source));
+            }
+        },
+        after_create: |step| {
+            Vec::from_iter(
+                step.members.get("ReservedConcurrentExecutions").map(|_| step.request("PutFunctionConcurrency")),
+            )
+        },
+        ..ROW
+    },
+    Row {
+        name: "Lambda::Version",
+        shape: shape!({ FunctionName, CodeSha256, Description }),
+        required: "FunctionName",
+        replaced_by: "*",
+        create: "PublishVersion",
+        // The label is the qualified ARN, so this deletes only the version.
+        delete: "DeleteFunction",
+        reference: "{/FunctionArn}",
+        attributes: &[("FunctionArn", "{/FunctionArn}"), ("Version", "{/Version}")],
+        lifecycle: &Version,
+        ..ROW
+    },
+    Row {
+        name: "Lambda::Alias",
+        shape: shape!({
+            FunctionName, Name, FunctionVersion, Description,
+            RoutingConfig: { AdditionalVersionWeights: [{ FunctionVersion, FunctionWeight: Number }] },
+        }),
+        required: "FunctionName Name FunctionVersion",
+        replaced_by: "FunctionName Name",
+        labels: "FunctionName Name",
+        create: "CreateAlias",
+        update: Update::Call("UpdateAlias"),
+        delete: "DeleteAlias",
+        reference: "{/AliasArn}",
+        attributes: &[("AliasArn", "{/AliasArn}")],
+        prepare: |step| {
+            if let Some(weights) = step.members.pointer_mut("/RoutingConfig/AdditionalVersionWeights") {
+                *weights =
+                    items(weights).map(|one| (text(&one["FunctionVersion"]), one["FunctionWeight"].clone())).collect();
+            }
+        },
+        ..ROW
+    },
+    Row {
+        name: "Lambda::Permission",
+        shape: shape!({
+            FunctionName, Action, Principal, SourceArn, SourceAccount, PrincipalOrgID, EventSourceToken,
+            FunctionUrlAuthType, InvokedViaFunctionUrl: Flag,
+        }),
+        required: "FunctionName Action Principal",
+        replaced_by: "*",
+        labels: "FunctionName",
+        create: "AddPermission",
+        delete: "RemovePermission",
+        attributes: &[("Id", "{generated}")],
+        prepare: |step| step.members["StatementId"] = json!(step.expand("{generated}", &Value::Null)),
+        ..ROW
+    },
+    Row {
+        name: "Lambda::Layer",
+        // Deleting a layer deletes all its versions, so the stack must have created the whole document.
+        kind: Some(Kind::Layer),
+        shape: shape!({ LayerName, Description, Tags: TagMap }),
+        replaced_by: "LayerName",
+        generated_name: Some(("LayerName", 64)),
+        create: "CreateLayer",
+        update: Update::Merge("UpdateLayer TagResource UntagResource"),
+        delete: "DeleteLayer",
+        reference: "{/LayerArn}",
+        attributes: &[("Arn", "{/LayerArn}")],
+        ..ROW
+    },
+    Row {
+        name: "Lambda::LayerVersion",
+        shape: shape!({
+            LayerName, Description, LicenseInfo, CompatibleArchitectures: [Text], CompatibleRuntimes: [Text],
+            Content: { S3Bucket, S3Key, S3ObjectVersion, S3ObjectStorageMode: "COPY" },
+        }),
+        required: "Content",
+        replaced_by: "*",
+        labels: "LayerName VersionNumber",
+        create: "PublishLayerVersion",
+        delete: "DeleteLayerVersion",
+        reference: "{/LayerVersionArn}",
+        attributes: &[("LayerVersionArn", "{/LayerVersionArn}")],
+        prepare: address_layer_version,
+        ..ROW
+    },
+    Row {
+        name: "Lambda::LayerVersionPermission",
+        shape: shape!({ LayerVersionArn, Action, Principal, OrganizationId }),
+        required: "LayerVersionArn Action Principal",
+        replaced_by: "*",
+        labels: "LayerName VersionNumber StatementId",
+        create: "AddLayerVersionPermission",
+        delete: "RemoveLayerVersionPermission",
+        reference: "{LayerVersionArn}#{StatementId}",
+        attributes: &[("Id", "{LayerVersionArn}#{StatementId}")],
+        prepare: |step| {
+            address_layer_version(step);
+            step.properties["StatementId"] = step.context.generated_name(100).into();
+            step.members["StatementId"] = step.text("StatementId").into();
+        },
+        ..ROW
+    },
+];
+
+fn address_layer_version(step: &mut Step<'_>) {
+    if let Some((layer, number)) = step.text("LayerVersionArn").rsplit_once(':') {
+        (step.properties["LayerName"], step.properties["VersionNumber"]) = (layer.into(), number.into());
+    } else if step.text("LayerName").is_empty() {
+        step.properties["LayerName"] = step.context.logical_id().into();
+    }
+}
+
+fn inline_file_name(runtime: &str) -> Option<&'static str> {
+    let names = [("python", "index.py"), ("nodejs", "index.js")];
+    names.into_iter().find_map(|(prefix, name)| runtime.starts_with(prefix).then_some(name))
+}
+
+fn check_inline_code(properties: &Value) -> Problems {
+    let has_no_file = properties["Runtime"].as_str().is_some_and(|runtime| inline_file_name(runtime).is_none());
+    let problem = ("Code.ZipFile".to_owned(), "inline code needs a Python or Node.js runtime".to_owned());
+    Vec::from_iter((has_no_file && !properties["Code"]["ZipFile"].is_null()).then_some(problem))
+}
+
+/// Returns inline source code as an archive in Base64. Equal sources give equal archives.
+fn archive(runtime: &str, source: &str) -> Option<String> {
+    let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
+    archive.start_file(inline_file_name(runtime)?, SimpleFileOptions::default()).ok()?;
+    archive.write_all(source.as_bytes()).ok()?;
+    Some(STANDARD.encode(archive.finish().ok()?.into_inner()))
+}
+
+/// `PublishVersion` returns the latest version if the function has not changed. A stack must not adopt that, so it publishes a copy.
+struct Version;
+
+#[tonic::async_trait]
+impl Lifecycle for Version {
+    async fn create(&self, step: &Step<'_>) -> Result<Physical> {
+        let requests = [Request { labels: vec![step.text("FunctionName")], ..step.request(step.row.create) }];
+        for _ in 0..ATTEMPTS_MAX {
+            let draft = Draft::default();
+            let (admin, response) = step.draft(&draft, &requests).await?;
+            let (name, number) = (text(&response["FunctionName"]), text(&response["Version"]));
+            if let Some(mut copy) = admin.get::<Function>(&[&name]).await?.versions.remove(&number) {
+                let add_copy = |function: &mut Function| {
+                    copy.description = step.members.get("Description").map(text).or(function.description.clone());
+                    (copy.policy, copy.last_modified) = (None, function.last_modified);
+                    function.last_version = Some(function.last_version().saturating_add(1));
+                    function.versions.insert(function.last_version().to_string(), copy.clone());
+                    Ok(())
+                };
+                admin.with_draft(draft.clone()).update(&[&name], add_copy).await?;
+            }
+            if let Some(physical) = step.try_create(&draft, &requests, json!({})).await? {
+                return Ok(physical);
+            }
+        }
+        Err(contention())
+    }
+}

@@ -1,0 +1,145 @@
+//! Updates a resource by building its document again, and merging that into the stored one.
+//!
+//! The state of a resource records the fields that its properties have set. An update removes those and sets the new ones, in one change.
+//! A property that leaves the template thus returns to its default, and other fields remain: a function's aliases, a stage's web ACL.
+
+use prost::Message as _;
+use serde_json::{Map, Value, json};
+use sluice_model::{Digest, match_document};
+use sluice_proto::{
+    admin::{GetRequest, Put},
+    model::{Document, Kind, Ref},
+};
+
+use super::{
+    row::{APPLIED, Update},
+    shape::{entries, items, text},
+    step::{ATTEMPTS_MAX, Result, Step, contention, find_operation},
+};
+use crate::{
+    client::{AdminClient, Draft},
+    stacks::resource_type::StepError,
+};
+
+/// Lists and maps to which other resources and clients add entries too.
+const SHARED: [&str; 6] =
+    ["tags", "inlinePolicies", "attachedPolicies", "awsManagedPolicies", "binaryMediaTypes", "endpointConfiguration"];
+/// Fields that retain their first value.
+const FIXED: [&str; 5] = ["id", "signingSecret", "network", "acme", "region"];
+
+/// Returns the state of a document in which no field has been set yet.
+pub(super) fn initial_state(key: &[&str]) -> Value {
+    json!({"key": key})
+}
+
+/// Records the key of a document and the fields that it sets.
+pub(super) fn record(state: &mut Value, reference: &Ref, put: &Put) {
+    let outline = |(name, value): (String, Value)| {
+        let value = match value {
+            _ if !SHARED.contains(&name.as_str()) => Value::Null,
+            Value::Object(map) => map.into_iter().map(|(key, _)| key).collect(),
+            list => list,
+        };
+        (name, value)
+    };
+    state["key"] = json!(reference.ids);
+    state["fields"] = fields(put.document.as_ref()).into_iter().map(outline).collect();
+}
+
+fn fields(document: Option<&Document>) -> Map<String, Value> {
+    match document.and_then(|document| document.kind.as_ref()).map(|kind| match_document!(kind, one => json!(one))) {
+        Some(Value::Object(fields)) => fields,
+        _ => Map::new(),
+    }
+}
+
+fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<String, Value>) {
+    for (name, own) in entries(recorded).filter(|(name, _)| !FIXED.contains(&name.as_str())) {
+        match (stored.get_mut(name), own) {
+            (Some(Value::Array(list)), Value::Array(own)) => list.retain(|item| !own.contains(item)),
+            (Some(Value::Object(map)), Value::Array(own)) => map.retain(|key, _| !own.contains(&json!(key))),
+            _ => drop(stored.remove(name)),
+        }
+    }
+    for (name, value) in desired {
+        let is_shared = SHARED.contains(&name.as_str());
+        match (stored.get_mut(&name), value) {
+            (Some(_), _) if FIXED.contains(&name.as_str()) => {}
+            (Some(Value::Object(map)), Value::Object(added)) if is_shared => map.extend(added),
+            (Some(Value::Array(list)), Value::Array(added)) if is_shared => {
+                list.retain(|item| !added.contains(item));
+                list.extend(added);
+            }
+            (_, value) => drop(stored.insert(name, value)),
+        }
+    }
+}
+
+impl Step<'_> {
+    /// Applies the properties to the document whose key is in `state`.
+    pub(super) async fn merge(&self, state: &mut Value) -> Result<()> {
+        let updater = self.authorize_update()?;
+        let reference =
+            Ref { kind: self.row.kind.unwrap_or_default().into(), ids: items(&state["key"]).map(text).collect() };
+        let draft = Draft::replacing(reference.clone());
+        let (creator, _) = self.draft(&draft, &self.creation()).await?;
+        let (admin, written) = (updater.unwrap_or(creator), std::mem::take(&mut *draft.puts()));
+        let Some((_, desired)) = written.iter().find(|(other, _)| *other == reference) else {
+            return Err(StepError::new("This change needs a new resource; give it another logical ID"));
+        };
+        for _ in 0..ATTEMPTS_MAX {
+            let request = GetRequest { r#ref: Some(reference.clone()), ..GetRequest::default() };
+            let response = admin.config().get(request).await.map_err(|status| self.error(status.into()))?;
+            let stored = response.into_inner().stored.unwrap_or_default();
+            let mut document = stored.document.unwrap_or_default();
+            let expected_digest = Some(Digest::of(&document.encode_to_vec()).as_bytes().to_vec());
+
+            let mut merged = fields(Some(&document));
+            merge_fields(&mut merged, &state["fields"], fields(desired.document.as_ref()));
+            if let Some(kind) = &mut document.kind {
+                match_document!(kind, one => serde_json::from_value(merged.into()).map(|parsed| *one = parsed))
+                    .map_err(|error| StepError::new(format!("The update cannot be merged: {error}")))?;
+            }
+            // A domain needs the copy of its trust store. Other documents, such as an API's default models, exist already.
+            let copies = written.iter().filter(|(other, _)| other.kind() == Kind::TrustStore);
+            let mut puts: Vec<_> = copies.map(|(_, put)| put.clone()).collect();
+            puts.push(Put {
+                document: Some(document),
+                expected_version: Some(stored.version),
+                expected_digest,
+                ..Put::default()
+            });
+            if self.commit(&admin, puts).await? {
+                record(state, &reference, desired);
+                state[APPLIED].take();
+                return Ok(());
+            }
+        }
+        Err(contention())
+    }
+
+    /// Checks the rights for the operations whose effect a merge can have, and returns the client of the first. A merge that completes a
+    /// creation needs none.
+    fn authorize_update(&self) -> Result<Option<AdminClient>> {
+        let (Update::Merge(operations), Some(_)) = (&self.row.update, &self.old) else { return Ok(None) };
+        let (mut first, mut arn) = (None, None);
+        for name in operations.split(' ') {
+            let mut request = self.request(name);
+            if name.contains("Tag") || name.starts_with("Untag") {
+                if !self.has_changed("Tags") {
+                    continue;
+                }
+                request.labels.splice(..0, arn.clone());
+            } else if self.row.service() == "apigateway" {
+                // API Gateway tags a resource by an ARN that contains its path.
+                let pattern = find_operation(self.row, name)?.1.route.as_ref().map_or("", |route| route.pattern);
+                let literals = pattern.trim_start_matches("/v2").split_terminator(['{', '}']).step_by(2);
+                let path: String = literals.zip(&request.labels).flat_map(|(text, label)| [text, label]).collect();
+                let prefix = self.expand("arn:{partition}:apigateway:{region}::", &Value::Null).unwrap_or_default();
+                arn.get_or_insert(format!("{prefix}{path}"));
+            }
+            first.get_or_insert(self.authorize(request)?.admin);
+        }
+        Ok(first)
+    }
+}

@@ -1,0 +1,103 @@
+//! The resource types of Sluice's own services, as a table over their operations.
+//!
+//! The property names, replacement rules and attributes follow CloudFormation's published resource schemas.
+
+mod apis;
+mod bootstrap;
+mod domains;
+mod http_routes;
+mod iam;
+mod lambda;
+mod merge;
+mod monitoring;
+mod rest_methods;
+mod row;
+mod shape;
+mod stages;
+mod step;
+mod usage;
+mod waf;
+
+use sluice_model::nearest::nearest;
+
+use self::row::Row;
+use super::resource_type::ResourceType;
+
+const TABLES: &[&[Row]] = &[
+    apis::ROWS,
+    bootstrap::ROWS,
+    domains::ROWS,
+    http_routes::ROWS,
+    iam::ROWS,
+    lambda::ROWS,
+    monitoring::ROWS,
+    rest_methods::ROWS,
+    stages::ROWS,
+    usage::ROWS,
+    waf::ROWS,
+];
+
+/// Prefixes of unsupported types, and their remedies.
+const REMEDIES: [(&str, &str); 9] = [
+    ("Custom:: AWS::CloudFormation::CustomResource", "custom resources do not run; do their work outside the stack"),
+    ("AWS::CloudFormation::Stack", "deploy a nested stack by itself, and use exports"),
+    ("AWS::Lambda::EventSourceMapping", "functions are called only by APIs and by Invoke"),
+    ("AWS::Lambda::Url", "use an HTTP API with the function as its Target"),
+    (
+        "AWS::EC2:: AWS::ElasticLoadBalancing",
+        "there are no VPCs; map a VPC link to its backends with `sluice vpc-link map`",
+    ),
+    ("AWS::Route53::", "point the name at the data nodes in your own DNS"),
+    ("AWS::IAM::Group AWS::IAM::User", "attach an AWS::IAM::ManagedPolicy to each user"),
+    (
+        "AWS::ApiGateway::DomainName AWS::ApiGateway::BasePathMapping",
+        "there are no private domains; use a regional one",
+    ),
+    ("AWS::Serverless::", "add `Transform: AWS::Serverless-2016-10-31` to the template"),
+];
+
+fn rows() -> impl Iterator<Item = &'static Row> {
+    TABLES.iter().copied().flatten()
+}
+
+/// Looks up a type. Buckets, their policies and repositories exist only under the logical IDs of the clients' bootstrap stacks.
+pub(crate) fn find(type_name: &str, logical_id: &str) -> Option<&'static dyn ResourceType> {
+    let name = type_name.strip_prefix("AWS::").filter(|name| bootstrap::allows(name, logical_id))?;
+    Some(rows().find(|row| row.name == name)?)
+}
+
+/// Explains that a type is not supported.
+pub(crate) fn unsupported(type_name: &str) -> String {
+    let name = type_name.trim_start_matches("AWS::");
+    let known = REMEDIES.iter().find(|(prefixes, _)| prefixes.split(' ').any(|prefix| type_name.starts_with(prefix)));
+    let near =
+        nearest(name, rows().map(|row| row.name)).filter(|near| *near != name && near.len().abs_diff(name.len()) < 2);
+    let remedy = match (known, near) {
+        (Some((_, remedy)), _) => (*remedy).to_owned(),
+        (None, Some(near)) => format!("remove it, or did you mean AWS::{near}?"),
+        (None, None) => "create it outside the stack, and pass its name as a parameter".to_owned(),
+    };
+    format!("Sluice does not support the type {type_name}: {remedy}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{row::Update, shape::Shape, *};
+
+    #[test]
+    fn rows_name_existing_operations_and_properties() {
+        for row in rows() {
+            let update = match row.update {
+                Update::Other => "",
+                Update::Merge(names) | Update::Call(names) | Update::Patch(names, _) => names,
+            };
+            for name in [row.create, update, row.delete, row.read].join(" ").split_whitespace() {
+                step::find_operation(row, name).unwrap();
+            }
+            let Shape::Object(fields) = row.shape else { continue };
+            for name in [row.required, row.replaced_by].join(" ").split_whitespace().filter(|name| *name != "*") {
+                assert!(fields.iter().any(|field| field.0 == name), "{} {name}", row.name);
+            }
+        }
+    }
+}
