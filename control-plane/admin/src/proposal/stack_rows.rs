@@ -204,3 +204,39 @@ fn put(row: RowRef, document: &impl Serialize) -> RowChange {
         ..PutRow::default()
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::raft::Stamp;
+
+    use super::*;
+    use crate::{node::replica::Replica as _, testing::certified};
+
+    #[tokio::test]
+    async fn a_change_that_a_replaced_runner_has_planned_is_rejected() {
+        let replica = certified().replica;
+        let commit = async |rows| {
+            let stamp = Stamp { actor: "local".to_owned(), time_ms: replica.now_ms(), ..Stamp::default() };
+            let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+            crate::proposal::propose::here(&replica, sluice_plan::command::change(stamp, rows), deadline).await
+        };
+        let (resource, group) = (StackOwner::new("stack", "A", "Logs"), row(Table::LogGroup, vec!["logs".to_owned()]));
+        let plan = |lease: &str| {
+            let (step, mut rows) =
+                (StackStep::new(resource.clone(), lease, Some(Table::LogGroup), None), vec![put(group.clone(), &())]);
+            extend(&replica.view(), Some(&step), &mut rows).map(|()| rows)
+        };
+        let (old, change) = take_lease(&replica.view(), "stack");
+        commit(vec![change]).await.unwrap();
+        let in_flight = plan(&old).unwrap();
+        let (new, change) = take_lease(&replica.view(), "stack");
+        commit(vec![change]).await.unwrap();
+
+        assert_eq!(commit(in_flight).await.unwrap_err().reason, Reason::VersionChanged);
+        assert_eq!(plan(&old).unwrap_err().reason, Reason::Unavailable);
+        assert!(receipt(&replica.view(), &resource).is_none());
+        commit(plan(&new).unwrap()).await.unwrap();
+        assert_eq!(receipt(&replica.view(), &resource).unwrap().key, group.key);
+        assert_eq!(owner(&replica.view(), &group), Some(resource));
+    }
+}

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use serde_json::Value;
 use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, OutsideClient, StackOwner, StackStep, StackStore};
 use sluice_model::{AwsAccount, CredentialKey};
 use sluice_proto::raft::{IamAction, Table};
@@ -18,8 +17,7 @@ use super::{
 use crate::{
     client::AdminClient,
     error::{AwsError, Result},
-    operation::{Call, Caller, Input, Operation, Output, Service},
-    services,
+    operation::{Call, Caller, Input, Operation, Service},
 };
 
 /// Returns the IAM actions that the management port requires for a request.
@@ -81,23 +79,6 @@ impl Context {
         let actions = (self.engine.actions)(service, operation, &input, &self.cluster_account)?;
         let admin = self.client(Some(actions))?;
         Ok(Call { admin, input, caller: Caller { identity: None }, region: Some(self.stack.region.clone()) })
-    }
-
-    /// Runs an operation. `service` is a signing name or `apigatewayv2`.
-    pub(crate) async fn call(&self, service: &str, name: &str, input: Input) -> Result<Value, StepError> {
-        let is_v2 = service == "apigatewayv2";
-        let unknown = || AwsError::unknown_operation(name);
-        let service = services::find(if is_v2 { "apigateway" } else { service }).ok_or_else(unknown)?;
-        let operation = service.operations().find(|operation| {
-            operation.name == name
-                && is_v2 == operation.route.as_ref().is_some_and(|route| route.pattern.starts_with("/v2/"))
-        });
-        let operation = operation.ok_or_else(unknown)?;
-        match services::run(service, operation, self.authorize(service, operation, input)?).await {
-            Ok(Output::Members(members)) => Ok(members),
-            Ok(_) => Ok(Value::Null),
-            Err(error) => Err(StepError::from_operation(service, error)),
-        }
     }
 
     /// Checks one IAM action, and returns a client for direct access to documents.

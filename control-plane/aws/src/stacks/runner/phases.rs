@@ -213,8 +213,10 @@ impl Run {
     fn is_retained(&self, instance: &Instance) -> bool {
         let (operation, policy) = (&self.stack.operation, instance.settings.on_delete);
         if !self.stack.status.is_rollback() && operation.on_failure != OnFailure::Delete {
-            return operation.skipped.contains(&instance.logical_id)
-                || (policy != Retention::Delete && instance.is_usable());
+            let replacement = self.current(&instance.logical_id).filter(|current| current.id != instance.id);
+            let is_protected = policy != Retention::Delete
+                || replacement.is_some_and(|new| new.settings.on_replace != Retention::Delete);
+            return operation.skipped.contains(&instance.logical_id) || (is_protected && instance.is_usable());
         }
         policy == Retention::Retain && instance.is_usable() && !operation.retain_except_on_create
     }
