@@ -39,7 +39,7 @@ pub use entry::{
 };
 pub use node::function_hosts::FUNCTION_HOSTS_METADATA;
 pub use node::sessions::{HeldTokens, Sessions, Wanted};
-pub use outside::{OutsideBody, OutsideClient, OutsideError, OutsideParameter, S3Request};
+pub use outside::{OutsideBody, OutsideClient, OutsideError, OutsideParameter, S3Request, StagingChange};
 pub use proposal::keyed_locks::KeyedLocks;
 pub use services::alarms::AlarmProgress;
 pub use sluice_plan::error::{AdminError, Reason};

@@ -2,6 +2,7 @@
 
 pub(crate) mod account_rule;
 pub(crate) mod call;
+pub(crate) mod deployment_session;
 pub(crate) mod federated;
 pub(crate) mod forwarded;
 pub(crate) mod function_variables;

@@ -27,6 +27,7 @@ use tonic::{Code, Status};
 use super::{EntryPoint, denial_recorder::Recorder};
 use crate::{
     access::{
+        deployment_session::DeploymentSession,
         grants,
         iam::{IamPrincipal, unauthenticated},
         principal::IAM_ROLE,
@@ -298,6 +299,8 @@ impl<R: Replica> AccessKeys for Admin<R> {
             region: signature.region().to_owned(),
             ..IamCaller::default()
         };
+        let deployment = signature.token().and_then(|token| DeploymentSession::open(self.secrets.keys(), token));
+        let source = deployment.as_ref().and_then(|session| session.source_caller(&request.service, &caller));
         let secret = match signature.token() {
             None => read::by_id::<IamAccessKey>(&view, &caller.access_key_id).and_then(|key| {
                 caller.key_fingerprint = grants::fingerprint(&view, &key);
@@ -308,7 +311,7 @@ impl<R: Replica> AccessKeys for Admin<R> {
                 credentials.secret_of(&key)
             }),
             Some(token) => {
-                let session = credentials.open_session(token);
+                let session = deployment.map(|sealed| sealed.session).or_else(|| credentials.open_session(token));
                 session.filter(|session| session.access_key_id == caller.access_key_id).map(|session| {
                     caller.role_name = session.role_name;
                     caller.role_id = session.role_id;
@@ -319,7 +322,11 @@ impl<R: Replica> AccessKeys for Admin<R> {
             }
         };
         let secret = secret.ok_or_else(|| unauthenticated(&Unverified::Unrecognized))?;
-        let principal = IamPrincipal::look_up(&view, caller).map_err(|error| unauthenticated(&error))?;
+        let mut principal = IamPrincipal::look_up(&view, caller).map_err(|error| unauthenticated(&error))?;
+        // The session and its role are valid. Its source key must be too, and supplies the rights.
+        if let Some(source) = source {
+            principal = IamPrincipal::look_up(&view, source).map_err(|error| unauthenticated(&error))?;
+        }
         Ok((principal, Secret::new(secret)))
     }
 

@@ -11,10 +11,11 @@ use sluice_http_client::ByteStream;
 use sluice_plan::error::Reason;
 
 use super::{
-    destination::{self, RELAYED, RelaySettings},
+    destination::{self, RELAYED},
     error::{OutsideError, rejected},
     gate::Gate,
-    request::classify,
+    request::{Classification, classify},
+    staging::{StagingChange, StagingTarget},
 };
 use crate::access::{call::Call, outside_actions::OutsideAction};
 
@@ -53,8 +54,17 @@ pub(super) struct OutgoingRequest {
     pub(super) content_sha256: String,
     pub(super) signing: Signing,
     pub(super) account_region: String,
-    audit_rows: Vec<String>,
-    /// Whether `audit_rows` name every action and resource exactly.
+}
+
+/// Where an authorized request is served.
+enum Route {
+    Outside(OutgoingRequest),
+    Staging(StagingTarget, Parts, OutsideBody),
+}
+
+struct AuditRows {
+    rows: Vec<String>,
+    /// Whether `rows` name every action and resource exactly.
     is_exact: bool,
 }
 
@@ -81,64 +91,75 @@ impl OutsideClient {
         service: &str,
         request: Request<OutsideBody>,
     ) -> Result<Response<ByteStream>, OutsideError> {
+        // A staged object must be visible on every node once it is written.
+        if matches!(service, "s3" | "ssm") {
+            self.gate.catch_up().await?;
+        }
         let (client, service) = (self.clone(), service.to_owned());
         let prepared = tokio::task::spawn_blocking(move || client.prepare(&service, request)).await;
-        let request = prepared.map_err(|error| OutsideError::Unavailable(error.to_string()))??;
+        let (route, audit) = prepared.map_err(|error| OutsideError::Unavailable(error.to_string()))??;
         let shared = self.gate.shared();
         let permit = shared.transport.reserve().await.inspect_err(|_| {
             if let Some(observers) = shared.observers.get() {
                 observers.limit_reached.increment(1);
             }
         })?;
-        self.gate.audit(&self.call, &request.audit_rows, request.is_exact).await.map_err(|error| {
+        self.gate.audit(&self.call, &audit.rows, audit.is_exact).await.map_err(|error| {
             OutsideError::Unavailable(format!(
                 "the call was not sent, because it could not be audited: {}",
                 error.message
             ))
         })?;
-        shared.transport.send(request, permit).await
+        match route {
+            Route::Outside(request) => shared.transport.send(request, permit).await,
+            Route::Staging(target, head, body) => Ok(self.gate.serve_staged(&self.call, target, head, body).await?),
+        }
+    }
+
+    /// Creates or deletes a staging bucket or a parameter.
+    ///
+    /// # Errors
+    /// The change is not allowed, the name is taken or missing, or the bucket is not empty.
+    pub async fn change_staging(&self, change: StagingChange) -> Result<(), tonic::Status> {
+        let region = self.region.clone().unwrap_or_else(|| self.gate.account_region());
+        self.gate.authorize(&self.call, &region, &[change.action()])?;
+        Ok(self.gate.change_staging(&self.call, change).await?)
     }
 
     /// Classifies and authorizes a request, and audits its rejection.
-    fn prepare(&self, service: &str, request: Request<OutsideBody>) -> Result<OutgoingRequest, OutsideError> {
-        let mut rows = vec![format!("{service}:*")];
-        let prepared =
-            self.gate.settings(service).and_then(|settings| self.authorize(settings, service, request, &mut rows));
-        match &prepared {
+    fn prepare(&self, service: &str, request: Request<OutsideBody>) -> Result<(Route, AuditRows), OutsideError> {
+        let mut audit = AuditRows { rows: vec![format!("{service}:*")], is_exact: false };
+        let route = self.route(service, request, &mut audit);
+        match &route {
             Err(OutsideError::Denied(_) | OutsideError::NotRelayed(_)) => {
-                self.gate.audit_rejection(&self.call, &rows, Reason::Denied);
+                self.gate.audit_rejection(&self.call, &audit.rows, Reason::Denied)
             }
-            Err(OutsideError::Invalid(_)) => self.gate.audit_rejection(&self.call, &rows, Reason::Invalid),
+            Err(OutsideError::Invalid(_)) => self.gate.audit_rejection(&self.call, &audit.rows, Reason::Invalid),
             _ => {}
         }
-        prepared
+        Ok((route?, audit))
     }
 
-    /// Replaces `rows` with the request's actions as soon as they are known.
-    fn authorize(
+    fn route(
         &self,
-        settings: RelaySettings,
         service: &str,
         request: Request<OutsideBody>,
-        rows: &mut Vec<String>,
-    ) -> Result<OutgoingRequest, OutsideError> {
+        audit: &mut AuditRows,
+    ) -> Result<Route, OutsideError> {
         let (mut head, body) = request.into_parts();
+        let region = self.region.clone().unwrap_or_else(|| self.gate.account_region());
+        if let Some(target) = self.gate.staging_target(service, &head, &body) {
+            self.authorize(service, &region, &mut head, &body, audit)?;
+            return Ok(Route::Staging(target, head, body));
+        }
+        let settings = self.gate.settings(service)?;
         if head.headers.contains_key(RELAYED) {
             return Err(rejected(
                 "it was relayed already; the default credential's endpoint must not be a Sluice management port",
             ));
         }
-        let region = self.region.as_deref().unwrap_or(&settings.region);
-        let buffered = if let OutsideBody::Buffered(bytes) = &body { Some(&bytes[..]) } else { None };
-        let classification = classify(service, region, &mut head, buffered)?;
-        let required = || classification.actions.iter().filter(|action| action.needs_allow);
-        *rows = required().map(|action| format!("{} on {} in {region}", action.action, action.resource)).collect();
-        let is_exact = required().all(OutsideAction::is_exact);
-        if !is_exact && head.uri.path() != "/" {
-            rows.push(format!("{} {}", head.method, head.uri.path()));
-        }
-        self.gate.authorize(&self.call, region, &classification.actions)?;
-        let (mut head, signing) = destination::resolve(&settings, region, &classification, &head)?;
+        let classification = self.authorize(service, &region, &mut head, &body, audit)?;
+        let (mut head, signing) = destination::resolve(&settings, &region, &classification, &head)?;
         let (content_sha256, body) = match body {
             OutsideBody::Streamed { content_sha256, stream } => (content_sha256, stream),
             OutsideBody::Buffered(bytes) => {
@@ -149,7 +170,27 @@ impl OutsideClient {
                 (hex::encode(digest(&SHA256, &bytes)), stream::iter([Ok::<_, std::io::Error>(bytes)]).boxed())
             }
         };
-        let (account_region, audit_rows) = (settings.region, rows.clone());
-        Ok(OutgoingRequest { head, body, content_sha256, signing, account_region, audit_rows, is_exact })
+        Ok(Route::Outside(OutgoingRequest { head, body, content_sha256, signing, account_region: settings.region }))
+    }
+
+    /// Writes the request's actions to `audit` as soon as they are known.
+    fn authorize(
+        &self,
+        service: &str,
+        region: &str,
+        head: &mut Parts,
+        body: &OutsideBody,
+        audit: &mut AuditRows,
+    ) -> Result<Classification, OutsideError> {
+        let buffered = if let OutsideBody::Buffered(bytes) = body { Some(&bytes[..]) } else { None };
+        let classification = classify(service, region, head, buffered)?;
+        let required = || classification.actions.iter().filter(|action| action.needs_allow);
+        audit.rows = required().map(|action| format!("{} on {} in {region}", action.action, action.resource)).collect();
+        audit.is_exact = required().all(OutsideAction::is_exact);
+        if !audit.is_exact && head.uri.path() != "/" {
+            audit.rows.push(format!("{} {}", head.method, head.uri.path()));
+        }
+        self.gate.authorize(&self.call, region, &classification.actions)?;
+        Ok(classification)
     }
 }

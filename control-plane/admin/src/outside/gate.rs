@@ -1,13 +1,15 @@
 //! The steps of an outside call that need the cluster's state: settings, authorization and the audit trail.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     net::SocketAddr,
     sync::{Arc, Mutex, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
+use http::{Response, request::Parts};
 use sluice_compile::Credentials;
+use sluice_http_client::ByteStream;
 use sluice_identity::{LOCAL, Operator, OperatorRole, Peer, PresentedCredential};
 use sluice_model::ids::ACCOUNT_ID;
 use sluice_plan::{
@@ -21,7 +23,14 @@ use sluice_proto::{
 };
 use sluice_telemetry::{Counter, Metrics, bound, metric};
 
-use super::{apis, destination::RelaySettings, error::OutsideError, transport::Transport};
+use super::{
+    apis,
+    client::OutsideBody,
+    destination::RelaySettings,
+    error::OutsideError,
+    staging::{self, StagingChange, StagingTarget},
+    transport::Transport,
+};
 use crate::{
     access::{
         call::Call,
@@ -32,7 +41,7 @@ use crate::{
         principal::Principal,
     },
     node::replica::Replica,
-    proposal::propose,
+    proposal::{propose, view::barrier},
 };
 
 /// The method name in the audit entries of outside calls.
@@ -42,7 +51,7 @@ const NEVER_RELAYED: [&str; 9] =
     ["acm", "apigateway", "execute-api", "iam", "lambda", "logs", "monitoring", "sts", "wafv2"];
 /// The time limit of a buffered read for a client of the management port.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
-const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an audit entry also covers identical calls. Otherwise, polling a queue would evict the rest of the trail.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 const RECENT_ENTRIES_MAX: usize = 1_024;
@@ -106,6 +115,22 @@ pub(crate) trait Gate: Send + Sync {
 
     /// Queues the audit entry of a call that is not sent.
     fn audit_rejection(&self, call: &Call, rows: &[String], reason: Reason);
+
+    async fn catch_up(&self) -> Result<(), AdminError>;
+
+    fn account_region(&self) -> String;
+
+    fn staging_target(&self, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget>;
+
+    async fn serve_staged(
+        &self,
+        call: &Call,
+        target: StagingTarget,
+        head: Parts,
+        body: OutsideBody,
+    ) -> Result<Response<ByteStream>, AdminError>;
+
+    async fn change_staging(&self, call: &Call, change: StagingChange) -> Result<(), AdminError>;
 }
 
 pub(crate) struct NodeGate<R> {
@@ -138,6 +163,32 @@ impl<R: Replica> Gate for NodeGate<R> {
         &self.shared
     }
 
+    async fn catch_up(&self) -> Result<(), AdminError> {
+        barrier(&self.replica, Instant::now() + LEADER_TIMEOUT).await
+    }
+
+    fn account_region(&self) -> String {
+        read::aws_account(&self.replica.view()).region().to_owned()
+    }
+
+    fn staging_target(&self, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
+        staging::target(&self.replica.view(), service, head, body)
+    }
+
+    async fn serve_staged(
+        &self,
+        call: &Call,
+        target: StagingTarget,
+        head: Parts,
+        body: OutsideBody,
+    ) -> Result<Response<ByteStream>, AdminError> {
+        staging::serve(self, call, target, head, body).await
+    }
+
+    async fn change_staging(&self, call: &Call, change: StagingChange) -> Result<(), AdminError> {
+        staging::apply(self, call, change).await
+    }
+
     fn principal(&self, signer: Option<&IamCaller>) -> Principal {
         let view = self.replica.view();
         match signer.map(|caller| IamPrincipal::look_up(&view, caller.clone())) {
@@ -153,7 +204,8 @@ impl<R: Replica> Gate for NodeGate<R> {
     fn call(&self, principal: Principal, address: SocketAddr) -> Call {
         let origin =
             Origin { address: address.to_string(), taken_by: self.node_id.clone(), method: RELAY_METHOD.to_owned() };
-        Call::new(principal, Action::Write, Resource::AllKinds, Instant::now() + READ_TIMEOUT).with_origin(origin)
+        Call::new(principal, Action::Write, Resource::Kinds(BTreeSet::new()), Instant::now() + READ_TIMEOUT)
+            .with_origin(origin)
     }
 
     fn settings(&self, service: &str) -> Result<RelaySettings, OutsideError> {
@@ -210,7 +262,7 @@ impl<R: Replica> Gate for NodeGate<R> {
         let entry = AuditEntry { number: self.replica.view().number(), ..self.entry(call, rows, "done") };
         let stamp = Stamp { actor: call.actor.clone(), time_ms: entry.time_ms, ..Stamp::default() };
         let kind = command::Kind::RecordCalls(RecordCalls { stamp: Some(stamp), entries: vec![entry] });
-        propose::anywhere(&self.replica, Command { kind: Some(kind) }, Instant::now() + AUDIT_TIMEOUT).await?;
+        propose::anywhere(&self.replica, Command { kind: Some(kind) }, Instant::now() + LEADER_TIMEOUT).await?;
         self.shared.add_recent(key);
         Ok(())
     }

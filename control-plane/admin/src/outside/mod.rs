@@ -1,7 +1,8 @@
 //! The client for outside services: AWS's services that Sluice does not implement, at the default credential's endpoints.
 //!
 //! Every call is classified, authorized and audited before it is signed. Its host comes from the credential or from the table of
-//! AWS's APIs, never from the request. The relay, S3 reads and dynamic references all use this client.
+//! AWS's APIs, never from the request. The relay, S3 reads and dynamic references all use this client. `staging`
+//! serves the few buckets and parameters that the cluster stores itself.
 
 mod apis;
 mod client;
@@ -10,6 +11,7 @@ mod error;
 mod gate;
 mod reads;
 mod request;
+mod staging;
 mod transport;
 
 pub(crate) use self::gate::{Gate, NodeGate, Outside, RELAY_METHOD};
@@ -18,4 +20,5 @@ pub use self::{
     error::OutsideError,
     reads::OutsideParameter,
     request::s3::S3Request,
+    staging::StagingChange,
 };

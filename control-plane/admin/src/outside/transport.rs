@@ -56,7 +56,7 @@ impl Transport {
         request: OutgoingRequest,
         permit: OwnedSemaphorePermit,
     ) -> Result<Response<ByteStream>, OutsideError> {
-        let OutgoingRequest { mut head, body, content_sha256, signing, account_region, .. } = request;
+        let OutgoingRequest { mut head, body, content_sha256, signing, account_region } = request;
         let (http, signer) = self.clients.get_or_init(clients).await;
         // The first use of a credential selects the region of STS for all its refreshes, so a caller must not choose it.
         let home = Signing { region: account_region.into(), ..signing.clone() };

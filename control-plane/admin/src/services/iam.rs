@@ -14,7 +14,7 @@ use sluice_rpc::admin::iam_server;
 use tonic::{Request, Response, Status};
 
 use crate::{
-    access::call::Call,
+    access::{call::Call, deployment_session::DeploymentSession},
     node::replica::Replica,
     proposal::view::fresh_view,
     services::{admin::Admin, audit::record_done},
@@ -66,8 +66,12 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
             expiration: now.saturating_add(seconds.into()),
             issue_time: Some(now),
         };
+        let session_token = match DeploymentSession::seal(&view, self.secrets.keys(), &call.principal, &session)? {
+            Some(token) => token,
+            None => self.tools.secrets.credentials(&view)?.seal_session(&session),
+        };
         Ok(Response::new(AssumeRoleReply {
-            session_token: self.tools.secrets.credentials(&view)?.seal_session(&session),
+            session_token,
             assumed_role_arn: read::aws_account(&view).session_arn(&session.role_name, &session.role_session_name),
             access_key_id: session.access_key_id,
             secret_access_key: session.secret_access_key,

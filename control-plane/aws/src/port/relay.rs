@@ -10,6 +10,7 @@ use crate::error::AwsError;
 
 /// The operation name of every relayed request in metrics.
 pub(super) const OPERATION: &str = "Relay";
+const DESCRIBE_REPOSITORIES: &str = "AmazonEC2ContainerRegistry_V20150921.DescribeRepositories";
 /// The starts of the response headers that concern one connection, or would affect the console, which has the same origin.
 const DROPPED_HEADERS: [&str; 13] = [
     "access-control-",
@@ -52,9 +53,16 @@ impl ManagementApi {
         // A malformed region is passed as an empty one, which the client rejects.
         let region = exchange.target.region.as_deref().or(exchange.target.has_scope.then_some(""));
         let result = channel.outside().in_region(region).send(service, request).await;
-        // Only the names of AWS's services become labels.
-        if !matches!(result, Err(OutsideError::NotRelayed(_))) {
-            exchange.operation = Some(OPERATION);
+        let target = exchange.head.headers.get("x-amz-target");
+        match &result {
+            // `serverless remove` looks for its image repository, and accepts only this error.
+            Err(OutsideError::NotRelayed(reason)) if target.is_some_and(|target| target == DESCRIBE_REPOSITORIES) => {
+                let message = format!("Sluice has no repositories, and {reason}");
+                return Err(AwsError::new(StatusCode::BAD_REQUEST, "RepositoryNotFoundException", message));
+            }
+            // The caller chose the service's name, so it must not become a label.
+            Err(OutsideError::NotRelayed(_)) => {}
+            _ => exchange.operation = Some(OPERATION),
         }
         exchange.has_unread_upload = upload.is_incomplete();
         if let Some(error) = upload.error() {

@@ -1,0 +1,59 @@
+//! Artifact staging: the buckets and parameters that SAM, the CDK and Serverless create for their deployments.
+//!
+//! Requests for them are classified, authorized and audited like outside calls, but served from the cluster's state. Only stacks
+//! create and delete the buckets and parameters.
+
+mod checksum;
+mod listing;
+mod resources;
+mod response;
+mod s3;
+mod store;
+mod upload;
+
+use http::{Response, request::Parts};
+use sluice_http_client::ByteStream;
+use sluice_plan::{StateView, error::AdminError};
+
+pub use self::resources::StagingChange;
+pub(super) use self::resources::apply;
+use self::store::Bucket;
+use super::{client::OutsideBody, gate::NodeGate};
+use crate::{access::call::Call, node::replica::Replica};
+
+/// The staged resource that a request addresses.
+pub(crate) enum StagingTarget {
+    Bucket { region: String },
+    Parameter { name: String },
+}
+
+/// Returns the target of a request, or `None` if it is for the outside service.
+pub(super) fn target(view: &StateView, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
+    match (service, body) {
+        ("s3", _) => resources::bucket_region(view, head.uri.path().split('/').nth(1)?)
+            .map(|region| StagingTarget::Bucket { region }),
+        ("ssm", OutsideBody::Buffered(bytes)) if head.headers.get("x-amz-target")? == "AmazonSSM.GetParameter" => {
+            resources::requested_parameter(view, bytes).map(|name| StagingTarget::Parameter { name })
+        }
+        _ => None,
+    }
+}
+
+/// Serves an authorized request.
+pub(super) async fn serve<R: Replica>(
+    node: &NodeGate<R>,
+    call: &Call,
+    target: StagingTarget,
+    head: Parts,
+    body: OutsideBody,
+) -> Result<Response<ByteStream>, AdminError> {
+    let key = node.tools.secrets.credentials(&node.replica.view())?;
+    Ok(match target {
+        StagingTarget::Parameter { name } => resources::get_parameter(&node.replica.view(), &key, &name),
+        StagingTarget::Bucket { region } => {
+            let name = head.uri.path().split('/').nth(1).unwrap_or_default();
+            let bucket = Bucket::new(node.replica.clone(), key, name, &call.actor);
+            s3::serve(&bucket, &region, &head, body).await.unwrap_or_else(response::S3Error::into_response)
+        }
+    })
+}

@@ -1,0 +1,162 @@
+//! The rows of staging buckets and parameters. A bucket's row holds its region, and a parameter's row its sealed value.
+
+use http::{Response, StatusCode};
+use serde::Deserialize;
+use serde_json::json;
+use sluice_http_client::ByteStream;
+use sluice_model::{CredentialKey, part::key_is_valid};
+use sluice_plan::{
+    StateView,
+    document::code::row_ref,
+    error::{AdminError, Reason},
+    planner::{put_row, removal},
+};
+use sluice_proto::raft::{PutRow, RowChange, Table};
+
+use super::{response::buffered, store};
+use crate::{
+    access::{
+        call::Call,
+        outside_actions::{Name, OutsideAction},
+    },
+    node::replica::Replica,
+    outside::gate::NodeGate,
+};
+
+/// The CDK's parameters are never read from outside, where they would describe another bootstrap stack.
+const CDK_PARAMETERS: &str = "/cdk-bootstrap/";
+const VALUE_BYTES_MAX: usize = 8 << 10;
+
+/// A stack's change of a staging bucket or a parameter.
+#[derive(Clone)]
+#[non_exhaustive]
+pub enum StagingChange {
+    /// Creates a bucket.
+    CreateBucket {
+        /// The bucket's name.
+        name: String,
+        /// The region that `GetBucketLocation` returns.
+        region: String,
+    },
+    /// Deletes an empty bucket.
+    DeleteBucket {
+        /// The bucket's name.
+        name: String,
+    },
+    /// Stores a parameter of the type `String`.
+    PutParameter {
+        /// The parameter's name.
+        name: String,
+        /// Its value.
+        value: String,
+        /// Whether it may exist already.
+        overwrite: bool,
+    },
+    /// Deletes a parameter.
+    DeleteParameter {
+        /// The parameter's name.
+        name: String,
+    },
+}
+
+impl StagingChange {
+    pub(crate) fn action(&self) -> OutsideAction {
+        let (action, kind, name) = match self {
+            Self::CreateBucket { name, .. } => ("s3:CreateBucket", "s3:::", name),
+            Self::DeleteBucket { name } => ("s3:DeleteBucket", "s3:::", name),
+            Self::PutParameter { name, .. } => ("ssm:PutParameter", "ssm:::parameter/", name),
+            Self::DeleteParameter { name } => ("ssm:DeleteParameter", "ssm:::parameter/", name),
+        };
+        OutsideAction::new(
+            Name::Exact(action.to_owned()),
+            Name::Exact(format!("arn:aws:{kind}{}", name.trim_matches('/'))),
+        )
+    }
+
+    fn plan(&self, view: &StateView, key: &CredentialKey) -> Result<RowChange, AdminError> {
+        let (table, id, description) = match self {
+            Self::CreateBucket { name, .. } | Self::DeleteBucket { name } => {
+                let is_name = (3..=63).contains(&name.len())
+                    && !name.starts_with(['.', '-'])
+                    // The paths of S3 Control start with its version.
+                    && name != "v20180820"
+                    && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-'));
+                if !is_name {
+                    let message =
+                        format!("expected 3 to 63 lowercase letters, digits, dots and hyphens, found {name:?}");
+                    return Err(AdminError::invalid("BucketName", message, ""));
+                }
+                (Table::StagingBucket, name.clone(), format!("the bucket {name}"))
+            }
+            Self::PutParameter { name, .. } | Self::DeleteParameter { name } => {
+                (Table::StagingParameter, parameter_id(name), format!("the parameter {name}"))
+            }
+        };
+        let (row, version) = (row_ref(table, &id), view.get(table, &[&id]).map(|stored| stored.version));
+        let document = match (self, version) {
+            (Self::CreateBucket { .. } | Self::PutParameter { overwrite: false, .. }, Some(_)) => {
+                return Err(AdminError::conflict(format!("{description} already exists")));
+            }
+            (Self::CreateBucket { region, .. }, None) => region.clone().into_bytes(),
+            (Self::PutParameter { value, .. }, _) if value.len() > VALUE_BYTES_MAX => {
+                return Err(AdminError::invalid("Value", format!("expected at most {VALUE_BYTES_MAX} bytes"), ""));
+            }
+            (Self::PutParameter { value, .. }, _) => key.seal_stack_data(value.as_bytes()),
+            (_, None) => return Err(AdminError::not_found(format!("{description} does not exist"))),
+            _ if view.refs_to(table, &[&id], 1).is_empty() => return Ok(removal(row, version)),
+            _ => {
+                let message = format!("{description} is not empty; run `aws s3 rm --recursive s3://{id}`");
+                return Err(AdminError::new(Reason::Referenced, message));
+            }
+        };
+        let expected_version = Some(version.unwrap_or(0));
+        Ok(put_row(PutRow { row: Some(row), document: document.into(), expected_version, ..PutRow::default() }))
+    }
+}
+
+/// Commits an authorized change.
+pub(crate) async fn apply<R: Replica>(
+    node: &NodeGate<R>,
+    call: &Call,
+    change: StagingChange,
+) -> Result<(), AdminError> {
+    let key = node.tools.secrets.credentials(&node.replica.view())?;
+    store::commit_rows(&node.replica, call, move |view| Ok(vec![change.plan(view, &key)?])).await
+}
+
+pub(super) fn bucket_region(view: &StateView, name: &str) -> Option<String> {
+    let stored = key_is_valid(&[name]).then(|| view.get(Table::StagingBucket, &[name]))??;
+    String::from_utf8(stored.bytes.to_vec()).ok()
+}
+
+fn parameter_id(name: &str) -> String {
+    blake3::hash(name.trim_start_matches('/').as_bytes()).to_hex().to_string()
+}
+
+/// Returns the name in the body of `GetParameter`, if the cluster serves that parameter.
+pub(super) fn requested_parameter(view: &StateView, body: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Input {
+        #[serde(rename = "Name")]
+        name: String,
+    }
+    let Input { name } = serde_json::from_slice(body).ok()?;
+    (name.starts_with(CDK_PARAMETERS) || view.get(Table::StagingParameter, &[parameter_id(&name)]).is_some())
+        .then_some(name)
+}
+
+pub(super) fn get_parameter(view: &StateView, key: &CredentialKey, name: &str) -> Response<ByteStream> {
+    let stored = view.get(Table::StagingParameter, &[parameter_id(name)]);
+    let (status, output) = match stored.and_then(|stored| key.open_stack_data(&stored.bytes)) {
+        Some(value) => {
+            let parameter =
+                json!({"Name": name, "Type": "String", "Value": String::from_utf8_lossy(&value), "DataType": "text"});
+            (StatusCode::OK, json!({"Parameter": parameter}))
+        }
+        None => {
+            let message = format!("The parameter {name} does not exist; run `cdk bootstrap`");
+            (StatusCode::BAD_REQUEST, json!({"__type": "ParameterNotFound", "message": message}))
+        }
+    };
+    buffered(status, "application/x-amz-json-1.1", output.to_string())
+}
