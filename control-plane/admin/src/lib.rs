@@ -26,6 +26,7 @@ mod services;
 mod testing;
 
 pub use access::operators::KnownOperators;
+pub use access::stack_step::{StackOwner, StackReceipt, StackStep};
 #[doc(hidden)]
 pub use compat::*;
 pub use entry::{
@@ -36,10 +37,13 @@ pub use entry::{
     client::{AdminChannel, ClientCredential},
     forward::{Forward, ForwardLayer, PeerCalls},
     signature::{IamCredential, IamIdentity, PendingSignature, SignedRequest},
+    stack_caller::{StackCaller, StackCredential},
+    stack_store::{StackSnapshot, StackStore},
 };
 pub use node::function_hosts::FUNCTION_HOSTS_METADATA;
 pub use node::sessions::{HeldTokens, Sessions, Wanted};
 pub use outside::{OutsideBody, OutsideClient, OutsideError, OutsideParameter, S3Request, StagingChange};
 pub use proposal::keyed_locks::KeyedLocks;
+pub use proposal::stack_rows::STACK_ARTIFACTS;
 pub use services::alarms::AlarmProgress;
 pub use sluice_plan::error::{AdminError, Reason};

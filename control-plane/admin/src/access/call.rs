@@ -1,6 +1,9 @@
 //! The context of one admin call: caller, deadline and request ID.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use sluice_identity::{LOCAL, OperatorRole, Peer, Role, roles};
 use sluice_plan::{
@@ -17,6 +20,7 @@ use super::{
     origin::Origin,
     permission::{Action, Permission, Resource},
     principal::Principal,
+    stack_step::StackStep,
 };
 
 /// Timeout of a unary call that sets none.
@@ -44,12 +48,14 @@ pub(crate) struct Call {
     forwarded_id: Option<Vec<u8>>,
     /// Where the call came from, for the audit trail. `None` for a call that this node makes itself.
     origin: Option<Origin>,
+    /// Set if a CloudFormation stack makes the call for the principal.
+    pub(crate) stack_step: Option<Arc<StackStep>>,
 }
 
 impl Call {
     pub(crate) fn new(principal: Principal, action: Action, resource: Resource, deadline: Instant) -> Self {
         let (actor, permission) = (principal.actor().to_owned(), Permission { action, resource });
-        Self { principal, actor, permission, deadline, forwarded_id: None, origin: None }
+        Self { principal, actor, permission, deadline, forwarded_id: None, origin: None, stack_step: None }
     }
 
     /// Sets the origin of a call that does not pass the entry point, so that it is audited.
@@ -66,6 +72,7 @@ impl Call {
         Self {
             forwarded_id: extensions.get::<ForwardedRequestId>().map(|id| id.0.clone()),
             origin: extensions.get::<Origin>().cloned(),
+            stack_step: extensions.get().cloned(),
             ..Self::new(Principal::from_extensions(extensions), action, resource, deadline)
         }
     }

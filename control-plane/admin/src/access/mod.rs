@@ -16,3 +16,4 @@ pub(crate) mod passed_roles;
 pub(crate) mod permission;
 mod policies;
 pub(crate) mod principal;
+pub(crate) mod stack_step;

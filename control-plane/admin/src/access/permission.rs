@@ -106,6 +106,7 @@ fn resource(path: &str, message: Option<&[u8]>) -> Resource {
         Some(("Functions", _)) => &[Kind::Function],
         Some(("Iam", _)) => &[Kind::IamRole],
         Some(("Alarms", _)) => &[Kind::Alarm],
+        Some(("Stacks", _)) => return Resource::AllKinds,
         Some(("Metrics" | "Logs", _) | ("Fleet", "Wait")) => return Resource::Telemetry,
         _ => return Resource::Cluster,
     };

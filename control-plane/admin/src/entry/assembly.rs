@@ -32,6 +32,7 @@ use crate::{
         catch_up::NewcomerLayer,
         denial_recorder::Recorder,
         forward::{Forward, ForwardLayer, MessageBudget, PeerCalls},
+        stack_store::StackStore,
     },
     node::{
         function_hosts::ConnectedHosts,
@@ -99,6 +100,11 @@ impl Services {
     /// Returns the admin services and server reflection, without access control. Serve them through [`Services::entry_point`].
     pub fn routes(&self) -> Routes {
         routes(&self.admin)
+    }
+
+    /// Returns the storage of CloudFormation stacks.
+    pub fn stack_store(&self) -> StackStore {
+        StackStore::new(&self.admin, self.recorder.clone())
     }
 
     /// Returns the layer that forwards calls to the leader. The entry point includes it.

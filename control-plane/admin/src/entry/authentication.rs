@@ -9,7 +9,7 @@ use std::{
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Request, Response, header::AUTHORIZATION};
 use sluice_identity::{
-    ConnectionPeer, OperatorRole, Proof, Role,
+    CallerSlot, ConnectionPeer, OperatorRole, Proof, Role,
     roles::{self, Method},
 };
 use sluice_plan::StateView;
@@ -21,6 +21,7 @@ use super::{
     audit::SeenIamPrincipal,
     client::{ClientCredential, InProcessCaller},
     signature::IamCredential,
+    stack_caller::StackCredential,
 };
 use crate::{
     access::{
@@ -73,6 +74,10 @@ impl<R: Replica> Authentication<R> {
                 self.authenticate_iam(credential, request)?;
                 return Ok(&self.authenticated);
             }
+            ClientCredential::Stack(credential) => {
+                self.authenticate_stack(credential, request)?;
+                return Ok(&self.authenticated);
+            }
             ClientCredential::OperatorToken(token) => {
                 let value = HeaderValue::try_from(format!("Bearer {}", token.expose()));
                 let value = value.map_err(|_| Status::unauthenticated("the operator token has invalid characters"))?;
@@ -92,14 +97,30 @@ impl<R: Replica> Authentication<R> {
         let view = self.admin.replica.view();
         let principal = IamPrincipal::look_up(&view, (*credential.0).clone());
         let principal = principal.map_err(|error| unauthenticated(&error))?;
-        if let Some(SeenIamPrincipal(seen)) = request.extensions().get() {
-            seen.get_or_init(|| principal.actor.clone());
-        }
-        let principal = Principal::Iam(Box::new(principal));
-        allow_method(&view, &principal, request.uri().path())?;
-        principal.insert_into(request.extensions_mut());
-        Ok(())
+        admit(&view, Principal::Iam(Box::new(principal)), request)
     }
+
+    fn authenticate_stack(&self, credential: &StackCredential, request: &mut Request<Body>) -> Result<(), Status> {
+        let view = self.admin.replica.view();
+        // A forwarded call would reach the new leader without the step, and so without the check of its lease.
+        request.headers_mut().insert(roles::LOCAL_METADATA, HeaderValue::from_static("1"));
+        request.extensions_mut().insert(Arc::clone(&credential.step));
+        admit(&view, credential.principal(&view, self.admin.replica.now_ms())?, request)
+    }
+}
+
+/// Adds an authenticated caller to `request`, if it may use the method.
+fn admit(view: &StateView, principal: Principal, request: &mut Request<Body>) -> Result<(), Status> {
+    match (&principal, request.extensions().get::<SeenIamPrincipal>(), request.extensions().get::<CallerSlot>()) {
+        (Principal::Iam(iam), Some(SeenIamPrincipal(seen)), _) => {
+            seen.get_or_init(|| iam.actor.clone());
+        }
+        (Principal::Peer(peer), _, Some(seen)) => seen.record(peer),
+        _ => {}
+    }
+    allow_method(view, &principal, request.uri().path())?;
+    principal.insert_into(request.extensions_mut());
+    Ok(())
 }
 
 /// Returns the method at `path` if `principal` may call it. An IAM principal needs a granted role and policies that permit the call, and is

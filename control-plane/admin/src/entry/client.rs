@@ -14,7 +14,11 @@ use sluice_identity::{ConnectionPeer, OperatorCertificate, OperatorRole, Peer, P
 use tonic::body::Body;
 use tower::Service;
 
-use super::{EntryPoint, signature::IamCredential};
+use super::{
+    EntryPoint,
+    signature::IamCredential,
+    stack_caller::{StackCaller, StackCredential},
+};
 use crate::{access::principal::Principal, outside::OutsideClient};
 
 /// The gRPC metadata keys passed on to the admin services. Other keys are dropped because they could spoof an identity.
@@ -32,6 +36,8 @@ pub enum ClientCredential {
     OperatorCertificate(OperatorCertificate),
     /// The IAM principal that signed a request; see [`EntryPoint::identify`].
     Iam(IamCredential),
+    /// The caller of a stack operation, on whose behalf the leader changes a resource.
+    Stack(StackCredential),
     /// A user of an identity provider. The transport has verified the user's session; the entry point cannot.
     Federated {
         /// The user's name, which the audit trail records after `oidc:`.
@@ -67,12 +73,31 @@ impl AdminChannel {
     /// Returns a client for outside services, with the rights of a client of the AWS management API. It denies operators' credentials.
     pub fn outside(&self) -> OutsideClient {
         let gate = &self.entry_point.outside;
-        let principal = match &self.caller.credential {
+        let mut call = gate.call(self.aws_principal(), self.caller.address);
+        if let ClientCredential::Stack(credential) = &self.caller.credential {
+            call.stack_step = Some(Arc::clone(&credential.step));
+        }
+        OutsideClient::new(Arc::clone(gate), call)
+    }
+
+    /// Returns the client of the AWS management API as the caller of a CloudFormation operation.
+    pub fn stack_caller(&self) -> StackCaller {
+        self.entry_point.stacks.caller(self.aws_principal(), self.caller.address)
+    }
+
+    fn aws_principal(&self) -> Principal {
+        let (gate, anonymous) = (&self.entry_point.outside, || Principal::Peer(Peer::anonymous()));
+        match &self.caller.credential {
             ClientCredential::Iam(credential) => gate.principal(Some(&*credential.0)),
             ClientCredential::None => gate.principal(None),
-            _ => Principal::Peer(Peer::anonymous()),
-        };
-        OutsideClient::new(Arc::clone(gate), gate.call(principal, self.caller.address))
+            ClientCredential::Stack(credential) => {
+                let snapshot = self.entry_point.stacks.snapshot().ok();
+                let found =
+                    snapshot.and_then(|state| state.read(|view| credential.principal(view, state.now_ms())).ok());
+                found.unwrap_or_else(anonymous)
+            }
+            _ => anonymous(),
+        }
     }
 }
 

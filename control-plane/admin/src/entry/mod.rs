@@ -15,6 +15,8 @@ pub(crate) mod client;
 pub(crate) mod denial_recorder;
 pub(crate) mod forward;
 pub(crate) mod signature;
+pub(crate) mod stack_caller;
+pub(crate) mod stack_store;
 #[cfg(test)]
 mod tests;
 
@@ -38,6 +40,7 @@ use self::{
     denial_recorder::Recorder,
     forward::{Forward, MessageBudget},
     signature::Verifier,
+    stack_store::StackStore,
 };
 use crate::{node::replica::Replica, outside::Gate, services::admin::Admin};
 
@@ -50,6 +53,7 @@ type BoxedService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallibl
 pub struct EntryPoint {
     service: BoxedService,
     verifier: Verifier,
+    stacks: StackStore,
     outside: Arc<dyn Gate>,
 }
 
@@ -69,6 +73,7 @@ impl EntryPoint {
         let service = BoxedService::new(AuditLayer::new(recorder.clone(), &node_id).layer(authentication));
         Self {
             service,
+            stacks: StackStore::new(admin, recorder.clone()),
             verifier: Verifier { keys: Arc::new(admin.clone()), recorder, node_id },
             outside: admin.outside_gate(),
         }

@@ -17,7 +17,10 @@ use super::{
     request::{Classification, classify},
     staging::{StagingChange, StagingTarget},
 };
-use crate::access::{call::Call, outside_actions::OutsideAction};
+use crate::access::{
+    call::Call,
+    outside_actions::{Name, OutsideAction},
+};
 
 /// The body of a request to an outside service.
 #[non_exhaustive]
@@ -124,6 +127,20 @@ impl OutsideClient {
         let region = self.region.clone().unwrap_or_else(|| self.gate.account_region());
         self.gate.authorize(&self.call, &region, &[change.action()])?;
         Ok(self.gate.change_staging(&self.call, change).await?)
+    }
+
+    /// Checks that the caller may perform each IAM action on its resource, an ARN without region and account.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn check_actions(&self, region: &str, actions: Vec<(String, String)>) -> Result<(), OutsideError> {
+        let rows: Vec<_> =
+            actions.iter().map(|(action, resource)| format!("{action} on {resource} in {region}")).collect();
+        let actions = actions
+            .into_iter()
+            .map(|(action, resource)| OutsideAction::new(Name::Exact(action), Name::Exact(resource)));
+        let authorized = self.gate.authorize(&self.call, region, &actions.collect::<Vec<_>>());
+        Ok(authorized.inspect_err(|_| self.gate.audit_rejection(&self.call, &rows, Reason::Denied))?)
     }
 
     /// Classifies and authorizes a request, and audits its rejection.

@@ -219,7 +219,8 @@ impl<R: Replica> Gate for NodeGate<R> {
         let view = self.replica.view();
         let account = read::by_id::<Account>(&view, ACCOUNT_ID).unwrap_or_default();
         let mut services = account.relay_services;
-        let is_listed = services.iter().any(|listed| listed == "*" || listed == service);
+        // Only stacks call an outside CloudFormation, and they check `stack_resource_types`.
+        let is_listed = service == "cloudformation" || services.iter().any(|listed| listed == "*" || listed == service);
         let Some(name) = account.default_credential.as_deref().filter(|_| is_listed) else {
             services.extend((!is_listed).then(|| service.to_owned()));
             let credential = if account.default_credential.is_none() { " --default-credential NAME" } else { "" };

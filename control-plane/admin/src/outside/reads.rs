@@ -90,6 +90,23 @@ impl OutsideClient {
         Ok(OutsideParameter { value: value.to_owned(), is_secure: output["Parameter"]["Type"] == "SecureString" })
     }
 
+    /// Posts a form of the query protocol. Returns the name and text of each element of the response.
+    ///
+    /// # Errors
+    /// The call is not allowed or fails.
+    pub async fn call_query(&self, service: &str, form: String) -> Result<Vec<(String, String)>, OutsideError> {
+        let request = Request::post("/").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let response = self.fetch(service, request.body(form.into()).map_err(rejected)?, DOCUMENT_BYTES_MAX).await?;
+        let elements = xml::elements(response.body());
+        if response.status().is_success() {
+            return elements
+                .ok_or_else(|| OutsideError::Invalid(format!("the response of {service} is not valid XML")));
+        }
+        let text =
+            |name: &str| elements.iter().flatten().find(|(found, _)| found == name).map(|(_, text)| text.as_str());
+        Err(service_error(&response, text("Code"), text("Message")))
+    }
+
     /// Calls an operation of the JSON protocol, in the region of `resource` if that is an ARN.
     async fn call_json(
         &self,

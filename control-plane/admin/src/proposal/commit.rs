@@ -21,6 +21,7 @@ use crate::{
     proposal::{
         effects,
         propose::{self, Committed},
+        stack_rows,
         view::{barrier, fresh_view},
     },
 };
@@ -174,10 +175,11 @@ where
     let time_ms = replica.now_ms();
     let stamp = call.stamp(time_ms, Some(request.clone()));
     let plan_and_authorize = {
-        let (principal, stamp) = (call.principal.clone(), stamp.clone());
+        let (principal, stamp, stack_step) = (call.principal.clone(), stamp.clone(), call.stack_step.clone());
         move || -> Result<Intent<P>, AdminError> {
-            let intent = plan(view.clone(), &stamp, attempt)?;
+            let mut intent = plan(view.clone(), &stamp, attempt)?;
             effects::authorize(&view, &principal, &stamp, &intent.uploads, &intent.rows)?;
+            stack_rows::extend(&view, stack_step.as_deref(), &mut intent.rows)?;
             Ok(intent)
         }
     };

@@ -8,15 +8,17 @@ use sluice_proto::{
 };
 use sluice_state::stamp_mut;
 
+use super::stack_rows::is_bookkeeping;
+
 /// Maximum number of rows listed in an audit entry. The rest are only counted.
 pub(crate) const ROWS_SHOWN: usize = 8;
 /// Maximum length of a row's description in an audit entry.
 pub(crate) const ROW_CHARS_MAX: usize = 200;
 
-/// Adds a summary of the affected rows to the command's audit record, if it has one.
+/// Adds a summary of the affected rows to the command's audit record, if it has one without a summary.
 pub(crate) fn summarized(mut command: Command) -> Command {
-    let is_audited = stamp_mut(&mut command).is_some_and(|stamp| stamp.audit.is_some());
-    if !is_audited {
+    let audit = stamp_mut(&mut command).and_then(|stamp| stamp.audit.as_ref());
+    if audit.is_none_or(|audit| !audit.rows.is_empty()) {
         return command;
     }
     let (rows, all) = touched(&command);
@@ -37,7 +39,9 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
             let rows = lasting_rows(&change.rows);
             let told = || {
                 let is_grant = change.rows.first().is_some_and(puts_grant);
-                rows.iter().copied().filter(move |row| !is_lock_row(row) && (!is_grant || !is_rewrite(row)))
+                rows.iter()
+                    .copied()
+                    .filter(move |row| !is_lock_row(row) && !is_bookkeeping(row) && (!is_grant || !is_rewrite(row)))
             };
             return (told().take(ROWS_SHOWN).map(change_in_words).collect(), told().count());
         }
