@@ -1,11 +1,12 @@
 //! AWS's management APIs on the HTTP port of a control node, so that the AWS CLI, SDKs and Terraform work unchanged.
 //!
-//! This crate stores nothing. It translates each request into calls of the admin entry point, which authenticates,
+//! Apart from stacks, this crate stores nothing. It translates each request into calls of the admin entry point, which authenticates,
 //! authorizes, audits and forwards them. Each layer imports only from those below it in this table.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | `port` | checks and reads an HTTP request, and runs its operation or relays it |
+//! | `stacks` | CloudFormation: deploys templates through the other services |
 //! | `services` | the operation table and handlers of each AWS service |
 //! | `protocol` | AWS's wire formats: finds the operation, decodes its input and encodes its output |
 //! | `operation` | the types that describe a service and its operations |
@@ -20,8 +21,10 @@ mod operation;
 mod port;
 mod protocol;
 mod services;
+mod stacks;
 
-pub use port::{Authentication, ClientConnection, ManagementApi, RequestGuard};
+pub use port::{Authentication, ClientConnection, ManagementApi, RequestGuard, run_stacks};
+pub use stacks::add_stacks_service;
 
 /// The key of the trust store tag that holds AWS's `truststoreVersion` of the stored certificates.
 pub const TRUST_STORE_VERSION_TAG: &str = sluice_model::trust_store::VERSION_TAG;

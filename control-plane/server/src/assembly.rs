@@ -83,6 +83,7 @@ pub(crate) async fn assemble(
     wiring.keep_telemetry(observer);
     wiring.watch_alarms(watch);
     wiring.manage_acme(acme);
+    wiring.run_stacks(entry_point.clone());
     wiring.keep_audit(&services);
     let management = Management::new(&settings, &identity.cluster_id, &services, &entry_point, &metrics)?;
     wiring.serve_http(listeners.http, report.clone(), management);

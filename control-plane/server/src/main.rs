@@ -12,6 +12,8 @@ use tracing::{info, warn};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // The SAM transform re-executes this program to confine the translator.
+    sluice_confine::launch_if_requested();
     // Transparent huge pages (2 MiB) would add 35 MB at startup, because a control node's heap is sparse. If the system denies this call,
     // that memory is the only cost.
     let _ = nix::sys::prctl::set_thp_disable(true);

@@ -117,6 +117,7 @@ impl Wiring {
             .add_service(keepers.this().telemetry_service())
             .add_service(keepers.metrics_service())
             .add_service(keepers.logs_service());
+        let routes = sluice_aws::add_stacks_service(routes, services.stack_store());
         let entry_point = services.entry_point(routes.prepare(), &self.peer_layer(services));
         let server = grpc_server().max_frame_size(ADMIN_FRAME_BYTES).layer(CallsLayer::new(&self.metrics));
         let service = entry_point.clone();
@@ -202,6 +203,15 @@ impl Wiring {
         let export = self.stops.all_but_peers.clone().run_until_cancelled_owned(export);
         self.start("the problem metric task", async {
             export.await;
+            Ok(())
+        });
+    }
+
+    /// Runs the operations of CloudFormation stacks.
+    pub(crate) fn run_stacks(&mut self, entry_point: EntryPoint) {
+        let running = self.stops.all_but_peers.clone().run_until_cancelled_owned(sluice_aws::run_stacks(entry_point));
+        self.start("the stack task", async {
+            running.await;
             Ok(())
         });
     }

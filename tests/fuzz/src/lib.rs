@@ -34,6 +34,7 @@ pub mod schemas;
 pub mod selection_patterns;
 pub mod settings;
 pub mod signatures;
+pub mod stack_templates;
 pub mod stream;
 pub mod streaming;
 pub mod templates;
@@ -63,7 +64,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 29] = [
+pub const TARGETS: [Target; 30] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
@@ -87,6 +88,7 @@ pub const TARGETS: [Target; 29] = [
     selection_patterns::TARGET,
     settings::TARGET,
     signatures::TARGET,
+    stack_templates::TARGET,
     stream::TARGET,
     streaming::TARGET,
     templates::TARGET,

@@ -317,3 +317,9 @@ fn any_waf_pattern_is_translated_or_rejected() {
 fn any_request_is_transformed_and_inspected() {
     mutated("web_acls");
 }
+
+#[test]
+fn any_stack_template_is_ordered_or_rejected() {
+    sluice_fuzz::stack_templates::load(include_bytes!("../seeds/stack_templates/all.yaml")).unwrap();
+    mutated("stack_templates");
+}

@@ -5,10 +5,11 @@ use std::{collections::BTreeSet, fs, process::Command};
 use sluice_tidy::{Metadata, files};
 
 /// Crates that must not use tokio, tonic, clocks, randomness, the file system or the environment.
-const PURE: [&str; 11] = [
+const PURE: [&str; 12] = [
     "common/proto",
     "common/model",
     "common/openapi",
+    "common/cloudformation",
     "common/template",
     "common/policy",
     "common/compile",

@@ -9,6 +9,7 @@ mod body;
 mod guard;
 mod relay;
 mod s3;
+mod stacks;
 mod target;
 mod upload;
 
@@ -23,12 +24,12 @@ use sluice_sigv4::BodyHash;
 use sluice_telemetry::{Metrics, metric};
 use tonic::Status;
 
-pub use self::guard::RequestGuard;
 use self::{
     actions::ActionSource,
     body::{BodyBudget, BodyError, RequestBody, SMALL_BYTES_MAX},
     target::Target,
 };
+pub use self::{guard::RequestGuard, stacks::run_stacks};
 use crate::{
     client::AdminClient,
     error::{AdminError, AwsError, OperationError},
@@ -145,7 +146,7 @@ impl ManagementApi {
     pub async fn serve(&self, request: Request<Body>, connection: ClientConnection) -> Response<Body> {
         let (head, body) = request.into_parts();
         let target = Target::from_head(&head).unwrap_or_default();
-        let service = target.service.as_deref().and_then(services::find);
+        let service = target.service.as_deref().and_then(stacks::find_service);
         let mut exchange = Exchange {
             head,
             body: RequestBody::new(body),
@@ -202,7 +203,7 @@ impl ManagementApi {
         let (address, routed_name) = (exchange.connection.address, exchange.operation);
         let (body, identity) = self.authenticate(exchange, routed_name).await?;
         if exchange.target.service.is_none() {
-            exchange.service = target::query_service(&exchange.head, &body).and_then(services::find);
+            exchange.service = target::query_service(&exchange.head, &body).and_then(stacks::find_service);
         }
         let service = exchange.service.ok_or_else(|| exchange.target.unknown_service())?;
         let protocol = exchange.protocol();
@@ -277,7 +278,7 @@ async fn authorize(
     let is_small = input.body.len() <= SMALL_BYTES_MAX;
     let check = move || {
         let source = ActionSource { operation, input: &input, account: identity.account(), caller_arn: identity.arn() };
-        let credential = identity.authorize(source.actions(service.signing_name)?);
+        let credential = identity.authorize(stacks::request_actions(service, &source)?);
         let credential = credential.map_err(|status| (service.admin_error)(status.into()))?;
         Ok((ClientCredential::Iam(credential), input))
     };

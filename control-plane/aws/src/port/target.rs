@@ -5,7 +5,8 @@ use http::{Method, header, request::Parts};
 use crate::{error::AwsError, services};
 
 /// The API versions of the services that use the query protocol.
-const QUERY_VERSIONS: [(&str, &str); 3] = [("2010-05-08", "iam"), ("2011-06-15", "sts"), ("2010-08-01", "monitoring")];
+const QUERY_VERSIONS: [(&str, &str); 4] =
+    [("2010-05-15", "cloudformation"), ("2010-05-08", "iam"), ("2011-06-15", "sts"), ("2010-08-01", "monitoring")];
 /// The names of services in `X-Amz-Target` and in the paths of the CBOR protocol.
 const TARGET_PREFIXES: [(&str, &str); 4] = [
     ("Logs_20140328", "logs"),
@@ -44,7 +45,7 @@ impl Target {
 
     /// Returns the service's signing name if Sluice does not implement the service.
     pub(super) fn outside_service(&self) -> Option<String> {
-        self.service.clone().filter(|name| services::find(name).is_none() && name != "execute-api")
+        self.service.clone().filter(|name| super::stacks::find_service(name).is_none() && name != "execute-api")
     }
 
     /// Returns the error for a service that the management port does not serve.
