@@ -2,6 +2,7 @@
 
 mod code;
 mod document;
+mod draft;
 mod fleet;
 mod named;
 
@@ -20,6 +21,7 @@ use sluice_rpc::admin::config_client::ConfigClient;
 use tonic::Code;
 
 pub(crate) use self::document::{Document, Versioned, delete, put, reference};
+pub(crate) use self::draft::Draft;
 pub(crate) use self::named::{ESCAPED_SLASH, aws_name, stored_name};
 use crate::error::Result;
 
@@ -50,6 +52,7 @@ pub(crate) struct Page<D> {
 #[derive(Debug, Clone)]
 pub(crate) struct AdminClient {
     channel: AdminChannel,
+    draft: Option<Draft>,
 }
 
 /// Returns a new UUIDv7 request ID from the system clock. `Uuid::now_v7` is avoided because it is monotonic: its timestamps would remain in
@@ -60,7 +63,12 @@ pub(crate) fn new_request_id() -> Vec<u8> {
 
 impl AdminClient {
     pub(crate) fn new(channel: AdminChannel) -> Self {
-        Self { channel }
+        Self { channel, draft: None }
+    }
+
+    /// Returns a client that writes documents to `draft` instead of committing them.
+    pub(crate) fn with_draft(&self, draft: Draft) -> Self {
+        Self { channel: self.channel(), draft: Some(draft) }
     }
 
     /// Returns the channel for a generated client of any admin service.
@@ -78,6 +86,11 @@ impl AdminClient {
     }
 
     pub(crate) async fn get_versioned<D: Document>(&self, ids: &[&str]) -> Result<Versioned<D>> {
+        if let Some(draft) = &self.draft
+            && let Some(stored) = draft.get(&reference::<D>(ids))?
+        {
+            return Versioned::from_stored(Some(stored));
+        }
         let request = GetRequest { r#ref: Some(reference::<D>(ids)), ..GetRequest::default() };
         Versioned::from_stored(self.config().get(request).await?.into_inner().stored)
     }
@@ -121,6 +134,9 @@ impl AdminClient {
 
     /// Commits all operations as one revision, or none.
     pub(crate) async fn change(&self, operations: Vec<Operation>) -> Result<ChangeReply> {
+        if let Some(draft) = &self.draft {
+            return Ok(draft.change(operations)?);
+        }
         let request = ChangeRequest { request_id: new_request_id(), operations };
         Ok(self.config().change(request).await?.into_inner())
     }
