@@ -11,6 +11,7 @@ mod sts;
 mod tag_list;
 mod wafv2;
 
+pub(crate) use self::apigateway::Gateway;
 use crate::{
     error::Result,
     operation::{Call, Operation, Output, Service},

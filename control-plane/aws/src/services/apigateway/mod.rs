@@ -13,6 +13,7 @@ mod runtime;
 mod v2;
 
 pub(super) use self::{dispatch::run, errors::rejection_message};
+pub(crate) use self::v2::endpoint::Gateway;
 use crate::operation::Service;
 
 pub(super) const SERVICE: Service = Service {

@@ -14,7 +14,7 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 
 /// How clients reach the data nodes.
 #[derive(Debug)]
-pub(in crate::services::apigateway) enum Gateway {
+pub(crate) enum Gateway {
     /// The account's `executeApiUrl`.
     Domain(String),
     /// The address of one data node. The API ID is in the path, which needs no DNS record.
@@ -22,7 +22,7 @@ pub(in crate::services::apigateway) enum Gateway {
 }
 
 impl Gateway {
-    pub(in crate::services::apigateway) async fn find(admin: &AdminClient) -> Result<Self> {
+    pub(crate) async fn find(admin: &AdminClient) -> Result<Self> {
         if let Some(url) = admin.find::<Account>(&[ACCOUNT_ID]).await?.and_then(|account| account.execute_api_url) {
             return Ok(Self::Domain(url));
         }
@@ -47,7 +47,7 @@ impl Gateway {
     }
 
     /// Returns the URL to which clients append the stage name, if any, and the path.
-    pub(in crate::services::apigateway) fn endpoint(&self, api: &RestApi) -> String {
+    pub(crate) fn endpoint(&self, api: &RestApi) -> String {
         let url = match self {
             Self::Domain(url) => url.replacen("://", &format!("://{}.", api.id), 1),
             Self::Node(address) => format!("http://{address}/_aws/execute-api/{}", api.id),
