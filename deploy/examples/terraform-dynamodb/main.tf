@@ -24,17 +24,6 @@ resource "aws_dynamodb_table" "notes" {
   }
 }
 
-resource "aws_s3_bucket" "code" {
-  bucket_prefix = "notes-code-"
-}
-
-resource "aws_s3_object" "code" {
-  bucket      = aws_s3_bucket.code.id
-  key         = "function.zip"
-  source      = "${path.module}/function.zip"
-  source_hash = filebase64sha256("${path.module}/function.zip")
-}
-
 resource "aws_iam_role" "notes" {
   assume_role_policy = jsonencode({
     Version   = "2012-10-17"
@@ -65,9 +54,8 @@ resource "aws_lambda_function" "notes" {
   runtime          = "python3.13"
   handler          = "app.handler"
   timeout          = 20
-  s3_bucket        = aws_s3_object.code.bucket
-  s3_key           = aws_s3_object.code.key
-  source_code_hash = aws_s3_object.code.source_hash
+  filename         = "${path.module}/function.zip"
+  source_code_hash = filebase64sha256("${path.module}/function.zip")
 
   environment {
     variables = { TABLE = aws_dynamodb_table.notes.name }
