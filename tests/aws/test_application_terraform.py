@@ -1,4 +1,4 @@
-"""Terraform projects that use other services and another region, with only AWS_ENDPOINT_URL set."""
+"""Terraform projects that use other services and another region."""
 
 import boto3
 import pytest
@@ -26,7 +26,10 @@ def test_the_example_writes_to_dynamodb(moto_cluster, moto_url, provider, tmp_pa
 
 
 def test_layers_domains_and_log_policies_have_an_empty_plan(moto_cluster, provider, tmp_path):
-    stack = Stack(find_tofu(provider), OVERRIDES / "other_services", tmp_path / "stack", moto_cluster.endpoint)
+    # S3 Control's host is ACCOUNT.localhost, which not every system resolves. The proxy setting sends it to the cluster without DNS.
+    endpoint = moto_cluster.endpoint
+    s3_control = {"AWS_ENDPOINT_URL_S3_CONTROL": endpoint.replace("127.0.0.1", "localhost"), "HTTP_PROXY": endpoint, "NO_PROXY": "127.0.0.1"}
+    stack = Stack(find_tofu(provider), OVERRIDES / "other_services", tmp_path / "stack", endpoint, **s3_control)
     (stack.directory / "code.zip").write_bytes(archive({"python/shared.py": "def handler(event, context): return 'from the layer'"}))
     (stack.directory / "ca.pem").write_text(Identity(tmp_path, "clients", is_ca=True).pem)
     stack.apply()
