@@ -6,8 +6,7 @@ use sluice_proto::model::Kind;
 
 use super::{
     http_routes::{INTEGRATION, ROUTE},
-    merge::initial_state,
-    row::{APPLIED, Lifecycle, ROW, Row, Update},
+    row::{Lifecycle, ROW, Row, Update},
     shape::{Problems, Shape, entries, items, shape, text},
     stages::STAGE_V2,
     step::{Request, Result, Step},
@@ -132,7 +131,7 @@ impl Lifecycle for Api {
             return Ok(());
         }
         let imported = step.call(import_request(step).await?).await?;
-        with_default_name(step, &imported["name"]).merge(&mut physical.state).await
+        with_default_name(step, &imported["name"]).merge(physical).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
@@ -141,7 +140,7 @@ impl Lifecycle for Api {
             return Err(StepError::new("Target cannot be added or removed; give the API another logical ID"));
         }
         let current = step.call(step.bare_request(step.row.read)).await?;
-        with_default_name(step, &current["name"]).merge(&mut physical.state).await?;
+        with_default_name(step, &current["name"]).merge(physical).await?;
         if ["Target", "RouteKey", "CredentialsArn"].iter().any(|name| step.has_changed(name)) {
             let route_key = step.members["routeKey"].as_str().unwrap_or("$default");
             let (target, role) = (step.text("Target"), step.text("CredentialsArn"));
@@ -195,7 +194,7 @@ async fn import_request(step: &Step<'_>) -> Result<Request> {
 struct ManagedOverrides;
 
 impl ManagedOverrides {
-    async fn apply(step: &Step<'_>, overrides: &Value, state: &mut Value) -> Result<()> {
+    async fn apply(step: &Step<'_>, overrides: &Value, physical: &mut Physical) -> Result<()> {
         let managed = |list: Value| {
             let found = items(&list["items"]).find(|item| item["apiGatewayManaged"] == true).cloned();
             found.ok_or_else(|| StepError::new("Overrides apply only to an API that has the property Target"))
@@ -215,16 +214,13 @@ impl ManagedOverrides {
             ("Stage", &STAGE_V2, "$default".to_owned(), json!({"StageName": "$default", "AutoDeploy": true})),
         ];
         for (part, row, id, mut properties) in parts {
-            if state[part].is_null() && overrides[part].is_null() {
+            if physical.state[row.name]["fields"].is_null() && overrides[part].is_null() {
                 continue;
             }
             properties["ApiId"] = json!(api_id);
             entries(&overrides[part]).for_each(|(name, value)| properties[name] = value.clone());
-            let mut own = state.get(part).cloned().unwrap_or_else(|| initial_state(&[&api_id, &id]));
-            let step = Step::new(row, step.context, properties, &Physical { id, ..Physical::default() });
-            Step { old: Some(Value::Null), ..step }.merge(&mut own).await?;
-            state[part] = own;
-            state[APPLIED].take();
+            let step = Step::new(row, step.context, properties, physical);
+            Step { old: Some(Value::Null), id: id.clone(), ..step }.merge_into(&[&api_id, &id], physical).await?;
         }
         Ok(())
     }
@@ -237,7 +233,7 @@ impl Lifecycle for ManagedOverrides {
     }
 
     async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
-        Self::apply(step, &step.properties, &mut physical.state).await
+        Self::apply(step, &step.properties, physical).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
@@ -245,10 +241,6 @@ impl Lifecycle for ManagedOverrides {
     }
 
     async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
-        if physical.state.is_null() {
-            Ok(())
-        } else {
-            Self::apply(step, &Value::Null, &mut physical.state.clone()).await
-        }
+        if physical.state.is_null() { Ok(()) } else { Self::apply(step, &Value::Null, &mut physical.clone()).await }
     }
 }

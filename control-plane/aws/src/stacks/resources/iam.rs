@@ -1,6 +1,5 @@
 //! Roles, users, policies and access keys.
 
-use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use sluice_proto::model::Kind;
 
@@ -136,7 +135,7 @@ impl Lifecycle for Role {
     }
 
     async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
-        step.merge(&mut physical.state).await
+        step.merge(physical).await
     }
 
     async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
@@ -157,11 +156,10 @@ impl Lifecycle for AccessKey {
     }
 }
 
-/// The state lists the roles and users to which the policy was attached.
 struct ManagedPolicy;
 
 impl ManagedPolicy {
-    async fn attach_only_to(step: &Step<'_>, desired: &Value, state: &mut Value) -> Result<()> {
+    async fn move_attachments(step: &Step<'_>, previous: &Value, desired: &Value) -> Result<()> {
         for (list, member, attach, detach) in [
             ("Roles", "RoleName", "AttachRolePolicy", "DetachRolePolicy"),
             ("Users", "UserName", "AttachUserPolicy", "DetachUserPolicy"),
@@ -169,14 +167,13 @@ impl ManagedPolicy {
             let request = |operation, name: &Value| {
                 step.bare_request(operation).members(&json!({member: name, "PolicyArn": step.id}))
             };
-            let removed = items(&state[list]).filter(|name| !items(&desired[list]).any(|other| other == *name));
+            let removed = items(&previous[list]).filter(|name| !items(&desired[list]).any(|other| other == *name));
             let removals: Vec<_> = removed.map(|name| request(detach, name)).collect();
             let additions = items(&desired[list]).map(|name| request(attach, name)).collect();
             for removal in removals {
                 unless_missing(step.call(removal).await)?;
             }
             step.call_together(additions).await?;
-            state[list] = desired[list].clone();
         }
         Ok(())
     }
@@ -184,17 +181,17 @@ impl ManagedPolicy {
 
 #[tonic::async_trait]
 impl Lifecycle for ManagedPolicy {
-    async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
-        Self::attach_only_to(step, &step.members, &mut physical.state).await
+    async fn complete(&self, step: &Step<'_>, _: &mut Physical) -> Result<()> {
+        Self::move_attachments(step, step.old.as_ref().unwrap_or(&Value::Null), &step.members).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
-        step.merge(&mut physical.state).await?;
+        step.merge(physical).await?;
         self.complete(step, physical).await
     }
 
     async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
-        Self::attach_only_to(step, &Value::Null, &mut physical.state.clone()).await?;
+        Self::move_attachments(step, &step.members, &Value::Null).await?;
         Standard.delete(step, physical).await
     }
 }
@@ -222,11 +219,7 @@ impl InlinePolicy {
                 requests.extend(stored.map(|_| step.bare_request("DeleteRolePolicy").members(&copy)));
                 continue;
             }
-            // A new leader repeats an update, and finds the copy that its predecessor wrote.
-            let is_repeated = |stored: &Value| {
-                step.old.is_some() && percent_decode_str(&text(&stored["PolicyDocument"])).eq(document.bytes())
-            };
-            if stored.is_some_and(|stored| !is_repeated(&stored)) && !items(owned).any(|own| *own == copy) {
+            if stored.is_some() && !items(owned).any(|own| *own == copy) {
                 return Err(already_exists(&format!(
                     "The policy {} of the role {}",
                     copy["PolicyName"], copy["RoleName"]
@@ -248,8 +241,10 @@ impl Lifecycle for InlinePolicy {
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
         let copies = Self::copies(step);
+        let updated = Physical { state: json!({"copies": copies}), ..physical.clone() };
+        step.context.set_receipt(&updated);
         step.call_together(Self::changes(step, &physical.state["copies"], &copies).await?).await?;
-        physical.state["copies"] = copies.into();
+        *physical = updated;
         Ok(())
     }
 

@@ -12,13 +12,13 @@ use sluice_proto::{
 };
 
 use super::{
-    row::{APPLIED, Update},
+    row::Update,
     shape::{entries, items, text},
     step::{ATTEMPTS_MAX, Result, Step, contention, find_operation},
 };
 use crate::{
     client::{AdminClient, Draft},
-    stacks::resource_type::StepError,
+    stacks::resource_type::{Physical, StepError},
 };
 
 /// Lists and maps to which other resources and clients add entries too.
@@ -26,11 +26,6 @@ const SHARED: [&str; 6] =
     ["tags", "inlinePolicies", "attachedPolicies", "awsManagedPolicies", "binaryMediaTypes", "endpointConfiguration"];
 /// Fields that retain their first value.
 const FIXED: [&str; 5] = ["id", "signingSecret", "network", "acme", "region"];
-
-/// Returns the state of a document in which no field has been set yet.
-pub(super) fn initial_state(key: &[&str]) -> Value {
-    json!({"key": key})
-}
 
 /// Records the key of a document and the fields that it sets.
 pub(super) fn record(state: &mut Value, reference: &Ref, put: &Put) {
@@ -76,8 +71,15 @@ fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<
 }
 
 impl Step<'_> {
-    /// Applies the properties to the document whose key is in `state`.
-    pub(super) async fn merge(&self, state: &mut Value) -> Result<()> {
+    /// Applies the properties to a document that another resource has created.
+    pub(super) async fn merge_into(&self, key: &[&str], physical: &mut Physical) -> Result<()> {
+        physical.state[self.row.name]["key"] = json!(key);
+        self.merge(physical).await
+    }
+
+    /// Applies the properties to the resource's document.
+    pub(super) async fn merge(&self, physical: &mut Physical) -> Result<()> {
+        let state = &physical.state[self.row.name];
         let updater = self.authorize_update()?;
         let reference =
             Ref { kind: self.row.kind.unwrap_or_default().into(), ids: items(&state["key"]).map(text).collect() };
@@ -87,6 +89,9 @@ impl Step<'_> {
         let Some((_, desired)) = written.iter().find(|(other, _)| *other == reference) else {
             return Err(StepError::new("This change needs a new resource; give it another logical ID"));
         };
+        let mut updated = physical.clone();
+        record(&mut updated.state[self.row.name], &reference, desired);
+        self.context.set_receipt(&updated);
         for _ in 0..ATTEMPTS_MAX {
             let request = GetRequest { r#ref: Some(reference.clone()), ..GetRequest::default() };
             let response = admin.config().get(request).await.map_err(|status| self.error(status.into()))?;
@@ -110,8 +115,7 @@ impl Step<'_> {
                 ..Put::default()
             });
             if self.commit(&admin, puts).await? {
-                record(state, &reference, desired);
-                state[APPLIED].take();
+                *physical = updated;
                 return Ok(());
             }
         }

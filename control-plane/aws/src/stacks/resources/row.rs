@@ -13,9 +13,6 @@ use crate::stacks::{
     resource_type::{Physical, Properties, ResourceType},
 };
 
-/// The entry of `Physical::state` with the digest of the properties that are in effect. An update of several changes removes it first.
-pub(super) const APPLIED: &str = "applied";
-
 /// A resource type. Lists of names are separated by spaces.
 pub(super) struct Row {
     /// The type without `AWS::`.
@@ -98,7 +95,7 @@ pub(super) trait Lifecycle: Send + Sync {
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
         let request = match step.row.update {
             Update::Other => return Ok(()),
-            Update::Merge(_) => return step.merge(&mut physical.state).await,
+            Update::Merge(_) => return step.merge(physical).await,
             Update::Call(operation) => step.request_with_blanks(operation),
             Update::Patch(operation, members) => step
                 .request(operation)
@@ -134,10 +131,6 @@ impl Row {
     pub(super) fn case(&self) -> Case {
         if matches!(self.service().as_str(), "apigateway" | "logs") { Case::Camel } else { Case::Pascal }
     }
-}
-
-pub(super) fn digest(properties: &Value) -> Value {
-    blake3::hash(properties.to_string().as_bytes()).to_hex()[..32].into()
 }
 
 #[tonic::async_trait]
@@ -180,7 +173,6 @@ impl ResourceType for Row {
     async fn complete(&self, context: &Context, physical: &mut Physical, properties: &Properties) -> Result<()> {
         let step = Step::new(self, context, json!(properties), physical);
         self.lifecycle.complete(&step, physical).await?;
-        physical.state[APPLIED] = digest(&step.properties);
         step.read_attributes(physical).await
     }
 
@@ -192,11 +184,7 @@ impl ResourceType for Row {
         new: &Properties,
     ) -> Result<()> {
         let step = Step { old: Some(json!(old)), ..Step::new(self, context, json!(new), physical) };
-        // An update that was denied has changed nothing, and its rollback would be denied too.
-        if physical.state[APPLIED] != digest(&step.properties) {
-            self.lifecycle.update(&step, physical).await?;
-            physical.state[APPLIED] = digest(&step.properties);
-        }
+        self.lifecycle.update(&step, physical).await?;
         step.read_attributes(physical).await
     }
 

@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 use sluice_proto::{model::Kind, raft::Table};
 
 use super::{
-    merge::initial_state,
-    row::{APPLIED, Lifecycle, ROW, Row, Standard, Update},
+    row::{Lifecycle, ROW, Row, Standard, Update},
     shape::{Shape, entries, items, shape, text},
     step::{Request, Result, Step, unless_missing},
 };
@@ -177,17 +176,13 @@ impl Lifecycle for Deployment {
             [&defaults].into_iter().chain(items(&properties["MethodSettings"])).cloned().collect();
         properties["DeploymentId"] = Self::stage(step).await?["deploymentId"].take();
         (properties["RestApiId"], properties["StageName"]) = (json!(api_id), json!(name));
-        if physical.state["stage"].is_null() {
-            physical.state["stage"] = initial_state(&[&api_id, &name]);
-        }
         let old = Some(json!(step.old.as_ref().map(|old| &old["StageDescription"])));
         let stage = Step { old, ..Step::new(&STAGE, step.context, properties, physical) };
-        stage.merge(&mut physical.state["stage"]).await
+        stage.merge_into(&[&api_id, &name], physical).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
         Standard.update(step, physical).await?;
-        physical.state[APPLIED].take();
         self.complete(step, physical).await
     }
 

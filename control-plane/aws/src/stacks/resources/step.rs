@@ -210,7 +210,7 @@ impl<'a> Step<'a> {
         if let Some((reference, put)) = puts.iter_mut().find(|(reference, _)| Some(reference.kind()) == self.row.kind) {
             // Operations such as PutMetricAlarm would overwrite an existing document.
             (put.expected_version, put.expected_digest) = (Some(0), None);
-            merge::record(&mut state, reference, put);
+            merge::record(&mut state[self.row.name], reference, put);
         }
         let physical = self.announce(&response, state);
         let puts = puts.into_iter().map(|(_, put)| put).collect();

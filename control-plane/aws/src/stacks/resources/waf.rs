@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use sluice_proto::model::Kind;
 
 use super::{
-    row::{APPLIED, Lifecycle, ROW, Row, Standard, Update},
+    row::{Lifecycle, ROW, Row, Standard, Update},
     shape::{Case, Problems, Shape, items, shape, text},
     step::{Result, Step, already_exists, unless_missing},
 };
@@ -197,9 +197,7 @@ impl Lifecycle for Association {
         step.call(step.request(step.row.create)).await.map(|_| physical)
     }
 
-    async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
-        step.authorize(step.request(step.row.create))?;
-        physical.state[APPLIED].take();
+    async fn update(&self, step: &Step<'_>, _: &mut Physical) -> Result<()> {
         step.call(step.request(step.row.create)).await.map(drop)
     }
 
