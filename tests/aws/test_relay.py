@@ -239,7 +239,7 @@ def test_statements_narrow_a_call(nodes, upstream):
     statements = [dict(zip(("Effect", "Action", "Resource"), row, strict=True)) for row in rows]
     statements.append({"Effect": "Deny", "Action": "sqs:PurgeQueue", "Resource": "*", "Condition": {"StringEquals": {"aws:ResourceTag/a": "b"}}})
     key = nodes.create_user("narrow", "deployer", statements)
-    s3, tables, secrets, scheduler, states, sqs = (client(nodes, name, MOCKED, key) for name in ("s3", "dynamodb", "secretsmanager", "scheduler", "states", "sqs"))
+    s3, tables, secrets, scheduler, states, sqs = (client(nodes, name, MOCKED, key) for name in ("s3", "dynamodb", "secretsmanager", "scheduler", "stepfunctions", "sqs"))
     for operation, arguments in [
         (s3.get_object, {"Bucket": "other", "Key": "k"}),
         (s3.get_object, {"Bucket": "app", "Key": "/private/k"}),
@@ -269,7 +269,7 @@ def test_statements_narrow_a_call(nodes, upstream):
 def test_dev_relays_all_but_its_own_services_and_detects_a_loop(tmp_path, upstream):
     env = {"AWS_ACCESS_KEY_ID": KEY.access_key, "AWS_SECRET_ACCESS_KEY": KEY.secret_key}
     with start_cluster(tmp_path / "dev.log", "--aws-endpoint", upstream.url, env=env) as dev:
-        dev.cli("credential", "create", "env", "--source", "environment", "--endpoint", upstream.url, "--endpoint", f"sqs={dev.endpoint}")
+        dev.cli("credential", "create", "env", "--source", "Environment", "--endpoint", upstream.url, "--endpoint", f"sqs={dev.endpoint}")
         dev.cli("account", "set", "--default-credential", "env")
         assert error_of(dev.client("iam").list_groups)[1] == error_of(dev.client("sts").get_session_token)[1] == "InvalidAction"
         assert "relayed already" in error_of(dev.client("sqs").list_queues)[2]

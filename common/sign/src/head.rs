@@ -39,11 +39,13 @@ pub(crate) fn read(head: &[u8], payload: &str) -> Result<Parts, Unsigned> {
         if name != header::HOST && name != header::CONTENT_TYPE && !name.as_str().starts_with("x-amz-") {
             continue;
         }
-        let value = line[colon + 1..].trim_ascii();
+        // A run of whitespace is signed as one space. reqsign only trims the value.
+        let words = line[colon + 1..].split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+        let value = words.collect::<Vec<_>>().join(&b' ');
         // Repeated headers are signed as one comma-separated value.
         let value = match headers.get(&name) {
-            Some(before) => [before.as_bytes(), value].join(&b","[..]),
-            None => value.to_vec(),
+            Some(before) => [before.as_bytes(), value.as_slice()].join(&b","[..]),
+            None => value,
         };
         headers.insert(name, HeaderValue::from_bytes(&value).map_err(|_| unfit("values of fields"))?);
     }
