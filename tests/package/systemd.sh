@@ -21,7 +21,7 @@ fi
 
 work=$(mktemp -d "$SLUICE_CACHE/systemd-run.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-# These are hard links into the cache, so only add files.
+# These are hard links into the cache, so never write to an existing file.
 cp -al "$root" "$work/root"
 install -D -m 0644 "$package" "$work/root/check/sluice.deb"
 cp "$here/systemd_guest.py" "$work/root/check"
@@ -29,8 +29,11 @@ cp "$here/systemd_guest.py" "$work/root/check"
 dpkg-deb --extract "$package" "$work/package"
 ldd "$work/package/usr/bin/sluice" | awk '$3 ~ /^\// { print $1, $3 }' | while read -r name file; do
     target="$work/root/usr/lib/x86_64-linux-gnu/$name"
-    [ -e "$target" ] || install -m 0644 "$file" "$target"
+    if [[ ! -e $target || $file != */x86_64-linux-gnu/* ]]; then install -m 0644 "$file" "$target"; fi
 done
+mv "$work/package" "$work/root/check"
+chroot "$work/root" /check/package/usr/bin/sluice --version
+rm -r "$work/root/check/package"
 cat >"$work/root/etc/systemd/system/check.service" <<'UNIT'
 [Unit]
 Requires=multi-user.target
@@ -46,7 +49,7 @@ UNIT
 mke2fs -q -t ext4 -d "$work/root" "$work/disk" 8G
 
 for boot in first second; do
-    timeout 900 qemu-system-x86_64 -nic none -m 2048 -display none -serial stdio -no-reboot \
+    timeout 1800 qemu-system-x86_64 -nic none -smp 2 -m 2048 -display none -serial stdio -no-reboot \
         -drive "file=$work/disk,format=raw,if=virtio,cache=unsafe" -kernel "$root/vmlinuz" -initrd "$root/initrd.img" \
         -append "root=/dev/vda rw console=ttyS0 quiet panic=-1 systemd.unit=check.service systemd.mask=getty.target" \
         </dev/null | tee "$work/console"

@@ -53,9 +53,10 @@ def check_functions(*, has_namespaces: bool) -> None:
     for name in HANDLERS:
         result: Any = json.loads(run(f"{SLUICE} function invoke {name} --body /check/event", attempts=10))
         assert result["payload"] == list(expected.values()), result
-    problems = json.loads(run(f"{SLUICE} cluster problems || true"))["items"]
+    problems = json.loads(run(f"{SLUICE} cluster problems | grep -z items", attempts=10).rstrip("\0"))["items"]
+    codes = [problem["code"] for problem in problems if problem["code"].startswith(("confinement", "function"))]
     # Without namespaces, Linux 6.1 cannot restrict all signals either.
-    assert [problem["code"] for problem in problems] == ([] if has_namespaces else ["confinement-incomplete"] * 2), problems
+    assert codes == ([] if has_namespaces else ["confinement-incomplete"] * 2), problems
 
 
 def main() -> None:

@@ -69,12 +69,13 @@ fn launch(program: &[OsString]) -> Result<i32> {
     command.args(arguments).env_clear().envs(environment);
     if let Some(bytes) = policy.memory_bytes_max {
         setrlimit(Resource::RLIMIT_AS, bytes, bytes)?;
+        // Setting a group selects fork instead of posix_spawn, which maps a stack and so fails if this process exceeds the limit.
+        command.gid(getegid().as_raw());
     }
     if !mechanisms.pid_namespace {
         return Err(command.exec().into());
     }
-    // Setting a user selects fork instead of posix_spawn, which maps a stack and so fails if this process exceeds the memory limit.
-    reap_until(Pid::from_raw(command.uid(geteuid().as_raw()).spawn()?.id().cast_signed()))
+    reap_until(Pid::from_raw(command.spawn()?.id().cast_signed()))
 }
 
 fn restrict(policy: &Policy) -> Result<()> {
