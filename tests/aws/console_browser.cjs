@@ -512,5 +512,33 @@ async function behindProxy(ui) {
   await ui.submit("Create", { Name: "proxied" }, "Created");
 }
 
-const scenarios = { firstApi, mockApi, portalAddress, tour, inspect, saveUnchanged, editAndRevert, errorsAndConflicts, release, manage, viewer, singleSignOn, behindProxy };
+async function layers(ui) {
+  const upload = (label) => ui.field(label).setInputFiles(settings.archive);
+  await ui.open("layers/~new");
+  await upload("Zip archive of version 1");
+  await ui.submit("Create", { Name: "tools" }, "Created");
+  await ui.see("tools:1");
+  await ui.check("layer-created");
+  await ui.open("functions/~new");
+  await ui.fill({ Name: "shop", Runtime: "java21", Handler: "shop.App::handle", Layers: "tools:1", "AWS region": "eu-west-1" });
+  await upload("Zip or JAR file");
+  await ui.check("new-java-function");
+  await ui.submit("Create", {}, "Created");
+}
+
+async function stacks(ui) {
+  await ui.open("stacks");
+  await ui.see(markup);
+  await ui.check("stacks");
+  await ui.open(`functions/${settings.functionName}/settings`);
+  await ui.check("stack-owner");
+  await ui.follow(settings.stack);
+  await ui.see("AWS::Lambda::Function");
+  await ui.check("stack");
+  await ui.act("Delete");
+  await ui.see("DELETE_COMPLETE");
+  await ui.check("stack-events");
+}
+
+const scenarios = { firstApi, layers, stacks, mockApi, portalAddress, tour, inspect, saveUnchanged, editAndRevert, errorsAndConflicts, release, manage, viewer, singleSignOn, behindProxy };
 run(async (page) => scenarios[settings.scenario](await ConsolePage.from(page)));

@@ -16,9 +16,10 @@ from console_support import (
     write_objects,
 )
 from daemons import free_address
-from harness import eventually, request, start_cluster
+from harness import archive, eventually, request, start_cluster
 from oidc_provider import start_provider
 from secure_cluster import start_control_nodes
+from stack_support import Stack, function
 
 
 def run(scenario, cluster, **settings):
@@ -72,6 +73,21 @@ def test_a_local_portal_is_linked_at_the_port_of_the_gateway(empty):
 @pytest.mark.parametrize("group", ["views", "forms", "creation"])
 def test_every_view_is_accessible_and_shows_markup_as_text(populated, group):
     run("tour", populated, group=group, ids=populated.ids, themes=["light", "dark"])
+
+
+@pytest.mark.slow
+def test_a_layer_and_a_java_function_are_created_from_archives(empty, tmp_path):
+    size = (tmp_path / "code.zip").write_bytes(archive({"shop/App.class": ""}))
+    run("layers", empty, archive=str(tmp_path / "code.zip"))
+    created = empty.cli("function", "get", "shop")
+    assert (created["region"], created["code"]["size"], created["layers"][0]["code"]["size"]) == ("eu-west-1", size, size)
+
+
+@pytest.mark.slow
+def test_a_stack_is_found_from_its_function_and_deleted(empty):
+    stack = Stack(empty.client("cloudformation"), Description=MARKUP, Outputs={"Text": {"Value": MARKUP}}).create({"Code": function("a")})
+    run("stacks", empty, stack=stack.name, functionName=stack.ids()["Code"])
+    stack.wait("DELETE_COMPLETE")
 
 
 @pytest.mark.slow
