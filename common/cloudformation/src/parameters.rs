@@ -53,7 +53,7 @@ impl Parameter {
         if let Some(pattern) = text(&self.definition["AllowedPattern"]) {
             let mut builder = fancy_regex::RegexBuilder::new(&format!("^(?:{pattern})$"));
             builder.backtrack_limit(BACKTRACKS_MAX / items.len());
-            let Some(Ok(regex)) = (pattern.len() <= PATTERN_BYTES_MAX).then(|| builder.build()) else {
+            let Some(Some(regex)) = (pattern.len() <= PATTERN_BYTES_MAX).then(|| builder.build().ok()) else {
                 return Some("has an AllowedPattern that is too large or not a regular expression".to_owned());
             };
             if !items.iter().all(|item| regex.is_match(item).unwrap_or(false)) {
