@@ -86,7 +86,7 @@ def test_other_services_serve_what_a_stack_needs_and_reject_the_rest(cluster, se
 
 @pytest.mark.parametrize(
     ("service", "operation"),
-    [("s3", "ListBuckets"), ("cloudformation", "DescribeStacks"), ("ec2", "DescribeVpcs"), ("sqs", "ListQueues"), ("route53", "ListHostedZones")],
+    [("s3", "ListBuckets"), ("sns", "ListTopics"), ("ec2", "DescribeVpcs"), ("sqs", "ListQueues"), ("route53", "ListHostedZones")],
 )
 def test_an_unsupported_service_returns_an_error_that_is_not_retried(cluster, service, operation):
     assert not is_served(retrying_client(cluster, service), operation)

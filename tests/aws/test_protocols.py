@@ -15,7 +15,7 @@ FORM = {
     [
         ("iam", "list_groups", "InvalidAction"),
         ("sts", "get_session_token", "InvalidAction"),
-        ("cloudformation", "describe_stacks", "InvalidAction"),
+        ("cloudformation", "list_stack_sets", "InvalidAction"),
         ("s3", "list_buckets", "InvalidAction"),
         ("ec2", "describe_vpcs", "InvalidAction"),
         ("route53", "list_hosted_zones", "InvalidAction"),
