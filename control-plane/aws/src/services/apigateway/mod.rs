@@ -12,8 +12,8 @@ mod routing;
 mod runtime;
 mod v2;
 
-pub(super) use self::{dispatch::run, errors::rejection_message};
 pub(crate) use self::v2::endpoint::Gateway;
+pub(super) use self::{dispatch::run, errors::rejection_message};
 use crate::operation::Service;
 
 pub(super) const SERVICE: Service = Service {
