@@ -42,7 +42,9 @@ def start(stack: contextlib.ExitStack, sluice: str, mode: str) -> Callable[[str]
     def cli(*arguments: str | Path) -> Any:
         return json.loads(subprocess.check_output([sluice, "--control", ready["admin"][0], "-o", "json", *arguments]))
 
-    cli("function", "create", "bench", "--zip-file", directory, "--runtime", "python3.12", "--handler", "app.handler")
+    # With a spare process, the call after an exit would be warm.
+    single = "--reserved-concurrent-executions=1"
+    cli("function", "create", "bench", single, "--zip-file", directory, "--runtime", "python3.12", "--handler", "app.handler")
     api_id = cli("api", "import", directory / "api.json")["id"]
     cli("api", "deploy", api_id, "--stage", "prod")
     connection = HTTPConnection(ready["gateway"][0].removeprefix("http://"), timeout=30)
