@@ -7,8 +7,24 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import ACCOUNT, REGION, archive, assert_sets_every_member, error_of, eventually
-from lambda_support import ROLE, code, create_function, definition, deploy, expect, invoke, unique
+from harness import (
+    ACCOUNT,
+    REGION,
+    archive,
+    assert_sets_every_member,
+    error_of,
+    eventually,
+)
+from lambda_support import (
+    ROLE,
+    code,
+    create_function,
+    definition,
+    deploy,
+    expect,
+    invoke,
+    unique,
+)
 
 INVALID = (400, "InvalidParameterValueException")
 NOT_FOUND = (404, "ResourceNotFoundException")
