@@ -5,8 +5,9 @@ use std::{collections::BTreeSet, fs, path::Path};
 use sluice_tidy::{Metadata, files};
 
 const LIST: &str = "common/settings/src/variable.rs";
-/// Environment variables used by the build script and tests, rather than as settings.
-const BESIDE_SETTINGS: [&str; 4] = ["SLUICE_CACHE", "SLUICE_NEXT", "SLUICE_SKIPS", "SLUICE_SKIP_WEB_BUILD"];
+/// Environment variables used by the add-on lookup, the build script and tests, rather than as settings.
+const BESIDE_SETTINGS: [&str; 5] =
+    ["SLUICE_ADDON_DIR", "SLUICE_CACHE", "SLUICE_NEXT", "SLUICE_SKIPS", "SLUICE_SKIP_WEB_BUILD"];
 
 /// Returns the variable names in a file that appear between `before` and a quotation mark.
 fn names(path: &Path, before: &str) -> BTreeSet<String> {
