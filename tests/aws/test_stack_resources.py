@@ -11,7 +11,7 @@ from secure_cluster import start_control_nodes
 from stack_resource_cases import CASES, DEPENDS_ON, TAGS, definition, policy
 from stack_support import Stack, failing, function, mock_api, ref, resource
 
-VOLATILE = re.compile("ResponseMetadata|RevisionId|LastModified.*|last.*(Date|Time)|Last(Updated|Deployment).*|.*Timestamp|State.*|Version")
+VOLATILE = re.compile("ResponseMetadata|RevisionId|LastModified.*|last.*(Date|Time)|Last(Updated|Deployment).*|.*Timestamp|State([A-Z].*)?")
 TRUST = {"AssumeRolePolicyDocument": policy("sts:AssumeRole", Principal={"Service": "lambda.amazonaws.com"})}
 
 
@@ -23,7 +23,8 @@ def transform(value, convert):
 
 def without_volatile(value):
     if isinstance(value, dict):
-        return {key: without_volatile(item) for key, item in value.items() if not VOLATILE.fullmatch(key)}
+        counter = "DeploymentId" if value.get("AutoDeploy") else "Version" if "Value" in value else None
+        return {key: without_volatile(item) for key, item in value.items() if key != counter and not VOLATILE.fullmatch(key)}
     return [without_volatile(item) for item in value] if isinstance(value, list) else value
 
 
@@ -63,7 +64,8 @@ class AllTypes:
             try:
                 responses[name] = without_volatile(getattr(self.client(service), operation)(**transform(arguments, resolve)))
             except ClientError as error:
-                assert re.search("NotFound|NoSuch|Nonexistent", error.response["Error"]["Code"]), name
+                # A bucket or parameter that no stack has created belongs to the relay.
+                assert re.search("NotFound|NoSuch|Nonexistent|is not relayed", str(error)), name
         return responses
 
     def assert_has_optional_values(self, resolve):
