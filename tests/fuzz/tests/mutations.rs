@@ -323,3 +323,8 @@ fn any_stack_template_is_ordered_or_rejected() {
     sluice_fuzz::stack_templates::load(include_bytes!("../seeds/stack_templates/all.yaml")).unwrap();
     mutated("stack_templates");
 }
+
+#[test]
+fn any_s3_body_is_decoded_or_rejected() {
+    mutated("s3_payloads");
+}
