@@ -250,8 +250,10 @@ def test_outside_resources_are_created_or_mapped(tmp_path, moto_url):
 
         stack.update(resources | {"Queue": resource("SQS::Queue", VisibilityTimeout=20)})
         assert outside("sqs").get_queue_attributes(QueueUrl=ids["Queue"], AttributeNames=["All"])["Attributes"]["VisibilityTimeout"] == "20"
-        taken = resource("DynamoDB::Table", TableName=stack.name, BillingMode="PAY_PER_REQUEST", **key)
-        Stack(stack.client).create({"Table": taken}, "ROLLBACK_COMPLETE")
+        for name, member in {"Table": "TableName", "Queue": "QueueName", "Topic": "TopicName", "Bucket": "BucketName", "Machine": "StateMachineName"}.items():
+            taken = resources[name] | {"Properties": resources[name]["Properties"] | {member: ids[name].replace("/", ":").split(":")[-1]}}
+            assert "already exists" in Stack(stack.client).create({name: taken}, "ROLLBACK_COMPLETE").reasons()
+        Stack(stack.client).create({"WithoutKey": resource("DynamoDB::Table")}, "ROLLBACK_COMPLETE")
         stack.delete()
         assert [name for name in outside("dynamodb").list_tables()["TableNames"] if stack.name in name] == [stack.name]
         assert not outside("sqs").list_queues(QueueNamePrefix=stack.name).get("QueueUrls")

@@ -3,6 +3,8 @@
 //! Each is a stack of one resource at the default credential's CloudFormation endpoint. That stack's name is unique to the
 //! physical resource, so a repeated call creates nothing twice. Alternatively, a resource's metadata maps it to an existing one.
 
+mod lookup;
+
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -18,6 +20,8 @@ use super::{
 };
 
 pub(super) const MAPPING_PATH: &str = "Metadata.Sluice.Existing";
+/// The state of a resource whose outside stack was not created, so that there is nothing to delete.
+const REJECTED: &str = "rejected";
 const POLL_FIRST: Duration = Duration::from_millis(200);
 const POLL_MAX: Duration = Duration::from_secs(5);
 /// The shortest name limit of these types is that of a bucket.
@@ -298,6 +302,13 @@ impl ResourceType for OutsideType {
     /// Changes nothing, so that the runner records the resource before it can exist. Fails early if the endpoint is unusable.
     async fn create(&self, context: &Context, properties: &Properties) -> Result<Physical, StepError> {
         self.authorize(context, self.actions[0], properties)?;
+        if let Some(name) = properties.get(self.name_property).and_then(Value::as_str)
+            && lookup::exists(&context.outside()?, self.arn.0, name).await == Some(true)
+        {
+            return Err(StepError::new(format!(
+                "{name} already exists; rename the resource, or map it in {MAPPING_PATH}"
+            )));
+        }
         self.settle(context).await.map(|_| Physical::default())
     }
 
@@ -309,7 +320,14 @@ impl ResourceType for OutsideType {
     ) -> Result<(), StepError> {
         let template = self.template(context, self.actions[0], properties).await?;
         let exists = format!("[{}] already exists", context.generated_name(128));
-        self.call(context, "CreateStack", Some(&template), &exists).await?;
+        if self.settle(context).await?.is_none()
+            && let Err(error) = self.call(context, "CreateStack", Some(&template), &exists).await
+        {
+            if !error.is_transient() && !matches!(self.settle(context).await, Ok(Some(_))) {
+                physical.state = REJECTED.into();
+            }
+            return Err(error);
+        }
         *physical = self.read(context, Some("CREATE_COMPLETE")).await?;
         Ok(())
     }
@@ -328,8 +346,8 @@ impl ResourceType for OutsideType {
         Ok(())
     }
 
-    async fn delete(&self, context: &Context, _: &Physical, properties: &Properties) -> Result<(), StepError> {
-        if self.settle(context).await?.is_none() {
+    async fn delete(&self, context: &Context, physical: &Physical, properties: &Properties) -> Result<(), StepError> {
+        if physical.state == REJECTED || self.settle(context).await?.is_none() {
             return Ok(());
         }
         self.authorize(context, self.actions[2], properties)?;
