@@ -113,6 +113,8 @@ def test_every_type_is_created_updated_reset_replaced_and_deleted(all_types):
 
     stack.delete()
     assert all_types.existing(second) == {"Account"}
+    # All names are free again.
+    stack.create(all_types.template(2, True))
 
 
 @pytest.mark.slow

@@ -102,7 +102,8 @@ impl Template {
             resource.attributes = attributes.remove(&resource.logical_id).unwrap_or_default();
         }
         let nodes: Vec<_> = resources.iter().map(|each| (each.logical_id.as_str(), &each.dependencies)).collect();
-        let resources = order::sort("Resources", &nodes)?.into_iter().map(|index| resources[index].clone()).collect();
+        let ordered = order::sort("Resources", &nodes)?.into_iter().map(|index| resources[index].clone());
+        let resources = postpone_deployments(ordered.collect());
         Ok(Self { document: document.clone(), inputs, conditions, resources, imports })
     }
 
@@ -162,6 +163,21 @@ impl Template {
         evaluator.conditions.clone_from(&self.conditions);
         unless_errors(read(&mut evaluator), evaluator.errors)
     }
+}
+
+/// Moves deployments, and the resources that depend on them, to the end.
+///
+/// A deployment copies its API. CloudFormation creates resources in parallel, so templates work there although their deployment's
+/// `DependsOn` omits some routes or responses.
+fn postpone_deployments(mut resources: Vec<Resource>) -> Vec<Resource> {
+    let mut rounds = BTreeMap::new();
+    for resource in &resources {
+        let earliest = resource.dependencies.iter().filter_map(|id| rounds.get(id).copied()).max().unwrap_or(0);
+        let round: usize = earliest + usize::from(resource.resource_type.ends_with("::Deployment"));
+        rounds.insert(resource.logical_id.clone(), round);
+    }
+    resources.sort_by_key(|resource| rounds.get(&resource.logical_id).copied());
+    resources
 }
 
 fn check_rules(evaluator: &mut Evaluator<'_>, document: &Value) {

@@ -107,6 +107,18 @@ Outputs:
 }
 
 #[test]
+fn a_deployment_follows_the_routes_that_it_does_not_name() {
+    let text = "Resources:
+  Stage: {Type: T, DependsOn: Deployment}
+  Deployment: {Type: 'AWS::ApiGatewayV2::Deployment', DependsOn: First}
+  First: {Type: T}
+  Second: {Type: T}";
+    let template = load(text).unwrap();
+    let order: Vec<_> = template.resources().iter().map(|resource| &resource.logical_id).collect();
+    assert_eq!(order, ["First", "Second", "Deployment", "Stage"]);
+}
+
+#[test]
 fn a_bad_expression_gives_one_error_with_its_place() {
     for (expression, message) in [
         ("!Join ['', [!Ref Missing]]", "no parameter or resource `Missing`"),

@@ -10,7 +10,7 @@ use zip::{ZipWriter, write::SimpleFileOptions};
 use super::{
     row::{Lifecycle, ROW, Row, Update},
     shape::{Problems, Shape, items, shape, text},
-    step::{ATTEMPTS_MAX, Request, Result, Step, contention},
+    step::{ATTEMPTS_MAX, Request, Result, Step, already_exists, contention},
 };
 use crate::{client::Draft, stacks::resource_type::Physical};
 
@@ -102,7 +102,6 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "Lambda::Layer",
-        // Deleting a layer deletes all its versions, so the stack must have created the whole document.
         kind: Some(Kind::Layer),
         shape: shape!({ LayerName, Description, Tags: TagMap }),
         replaced_by: "LayerName",
@@ -112,6 +111,7 @@ pub(super) const ROWS: &[Row] = &[
         delete: "DeleteLayer",
         reference: "{/LayerArn}",
         attributes: &[("Arn", "{/LayerArn}")],
+        lifecycle: &Layer,
         ..ROW
     },
     Row {
@@ -174,6 +174,20 @@ fn archive(runtime: &str, source: &str) -> Option<String> {
     archive.start_file(inline_file_name(runtime)?, SimpleFileOptions::default()).ok()?;
     archive.write_all(source.as_bytes()).ok()?;
     Some(STANDARD.encode(archive.finish().ok()?.into_inner()))
+}
+
+/// `CreateLayer` takes over the versions that have its name, and `DeleteLayer` would delete them.
+struct Layer;
+
+#[tonic::async_trait]
+impl Lifecycle for Layer {
+    async fn create(&self, step: &Step<'_>) -> Result<Physical> {
+        let listed = step.call(step.bare_request("ListLayerVersions").label(&step.properties["LayerName"])).await?;
+        if !listed["LayerVersions"][0].is_null() {
+            return Err(already_exists("A version of this layer"));
+        }
+        step.create(step.creation(), json!({})).await
+    }
 }
 
 /// `PublishVersion` returns the latest version if the function has not changed. A stack must not adopt that, so it publishes a copy.

@@ -48,7 +48,7 @@ const REMEDIES: [(&str, &str); 9] = [
         "there are no VPCs; map a VPC link to its backends with `sluice vpc-link map`",
     ),
     ("AWS::Route53::", "point the name at the data nodes in your own DNS"),
-    ("AWS::IAM::Group AWS::IAM::User", "attach an AWS::IAM::ManagedPolicy to each user"),
+    ("AWS::IAM::Group AWS::IAM::User", shape::USER_POLICY_REMEDY),
     (
         "AWS::ApiGateway::DomainName AWS::ApiGateway::BasePathMapping",
         "there are no private domains; use a regional one",

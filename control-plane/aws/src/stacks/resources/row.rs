@@ -160,6 +160,8 @@ impl ResourceType for Row {
 
     fn table(&self) -> Option<Table> {
         match self.name {
+            // The row of a deleted layer remains, with its last version number.
+            "Lambda::Layer" => None,
             "S3::Bucket" => Some(Table::StagingBucket),
             "SSM::Parameter" => Some(Table::StagingParameter),
             _ => Some(KindLayout::from_kind(self.kind?)?.table),

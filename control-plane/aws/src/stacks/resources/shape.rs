@@ -4,6 +4,8 @@ use serde_json::{Map, Number, Value};
 use sluice_cloudformation::is_unknown;
 use sluice_model::nearest::nearest;
 
+pub(super) const USER_POLICY_REMEDY: &str = "attach an AWS::IAM::ManagedPolicy to each user";
+
 /// Problems, each with the path of its property.
 pub(super) type Problems = Vec<(String, String)>;
 
@@ -105,8 +107,15 @@ impl Shape {
                         members.insert(case.member(key, member), shape.convert(item, case, &path(key), problems));
                     } else if !is_empty(item) {
                         let near = nearest(key, fields.iter().map(|(name, ..)| *name));
-                        let hint = near.map(|name| format!(", or did you mean {name}?")).unwrap_or_default();
-                        problems.push((path(key), format!("Sluice does not support this property; remove it{hint}")));
+                        let remedy = match (key.as_str(), near) {
+                            ("Policies", _) if fields.iter().any(|(name, ..)| *name == "UserName") => {
+                                USER_POLICY_REMEDY
+                            }
+                            ("Users" | "Groups", _) => USER_POLICY_REMEDY,
+                            (_, Some(name)) => &format!("remove it, or did you mean {name}?"),
+                            (_, None) => "remove it",
+                        };
+                        problems.push((path(key), format!("Sluice does not support this property; {remedy}")));
                     }
                 }
                 members.into()

@@ -17,7 +17,7 @@ use crate::{
     services,
     stacks::{
         context::Context,
-        resource_type::{Physical, Properties, StepError},
+        resource_type::{Physical, Properties, ResourceType as _, StepError},
     },
 };
 
@@ -209,7 +209,9 @@ impl<'a> Step<'a> {
         let mut puts = std::mem::take(&mut *draft.puts());
         if let Some((reference, put)) = puts.iter_mut().find(|(reference, _)| Some(reference.kind()) == self.row.kind) {
             // Operations such as PutMetricAlarm would overwrite an existing document.
-            (put.expected_version, put.expected_digest) = (Some(0), None);
+            if self.row.table().is_some() {
+                (put.expected_version, put.expected_digest) = (Some(0), None);
+            }
             merge::record(&mut state[self.row.name], reference, put);
         }
         let physical = self.announce(&response, state);
