@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use sluice_model::{Diagnostic, Diagnostics, diagnostic::truncate_path};
+use sluice_openapi::source::{SyntaxError, long_form};
 
 /// The maximum size of a template's text, or of an included file.
 pub const TEMPLATE_BYTES_MAX: usize = 1 << 20;
@@ -24,9 +25,24 @@ pub fn parse(bytes: &[u8]) -> Result<Value, Diagnostics> {
         return Err(failure("template-too-large", "", message));
     }
     let text = sluice_model::text::decode(bytes).map_err(|error| failure("syntax", "", error.to_string()))?;
-    let document = sluice_openapi::source::long_form(&text)
+    let document = parse_leniently(text.into_owned())
         .map_err(|error| failure("syntax", &format!("line {}, column {}", error.line, error.column), error.message))?;
     check_limits(&document).map(|()| document)
+}
+
+/// Accepts the unquoted dash in `!Join [-, ...]`, which CloudFormation's YAML 1.1 allows and YAML 1.2 does not.
+fn parse_leniently(mut text: String) -> Result<Value, SyntaxError> {
+    // Each repair parses the text again.
+    for _ in 0..WEIGHT_MAX / (text.len() + 1) {
+        let error = match long_form(&text) {
+            Err(error) if error.message.contains("cannot start with '-'") => error,
+            result => return result,
+        };
+        let line: usize = text.split_inclusive('\n').take(error.line.saturating_sub(1)).map(str::len).sum();
+        let Some((column, '-')) = text[line..].char_indices().nth(error.column - 1) else { return Err(error) };
+        text.replace_range(line + column..=line + column, "'-'");
+    }
+    long_form(&text)
 }
 
 /// Returns the names of the transforms that the caller must apply to the whole template.
