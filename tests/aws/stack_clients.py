@@ -79,16 +79,17 @@ class ServerlessProject(Project):
         service = {
             "service": "hello",
             "provider": {"name": "aws", "runtime": "python3.12"},
-            "functions": {"hello": {"handler": "function/hello.handler", "events": [{"http": "GET hello"}]}},
+            "functions": {"hello": {"handler": "function/hello.handler", "events": [{"http": "GET /hello"}]}},
             "resources": {"Resources": {name: resource | {"DependsOn": "HelloLambdaFunction"} for name, resource in resources.items()}},
         }
         (self.directory / "serverless.json").write_text(json.dumps(service))
 
 
 def printed_url(output):
-    found = re.search(r"http://\S+/hello\b(?!-)", output)
-    assert found, output
-    return found[0]
+    """osls prints only the stage's URL unless the scheme is HTTPS."""
+    stage = re.search(r"http://\S+/(Prod|prod|dev)\b", output)
+    assert stage, output
+    return f"{stage[0]}/hello"
 
 
 def get_message(url):

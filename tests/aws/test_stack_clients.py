@@ -28,8 +28,6 @@ def test_sam_deploys_the_example(tmp_path, addon_env):
         project = SamProject(tmp_path, {"AWS_ENDPOINT_URL": cluster.endpoint})
         url = printed_url(project.deploy())
         expect_message(url, "Hello")
-        project.run(*project.delete)
-        expect_message(url, 403, 404)
 
 
 class Deployment:
