@@ -33,7 +33,7 @@ def test_change_sets_create_and_update_a_stack(cloudformation, stack):
     stack.sections["Outputs"] = URL
 
     def change_set(name, text, kind):
-        created = cloudformation.create_change_set(**stack.arguments(mock_api(text), ChangeSetName=name, ChangeSetType=kind))
+        created = cloudformation.create_change_set(**stack.arguments(mock_api(text), ChangeSetName=name, ChangeSetType=kind, ImportExistingResources=True))
         stack.id = created["StackId"]
         return cloudformation.describe_change_set(ChangeSetName=created["Id"])
 

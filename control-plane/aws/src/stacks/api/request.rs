@@ -225,18 +225,15 @@ pub(super) fn required<T>(value: Option<T>, member: &str) -> Result<T> {
 }
 
 /// Rejects the settings that Sluice cannot enforce. Clients send an empty list as an empty string.
+///
+/// `ImportExistingResources` is accepted, because `cdk bootstrap` always sets it. A name that is in use still fails its resource.
 fn reject_unsupported(members: &Value) -> Result<()> {
-    let is_set = |value: &Value| !value.is_null() && value != "" && value != "false";
+    let is_set = |value: &Value| !value.is_null() && value != "";
     if members.as_object().into_iter().flatten().any(|(name, value)| name.starts_with("StackPolicy") && is_set(value)) {
         return Err(invalid(NO_STACK_POLICIES));
     }
-    let paths = [
-        "/NotificationARNs",
-        "/RollbackConfiguration/RollbackTriggers",
-        "/ResourcesToImport",
-        "/ImportExistingResources",
-        "/DeploymentMode",
-    ];
+    let paths =
+        ["/NotificationARNs", "/RollbackConfiguration/RollbackTriggers", "/ResourcesToImport", "/DeploymentMode"];
     match paths.into_iter().find(|path| members.pointer(path).is_some_and(is_set)) {
         Some(path) => Err(invalid(format!("Sluice does not support {}; omit it", path[1..].replace('/', ".")))),
         None => Ok(()),
