@@ -86,6 +86,18 @@ def test_a_failed_update_rolls_back_while_traffic_is_served(cluster, stack):
     assert error_of(stack.update, resources=mock_api("one") | {"Logs": log_group(f"{stack.name}a")})[2] == "No updates are to be performed."
 
 
+def test_a_new_http_api_is_deployed_once(cluster, stack):
+    api = {"ApiId": ref("Api")}
+    backend = {"IntegrationType": "HTTP_PROXY", "IntegrationMethod": "GET", "IntegrationUri": cluster.gateway, "PayloadFormatVersion": "1.0"}
+    resources = {
+        "Api": resource("ApiGatewayV2::Api", Name=stack.name, ProtocolType="HTTP"),
+        "AutoStage": resource("ApiGatewayV2::Stage", **api, StageName="$default", AutoDeploy=True),
+        "Backend": resource("ApiGatewayV2::Integration", **api, **backend),
+    }
+    resources |= {f"Route{n}": resource("ApiGatewayV2::Route", **api, RouteKey=f"GET /{n}", Target={"Fn::Sub": "integrations/${Backend}"}) for n in range(3)}
+    assert len(cluster.client("apigatewayv2").get_deployments(ApiId=stack.create(resources).ids()["Api"])["Items"]) == 1
+
+
 def test_everything_unsupported_is_named_before_anything_is_created(cloudformation, stack):
     resources = {
         "Network": resource("EC2::VPC"),

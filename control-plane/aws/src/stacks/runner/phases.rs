@@ -67,7 +67,13 @@ impl Run {
 
     async fn deploy(&mut self) -> Result<()> {
         let mut evaluation = self.evaluation().await?;
-        for resource in evaluation.template.resources() {
+        // A stage with `AutoDeploy` would compile its API again for each route, so it waits unless another resource needs it.
+        let mut resources: Vec<_> = evaluation.template.resources().iter().collect();
+        let needed: BTreeSet<_> =
+            evaluation.template.resources().iter().flat_map(|resource| &resource.dependencies).collect();
+        resources
+            .sort_by_key(|one| one.resource_type == "AWS::ApiGatewayV2::Stage" && !needed.contains(&one.logical_id));
+        for resource in resources {
             let id = &resource.logical_id;
             self.check_continues()?;
             if Box::pin(self.converge(&evaluation, resource)).await? == Outcome::Failed {
