@@ -136,7 +136,7 @@ struct Tree {
     resources: BTreeMap<String, Resource>,
     /// The variable segments under each parent path. More than one causes a warning.
     variables: BTreeMap<String, BTreeSet<String>>,
-    /// Maps each (path without variable names, HTTP method) to the path that first defined it.
+    /// Maps each (path without variable names, HTTP method) to the latest path that defined it.
     claimed: HashMap<(String, &'static str), String>,
 }
 
