@@ -128,6 +128,7 @@ def test_another_function_of_the_same_name_is_replaced_only_on_request(cluster, 
 @pytest.mark.parametrize(
     ("suffix", "edit", "effect", "problem"),
     [
+        ("", 403, "skipped", "code-not-exported"),
         ("/policy", 403, "failed", "aws-denied"),
         ("", lambda body: body["Configuration"].update(CodeSha256="A" * 43 + "="), "failed", "failed"),
         ("", lambda body: body["Configuration"].update(Environment={"Error": {"ErrorCode": "Denied"}}), "failed", "variables-not-exported"),

@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use crate::error::{CliError, Exit};
 
 /// The error code of a request that AWS rejected for lack of permission.
-const DENIED: &str = "aws-denied";
+pub(super) const DENIED: &str = "aws-denied";
 pub(super) const NOT_FOUND: &str = "aws-not-found";
 pub(super) const OTHER_ERROR: &str = "aws-error";
 /// The request header that identifies the destination cluster. If the source endpoint is that same cluster, it responds with

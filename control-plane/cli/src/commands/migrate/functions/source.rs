@@ -12,7 +12,7 @@ use sluice_proto::model::{Environment, Function, FunctionAlias, FunctionVersion,
 use super::{FunctionRef, code};
 use crate::{
     commands::migrate::{
-        aws::{AwsClient, NOT_FOUND},
+        aws::{AwsClient, DENIED, NOT_FOUND},
         members::{self, optional_text, text},
         migration::Migration,
         report::Item,
@@ -40,7 +40,14 @@ pub(super) async fn read(
 ) -> Result<Function, CliError> {
     let (aws, arn) = (migration.aws, reference.arn);
     let path = [API_VERSION, "functions", arn];
-    let response = aws.get_lambda(arn, &path, &[]).await?;
+    let response = match aws.get_lambda(arn, &path, &[]).await {
+        // A key without access to Lambda can still migrate the APIs.
+        Err(error) if error.code == DENIED => {
+            let message = format!("{}; allow lambda:GetFunction, or pass --skip-functions", error.message);
+            return Err(CliError::new(Exit::Failed, code::NOT_EXPORTED, message));
+        }
+        response => response?,
+    };
     let latest = convert(migration, &response, item).await?;
     let aliases = read_aliases(aws, arn).await?;
     let targets =
