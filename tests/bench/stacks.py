@@ -37,9 +37,13 @@ def template(size):
 def measure(client, size):
     """Returns the seconds from the request to the last event, for the creation and the deletion."""
     stack, resources, seconds = Stack(client), template(size), []
-    for operation in [lambda: stack.create(resources), stack.delete]:
+    for operation, status in [(lambda: stack.create(resources, None), "CREATE_COMPLETE"), (lambda: stack.delete(None), "DELETE_COMPLETE")]:
         start = time.time()
-        seconds.append(operation().events()[-1]["Timestamp"].timestamp() - start)
+        operation()
+        # Faster polling would compete with the nodes for the processor.
+        while stack.describe()["StackStatus"].endswith("_IN_PROGRESS") and time.time() < start + 900:
+            time.sleep(1)
+        seconds.append(stack.wait(status).events()[-1]["Timestamp"].timestamp() - start)
     return seconds
 
 
