@@ -2,7 +2,15 @@
 
 import json
 
-from files_support import apply, default_credential, document, failure, rejection, rest_api, write
+from files_support import (
+    apply,
+    default_credential,
+    document,
+    failure,
+    rejection,
+    rest_api,
+    write,
+)
 from harness import archive, error_of, eventually, start_cluster
 from http_api_support import HttpApi, echo_backend
 from secure_cluster import start_control_nodes

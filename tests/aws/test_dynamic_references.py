@@ -5,7 +5,15 @@ import uuid
 
 import boto3
 import pytest
-from files_support import apply, default_credential, document, effects, rejection, rest_api, write
+from files_support import (
+    apply,
+    default_credential,
+    document,
+    effects,
+    rejection,
+    rest_api,
+    write,
+)
 from harness import error_of
 from http_api_support import echo_backend
 from secure_cluster import start_control_nodes

@@ -7,7 +7,16 @@ from concurrent.futures import ThreadPoolExecutor
 import boto3
 import pytest
 from harness import error_of, request, start_cluster
-from stack_support import Stack, api_keys, failing, function, log_group, mock_api, ref, resource
+from stack_support import (
+    Stack,
+    api_keys,
+    failing,
+    function,
+    log_group,
+    mock_api,
+    ref,
+    resource,
+)
 
 URL = {"Url": {"Value": {"Fn::Sub": "https://${Api}.execute-api.${AWS::Region}.${AWS::URLSuffix}/prod/"}}}
 QUICKLY = {"Delay": 1, "MaxAttempts": 120}
