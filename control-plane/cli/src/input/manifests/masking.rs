@@ -27,7 +27,7 @@ impl SecretFields {
         self.0.extend(paths.into_iter().map(|path| SecretField { kind: kind.to_owned(), name: name.to_owned(), path }));
     }
 
-    /// Masks the old and new values of these fields. Also masks removed function variables, whose origin is unknown.
+    /// Masks the old and new values of these fields. Also masks the old values of function variables, whose origin is unknown.
     pub(crate) fn mask(&self, result: &mut ObjectResult) {
         let fields = self.0.iter().filter(|field| field.kind == result.kind && field.name == result.name);
         let secrets: Vec<&str> = fields.map(|field| field.path.as_str()).collect();
@@ -39,9 +39,12 @@ impl SecretFields {
             let after = if values.ends_with(NONE) { NONE } else { MASK };
             let has_variables =
                 contains("environment", path) || (contains("versions", path) && line.contains("environment"));
-            let is_removed_variable = result.kind == "Function" && has_variables && after == NONE;
-            if is_removed_variable || secrets.iter().any(|secret| contains(path, secret)) {
+            if secrets.iter().any(|secret| contains(path, secret)) {
                 *line = format!("{path}: {before} -> {after}");
+            } else if result.kind == "Function" && has_variables && before != NONE {
+                // With an arrow inside a value, the end of the old value is unknown.
+                let new = values.split_once(" -> ").map(|(_, new)| new).filter(|new| !new.contains(" -> "));
+                *line = format!("{path}: {MASK} -> {}", new.unwrap_or(after));
             }
         }
     }

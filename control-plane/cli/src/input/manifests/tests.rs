@@ -214,7 +214,8 @@ fn differences_hide_values_from_value_from() {
         (r#"environment.variables.PW: (none) -> "new""#, "environment.variables.PW: (none) -> ***"),
         (r#"environment.variables.OLD: "old" -> (none)"#, "environment.variables.OLD: *** -> (none)"),
         (r#"environment: (none) -> {"variables":{"PW":"new"}}"#, "environment: (none) -> ***"),
-        (r#"environment.variables.P: "a" -> "b""#, r#"environment.variables.P: "a" -> "b""#),
+        (r#"environment.variables.P: "a" -> "b""#, r#"environment.variables.P: *** -> "b""#),
+        (r#"environment.variables.P: "a -> c" -> "b""#, "environment.variables.P: *** -> ***"),
         ("timeout: 3 -> (none)", "timeout: 3 -> (none)"),
     ] {
         let mut result = sluice_proto::admin::ObjectResult {
