@@ -30,7 +30,7 @@ def main() -> None:
         response = {"Err": f"the SAM translator cannot be loaded ({error}); run `sluice addon install sam` on each control node"}
     except MemoryError:
         response = {"Err": "the SAM translator exceeded its memory limit; split the template"}
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001
         # The exception's text could quote a NoEcho parameter.
         response = {"Err": f"the SAM translator failed with {type(error).__name__}; check the template with `sam validate --lint`"}
     sys.stdout.write(json.dumps(response, separators=(",", ":")))

@@ -120,7 +120,9 @@ impl Delete {
             }
             let hint = format!("see `sluice stack events {name}`");
             if !is_running {
-                return Err(CliError::failed(format!("stack {name} is {status}: {status_reason}; {hint}")));
+                let reason = status_reason.trim_end_matches(['.', ' ']);
+                let message = format!("stack {name} is {status}: {reason}; {hint}, or skip a resource with --retain");
+                return Err(CliError::failed(message));
             }
             if started.elapsed() >= self.wait_timeout {
                 return Err(CliError::new(
