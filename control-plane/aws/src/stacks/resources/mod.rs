@@ -38,7 +38,7 @@ const TABLES: &[&[Row]] = &[
 ];
 
 /// Prefixes of unsupported types, and their remedies.
-const REMEDIES: [(&str, &str); 9] = [
+const REMEDIES: [(&str, &str); 10] = [
     ("Custom:: AWS::CloudFormation::CustomResource", "custom resources do not run; do their work outside the stack"),
     ("AWS::CloudFormation::Stack", "deploy a nested stack by itself, and use exports"),
     ("AWS::Lambda::EventSourceMapping", "functions are called only by APIs and by Invoke"),
