@@ -85,13 +85,15 @@ async fn a_data_node_reports_its_full_disk_and_saves_what_it_missed() {
     let create = ["function", "create", "hello", "--zip-file", &source, "--variable", &format!("PADDING={:04000}", 0)];
     drop(cli.text(&[&create[..], &["--runtime", "nodejs20.x", "--handler", "index.handler"]].concat()));
     drop(cli.text(&["stage", "delete", &api, "revoked", "--yes"]));
-    await_problems(&cluster, &["disk-low", "function-code-unavailable", "last-good-stale"]).await;
+    // The node runs as root, which entering the volume's namespace requires.
+    let as_root = "functions-run-as-root";
+    await_problems(&cluster, &["disk-low", "function-code-unavailable", "last-good-stale", as_root]).await;
     await_page(node.operations, "/metrics", "\nsluice_last_good_stale 1").await;
     let state = || cli.json(&["node", "list", "--role", "data"])["items"][0]["state"].clone();
     assert_eq!(state(), "broken");
 
     volume.clear("filler");
-    await_problems(&cluster, &[]).await;
+    await_problems(&cluster, &[as_root]).await;
     assert_eq!(state(), "serving");
     cluster.kill(0);
     node.process.kill();
