@@ -6,6 +6,7 @@
 mod aws_endpoint;
 mod import;
 mod layout;
+mod listen;
 mod node;
 mod ports;
 mod process;
@@ -26,6 +27,7 @@ use sluice_proto::model::Credential;
 use self::{
     import::Import,
     layout::Layout,
+    listen::Listen,
     node::{Node, RunMode, Spec},
     ports::Series,
 };
@@ -66,6 +68,8 @@ pub(crate) struct Dev {
     /// nodes]
     #[arg(long, value_enum, value_name = "auto")]
     ports: Option<Ports>,
+    #[command(flatten)]
+    listen: Listen,
     #[command(flatten)]
     import: Import,
     /// URL of a server, such as moto, with the AWS services that Sluice lacks. Integrations and functions call it, stacks
@@ -114,6 +118,7 @@ fn temporary_directory() -> std::io::Result<tempfile::TempDir> {
 impl Dev {
     pub(crate) async fn run(self, output: Output) -> Result<(), CliError> {
         self.import.check()?;
+        let addresses = self.listen.addresses(output)?;
         let mut signals = Signals::new()?;
         let temporary = self.ephemeral.then(temporary_directory).transpose();
         let temporary =
@@ -121,6 +126,7 @@ impl Dev {
         let folder = temporary.as_ref().map_or(self.data_dir.as_path(), |folder| folder.path()).to_path_buf();
         let series = if self.ports.is_some() { Series::Free } else { Series::Documented };
         let layout = Layout::open(&folder, self.control_nodes, self.data_nodes, series)?;
+        let _forwarders = listen::forward(&addresses, &layout.client_ports()).await?;
         let default_credential =
             self.aws_endpoint.as_deref().map(|url| aws_endpoint::credential(url, &layout)).transpose()?;
         let mode = if self.processes { RunMode::Process } else { RunMode::InProcess };
@@ -135,6 +141,7 @@ impl Dev {
             backend_ca_file: self.backend_ca_file.clone(),
             confinement: self.functions_confinement,
             default_credential,
+            management_hosts: self.listen.hosts(&addresses),
         };
         let outcome = tokio::select! {
             // Cancel safe: started nodes are recorded in `cluster` and stopped below.
@@ -158,13 +165,14 @@ struct Cluster {
     backend_ca_file: Option<PathBuf>,
     confinement: Confinement,
     default_credential: Option<Credential>,
+    management_hosts: Vec<String>,
 }
 
 impl Cluster {
     /// Starts the nodes, prints `ready` and runs until the cluster fails.
     async fn serve(&mut self, layout: &Layout, import: &Import, output: Output) -> Result<(), CliError> {
         let session = Session::local(&layout.admin_urls(), output, CALL)?;
-        for spec in layout.control_nodes() {
+        for spec in layout.control_nodes(self.management_hosts.clone()) {
             let is_new = spec.is_new()?;
             self.start(spec).await?;
             if is_new {

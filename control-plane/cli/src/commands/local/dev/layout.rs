@@ -83,11 +83,11 @@ impl Layout {
     }
 
     /// The control nodes. The first one bootstraps the cluster.
-    pub(super) fn control_nodes(&self) -> impl Iterator<Item = Spec> {
+    pub(super) fn control_nodes(&self, hosts: Vec<String>) -> impl Iterator<Item = Spec> {
         let urls = self.admin_urls();
         self.stored.control.iter().enumerate().map(move |(index, ports)| {
             let join = if index == 0 { Vec::new() } else { urls[..index].to_vec() };
-            self.spec("control", index, Role::Control { ports: *ports, join })
+            self.spec("control", index, Role::Control { ports: *ports, join, hosts: hosts.clone() })
         })
     }
 
@@ -145,6 +145,12 @@ impl Layout {
         self.stored.data.iter().map(|ports| url(ports.operations)).collect()
     }
 
+    /// The admin, management and gateway ports.
+    pub(super) fn client_ports(&self) -> Vec<u16> {
+        let control = self.stored.control.iter().flat_map(|ports| [ports.admin, ports.http]);
+        control.chain(self.stored.data.iter().flat_map(|ports| [Some(ports.http), ports.https]).flatten()).collect()
+    }
+
     /// The `/readyz` port of each node.
     pub(super) fn readiness_ports(&self) -> Vec<u16> {
         let control = self.stored.control.iter().map(|ports| ports.http);
@@ -200,7 +206,7 @@ mod tests {
     fn later_control_nodes_join_the_earlier_ones() {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::open(folder.path(), 3, 1, Series::Free).unwrap();
-        let joins = layout.control_nodes().map(|spec| match spec.role {
+        let joins = layout.control_nodes(Vec::new()).map(|spec| match spec.role {
             Role::Control { join, .. } => join.len(),
             Role::Data { .. } => usize::MAX,
         });

@@ -53,6 +53,8 @@ pub(super) enum Role {
     Control {
         ports: ControlPorts,
         join: Vec<String>,
+        /// Names of the management port other than loopback.
+        hosts: Vec<String>,
     },
     Data {
         ports: DataPorts,
@@ -86,10 +88,13 @@ impl Spec {
         let mut flag = |name: &str, value: String| flags.extend([OsString::from(name), OsString::from(value)]);
         flag("--drain-timeout", format!("{}ms", DRAIN_TIMEOUT.as_millis()));
         match &self.role {
-            Role::Control { ports, join } => {
+            Role::Control { ports, join, hosts } => {
                 flag("--listen-admin", local(ports.admin).to_string());
                 flag("--listen-peer", local(ports.peer).to_string());
                 flag("--listen-http", local(ports.http).to_string());
+                for host in hosts {
+ flag("--management-hosts", host.clone());
+}
                 flags.push("--development".into());
                 if !self.is_new()? {
                     return Ok(flags);
@@ -123,7 +128,7 @@ impl Spec {
         Ok(flags)
     }
 
-    fn control_settings(&self, ports: ControlPorts, join: &[String]) -> Result<sluice_control::Settings, CliError> {
+    fn control_settings(&self, ports: ControlPorts, join: &[String], hosts: &[String]) -> Result<sluice_control::Settings, CliError> {
         let is_new = self.is_new()?;
         let founds = is_new && join.is_empty();
         Ok(sluice_control::Settings {
@@ -136,6 +141,7 @@ impl Spec {
             listen_http: local(ports.http).to_string(),
             drain_timeout: DRAIN_TIMEOUT,
             development: true,
+            management_hosts: hosts.to_vec(),
             ..sluice_control::Settings::default()
         })
     }
@@ -192,8 +198,8 @@ impl Node {
             (RunMode::Process, _) => Running::Process(
                 Process::start(spec.program(), &spec.arguments(log)?).map_err(|failure| failed(&failure.message))?,
             ),
-            (RunMode::InProcess, Role::Control { ports, join }) => {
-                let node = ControlNode::start(spec.control_settings(*ports, join)?).await;
+            (RunMode::InProcess, Role::Control { ports, join, hosts }) => {
+                let node = ControlNode::start(spec.control_settings(*ports, join, hosts)?).await;
                 Running::Control(Box::new(node.map_err(|failure| failed(&failure))?))
             }
             (RunMode::InProcess, Role::Data { ports, control, backend_ca_file, confinement }) => {
@@ -265,11 +271,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let ports = ControlPorts { admin: 1, peer: 2, http: 3 };
         for join in [vec![], vec!["http://127.0.0.1:1".to_owned(), "http://127.0.0.1:4".to_owned()]] {
-            let role = Role::Control { ports, join: join.clone() };
+            let role = Role::Control { ports, join: join.clone(), hosts: vec!["gateway".into()] };
             let spec = Spec { name: "control-1".into(), folder: folder.path().join("c"), role };
             let parsed = sluice_control::Settings::try_parse_from(["x".to_owned()].into_iter().chain(words(&spec)));
             let parsed = parsed.unwrap();
-            let settings = spec.control_settings(ports, &join).unwrap();
+            let settings = spec.control_settings(ports, &join, &["gateway".into()]).unwrap();
             assert_eq!(
                 (parsed.bootstrap, parsed.plaintext, &parsed.join),
                 (settings.bootstrap, settings.plaintext, &join)
@@ -277,6 +283,7 @@ mod tests {
             assert_eq!((&parsed.listen_admin, &parsed.listen_peer), (&settings.listen_admin, &settings.listen_peer));
             assert_eq!((parsed.listen_http, parsed.data_dir), (settings.listen_http, settings.data_dir));
             assert_eq!(parsed.drain_timeout, settings.drain_timeout);
+            assert_eq!(parsed.management_hosts, settings.management_hosts);
             assert!(parsed.development && settings.development);
         }
         let ports = DataPorts { http: 5, operations: 6, private: Some(7), peers: Some(8), https: Some(9) };
@@ -303,7 +310,7 @@ mod tests {
     #[test]
     fn a_folder_that_holds_a_node_neither_founds_nor_joins() {
         let folder = tempfile::tempdir().unwrap();
-        let role = Role::Control { ports: ControlPorts { admin: 1, peer: 2, http: 3 }, join: Vec::new() };
+        let role = Role::Control { ports: ControlPorts { admin: 1, peer: 2, http: 3 }, join: Vec::new(), hosts: Vec::new() };
         let spec = Spec { name: "control-1".into(), folder: folder.path().to_path_buf(), role };
         assert!(words(&spec).contains(&"--bootstrap".to_owned()));
         let identity = Identity::plaintext("c", sluice_identity::NodeRole::Control, "n");
