@@ -49,6 +49,14 @@ check_program() {
     [ "$found" = "$name $version" ] || fail "$file is \"$found\", but Cargo.toml has version $version; build it again"
 }
 
+# Copies the manual and the files that it refers to into $1, laid out as in the repository so that links and commands work.
+stage_manual() {
+    local paths=(README.md proto/sluice deploy/{CHANGELOG.md,pets.yaml,docs,examples,grafana,prometheus/sluice.rules.yaml})
+    # An example's directory can contain untracked state with secrets.
+    if [ -e .git ]; then git ls-files -z "${paths[@]}"; else find "${paths[@]}" -type f -print0; fi |
+        xargs -0 cp --parents --target-directory "$1"
+}
+
 # Writes the files that all packages share, laid out for the prefix /usr/local.
 stage_files() {
     local prefix=$1 doc="$1/share/doc/sluice" name
@@ -63,6 +71,7 @@ stage_files() {
     "$prefix/bin/sluice" man "$prefix/share/man/man1" >/dev/null
     install -D -m 0644 -t "$doc" LICENSE deploy/CHANGELOG.md "$work/THIRD-PARTY-NOTICES"
     install -D -m 0644 -t "$doc/examples" deploy/etc/*.toml deploy/pets.yaml
+    stage_manual "$doc"
     chmod -R u=rwX,go=rX "$prefix"
 }
 

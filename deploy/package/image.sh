@@ -64,6 +64,7 @@ top="$work/top"
 mkdir -p "$top/usr/local" "$top$home"
 cp -r "$prefix/bin" "$top/usr/local"
 install -D -m 0644 -t "$top/usr/local/share/doc/sluice" "$prefix"/share/doc/sluice/{LICENSE,THIRD-PARTY-NOTICES,examples/pets.yaml}
+cp -r "$prefix"/share/doc/sluice/{README.md,deploy,proto} "$top/usr/local/share/doc/sluice"
 archive --directory "$top" usr >"$work/sluice.tar"
 archive --directory "$top" --owner="${user%:*}" --group="${user#*:}" --mode=0700 "${home#/}" >"$work/home.tar"
 tar --concatenate --file "$work/sluice.tar" "$work/home.tar"

@@ -42,6 +42,12 @@ expect_files() {
     for file in "$@"; do [ -s "$file" ] || fail "$file is missing or empty"; done
 }
 
+# Fails unless the prefix $1 has the manual, the monitoring files and the README's examples.
+expect_manual() {
+    expect_files "$1"/share/doc/sluice/{README.md,deploy/{docs/README.md,grafana/sluice.json,prometheus/sluice.rules.yaml}} \
+        "$1"/share/doc/sluice/deploy/{pets.yaml,examples/{terraform/status.yaml,sam/template.yaml}}
+}
+
 # Runs `sluice dev` with the OpenAPI file $1, in both of its modes. The other arguments are a command that runs the installed programs.
 expect_service() {
     local api=$1 name mode backend console script ready
@@ -100,6 +106,7 @@ check_deb() {
     expect_files /usr/share/{man/man1/sluice.1.gz,bash-completion/completions/sluice,zsh/vendor-completions/_sluice} \
         /usr/share/{fish/vendor_completions.d/sluice.fish,doc/sluice/{copyright,THIRD-PARTY-NOTICES.gz,examples/{control,data}.toml}}
     expect_units /lib/systemd/system /usr/bin
+    expect_manual /usr
     expect_service /usr/share/doc/sluice/examples/pets.yaml env
 
     "${install[@]}"
@@ -128,6 +135,7 @@ check_tarball() {
     tar -xzf "$(package .tar.gz)" -C /usr/local --strip-components=1 --no-overwrite-dir
     expect_files /usr/local/share/{man/man1/sluice.1,bash-completion/completions/sluice,doc/sluice/{LICENSE,THIRD-PARTY-NOTICES}}
     expect_units /usr/local/lib/systemd/system /usr/local/bin
+    expect_manual /usr/local
     expect_service /usr/local/share/doc/sluice/examples/pets.yaml env
 }
 
@@ -155,6 +163,7 @@ expect_image() {
     run=(env -i "${variables[@]}" TMPDIR=/var/lib/sluice chroot --userspec="$user" "$rootfs")
     # shellcheck disable=SC2016 # the image's shell expands the variable
     [ "$("${run[@]}" /bin/sh -c 'cat "$SSL_CERT_FILE" | grep -c "BEGIN CERTIFICATE"')" -gt 100 ] || fail "the image lacks root certificates"
+    expect_manual "$rootfs/usr/local"
     expect_service /usr/local/share/doc/sluice/pets.yaml "${run[@]}"
 }
 

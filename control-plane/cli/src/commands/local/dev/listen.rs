@@ -51,7 +51,9 @@ impl Listen {
         if !address.is_loopback() {
             let risk = format!("anyone who reaches {address} is an admin and can run code on this machine");
             if !self.allow_unauthenticated {
-                return Err(CliError::usage(format!("with --listen, {risk}; accept this with --allow-unauthenticated")));
+                return Err(CliError::usage(format!(
+                    "with --listen, {risk}; accept this with --allow-unauthenticated"
+                )));
             }
             output.note(&format!("warning: {risk}"));
         }
@@ -79,7 +81,8 @@ pub(super) async fn forward(addresses: &BTreeSet<IpAddr>, ports: &[u16]) -> Resu
         for &port in ports {
             let address = SocketAddr::new(ip, port);
             let listener = TcpListener::bind(address).await;
-            let listener = listener.map_err(|error| CliError::failed(format!("cannot listen on {address}: {error}")))?;
+            let listener =
+                listener.map_err(|error| CliError::failed(format!("cannot listen on {address}: {error}")))?;
             tasks.spawn(accept(listener, port));
         }
     }

@@ -93,8 +93,8 @@ impl Spec {
                 flag("--listen-peer", local(ports.peer).to_string());
                 flag("--listen-http", local(ports.http).to_string());
                 for host in hosts {
- flag("--management-hosts", host.clone());
-}
+                    flag("--management-hosts", host.clone());
+                }
                 flags.push("--development".into());
                 if !self.is_new()? {
                     return Ok(flags);
@@ -128,7 +128,12 @@ impl Spec {
         Ok(flags)
     }
 
-    fn control_settings(&self, ports: ControlPorts, join: &[String], hosts: &[String]) -> Result<sluice_control::Settings, CliError> {
+    fn control_settings(
+        &self,
+        ports: ControlPorts,
+        join: &[String],
+        hosts: &[String],
+    ) -> Result<sluice_control::Settings, CliError> {
         let is_new = self.is_new()?;
         let founds = is_new && join.is_empty();
         Ok(sluice_control::Settings {
@@ -310,7 +315,8 @@ mod tests {
     #[test]
     fn a_folder_that_holds_a_node_neither_founds_nor_joins() {
         let folder = tempfile::tempdir().unwrap();
-        let role = Role::Control { ports: ControlPorts { admin: 1, peer: 2, http: 3 }, join: Vec::new(), hosts: Vec::new() };
+        let role =
+            Role::Control { ports: ControlPorts { admin: 1, peer: 2, http: 3 }, join: Vec::new(), hosts: Vec::new() };
         let spec = Spec { name: "control-1".into(), folder: folder.path().to_path_buf(), role };
         assert!(words(&spec).contains(&"--bootstrap".to_owned()));
         let identity = Identity::plaintext("c", sluice_identity::NodeRole::Control, "n");
