@@ -9,8 +9,10 @@ use http::{HeaderValue, StatusCode, header, request::Parts};
 static ASSETS: sluice_web::Assets = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// The `Content-Security-Policy` header. It allows only the console's own files, and forbids framing and building markup from strings.
+/// WebSocket connections may go to any host, because the live test calls stages at names that the control node does not know.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+    connect-src 'self' ws: wss:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'";
 const SECURITY_HEADERS: [(&str, &str); 5] = [
     ("content-security-policy", CONTENT_SECURITY_POLICY),
     ("x-content-type-options", "nosniff"),

@@ -39,6 +39,8 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "admin.v1.Apis/Export",
             "admin.v1.Apis/ListRoutes",
             "admin.v1.Apis/Diff",
+            "admin.v1.Apis/Review",
+            "admin.v1.Apis/GenerateSdk",
             "admin.v1.Apis/MatchRoute",
             "admin.v1.Apis/DescribeRequest",
             "admin.v1.Functions/GetLogEvents",

@@ -1,6 +1,6 @@
 //! Plans puts of deployments: creates one without a stage, or updates its description. `deploy` handles deploying to a stage.
 
-use sluice_compile::{Entry, Staging};
+use sluice_compile::{Entry, Staging, check_access};
 use sluice_model::protocol::Protocol;
 use sluice_proto::{
     model::{Deployment, Diagnostic, Route, Stage},
@@ -19,6 +19,25 @@ use crate::{
 };
 
 impl Tools {
+    /// Returns the errors and warnings of compiling `entries` for `stage`.
+    ///
+    /// # Errors
+    /// `Unavailable` if the key of the backend credentials cannot be read.
+    pub fn deployment_problems(
+        &self,
+        view: &StateView,
+        entries: &[Entry],
+        stage: &Stage,
+    ) -> Result<Vec<Diagnostic>, AdminError> {
+        let mut problems = match self.compile(view, &stage.api_id, entries, Some(stage)) {
+            Ok(warnings) => warnings,
+            Err(error) if error.diagnostics.is_empty() => return Err(error),
+            Err(error) => error.diagnostics,
+        };
+        problems.extend(check_access(entries, &read::aws_account(view)).into_messages());
+        Ok(problems)
+    }
+
     /// Compiles an API with the settings of `deployment`, and returns the warnings.
     pub(super) fn compile_deployment(
         &self,
