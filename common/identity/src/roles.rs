@@ -110,6 +110,8 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Apis/Export", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Apis/ListRoutes", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Apis/Diff", VIEWER, MethodRouting::Local, SMALL),
+    row("/sluice.admin.v1.Apis/Review", VIEWER, MethodRouting::Local, SMALL),
+    row("/sluice.admin.v1.Apis/GenerateSdk", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Apis/MatchRoute", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Apis/TestMethod", DEPLOYER, MethodRouting::Local, AWAITED),
     row("/sluice.admin.v1.Apis/DescribeRequest", VIEWER, MethodRouting::Leader, SMALL),
