@@ -8,7 +8,9 @@ mod export;
 mod import;
 mod inflate;
 mod matching;
+mod review;
 mod routes;
+mod sdk;
 mod test_method;
 mod test_target;
 #[cfg(test)]
@@ -19,6 +21,7 @@ use sluice_proto::admin::{
     ImportReply, ImportRequest, ListRoutesReply, ListRoutesRequest, MatchRouteReply, MatchRouteRequest,
     TestMethodReply, TestMethodRequest,
 };
+use sluice_proto::admin::{GenerateSdkReply, GenerateSdkRequest, ReviewReply, ReviewRequest};
 use sluice_rpc::admin::apis_server;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -71,6 +74,16 @@ impl<R: Replica> apis_server::Apis for Admin<R> {
     async fn diff(&self, request: Request<DiffRequest>) -> Result<Response<DiffReply>, Status> {
         let call = Call::from_request(&request);
         Ok(diff::diff(self, &call, request.into_inner()).await?)
+    }
+
+    async fn review(&self, request: Request<ReviewRequest>) -> Result<Response<ReviewReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(review::review(self, &call, request.into_inner()).await?))
+    }
+
+    async fn generate_sdk(&self, request: Request<GenerateSdkRequest>) -> Result<Response<GenerateSdkReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(sdk::generate(self, &call, request.into_inner()).await?))
     }
 
     async fn match_route(&self, request: Request<MatchRouteRequest>) -> Result<Response<MatchRouteReply>, Status> {
