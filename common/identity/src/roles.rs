@@ -121,6 +121,8 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Usage/Grant", DEPLOYER, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Metrics/Get", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Logs/Query", VIEWER, MethodRouting::Local, SMALL),
+    row("/sluice.admin.v1.Errors/List", VIEWER, MethodRouting::Leader, SMALL),
+    row("/sluice.admin.v1.AlarmWebhooks/Test", DEPLOYER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Alarms/Describe", VIEWER, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Alarms/DescribeHistory", VIEWER, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.VpcLinks/DescribeTargetHealth", VIEWER, MethodRouting::Leader, SMALL),

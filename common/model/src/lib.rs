@@ -16,6 +16,7 @@ pub mod diagnostic;
 pub mod digest;
 pub mod domain;
 pub mod dynamic_reference;
+pub mod error_report;
 pub mod function;
 pub mod iam;
 pub mod ids;

@@ -246,6 +246,8 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
         .add_service(FunctionsServer::new(admin.clone()))
         .add_service(IamServer::new(admin.clone()))
         .add_service(AlarmsServer::new(admin.clone()))
+        .add_service(sluice_rpc::admin::alarm_webhooks_server::AlarmWebhooksServer::new(admin.clone()))
+        .add_service(sluice_rpc::admin::errors_server::ErrorsServer::new(admin.clone()))
         .add_service(DevelopersServer::new(admin.clone()))
         .add_service(reflection().build_v1().expect("our own descriptors are complete"))
         .add_service(reflection().build_v1alpha().expect("our own descriptors are complete"));
