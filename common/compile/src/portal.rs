@@ -29,7 +29,7 @@ pub struct Portals {
 /// A developer portal.
 #[derive(Debug)]
 pub struct CompiledPortal {
-    /// Its settings, without the client secret.
+    /// Its settings, without its secrets.
     pub settings: Portal,
     /// The stages that it publishes.
     pub stages: Vec<PublishedStage>,
@@ -134,6 +134,7 @@ fn portals(rows: &dyn Rows) -> AHashMap<String, Arc<CompiledPortal>> {
     let account: Account = decode(rows, Table::Account, ACCOUNT_ID.as_bytes()).unwrap_or_default();
     let compile = |mut settings: Portal| {
         settings.sign_in.iter_mut().for_each(|sign_in| sign_in.client_secret = None);
+        settings.signing_secret = None;
         let published = |stage: &PortalStage| PublishedStage {
             domain: domains.get(&stage.api_id).and_then(|stages| stages.get(&stage.stage)?.clone()),
             settings: stage.clone(),

@@ -1,4 +1,7 @@
-//! Developer portals: subscription statuses and IDs, and encryption of the sign-in client secret.
+//! Developer portals: subscription statuses and IDs, and encryption of their secrets.
+
+pub mod image;
+pub mod visibility;
 
 use sluice_proto::model::{Portal, PortalPlan, PortalSignIn};
 
@@ -27,6 +30,16 @@ pub const SESSION_MINUTES_DEFAULT: i32 = 480;
 /// The length of a developer ID. Its 103 bits make collisions negligible.
 const DEVELOPER_ID_CHARS: usize = 20;
 const CLIENT_SECRET: &[u8] = b"client secret of a portal";
+const SIGNING_SECRET: &[u8] = b"signing secret of a portal";
+
+/// Returns whether a portal uses a field of feature level 3.
+pub fn needs_level_3(portal: &Portal) -> bool {
+    let Portal { logo, dark_logo, favicon, accent_color, footer, webhook_url, signing_secret, .. } = portal;
+    [logo, dark_logo, favicon, accent_color, footer, webhook_url, signing_secret].iter().any(|field| field.is_some())
+        || !portal.links.is_empty()
+        || !portal.pages.is_empty()
+        || portal.stages.iter().any(|stage| stage.visibility.is_some() || !stage.required_claims.is_empty())
+}
 
 /// Derives a developer's ID from their OpenID Connect issuer and subject. It is the prefix of all their subscription IDs.
 pub fn developer_id(issuer: &str, subject: &str) -> String {
@@ -84,20 +97,28 @@ impl<'a> BaseUrl<'a> {
     }
 }
 
-/// Returns whether a portal has a client secret in plain text, which must not be stored.
+/// Returns whether a portal has a secret in plain text, which must not be stored.
 pub fn has_readable_secret(portal: &Portal) -> bool {
     let secret = portal.sign_in.as_ref().and_then(|sign_in| sign_in.client_secret.as_deref());
-    secret.is_some_and(|secret| sealed_text(secret).is_none())
+    secret.into_iter().chain(portal.signing_secret.as_deref()).any(|secret| sealed_text(secret).is_none())
 }
 
 impl CredentialKey {
-    /// Encrypts a portal's client secret if it is in plaintext. Returns an error if another cluster encrypted it.
+    /// Encrypts a portal's plaintext secrets. Returns an error for one that another cluster encrypted.
     pub fn seal_portal(&self, portal: &mut Portal) -> Diagnostics {
         let mut problems = Diagnostics::new();
         if let Some(secret) = portal.sign_in.as_mut().and_then(|sign_in| sign_in.client_secret.as_mut()) {
             self.seal_secret(("signIn.clientSecret", CLIENT_SECRET), secret, &mut problems);
         }
+        if let Some(secret) = &mut portal.signing_secret {
+            self.seal_secret(("signingSecret", SIGNING_SECRET), secret, &mut problems);
+        }
         problems
+    }
+
+    /// Returns the secret that signs a portal's webhooks, or `None` if there is none or it cannot be decrypted.
+    pub fn open_portal_signing_secret(&self, portal: &Portal) -> Option<String> {
+        self.open_secret(SIGNING_SECRET, portal.signing_secret.as_ref()?)
     }
 
     /// Returns the settings with the client secret in plain text, or `None` if it cannot be decrypted.

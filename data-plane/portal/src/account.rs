@@ -89,7 +89,8 @@ pub(crate) fn sign_out(visit: &PortalVisit) -> Response<Bytes> {
 /// Returns the developer's account, or an empty message for a visitor without a session.
 pub(crate) async fn get(control: &ControlPlane, visit: &PortalVisit, parts: &request::Parts) -> PortalResult {
     let Some(sealed_session) = Cookie::session(visit).read(parts) else { return Ok(response::message(&())) };
-    let message = GetAccountRequest { portal_name: visit.portal.settings.name.clone(), sealed_session };
+    let message =
+        GetAccountRequest { portal_name: visit.portal.settings.name.clone(), sealed_session, audiences_only: false };
     match control.call(message, |mut client, request| async move { client.get_account(request).await }).await {
         Ok(account) => Ok(response::message(&account)),
         Err(error) if error.status == StatusCode::UNAUTHORIZED => Ok(sign_out(visit)),

@@ -1,24 +1,38 @@
 //! The public content of a portal. Only the fields that are copied here reach visitors.
 
 use sluice_compile::PublishedStage;
-use sluice_model::{portal::max_keys, protocol::Protocol};
+use sluice_model::{
+    portal::{max_keys, visibility::Visitor},
+    protocol::Protocol,
+};
 use sluice_pipeline::PortalVisit;
 use sluice_proto::{
     model::{ApiStage, PortalPlan},
-    portal::{Catalog, CatalogApi, CatalogPlan},
+    portal::{Catalog, CatalogApi, CatalogGuide, CatalogLink, CatalogPlan},
 };
 
-use crate::{address::StageAddress, downloads};
+use crate::{address::StageAddress, content, downloads};
 
-/// Builds the portal's public catalog: the deployed stages that have API documentation, and the usage plans on offer.
-pub(crate) fn catalog(visit: &PortalVisit) -> Catalog {
+/// Builds the catalog that `visitor` sees: the branding, the deployed stages that have API documentation, and the usage plans on offer.
+pub(crate) fn catalog(visit: &PortalVisit, visitor: &Visitor) -> Catalog {
     let settings = &visit.portal.settings;
+    let image_path = |image: &Option<String>, path: &str| if image.is_some() { path.to_owned() } else { String::new() };
+    let stages = visit.portal.stages.iter().filter(|stage| visitor.sees_stage(&stage.settings));
+    let links = settings.links.iter().map(|link| CatalogLink { label: link.label.clone(), url: link.url.clone() });
+    let guides = settings.pages.iter().map(|page| CatalogGuide { slug: page.slug.clone(), title: page.title.clone() });
     Catalog {
         title: settings.title.clone().unwrap_or_else(|| settings.name.clone()),
         description: settings.description().to_owned(),
         has_sign_in: settings.sign_in.is_some(),
-        apis: visit.portal.stages.iter().filter_map(|stage| api(visit, stage)).collect(),
-        plans: settings.plans.iter().filter_map(|offer| plan(visit, offer)).collect(),
+        apis: stages.filter_map(|stage| api(visit, stage)).collect(),
+        plans: settings.plans.iter().filter_map(|offer| plan(visit, visitor, offer)).collect(),
+        logo: image_path(&settings.logo, content::LOGO),
+        dark_logo: image_path(&settings.dark_logo, content::DARK_LOGO),
+        favicon: image_path(&settings.favicon, content::FAVICON),
+        accent_color: settings.accent_color().to_owned(),
+        links: links.collect(),
+        footer: settings.footer().to_owned(),
+        guides: guides.collect(),
     }
 }
 
@@ -37,8 +51,9 @@ fn api(visit: &PortalVisit, stage: &PublishedStage) -> Option<CatalogApi> {
     })
 }
 
-fn plan(visit: &PortalVisit, offer: &PortalPlan) -> Option<CatalogPlan> {
-    let plan = visit.snapshot.portals.plan(&offer.plan_id)?;
+fn plan(visit: &PortalVisit, visitor: &Visitor, offer: &PortalPlan) -> Option<CatalogPlan> {
+    let plan =
+        visit.snapshot.portals.plan(&offer.plan_id).filter(|plan| visitor.sees_plan(&visit.portal.settings, plan))?;
     let published = &visit.portal.settings.stages;
     let is_published =
         |stage: &&ApiStage| published.iter().any(|one| one.api_id == stage.api_id && one.stage == stage.stage);

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use http::{StatusCode, header, request};
 use serde_json::{Value, json};
+use sluice_model::portal::visibility::is_public;
 use sluice_pipeline::PortalVisit;
 use sluice_proto::{
     model::PortalStage,
@@ -114,7 +115,8 @@ impl Downloads {
         let stage_name = stage.published.settings.stage.trim_start_matches('$');
         let disposition = format!("attachment; filename=\"{title}-{stage_name}-{}\"", format.file_name());
         response::append(&mut response, header::CONTENT_DISPOSITION, &disposition);
-        Ok(response::cacheable(response, parts, &file.etag, "no-cache"))
+        let cache_control = if is_public(&stage.published.settings) { "no-cache" } else { "private, no-store" };
+        Ok(response::cacheable(response, parts, &file.etag, cache_control))
     }
 
     async fn get(&self, format: Format, reference: Arc<Reference>, url: String) -> Result<Arc<File>, PortalError> {

@@ -2,18 +2,21 @@
 //!
 //! | path | content | needs the control plane |
 //! |---|---|---|
-//! | `/`, `/apis/...`, `/plans`, `/account`, `/assets/...` | the front end | no |
-//! | `/api/catalog` | the published stages and offered plans | no |
-//! | `/downloads/API/STAGE/FILE` | OpenAPI, a Postman collection, SDKs | no |
-//! | `/try/API/STAGE/PATH` | a request to a published stage | no |
+//! | `/`, `/apis/...`, `/guides/...`, `/plans`, `/account`, `/assets/...` | the front end | no |
+//! | `/branding/...`, `/api/guides/SLUG` | images and guides | no |
+//! | `/api/catalog` | the published stages and offered plans | for restricted stages |
+//! | `/downloads/API/STAGE/FILE` | OpenAPI, a Postman collection, SDKs | for restricted stages |
+//! | `/try/API/STAGE/PATH` | a request to a published stage | for restricted stages |
 //! | `/auth/login`, `/auth/callback`, `/api/account`, `/api/actions` | sign-in, subscriptions, keys and usage | yes |
 //!
 //! Session cookies are opaque here: only control nodes can seal and open them. Every request that has an effect needs a
 //! custom header, which a page of another origin cannot send, because no response grants CORS access.
 
+mod access;
 mod account;
 mod address;
 mod catalog;
+mod content;
 mod control;
 mod cookies;
 mod downloads;
@@ -58,7 +61,7 @@ impl PortalServer {
     ) -> Response<ResponseBody> {
         let is_head = parts.method == Method::HEAD;
         let result = if parts.uri.path().starts_with(try_it::PREFIX) {
-            match require_own_page(parts).and_then(|()| try_it::readdress(visit, parts)) {
+            match self.prepare_try_it(visit, parts).await {
                 Ok(()) => return try_it::isolate(gateway.serve(parts, body, connection, receiving).await),
                 Err(error) => Err(error),
             }
@@ -78,13 +81,19 @@ impl PortalServer {
         response.map(|body| ResponseBody::from(if is_head { bytes::Bytes::new() } else { body }))
     }
 
+    async fn prepare_try_it(&self, visit: &PortalVisit, parts: &mut request::Parts) -> Result<(), PortalError> {
+        require_own_page(parts)?;
+        access::require_visible(&self.control, visit, parts, try_it::PREFIX).await?;
+        try_it::readdress(visit, parts)
+    }
+
     async fn route(
         &self,
         visit: &PortalVisit,
         parts: &request::Parts,
         body: (Incoming, Option<Guard>),
     ) -> PortalResult {
-        let path = parts.uri.path();
+        let (path, portal) = (parts.uri.path(), &visit.portal.settings);
         if parts.method == Method::POST && matches!(path, "/api/actions" | "/auth/logout") {
             require_own_page(parts)?;
             return match path {
@@ -96,12 +105,24 @@ impl PortalServer {
             return Err(PortalError::new(StatusCode::METHOD_NOT_ALLOWED, "this path accepts only GET and HEAD"));
         }
         match path {
-            "/api/catalog" => Ok(response::message(&catalog::catalog(visit))),
+            "/api/catalog" => {
+                let visitor = access::visitor(&self.control, visit, parts).await;
+                Ok(response::message(&catalog::catalog(visit, &visitor)))
+            }
+            content::LOGO => content::serve_image(portal.logo(), parts),
+            content::DARK_LOGO => content::serve_image(portal.dark_logo(), parts),
+            content::FAVICON => content::serve_image(portal.favicon(), parts),
             "/api/account" => account::get(&self.control, visit, parts).await,
             "/auth/login" => Ok(account::begin_sign_in(&self.control, visit, parts).await),
             "/auth/callback" => Ok(account::finish_sign_in(&self.control, visit, parts).await),
-            _ if path.starts_with(downloads::PREFIX) => self.downloads.serve(visit, parts).await,
-            _ => pages::serve(parts),
+            _ if path.starts_with(downloads::PREFIX) => {
+                access::require_visible(&self.control, visit, parts, downloads::PREFIX).await?;
+                self.downloads.serve(visit, parts).await
+            }
+            _ => match path.strip_prefix(content::GUIDE_PREFIX) {
+                Some(slug) => content::serve_guide(portal, slug),
+                None => pages::serve(portal, parts),
+            },
         }
     }
 }

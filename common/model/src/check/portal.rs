@@ -1,15 +1,25 @@
 //! Developer portals and their subscriptions.
 
-use std::collections::BTreeSet;
+mod content;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_proto::model::{Portal, PortalSignIn, PortalSubscription};
 
-use super::checker::{Checker, at_key};
+use super::{
+    alarm::signing_key,
+    checker::{Checker, at_key},
+    integration::http_uri,
+};
 use crate::{
     Diagnostics,
+    credential::sealed_text,
     ids::{StageName, is_id},
     limits,
-    portal::{BaseUrl, ENTRIES_MAX, KEYS_MAX, MESSAGE_CHARS_MAX, STATUSES},
+    portal::{
+        BaseUrl, ENTRIES_MAX, KEYS_MAX, MESSAGE_CHARS_MAX, STATUSES,
+        visibility::{AUDIENCES_MAX, PUBLIC, SIGNED_IN, audience, is_public},
+    },
 };
 
 const DESCRIPTION_CHARS_MAX: usize = 10_000;
@@ -43,7 +53,10 @@ pub fn check(portal: &Portal) -> Diagnostics {
         }
     }
     stages(portal, &mut checker);
+    visibility(portal, &mut checker);
     plans(portal, &mut checker);
+    content::check(portal, &mut checker);
+    webhook(portal, &mut checker);
     if let Some(settings) = &portal.sign_in {
         sign_in(settings, &mut checker);
     }
@@ -51,9 +64,13 @@ pub fn check(portal: &Portal) -> Diagnostics {
     checker.finish()
 }
 
-fn name(at: &str, name: &str, checker: &mut Checker) {
+fn is_slug(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    if !(1..=64).contains(&name.len()) || !name.bytes().all(is_allowed) {
+    (1..=64).contains(&text.len()) && text.bytes().all(is_allowed)
+}
+
+fn name(at: &str, name: &str, checker: &mut Checker) {
+    if !is_slug(name) {
         let message = format!("a portal's name must have 1 to 64 characters of a-z, 0-9 and -, found {name:?}");
         checker.error("invalid-name", at, message);
     }
@@ -88,6 +105,53 @@ fn stages(portal: &Portal, checker: &mut Checker) {
             let message = format!("expected an http or https URL without credentials or a query, found {url:?}");
             checker.error("invalid-uri", format!("{at}.url"), message);
         }
+    }
+}
+
+fn visibility(portal: &Portal, checker: &mut Checker) {
+    for (index, stage) in portal.stages.iter().enumerate() {
+        let at = format!("stages[{index}].visibility");
+        checker.optional_one_of(&at, stage.visibility.as_ref(), &[PUBLIC, SIGNED_IN]);
+        claims(&format!("stages[{index}].requiredClaims"), &stage.required_claims, checker);
+        if stage.visibility() == PUBLIC && !is_public(stage) {
+            checker.error("invalid", &at, "a public stage cannot require claims; use SIGNED_IN");
+        } else if !is_public(stage) && portal.sign_in.is_none() {
+            checker.error(
+                "required",
+                &at,
+                "only signed-in developers can see this stage, but the portal has no sign-in",
+            );
+        }
+    }
+    let found = portal.stages.iter().filter_map(audience).collect::<BTreeSet<_>>().len();
+    if found > AUDIENCES_MAX {
+        let message = format!("expected at most {AUDIENCES_MAX} different sets of required claims, found {found}");
+        checker.error("too-many", "stages", message);
+    }
+}
+
+fn claims(at: &str, claims: &BTreeMap<String, String>, checker: &mut Checker) {
+    checker.map_size(at, claims);
+    for (claim, value) in claims {
+        let at = at_key(at, claim);
+        checker.name(&at, claim);
+        checker.text(&at, value, limits::NAME_CHARS_MAX);
+    }
+}
+
+fn webhook(portal: &Portal, checker: &mut Checker) {
+    if let Some(url) = &portal.webhook_url {
+        checker.absorb("webhookUrl", http_uri(url));
+        if url.contains(['{', '}']) {
+            checker.error("invalid-uri", "webhookUrl", "a webhook URL must not contain placeholders");
+        }
+    }
+    let is_valid = |secret: &str| sealed_text(secret).is_some() || signing_key(secret).is_some();
+    if !portal.signing_secret.as_deref().map_or(portal.webhook_url.is_none(), is_valid) {
+        let (least, most) = limits::SIGNING_SECRET_BYTES.into_inner();
+        let message =
+            format!("a webhook requires a signing secret: whsec_ followed by {least} to {most} bytes in Base64");
+        checker.error("invalid-secret", "signingSecret", message);
     }
 }
 
@@ -130,12 +194,7 @@ fn sign_in(settings: &PortalSignIn, checker: &mut Checker) {
             checker.error("invalid-name", format!("signIn.allowedEmailDomains[{index}]"), message);
         }
     }
-    checker.map_size("signIn.requiredClaims", &settings.required_claims);
-    for (claim, value) in &settings.required_claims {
-        let at = at_key("signIn.requiredClaims", claim);
-        checker.name(&at, claim);
-        checker.text(&at, value, limits::NAME_CHARS_MAX);
-    }
+    claims("signIn.requiredClaims", &settings.required_claims, checker);
     checker.range("signIn.sessionMinutes", settings.session_minutes, SESSION_MINUTES_MIN, SESSION_MINUTES_MAX);
 }
 

@@ -32,6 +32,9 @@ pub(super) async fn get<R: Replica>(
     let view = fresh_view(&admin.replica, call, false).await?;
     let site = SignInPortal::read(&view, &request.portal_name)?;
     let developer = site.authenticate(&admin.secrets, &request.sealed_session, admin.replica.clock_ms())?;
+    if request.audiences_only {
+        return Ok(DeveloperAccount { audiences: developer.audiences, ..DeveloperAccount::default() });
+    }
     let reachable = admin.sessions.here();
     let now_ms = admin.replica.now_ms();
     run_blocking(move || AccountReader::new(&view, reachable, now_ms).account(&site.portal, &developer)).await
@@ -65,6 +68,7 @@ impl<'a> AccountReader<'a> {
         DeveloperAccount {
             display_name: display_name.unwrap_or_else(|| developer.label()),
             subscriptions: subscriptions.collect(),
+            audiences: Vec::new(),
         }
     }
 

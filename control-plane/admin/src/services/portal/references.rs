@@ -45,6 +45,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const ROWS_MAX: usize = 100_000;
 const SUMMARY_CHARS_MAX: usize = 400;
+/// The length of the description in the catalog. The home page shows the start of its first paragraph.
+const EXCERPT_CHARS_MAX: usize = 1_000;
 
 /// Updates the portals' API references after each change of `revisions`, while this node is the leader. The future can be dropped at any
 /// time.
@@ -137,7 +139,7 @@ impl Source {
         let mut reference = Reference {
             source_digest: self.digest,
             title: printable(info("title"), SUMMARY_CHARS_MAX),
-            description: printable(info("description").split("\n\n").next().unwrap_or_default(), SUMMARY_CHARS_MAX),
+            description: info("description").chars().take(EXCERPT_CHARS_MAX).collect(),
             version: printable(info("version"), SUMMARY_CHARS_MAX),
             openapi_gzip: encoder.finish().ok()?,
         };

@@ -1,9 +1,11 @@
 //! Signs developers in. The attempt and the session are sealed into cookies, so no node stores either.
 
+use std::collections::BTreeSet;
+
 use prost::Message as _;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sluice_identity::Sealer;
-use sluice_model::portal::{BaseUrl, SESSION_MINUTES_DEFAULT};
+use sluice_model::portal::{BaseUrl, SESSION_MINUTES_DEFAULT, visibility::audience};
 use sluice_oidc::{Attempt, Client, Identity, OidcError};
 use sluice_plan::{
     StateView,
@@ -103,6 +105,14 @@ impl SignInPortal {
             && identity.subject.len() <= SUBJECT_BYTES_MAX
     }
 
+    /// Returns the IDs of the stages' sets of required claims that `identity` satisfies.
+    fn audiences(&self, identity: &Identity) -> Vec<u64> {
+        let stages = self.portal.stages.iter();
+        let visible =
+            stages.filter(|stage| stage.required_claims.iter().all(|(name, value)| identity.has_claim(name, value)));
+        visible.filter_map(audience).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     /// Logs a failed sign-in. The details of a provider failure may name internal addresses, so the developer gets none.
     fn failed(&self, error: &OidcError) -> AdminError {
         warn!(portal = self.portal.name, %error, "developer sign-in failed");
@@ -147,6 +157,7 @@ pub(super) async fn finish<R: Replica>(
     // A shortened address is not the one that the provider verified.
     let email = shortened(identity.email.clone());
     let mut developer = Developer::default();
+    developer.audiences = site.audiences(&identity);
     developer.issuer = identity.issuer;
     developer.subject = identity.subject;
     developer.email_verified = identity.email_verified && email == identity.email;

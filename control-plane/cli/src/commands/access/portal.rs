@@ -1,12 +1,13 @@
 //! `portal`: developer portals, with the stages that they publish and the plans that they offer.
 
+mod content;
 mod settings;
 mod subscription;
 
 use clap::Subcommand;
 use sluice_proto::model::{Kind, Portal, PortalPlan, PortalStage, document};
 
-use self::settings::Settings;
+use self::settings::{Settings, Visibility};
 use crate::{
     args::{Confirmation, Page, freshness::Freshness, stage_name},
     client::{
@@ -32,6 +33,12 @@ pub(crate) const FLAGS: Flags = &[
     ("signIn.sessionMinutes", "--session-minutes"),
     ("domainName", "--domain"),
     ("url", "--url"),
+    ("logo", "--logo"),
+    ("darkLogo", "--dark-logo"),
+    ("favicon", "--favicon"),
+    ("accentColor", "--accent-color"),
+    ("webhookUrl", "--webhook"),
+    ("signingSecret", "--signing-secret-file"),
 ];
 
 const PORTAL: ResourceKind = ResourceKind {
@@ -63,9 +70,9 @@ Examples:
         #[arg(long, value_name = "NAME")]
         domain: String,
         #[command(flatten)]
-        settings: Settings,
+        settings: Box<Settings>,
     },
-    /// Change a portal's domain, texts or sign-in. Changing the sign-in settings signs every developer out
+    /// Change a portal's domain, branding, webhook or sign-in. Changing the sign-in settings signs every developer out
     #[command(after_help = "Example:\n  sluice portal set docs --allow-email-domain example.com")]
     Set {
         /// Name of the portal
@@ -74,9 +81,9 @@ Examples:
         #[arg(long, value_name = "NAME")]
         domain: Option<String>,
         #[command(flatten)]
-        settings: Settings,
+        settings: Box<Settings>,
     },
-    /// Show a stage in a portal, or change how it is shown. Anyone who reaches the portal can read its reference
+    /// Show a stage in a portal, or change how it is shown. By default, anyone who reaches the portal can read its reference
     #[command(after_help = "Example:\n  sluice portal publish docs pets prod")]
     Publish {
         /// Name of the portal
@@ -92,6 +99,8 @@ Examples:
         /// Do not let visitors send requests from the reference pages
         #[arg(long)]
         no_try_it: bool,
+        #[command(flatten)]
+        visibility: Visibility,
     },
     /// Remove a stage from a portal. The stage keeps serving requests
     #[command(after_help = "Example:\n  sluice portal unpublish docs pets prod")]
@@ -128,13 +137,16 @@ Examples:
         /// Name or ID of the usage plan
         plan: String,
     },
+    /// Add, replace and remove a portal's Markdown guides
+    #[command(subcommand)]
+    Guide(content::GuideCommand),
     /// List, approve, reject and delete the subscriptions of a portal's developers
     #[command(subcommand)]
     Subscription(subscription::Command),
     /// List the developer portals
     #[command(after_help = "Example:\n  sluice portal list")]
     List(#[command(flatten)] Page),
-    /// Show a portal; its client secret is shown encrypted
+    /// Show a portal; its secrets are shown encrypted
     #[command(after_help = "Example:\n  sluice portal get docs -o json")]
     Get {
         /// Name of the portal
@@ -172,11 +184,16 @@ impl Command {
                 })
                 .await
             }
-            Self::Publish { portal, api, stage, url, no_try_it } => {
+            Self::Publish { portal, api, stage, url, no_try_it, visibility } => {
                 let api_id = session.id_of(&API, &api).await?;
-                let new = PortalStage { api_id, stage, url, try_it: no_try_it.then_some(false) };
-                let is_same = |old: &PortalStage| old.api_id == new.api_id && old.stage == new.stage;
-                update(session, &portal, |portal| upsert(&mut portal.stages, &new, is_same)).await
+                let is_same = |old: &PortalStage| old.api_id == api_id && old.stage == stage;
+                update(session, &portal, |portal| {
+                    let old = portal.stages.iter().find(|old| is_same(old)).cloned().unwrap_or_default();
+                    let try_it = no_try_it.then_some(false);
+                    let new = PortalStage { api_id: api_id.clone(), stage: stage.clone(), url, try_it, ..old };
+                    upsert(&mut portal.stages, &visibility.apply(new), is_same)
+                })
+                .await
             }
             Self::Unpublish { portal, api, stage } => {
                 let api_id = session.id_of(&API, &api).await?;
@@ -196,6 +213,7 @@ impl Command {
                 update(session, &portal, |portal| remove(&mut portal.plans, |old| old.plan_id == plan_id, missing))
                     .await
             }
+            Self::Guide(command) => command.run(session).await,
             Self::Subscription(command) => command.run(session).await,
             Self::List(page) => PORTAL.list(session, &[], &page).await,
             Self::Get { portal, freshness } => PORTAL.get(&session.reading(freshness), &[&portal], ShowValue::No).await,

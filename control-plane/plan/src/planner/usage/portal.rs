@@ -8,7 +8,7 @@ use sluice_model::{
     protocol::Protocol,
 };
 use sluice_proto::{
-    model::{DomainName, Portal, PortalSubscription},
+    model::{DomainName, Portal, PortalEvent, PortalSubscription},
     raft::{PutRow, RowChange, RowRef, Table},
 };
 
@@ -23,6 +23,9 @@ use crate::{
     },
 };
 
+/// The maximum number of undelivered webhooks of one subscription. Older ones are dropped.
+const EVENTS_MAX: usize = 20;
+
 impl Planner<'_> {
     /// Creates or replaces a portal. Its domain, stages and plans cannot be deleted while it uses them.
     pub(crate) fn put_portal(&mut self, portal: Portal, expected: Option<u64>) -> Result<OperationPlan, AdminError> {
@@ -35,7 +38,7 @@ impl Planner<'_> {
         Ok(planned(portal, vec![put_row(put)]))
     }
 
-    /// Checks a portal and seals its client secret.
+    /// Checks a portal and seals its secrets.
     pub(crate) fn sealed_portal(&self, mut portal: Portal) -> Result<Portal, AdminError> {
         self.leveled(&mut portal)?;
         checked(&portal)?;
@@ -104,15 +107,21 @@ impl Planner<'_> {
             return Err(AdminError::invalid("id", message, "omit the ID"));
         }
         subscription.id = id;
-        let portal = [subscription.portal_name.clone()];
-        if !read::exists(self.view, Table::Portal, &portal) {
-            return Err(missing(Portal::KIND, &portal));
-        }
+        let portal = read::by_id::<Portal>(self.view, &subscription.portal_name);
+        let portal = portal.ok_or_else(|| missing(Portal::KIND, std::slice::from_ref(&subscription.portal_name)))?;
         let (found, expected) = self.present(&subscription, expected)?;
         let before = found.map(|found| found.document).unwrap_or_default();
         subscription.last_updated_date = Some(seconds(self.now_ms));
         subscription.created_date = before.created_date.or(subscription.last_updated_date);
         subscription.key_ids = before.key_ids;
+        let mut events = before.pending_events;
+        if portal.webhook_url.is_none() {
+            events.clear();
+        } else if before.status != subscription.status {
+            events.push(PortalEvent { status: subscription.status.clone(), time_ms: self.now_ms });
+        }
+        subscription.pending_events = events.split_off(events.len().saturating_sub(EVENTS_MAX));
+        self.leveled(&mut subscription)?;
         let mut rows = vec![self.subscription_row(&subscription, expected)?];
         if subscription.status != APPROVED {
             rows.extend(self.key_removals(&subscription));

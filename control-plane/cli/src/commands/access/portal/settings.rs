@@ -1,21 +1,20 @@
-//! The flags that `portal create` and `portal set` share.
+//! The flags that `portal create` and `portal set` share, and the visibility flags of `portal publish`.
 
 use std::path::PathBuf;
 
 use clap::Args;
-use sluice_proto::model::Portal;
+use sluice_model::portal::visibility::{PUBLIC, SIGNED_IN};
+use sluice_proto::model::{Portal, PortalStage};
 
+use super::content::{Branding, NONE};
 use crate::{args::patch, error::CliError, input::files};
-
-/// The value that clears an optional setting or a list.
-const NONE: &str = "none";
 
 #[derive(Debug, Args)]
 pub(crate) struct Settings {
     /// Heading of every page [default: the portal's name]
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
-    /// Text for the home page
+    /// Markdown for the home page
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     /// Scheme, domain and port at which browsers reach the portal; `none` restores the default, which is https with the
@@ -44,6 +43,14 @@ pub(crate) struct Settings {
     /// Minutes until a developer must sign in again, 5 to 10080 [default: 480]
     #[arg(long, value_name = "N")]
     session_minutes: Option<i32>,
+    /// URL that receives a signed POST when a subscription is requested or its status changes; `none` removes it
+    #[arg(long, value_name = "URL")]
+    webhook: Option<String>,
+    /// File with the secret that signs the webhooks: whsec_ followed by 24 to 64 bytes in Base64; - reads stdin
+    #[arg(long, value_name = "FILE")]
+    signing_secret_file: Option<PathBuf>,
+    #[command(flatten)]
+    branding: Branding,
 }
 
 impl Settings {
@@ -51,6 +58,10 @@ impl Settings {
         portal.title = self.title.or(portal.title.take());
         portal.description = self.description.or(portal.description.take());
         portal.url = self.url.or(portal.url.take()).filter(|url| url != NONE);
+        portal.webhook_url = self.webhook.or(portal.webhook_url.take()).filter(|url| url != NONE);
+        portal.signing_secret =
+            self.signing_secret_file.map(files::token).transpose()?.or(portal.signing_secret.take());
+        self.branding.apply(portal)?;
         let mut sign_in = portal.sign_in.take().unwrap_or_default();
         if self.issuer.as_deref() == Some(NONE) {
             return Ok(());
@@ -76,5 +87,29 @@ impl Settings {
         // Any sign-in flag creates the settings, so that the cluster reports a missing issuer.
         portal.sign_in = (sign_in != Default::default()).then_some(sign_in);
         Ok(())
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Visibility {
+    /// Visitors who see the stage; replaces its required claims [default: unchanged, or public for a new stage]
+    #[arg(long, value_parser = ["public", "signed-in"], value_name = "VISITORS")]
+    visibility: Option<String>,
+    /// Show the stage only to developers whose ID token has this claim; may be repeated
+    #[arg(long, value_parser = patch::variable, value_name = "CLAIM=VALUE")]
+    require_claim: Vec<(String, String)>,
+}
+
+impl Visibility {
+    /// Without flags the stage is unchanged, so that publishing it again does not expose it.
+    pub(super) fn apply(self, stage: PortalStage) -> PortalStage {
+        let visibility = match (self.visibility.as_deref(), self.require_claim.is_empty()) {
+            (None, true) => return stage,
+            (Some("public"), true) => None,
+            // The cluster reports this contradiction.
+            (Some("public"), false) => Some(PUBLIC.to_owned()),
+            _ => Some(SIGNED_IN.to_owned()),
+        };
+        PortalStage { visibility, required_claims: self.require_claim.into_iter().collect(), ..stage }
     }
 }

@@ -4,7 +4,9 @@
 //! never has more quotas than its plan's `maxKeys`. Errors with the reason `Denied` are shown to the developer.
 
 use serde::{Deserialize, Serialize};
-use sluice_model::portal::{APPROVED, CANCELLED, MESSAGE_CHARS_MAX, PENDING, REJECTED, max_keys, subscription_id};
+use sluice_model::portal::{
+    APPROVED, CANCELLED, MESSAGE_CHARS_MAX, PENDING, REJECTED, max_keys, subscription_id, visibility::Visitor,
+};
 use sluice_proto::{
     model::{ApiKey, Portal, PortalPlan, PortalSubscription},
     portal::{Action, ChangeReply, action::Type},
@@ -38,6 +40,9 @@ pub struct Developer {
     pub email_verified: bool,
     /// The `name` claim.
     pub name: Option<String>,
+    /// The IDs of the portal's sets of required claims that the ID token satisfied.
+    #[serde(default)]
+    pub audiences: Vec<u64>,
 }
 
 impl Developer {
@@ -75,7 +80,11 @@ impl Planner<'_> {
         if !sluice_model::ids::is_id(&action.plan_id) {
             return Err(not_offered());
         }
-        let offer = portal.plans.iter().find(|plan| plan.plan_id == action.plan_id).ok_or_else(not_offered);
+        let visitor = Visitor::SignedIn(developer.audiences.clone());
+        let is_visible =
+            read::plan(self.view, &action.plan_id).is_some_and(|plan| visitor.sees_plan(portal, &plan.document));
+        let offer =
+            portal.plans.iter().find(|plan| is_visible && plan.plan_id == action.plan_id).ok_or_else(not_offered);
         let key = [portal.name.clone(), subscription_id(&developer.issuer, &developer.subject, &action.plan_id)];
         let found = read::find::<PortalSubscription>(self.view, &key);
         if found.as_ref().is_some_and(|found| found.document.status == REJECTED) {
