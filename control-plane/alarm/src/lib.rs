@@ -31,4 +31,4 @@ pub use points::Points;
 pub use progress::Progress;
 pub use replica::Replica;
 pub use series::{Series, Span, fetch_points};
-pub use watch::Watch;
+pub use watch::{Watch, WebhookTester};

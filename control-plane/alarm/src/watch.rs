@@ -1,9 +1,9 @@
 //! The leader's loop that evaluates alarms and commits their transitions.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use sluice_identity::Keyring;
-use sluice_proto::raft::Stamp;
+use sluice_proto::{admin::AlarmActionLine, raft::Stamp};
 use sluice_telemetry::{
     Counter, Gauge, Metrics,
     metric::{ALARM_WEBHOOKS, ALARMS_JUDGED_SECONDS},
@@ -24,7 +24,7 @@ pub struct Watch<R, P> {
     pub(crate) replica: R,
     pub(crate) points: P,
     node_id: String,
-    webhooks: Webhooks,
+    webhooks: Arc<Webhooks>,
     pub(crate) progress: Progress,
     /// Counts undelivered webhooks that were evicted from a full alarm history.
     pub(crate) dropped: Counter,
@@ -38,13 +38,18 @@ impl<R: Replica, P: Points> Watch<R, P> {
     pub fn new(replica: R, points: P, node_id: String, keys: Keyring, metrics: &Metrics) -> Self {
         let dropped = metrics.counter(&ALARM_WEBHOOKS, &["dropped"]);
         let judged = metrics.gauge(&ALARMS_JUDGED_SECONDS, &[]);
-        let (webhooks, progress) = (Webhooks::new(keys, metrics), Progress::default());
+        let (webhooks, progress) = (Arc::new(Webhooks::new(keys, metrics)), Progress::default());
         Self { replica, points, node_id, webhooks, progress, dropped, judged }
     }
 
     /// Returns a handle to the evaluation and delivery status, which only the leader fills.
     pub fn progress(&self) -> Progress {
         self.progress.clone()
+    }
+
+    /// Returns a handle that sends test notifications, also on a follower.
+    pub fn webhook_tester(&self) -> WebhookTester<R> {
+        WebhookTester { replica: self.replica.clone(), webhooks: Arc::clone(&self.webhooks) }
     }
 
     /// Evaluates alarms and sends webhooks whenever this node is the leader.
@@ -101,5 +106,19 @@ impl<R: Replica, P: Points> Watch<R, P> {
         let last_ms = self.replica.view().stamp();
         let time_ms = self.replica.now_ms().map_or(last_ms, |now_ms| now_ms.max(last_ms));
         Stamp { actor: format!("node:{}", self.node_id), time_ms, ..Stamp::default() }
+    }
+}
+
+/// Sends test notifications to the webhooks of alarms.
+#[derive(Debug)]
+pub struct WebhookTester<R> {
+    replica: R,
+    webhooks: Arc<Webhooks>,
+}
+
+impl<R: Replica> WebhookTester<R> {
+    /// Notifies each webhook of `alarm` once, with the Unix time `time_ms`, and returns the outcomes.
+    pub async fn send(&self, alarm: &str, time_ms: u64) -> Vec<AlarmActionLine> {
+        self.webhooks.send_test(&self.replica, alarm, time_ms).await
     }
 }

@@ -1,11 +1,13 @@
 //! Connects `sluice-admin` to `sluice-alarm`, so that neither crate depends on the other.
 
+use futures_util::future::BoxFuture;
 use sluice_admin::AlarmProgress;
-use sluice_alarm::Progress;
-use sluice_proto::admin::{AlarmHistoryLine, AlarmLine};
+use sluice_alarm::{Progress, WebhookTester};
+use sluice_proto::admin::{AlarmActionLine, AlarmHistoryLine, AlarmLine};
+use sluice_raft::Raft;
 
-/// Exposes the leader's alarm evaluation progress to the admin services.
-pub(crate) struct JudgedAlarms(pub(crate) Progress);
+/// Exposes the leader's alarm evaluation progress and test notifications to the admin services.
+pub(crate) struct JudgedAlarms(pub(crate) Progress, pub(crate) WebhookTester<Raft>);
 
 impl AlarmProgress for JudgedAlarms {
     fn complete(&self, line: &mut AlarmLine) {
@@ -14,5 +16,9 @@ impl AlarmProgress for JudgedAlarms {
 
     fn complete_transition(&self, alarm: &str, line: &mut AlarmHistoryLine) {
         self.0.complete_transition(alarm, line);
+    }
+
+    fn send_test(&self, alarm: String, time_ms: u64) -> BoxFuture<'_, Vec<AlarmActionLine>> {
+        Box::pin(async move { self.1.send(&alarm, time_ms).await })
     }
 }

@@ -42,6 +42,8 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
                 drop(port.done(path, &[request]).await);
             }
             ("Functions", _) => invoke(&port, path).await,
+            // This service needs `sluice-alarm`. tests/aws/test_console_monitoring.py checks its entry.
+            ("AlarmWebhooks", _) => continue,
             ("Iam", _) => assume(&port, path).await,
             _ => keep_members(&port, path).await,
         }
