@@ -234,7 +234,7 @@ impl Gateway {
             _ => (false, true),
         };
         let mut reply = match outcome {
-            Ok(reply) if !reply.status().is_server_error() => reply,
+            Ok(reply) if reply.status().as_u16() < 400 => reply,
             outcome => self.failure_reply(outcome, parts, exchange, view.as_deref()),
         };
         conform(&mut reply, &asked);
@@ -290,7 +290,7 @@ impl Gateway {
                 (respond(&fault, exchange, view), Some(fault))
             }
         };
-        self.core.stories.keep(|| failed_request::record(parts, exchange, (reply.status(), fault.as_ref())));
+        failed_request::report(parts, exchange, reply.status(), fault.as_ref());
         if let Some(fault) = fault {
             let redacted = exchange.redacted();
             exchange.failed(|| Fault { detail: failed_request::reason(parts, &redacted, &fault).into(), ..fault });

@@ -67,7 +67,7 @@ pub use request::received::{BODY_BYTES_MAX, HEADER_VALUE_BYTES_MAX, TARGET_BYTES
 pub use request::tls::{CertificateDetails, CipherSuite, PresentedCertificate, TlsSession};
 pub use request::trusted_proxies::{NotANetwork, TrustedProxies};
 pub use telemetry::events::{Event, EventSink, Events, Measurement, Measurements, Series};
-pub use telemetry::failed_requests::{FailedRequestLog, FailedRequestRecord};
+pub use telemetry::failed_requests::{FailedRequestLog, FailedRequestRecord, FailureGroup};
 pub use telemetry::log_buffer::{Batch, LineHead, LineSink, Log};
 pub use telemetry::resource_limit::{BOUNDS, ResourceLimit};
 pub use telemetry::spans::{CallFailure, Callee, SpanSink, TracedCall, TracedPhase, TracedRequest};

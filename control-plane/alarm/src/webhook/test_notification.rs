@@ -27,7 +27,8 @@ impl Webhooks {
         let body = message(&watched, &AlarmState { reason: REASON.to_owned(), time_ms, ..watched.state.clone() });
         let signed = secret.map(|secret| Signed::new(&secret, &Uuid::now_v7().to_string(), time_ms / 1_000, &body));
         let alarm = watched.alarm;
-        let mut urls = BTreeSet::from_iter([alarm.alarm_actions, alarm.ok_actions, alarm.insufficient_data_actions].concat());
+        let mut urls =
+            BTreeSet::from_iter([alarm.alarm_actions, alarm.ok_actions, alarm.insufficient_data_actions].concat());
         urls.retain(|action| !is_arn(action));
         let signed = signed.as_ref();
         let calls = urls.into_iter().map(|url| async move {

@@ -1,4 +1,4 @@
-//! Builds the record of a rejected or failed request for `sluice logs request`.
+//! Records rejected and failed requests for `sluice logs request` and `sluice logs errors`.
 
 use std::borrow::Cow;
 use std::time::SystemTime;
@@ -12,9 +12,21 @@ use crate::request::headers::host;
 use crate::telemetry::failed_requests::FailedRequestRecord;
 use crate::telemetry::step_recorder::Trace;
 
-/// Builds the record of a failed request for `sluice logs request`. There is no fault if the backend or function itself returned the error
-/// status.
-pub(crate) fn record(
+/// Records a failed request. There is no fault if the backend or function itself returned the error status.
+pub(crate) fn report(parts: &request::Parts, exchange: &Exchange, status: StatusCode, fault: Option<&Fault>) {
+    let log = &exchange.core().stories;
+    if !log.is_enabled() {
+        return;
+    }
+    let record = record(parts, exchange, (status, fault));
+    // A backend's client errors are ordinary traffic, and must not evict the records of real failures.
+    if fault.is_some() || status.is_server_error() {
+        log.keep(|| record.clone());
+    }
+    log.count(exchange.route_name(), record);
+}
+
+fn record(
     parts: &request::Parts,
     exchange: &Exchange,
     (status, fault): (StatusCode, Option<&Fault>),

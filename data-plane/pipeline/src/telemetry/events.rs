@@ -107,6 +107,11 @@ impl MethodState {
     pub(crate) fn new(method: &Arc<CompiledMethod>) -> Self {
         Self { method: Arc::clone(method), place: BatchIndex::default() }
     }
+
+    /// Returns the `Resource` and `Method` dimensions of the method's metrics.
+    pub(crate) fn route_name(&self) -> (&str, &'static str) {
+        (&*self.method.resource.path, self.method.metrics_method())
+    }
 }
 
 /// The stage or API method that a request matched, if any. The request's metrics are attributed to it.

@@ -1,12 +1,19 @@
-//! Recent rejected or failed requests, which `sluice logs request` looks up by ID.
+//! Recent rejected or failed requests, which `sluice logs request` looks up by ID and `sluice logs errors` lists in groups.
 //!
 //! A successful request pays one comparison. A failed one takes a lock that only lookups share. The store has a byte
 //! limit and evicts the oldest records first. A record contains no query string, header, body or credential.
 
+mod groups;
+mod timeline;
+
 use std::collections::VecDeque;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
+
+pub use groups::FailureGroup;
+use groups::{GroupTable, RouteName};
 
 /// The record of a rejected or failed request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +65,7 @@ struct Records {
     /// The failed requests, oldest first.
     stories: VecDeque<FailedRequestRecord>,
     bytes: usize,
+    groups: GroupTable,
 }
 
 impl FailedRequestLog {
@@ -68,12 +76,33 @@ impl FailedRequestLog {
 
     /// Returns the record of the request with this ID.
     pub fn find(&self, request_id: &str) -> Option<FailedRequestRecord> {
-        self.lock().stories.iter().rev().find(|story| story.request_id == request_id).cloned()
+        let records = self.lock();
+        records
+            .stories
+            .iter()
+            .rev()
+            .chain(records.groups.samples())
+            .find(|record| record.request_id == request_id)
+            .cloned()
+    }
+
+    /// Returns the groups that have requests in a range of Unix milliseconds, each with their number.
+    pub fn groups(&self, range: &Range<u64>) -> Vec<(FailureGroup, u64)> {
+        self.lock().groups.list(range)
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.bytes_max > 0
+    }
+
+    /// Counts a request in its group.
+    pub(crate) fn count(&self, route: RouteName<'_>, record: FailedRequestRecord) {
+        self.lock().groups.add(route, record);
     }
 
     /// Adds a record and evicts the oldest ones if necessary.
     pub(crate) fn keep(&self, story: impl FnOnce() -> FailedRequestRecord) {
-        if self.bytes_max == 0 {
+        if !self.is_enabled() {
             return;
         }
         let story = story();
@@ -96,7 +125,7 @@ impl FailedRequestLog {
 mod tests {
     use super::*;
 
-    fn story(number: usize) -> FailedRequestRecord {
+    pub(super) fn story(number: usize) -> FailedRequestRecord {
         FailedRequestRecord {
             request_id: number.to_string(),
             answered: SystemTime::UNIX_EPOCH,

@@ -64,6 +64,11 @@ pub(crate) async fn run(
             testing.tell(Tested { log_events, ..Tested::default() }).await;
             continue;
         }
+        if let Some(query) = &testing.test.error_query {
+            let error_report = Some(failed_requests::report(&shared, query));
+            testing.tell(Tested { error_report, ..Tested::default() }).await;
+            continue;
+        }
         if !testing.test.story_of.is_empty() {
             let story = failed_requests::find(&shared, &testing.test.story_of);
             let log_events = logs.of_request(&testing.test.story_of);

@@ -3,6 +3,7 @@
 mod aws_import;
 mod describe_request;
 mod diff;
+mod errors;
 mod everywhere;
 mod export;
 mod import;

@@ -1,6 +1,7 @@
 //! `logs`: access logs, execution logs and records of failed requests.
 
 mod disabled_hint;
+mod errors;
 mod filter;
 mod line;
 mod query;
@@ -33,6 +34,15 @@ Examples:
   sluice logs query pets --since 2026-12-24T08:00:00Z --until 2026-12-24T09:00:00Z --all | jq .ip
   sluice logs query pets --request 0193f1c2-7a5e-7c33-9d1f-2f1f0c7a9b10 --execution")]
     Query(query::Query),
+    /// List recent failed requests, grouped by route, status and reason; needs no log settings
+    #[command(after_help = "\
+Server errors come first. Each group has up to three sample requests for `sluice logs request`. Data nodes hold
+the groups in memory, so a restart clears that node's share.
+
+Examples:
+  sluice logs errors pets
+  sluice logs errors pets --stage prod --status 5xx --since 15m")]
+    Errors(errors::Errors),
     /// Look up one request by its ID, and show how it was handled and everything that was logged for it
     #[command(after_help = "\
 Every response has its request ID in x-amzn-RequestId or apigw-requestid. Data nodes record the details of recent
@@ -52,6 +62,7 @@ impl Command {
         match self {
             Self::Tail(filter) => tail::tail(session, &filter).await,
             Self::Query(query) => query.run(session).await,
+            Self::Errors(errors) => errors.run(session).await,
             Self::Request { id } => request::show(session, id).await,
         }
     }

@@ -11,6 +11,11 @@ use crate::telemetry::events::{Event, Reached};
 use crate::telemetry::resource_limit::ResourceLimit;
 
 impl Exchange {
+    /// Returns the resource path and HTTP method of the matched route, or two empty strings.
+    pub(crate) fn route_name(&self) -> (&str, &'static str) {
+        self.method.as_ref().map(|method| method.route_name()).unwrap_or_default()
+    }
+
     /// Records which limit rejected the request.
     pub(crate) fn throttled(&mut self, by: ThrottledBy) {
         self.throttled = Some(by);

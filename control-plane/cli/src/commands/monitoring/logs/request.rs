@@ -137,7 +137,7 @@ impl LogEntry {
     }
 }
 
-fn story_json(story: &RequestStory) -> Value {
+pub(super) fn story_json(story: &RequestStory) -> Value {
     json!({
         "requestId": story.request_id,
         "node": story.node_id,

@@ -123,7 +123,11 @@ impl Session {
             Err(Fault::new(FaultKind::Internal, "panic").into())
         });
         let (status, response) = match outcome {
-            Ok(outcome) => outcome,
+            Ok(outcome) if outcome.0.as_u16() < 400 => outcome,
+            Ok(outcome) => {
+                failed_request::report(&parts, exchange, outcome.0, None);
+                outcome
+            }
             Err(Halt::Reply(reply)) => (reply.status(), None),
             Err(Halt::Fault(fault)) => self.fail(fault, &parts, view.as_deref(), exchange),
         };
@@ -173,7 +177,7 @@ impl Session {
     ) -> Outcome {
         let fault = Fault { phase: exchange.phase(), ..fault };
         let status = respond(&fault, exchange, view).status();
-        self.core.stories.keep(|| failed_request::record(parts, exchange, (status, Some(&fault))));
+        failed_request::report(parts, exchange, status, Some(&fault));
         let message = match fault.kind {
             FaultKind::AccessDenied => "Forbidden",
             FaultKind::IntegrationFailure => "Internal server error",
