@@ -19,6 +19,7 @@ fn main() -> Result<()> {
         "admin/v1/operator",
         "admin/v1/problem",
         "admin/v1/stack",
+        "admin/v1/team",
         "admin/v1/audit",
         "admin/v1/usage",
         "admin/v1/vpc_link",

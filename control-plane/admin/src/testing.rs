@@ -31,7 +31,7 @@ use sluice_raft::{
     VoterClockSkew,
 };
 use sluice_rpc::admin::config_server::Config as _;
-use sluice_state::{Draft, MemoryTables, View};
+use sluice_state::{Draft, MemoryTables, TeamScope, View};
 use tonic::{Request, Status};
 
 pub(crate) use self::{
@@ -122,11 +122,11 @@ impl MemoryReplica {
 }
 
 impl Replica for MemoryReplica {
-    type Tables = Arc<MemoryTables>;
+    type Tables = TeamScope<Arc<MemoryTables>>;
 
     fn view(&self) -> View<Self::Tables> {
         let inner = self.inner.lock().unwrap();
-        View(inner.stale.as_ref().unwrap_or(&inner.tables).clone())
+        View(TeamScope::new(inner.stale.as_ref().unwrap_or(&inner.tables).clone(), None))
     }
 
     fn applied_in(_: &View<Self::Tables>) -> Option<u64> {
@@ -185,7 +185,8 @@ impl Replica for MemoryReplica {
 
     fn rewind(&self, _: RewindTo) -> Result<View<Self::Tables>, RewindError> {
         let past = self.inner.lock().unwrap().past.clone();
-        past.map(View).ok_or_else(|| RewindError::Storage("tables in memory have no past".to_owned()))
+        past.map(|tables| View(TeamScope::new(tables, None)))
+            .ok_or_else(|| RewindError::Storage("tables in memory have no past".to_owned()))
     }
 
     fn may_change(&self, _: Vote) -> Result<(), AdminError> {

@@ -7,6 +7,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
+//! | [`team`] | checks planned rows against the ownership of objects, and moves and shares objects |
 //! | [`files`] | plans and exports configuration files |
 //! | [`planner`] | plans puts, patches, deletions and deployments, with one module per kind |
 //! | [`contents`], [`protocol`], [`function_code`] | whole APIs, the rules of each API type, and function code |
@@ -25,6 +26,7 @@ pub mod function_code;
 pub mod planner;
 pub mod protocol;
 pub mod secrets;
+pub mod team;
 #[cfg(test)]
 mod testing;
 

@@ -74,6 +74,10 @@ impl<'a, T: Tables + ?Sized> Draft<'a, T> {
 }
 
 impl<T: Tables + ?Sized> Tables for Draft<'_, T> {
+    fn scope(&self) -> Option<(&str, &dyn Tables)> {
+        self.base.scope()
+    }
+
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         if let Some(written) = self.running.get(key).or_else(|| self.finished.get(key)) {
             return written.clone();

@@ -3,7 +3,7 @@
 //! The first byte, 1 to 12, selects a key space; other values are free for the storage layer. A table is one byte, and numbers and times
 //! are big-endian. A variable-length field that is not last has a length prefix, so prefix scans are unambiguous.
 
-use sluice_model::part::join_key;
+use sluice_model::{part::join_key, team};
 use sluice_proto::raft::{RowRef, Table};
 
 /// The key of the state machine's revision number, digest and counters.
@@ -278,4 +278,28 @@ pub(crate) fn ref_counts(table: Table) -> (Vec<u8>, Vec<u8>) {
     let from = ref_count(&RowId::new(table, []));
     let to = crate::tables::prefix_end(&from);
     (from, to)
+}
+
+/// Returns the index prefix under which the IDs of a team's objects in `table` are listed, or `None` if its rows have no owner of their own.
+pub(crate) fn team_objects(name: &str, table: Table) -> Option<Vec<u8>> {
+    let kind = RowId::new(team::ownership_table(table), format!("{}/", team::kind_name(table)?));
+    Some(referrer(&RowId::new(Table::Team, name), &kind))
+}
+
+/// Returns the row that a stored entry reveals: the row itself, or the one that a name, unique value or reference leads to.
+pub(crate) fn subject_of(key: &[u8], value: &[u8]) -> Option<RowId> {
+    let (table, key) = match key {
+        [ROW | TOMBSTONE, table, rest @ ..] => (table, rest),
+        [UNIQUE, table, ..] => (table, value),
+        [NAME, table, rest @ ..] => {
+            let (length, rest) = rest.split_first_chunk::<4>()?;
+            (table, rest.get(u32::from_be_bytes(*length) as usize..)?)
+        }
+        [REFERRER, _, rest @ ..] => {
+            let (length, rest) = rest.split_first_chunk::<2>()?;
+            rest.get(usize::from(u16::from_be_bytes(*length))..)?.split_first()?
+        }
+        _ => return change_of(key).map(|(_, id)| id),
+    };
+    Some(RowId::new(Table::try_from(i32::from(*table)).unwrap_or_default(), key))
 }

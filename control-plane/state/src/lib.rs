@@ -6,6 +6,7 @@
 //! # Layers
 //!
 //! - [`apply()`] runs a command against a [`Draft`], which buffers the writes. [`View`] reads the state.
+//! - [`TeamScope`] hides the rows that a team has no access to.
 //! - `keys` and `rows` encode the rows and indexes; `quota` implements quota arithmetic.
 //! - [`Tables`] abstracts the store: RocksDB in `sluice-raft`, or [`MemoryTables`] in tests.
 //!
@@ -38,6 +39,7 @@ mod quota;
 mod rows;
 mod stamp;
 mod tables;
+mod team_scope;
 mod view;
 
 pub use apply::{ChangeSet, CommandResult, apply, apply_encoded, sealing_key};
@@ -51,6 +53,7 @@ pub use memory::MemoryTables;
 pub use on_restore::{OnRestore, is_history, on_restore};
 pub use stamp::stamp_mut;
 pub use tables::{Rows, Tables};
+pub use team_scope::{Rescope, TeamScope, Unscoped};
 pub use view::{
     AuditKey, DailyKeyUsage, Delta, DeltaEntry, EntryPage, Page, RemovedRow, StoredDocument, UsageProcesses, View,
     VisibleRow,

@@ -16,6 +16,11 @@ pub trait Tables {
 
     /// The rows from `from` (inclusive) to `to` (exclusive), descending.
     fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a>;
+
+    /// If the store is restricted to a team, returns the team and the unrestricted store.
+    fn scope(&self) -> Option<(&str, &dyn Tables)> {
+        None
+    }
 }
 
 impl<T: Tables + ?Sized> Tables for &T {
@@ -30,6 +35,10 @@ impl<T: Tables + ?Sized> Tables for &T {
     fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
         (**self).scan_back(from, to)
     }
+
+    fn scope(&self) -> Option<(&str, &dyn Tables)> {
+        (**self).scope()
+    }
 }
 
 impl<T: Tables + ?Sized> Tables for std::sync::Arc<T> {
@@ -43,6 +52,10 @@ impl<T: Tables + ?Sized> Tables for std::sync::Arc<T> {
 
     fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
         (**self).scan_back(from, to)
+    }
+
+    fn scope(&self) -> Option<(&str, &dyn Tables)> {
+        (**self).scope()
     }
 }
 

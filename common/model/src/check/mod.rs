@@ -29,6 +29,7 @@ pub mod rest_api;
 pub mod route;
 pub mod route_integration;
 pub mod stage;
+pub mod team;
 pub mod usage_plan;
 pub mod usage_plan_key;
 pub mod vpc_link;

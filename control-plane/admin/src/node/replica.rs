@@ -12,7 +12,7 @@ use sluice_raft::{
     RewindError, RewindTo, VoterClockSkew,
 };
 use sluice_rpc::raft::peer_client::PeerClient;
-use sluice_state::{Tables, View};
+use sluice_state::{Rescope, TeamScope, View};
 use tonic::Status;
 
 use crate::node::clock;
@@ -62,10 +62,15 @@ pub(crate) struct Applied {
 /// A node's access to the replicated state.
 pub(crate) trait Replica: Clone + Send + Sync + 'static {
     /// The tables that views read.
-    type Tables: Tables + Clone + Send + 'static;
+    type Tables: Rescope + Clone + Send + 'static;
 
     /// Returns a view of this node's current state.
     fn view(&self) -> View<Self::Tables>;
+
+    /// Returns this node's current state as `team` sees it.
+    fn team_view(&self, team: Option<&str>) -> View<Self::Tables> {
+        View(self.view().0.rescope(team))
+    }
 
     /// Returns the last log index applied to `view`, if its tables record one.
     fn applied_in(view: &View<Self::Tables>) -> Option<u64>;
@@ -187,14 +192,14 @@ pub(crate) trait Replica: Clone + Send + Sync + 'static {
 }
 
 impl Replica for Raft {
-    type Tables = sluice_raft::StoreSnapshot;
+    type Tables = TeamScope<sluice_raft::StoreSnapshot>;
 
     fn view(&self) -> View<Self::Tables> {
-        Raft::view(self)
+        View(TeamScope::new(Raft::view(self).0, None))
     }
 
     fn applied_in(view: &View<Self::Tables>) -> Option<u64> {
-        view.0.applied_index()
+        view.0.base().applied_index()
     }
 
     fn clock_ms(&self) -> u64 {
@@ -284,7 +289,7 @@ impl Replica for Raft {
     }
 
     fn rewind(&self, to: RewindTo) -> Result<View<Self::Tables>, RewindError> {
-        Raft::rewind(self, to)
+        Raft::rewind(self, to).map(|view| View(TeamScope::new(view.0, None)))
     }
 
     fn disk_shortage(&self) -> Option<DiskShortage> {

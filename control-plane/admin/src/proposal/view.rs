@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use sluice_plan::error::{AdminError, Reason};
-use sluice_state::View;
+use sluice_state::{Rescope as _, View};
 
 use crate::{
     access::call::{Call, leave_by},
@@ -12,6 +12,7 @@ use crate::{
 };
 
 /// Returns a view that includes everything committed before the call or, if `stale`, this node's current state.
+/// The view is restricted to the caller's team.
 ///
 /// # Errors
 /// `Unavailable` if the read barrier times out. `Denied` if the caller has lost access since the call was accepted.
@@ -21,12 +22,12 @@ pub(crate) async fn fresh_view<R: Replica>(
     stale: bool,
 ) -> Result<View<R::Tables>, AdminError> {
     if stale {
-        return Ok(replica.view());
+        return Ok(replica.team_view(call.team()));
     }
     barrier(replica, call.deadline).await?;
     let view = replica.view();
     call.reauthorize(&view, replica.now_ms())?;
-    Ok(view)
+    Ok(View(view.0.rescope(call.team())))
 }
 
 /// Waits until this node has applied everything committed before the call. Gives up at `deadline` or after [`LEADER_TIMEOUT`].

@@ -1,7 +1,7 @@
-//! The account, credentials and VPC links in configuration files.
+//! The account, teams, credentials and VPC links in configuration files.
 
 use sluice_model::ids::ACCOUNT_ID;
-use sluice_proto::model::{Account, Credential, VpcLink};
+use sluice_proto::model::{Account, Credential, Team, VpcLink};
 
 use super::{
     document::{FileDocument, adopt_id},
@@ -30,6 +30,8 @@ impl FileDocument for Account {
         Some(Self::default())
     }
 }
+
+impl FileDocument for Team {}
 
 impl FileDocument for Credential {}
 

@@ -33,6 +33,7 @@ pub struct FileKind {
 /// All kinds, in the order in which they are applied. Each comes after the kinds that it refers to, and pruning uses the reverse order.
 pub static FILE_KINDS: &[FileKind] = &[
     FileKind::document::<model::Account>(),
+    FileKind::document::<model::Team>(),
     FileKind::document::<model::VpcLink>(),
     FileKind::document::<model::Credential>(),
     FileKind::document::<model::Layer>(),

@@ -103,6 +103,8 @@ impl Owner {
         for &FileKind { name: kind, table, .. } in FILE_KINDS.iter().rev() {
             let ids = owned.iter().filter(|key| key[0] == kind).map(|key| key[1].clone());
             let ids = ids.filter(|id| !applied.contains(&(kind.to_owned(), id.clone())));
+            // Each team chooses its own labels, so the same label can occur in several teams.
+            let ids = ids.filter(|id| view.owner_of(table, &[id]).as_deref() == view.team());
             removed.extend(ids.filter_map(|id| pruned(view, kind, table, id)));
         }
         removed

@@ -1,6 +1,7 @@
 //! Plans changes to the account, which stores cluster-wide settings.
 
 mod acme;
+mod team;
 
 use sluice_model::{
     aws_account::{SEPARATE, SEPARATE_BY_DEFAULT},

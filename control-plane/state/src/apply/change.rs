@@ -31,6 +31,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
                 rejected
             })?;
         }
+        self.count_team_objects()?;
         self.close_apis()
     }
 
@@ -89,6 +90,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         let id = row_id(row)?;
         self.delete_of_table(&id, delete)?;
         self.disown(&id);
+        self.release_from_teams(&id);
         Ok(())
     }
 

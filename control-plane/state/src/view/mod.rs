@@ -7,6 +7,7 @@ mod delta;
 mod encoded_part;
 mod list;
 mod log_groups;
+mod teams;
 mod usage;
 
 use bytes::Bytes;

@@ -1,0 +1,184 @@
+//! Restricts the state to what one team may see.
+//!
+//! The filter applies to raw keys, so it covers every typed read and every dry run of the state machine.
+
+use prost::Message;
+use sluice_model::{
+    catalog::{TABLES, describe},
+    team::{OwnershipRule, may_use, owning_object, rule},
+};
+use sluice_proto::{
+    model::{Account, DomainName},
+    raft::{StoredRow, Table},
+};
+
+use crate::{
+    View,
+    keys::{self, RowId},
+    rows,
+    tables::{Rows, Tables, prefix_end},
+};
+
+/// A store without the rows that a team has no access to. Without a team, it hides nothing.
+#[derive(Clone, Debug)]
+pub struct TeamScope<T> {
+    base: T,
+    team: Option<String>,
+}
+
+impl<T> TeamScope<T> {
+    /// Restricts `base` to `team`.
+    pub fn new(base: T, team: Option<&str>) -> Self {
+        Self { base, team: team.map(str::to_owned) }
+    }
+
+    /// Returns the unrestricted store.
+    pub fn base(&self) -> &T {
+        &self.base
+    }
+}
+
+/// A store whose team can be replaced.
+pub trait Rescope: Tables {
+    /// Returns the same state as `team` sees it.
+    #[must_use]
+    fn rescope(self, team: Option<&str>) -> Self;
+}
+
+impl<T: Tables> Rescope for TeamScope<T> {
+    fn rescope(self, team: Option<&str>) -> Self {
+        Self::new(self.base, team)
+    }
+}
+
+impl<T: Tables> Tables for TeamScope<T> {
+    fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let value = self.base.get(key)?;
+        match self.scope() {
+            Some((team, base)) => TeamFilter { team, base }.entry(key, value),
+            None => Some(value),
+        }
+    }
+
+    fn scan<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
+        let Some((team, base)) = self.scope() else { return self.base.scan(from, to) };
+        let filter = TeamFilter { team, base };
+        filter.indexed_scan(from, to).unwrap_or_else(|| filter.entries(base.scan(from, to)))
+    }
+
+    fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
+        let Some((team, base)) = self.scope() else { return self.base.scan_back(from, to) };
+        TeamFilter { team, base }.entries(base.scan_back(from, to))
+    }
+
+    fn scope(&self) -> Option<(&str, &dyn Tables)> {
+        Some((self.team.as_deref()?, &self.base as &dyn Tables))
+    }
+}
+
+/// A store with its team scope, if any, removed. For a draft on a scoped store, it lacks the draft's writes.
+#[derive(Debug)]
+pub struct Unscoped<'a, T: ?Sized>(pub(crate) &'a T);
+
+impl<T: Tables + ?Sized> Tables for Unscoped<'_, T> {
+    fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
+        self.0.scope().map_or_else(|| self.0.get(key), |(_, base)| base.get(key))
+    }
+
+    fn scan<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
+        self.0.scope().map_or_else(|| self.0.scan(from, to), |(_, base)| base.scan(from, to))
+    }
+
+    fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
+        self.0.scope().map_or_else(|| self.0.scan_back(from, to), |(_, base)| base.scan_back(from, to))
+    }
+}
+
+#[derive(Clone, Copy)]
+struct TeamFilter<'a> {
+    team: &'a str,
+    base: &'a dyn Tables,
+}
+
+impl<'a> TeamFilter<'a> {
+    fn entries(self, all: Rows<'a>) -> Rows<'a> {
+        Box::new(all.filter_map(move |(key, value)| self.entry(&key, value).map(|value| (key, value))))
+    }
+
+    /// Scans one table of owned objects through the team's index, so that other teams' objects cost nothing.
+    fn indexed_scan(self, from: &[u8], to: &[u8]) -> Option<Rows<'a>> {
+        let first = keys::row_of(from).filter(|first| keys::row(first) == from)?;
+        let table = first.table;
+        let prefix = keys::team_objects(self.team, table).filter(|_| keys::rows_below(table, &[]).1 == to)?;
+        let index = self.base.scan(&[prefix.as_slice(), first.key.as_slice()].concat(), &prefix_end(&prefix));
+        Some(Box::new(index.filter_map(move |(entry, _)| {
+            let key = keys::row(&RowId::new(table, &entry[prefix.len()..]));
+            let value = self.redacted(table, self.base.get(&key)?);
+            Some((key, value))
+        })))
+    }
+
+    /// Returns the value of a row or index entry as the team sees it.
+    fn entry(self, key: &[u8], value: Vec<u8>) -> Option<Vec<u8>> {
+        let Some(id) = keys::subject_of(key, &value) else { return Some(value) };
+        self.is_visible(&id).then(|| if keys::row(&id) == key { self.redacted(id.table, value) } else { value })
+    }
+
+    fn is_visible(self, id: &RowId) -> bool {
+        let key = id.parts();
+        match (id.table, key.as_slice()) {
+            (Table::Team, [name]) => name == self.team,
+            (Table::PlanKey, [plan, key]) => self.can_use(Table::Plan, plan) && self.can_use(Table::ApiKey, key),
+            // Labels of `apply --owner`. A shared object's label is hidden, so that the team never prunes the object.
+            (Table::Owned, [kind, id]) => {
+                let table = TABLES.iter().find(|table| describe(**table).owned_as == Some(kind.as_str()));
+                table.map_or(kind == "Apply", |table| View(self.base).ownership(*table, id).team == self.team)
+            }
+            (Table::CodeArchive, [digest]) => self.has_code(digest),
+            (table, key) => match owning_object(table, key) {
+                Some((table, id)) => self.can_use(table, id),
+                None => rule(table) == OwnershipRule::Common,
+            },
+        }
+    }
+
+    fn can_use(self, table: Table, id: &str) -> bool {
+        may_use(&View(self.base).ownership(table, id), self.team)
+    }
+
+    /// Knowing a digest is not enough: the team must have uploaded the archive, or have a function or layer that uses it.
+    fn has_code(self, digest: &str) -> bool {
+        let view = View(self.base);
+        view.get(Table::TeamUpload, &[digest, self.team]).is_some()
+            || view
+                .refs_to(Table::CodeArchive, &[digest], usize::MAX)
+                .iter()
+                .any(|(table, key)| key.first().is_some_and(|id| self.can_use(*table, id)))
+    }
+
+    /// Removes other teams' routes from a domain, and settings that the team is not granted from the account.
+    fn redacted(self, table: Table, value: Vec<u8>) -> Vec<u8> {
+        if table == Table::DomainName {
+            edited(value, |domain: &mut DomainName| {
+                domain.mappings.retain(|mapping| self.can_use(Table::RestApi, &mapping.api_id));
+                domain.routing_rules.retain(|rule| self.can_use(Table::RestApi, &rule.api_id));
+            })
+        } else if table == Table::Account {
+            let team = View(self.base).team_settings(self.team).unwrap_or_default();
+            edited(value, |account: &mut Account| {
+                account.default_credential.take_if(|_| !team.allow_default_credential());
+                account.relay_services.retain(|_| team.allow_relay());
+            })
+        } else {
+            value
+        }
+    }
+}
+
+fn edited<M: Message + Default>(value: Vec<u8>, edit: impl FnOnce(&mut M)) -> Vec<u8> {
+    let mut row: StoredRow = rows::decode(value.into());
+    let mut document = M::decode(row.document.clone()).unwrap_or_default();
+    edit(&mut document);
+    row.document = document.encode_to_vec().into();
+    row.encode_to_vec()
+}
