@@ -171,6 +171,20 @@ pub const CLUSTER_PROBLEMS: Metric = metric(
     "problems that `sluice cluster problems` lists, by severity: error, warning; 0 except on the leader",
     &["severity"],
 );
+/// The age of the last good scheduled backup.
+pub const BACKUP_AGE_SECONDS: Metric = metric(
+    "sluice_backup_age_seconds",
+    Unit::Seconds,
+    "age of the last verified scheduled backup, or of the schedule if it has none; 0 without a schedule",
+    &[],
+);
+/// The interval of scheduled backups.
+pub const BACKUP_INTERVAL_SECONDS: Metric = metric(
+    "sluice_backup_interval_seconds",
+    Unit::Seconds,
+    "time between scheduled backups; 0 without a schedule",
+    &[],
+);
 /// Free disk space in the data directory.
 pub const DISK_FREE_BYTES: Metric =
     metric("sluice_disk_free_bytes", Unit::Bytes, "free disk space in the data directory", &[]);
@@ -337,6 +351,8 @@ pub const GAUGES: &[Metric] = &[
     RAFT_PURGED_INDEX,
     RAFT_PROPOSALS_IN_FLIGHT,
     CLUSTER_PROBLEMS,
+    BACKUP_AGE_SECONDS,
+    BACKUP_INTERVAL_SECONDS,
     DISK_FREE_BYTES,
     TELEMETRY_BYTES,
     SYNC_SESSIONS,

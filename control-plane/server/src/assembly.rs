@@ -93,6 +93,7 @@ pub(crate) async fn assemble(
     wiring.obey(fleet.clone());
     wiring.keep_keys(services.clone());
     wiring.export_problems(services.clone());
+    wiring.schedule_backups(services.clone());
     wiring.publish_references(services.clone());
     if let Some(renewal) = renewal {
         let meters = certificates::Meters::new(&renewal, &metrics);

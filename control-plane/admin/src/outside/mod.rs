@@ -1,10 +1,11 @@
 //! The client for outside services: AWS's services that Sluice does not implement, at the default credential's endpoints.
 //!
-//! Every call is classified, authorized and audited before it is signed. Its host comes from the credential or from the table of
+//! Every call for a caller is classified, authorized and audited before it is signed. Its host comes from the credential or from the table of
 //! AWS's APIs, never from the request. The relay, S3 reads and dynamic references all use this client. `staging`
 //! serves the few buckets and parameters that the cluster stores itself.
 
 mod apis;
+mod bucket;
 mod client;
 mod destination;
 mod error;
@@ -14,7 +15,10 @@ mod request;
 mod staging;
 mod transport;
 
-pub(crate) use self::gate::{Gate, NodeGate, Outside, RELAY_METHOD};
+pub(crate) use self::{
+    bucket::BucketClient,
+    gate::{Gate, NodeGate, Outside, RELAY_METHOD},
+};
 pub use self::{
     client::{OutsideBody, OutsideClient},
     error::OutsideError,

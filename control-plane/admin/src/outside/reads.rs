@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use http::{Request, Response, header::CONTENT_TYPE};
 use serde_json::{Value, json};
+use sluice_http_client::ByteStream;
 use tokio::time::timeout_at;
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
 use crate::access::call::leave_by;
 
 /// The size limit of a JSON or error response. A secret has at most 64 KiB before it is escaped.
-const DOCUMENT_BYTES_MAX: usize = 512 << 10;
+pub(super) const DOCUMENT_BYTES_MAX: usize = 512 << 10;
 const ERROR_CHARS_MAX: usize = 500;
 
 /// A parameter of SSM.
@@ -53,9 +54,7 @@ impl OutsideClient {
         if response.status().is_success() {
             return Ok(response.into_body());
         }
-        let elements = xml::elements(response.body()).unwrap_or_default();
-        let text = |name: &str| elements.iter().find(|(found, _)| found == name).map(|(_, text)| text.as_str());
-        Err(service_error(&response, text("Code"), text("Message")))
+        Err(xml_error(&response))
     }
 
     /// Reads the `SecretString` of a secret, given its name or ARN.
@@ -102,9 +101,7 @@ impl OutsideClient {
             return elements
                 .ok_or_else(|| OutsideError::Invalid(format!("the response of {service} is not valid XML")));
         }
-        let text =
-            |name: &str| elements.iter().flatten().find(|(found, _)| found == name).map(|(_, text)| text.as_str());
-        Err(service_error(&response, text("Code"), text("Message")))
+        Err(xml_error(&response))
     }
 
     /// Calls an operation of the JSON protocol, in the region of `resource` if that is an ARN.
@@ -136,23 +133,37 @@ impl OutsideClient {
         bytes_max: usize,
     ) -> Result<Response<Bytes>, OutsideError> {
         let exchange = Box::pin(async {
-            let (head, mut body) = self.send(service, request.map(OutsideBody::Buffered)).await?.into_parts();
-            let limit = if head.status.is_success() { bytes_max } else { DOCUMENT_BYTES_MAX };
-            let mut bytes = Vec::new();
-            while let Some(chunk) = body.next().await {
-                let chunk = chunk.map_err(|error| {
-                    OutsideError::Unavailable(format!("the response of {service} is incomplete: {error}"))
-                })?;
-                if bytes.len() + chunk.len() > limit {
-                    return Err(OutsideError::TooLarge(limit));
-                }
-                bytes.extend_from_slice(&chunk);
-            }
-            Ok(Response::from_parts(head, Bytes::from(bytes)))
+            buffer(service, self.send(service, request.map(OutsideBody::Buffered)).await?, bytes_max).await
         });
         let result = timeout_at(leave_by(self.call.deadline).into(), exchange).await;
         result.unwrap_or_else(|_| Err(OutsideError::Unavailable(format!("the call to {service} timed out"))))
     }
+}
+
+/// Reads a whole response. `bytes_max` limits a successful one.
+pub(super) async fn buffer(
+    service: &str,
+    response: Response<ByteStream>,
+    bytes_max: usize,
+) -> Result<Response<Bytes>, OutsideError> {
+    let (head, mut body) = response.into_parts();
+    let limit = if head.status.is_success() { bytes_max } else { DOCUMENT_BYTES_MAX };
+    let mut bytes = Vec::new();
+    while let Some(chunk) = body.next().await {
+        let chunk = chunk
+            .map_err(|error| OutsideError::Unavailable(format!("the response of {service} is incomplete: {error}")))?;
+        if bytes.len() + chunk.len() > limit {
+            return Err(OutsideError::TooLarge(limit));
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(Response::from_parts(head, Bytes::from(bytes)))
+}
+
+pub(super) fn xml_error(response: &Response<Bytes>) -> OutsideError {
+    let elements = xml::elements(response.body()).unwrap_or_default();
+    let text = |name: &str| elements.iter().find(|(found, _)| found == name).map(|(_, text)| text.as_str());
+    service_error(response, text("Code"), text("Message"))
 }
 
 fn service_error(response: &Response<Bytes>, code: Option<&str>, message: Option<&str>) -> OutsideError {

@@ -26,7 +26,7 @@ pub(super) fn decode_query(query: Option<&str>) -> Result<Vec<(String, String)>,
 }
 
 /// Appends a query to an encoded path.
-pub(super) fn with_query(path: &str, query: &[(String, String)]) -> String {
+pub(crate) fn with_query(path: &str, query: &[(String, String)]) -> String {
     let pairs: Vec<_> = query.iter().map(|(name, value)| format!("{}={}", encode(name), encode(value))).collect();
     if pairs.is_empty() { path.to_owned() } else { format!("{path}?{}", pairs.join("&")) }
 }

@@ -7,6 +7,7 @@ mod reseal;
 mod reset;
 mod restore;
 mod rewind;
+pub(crate) mod schedule;
 mod staging;
 #[cfg(test)]
 mod tests;

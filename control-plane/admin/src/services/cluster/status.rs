@@ -9,7 +9,12 @@ use sluice_raft::ProposeError;
 use sluice_state::View;
 use tonic::Response;
 
-use crate::{access::call::Call, node::replica::Replica, proposal::view::fresh_view, services::admin::Admin};
+use crate::{
+    access::call::Call,
+    node::replica::Replica,
+    proposal::view::fresh_view,
+    services::{admin::Admin, backups::schedule},
+};
 
 /// Returns the cluster status as seen by this node, counting only data nodes known to it.
 pub(super) async fn status<R: Replica>(
@@ -26,6 +31,7 @@ pub(super) async fn status<R: Replica>(
     let connected: Vec<_> = nodes.iter().filter(|line| line.state != "gone").collect();
     let current = connected.iter().filter(|line| line.applied_number >= number).count();
     let members = admin.members(&view);
+    let backup = schedule::status(&view, admin.replica.clock_ms());
     let state = if asked.digest { Some(digest::<R>(view).await?) } else { None };
     let reply = StatusReply {
         cluster_id: cluster.cluster_id,
@@ -43,6 +49,7 @@ pub(super) async fn status<R: Replica>(
         sealing_key_id: sealing_key,
         sealed_with_old_key: admin.rotation.left(),
         old_key_id: cluster.old_key_id,
+        backup,
         warnings: warnings(admin),
     };
     Ok(admin.answer(asked.stale, number, reply))

@@ -26,7 +26,7 @@ use crate::{
     output::{plural::counted, timestamp::utc},
 };
 
-const KEY_REMINDER: &str = "secrets in the backup are encrypted with the cluster key, which is not included; to be \
+pub(super) const KEY_REMINDER: &str = "secrets in the backup are encrypted with the cluster key, which is not included; to be \
                             able to restore the backup, store a copy of cluster.key from a control node's --data-dir \
                             separately from the backup";
 

@@ -1,0 +1,64 @@
+//! Reports the results of the schedule: as a status, as problems and as metrics.
+
+use sluice_model::Diagnostic;
+use sluice_plan::StateView;
+use sluice_proto::admin::BackupStatus;
+use sluice_telemetry::{Metrics, metric};
+
+use super::{
+    check::remedy,
+    rows::{self, CURRENT, POLL_INTERVAL},
+};
+use crate::node::replica::Replica;
+
+/// A backup is overdue after two intervals and this time. The alert `SluiceBackupOverdue` has the same threshold.
+const GRACE_SECONDS: u64 = 60;
+
+/// Returns the schedule and its results, if there is a schedule.
+pub(crate) fn status(view: &StateView, now_ms: u64) -> Option<BackupStatus> {
+    let (_, status) = rows::status(view, CURRENT)?;
+    let since_ms = status.last.as_ref().map_or(status.set_ms, |last| last.time_ms);
+    Some(BackupStatus { age_seconds: now_ms.saturating_sub(since_ms) / 1_000, ..status })
+}
+
+pub(crate) fn problems(view: &StateView, now_ms: u64) -> Vec<Diagnostic> {
+    let Some(BackupStatus { schedule: Some(schedule), set_ms, last, error, age_seconds, .. }) = status(view, now_ms)
+    else {
+        return Vec::new();
+    };
+    let age = match age_seconds {
+        _ if last.is_none() => "no scheduled backup has succeeded".to_owned(),
+        ..120 => format!("the last good backup is {age_seconds} s old"),
+        120..7_200 => format!("the last good backup is {} minutes old", age_seconds / 60),
+        _ => format!("the last good backup is {} hours old", age_seconds / 3_600),
+    };
+    let mut problems = Vec::new();
+    if !error.is_empty() {
+        let message = format!("the backup to {} failed {error}; {age}", schedule.destination);
+        problems.push(Diagnostic::error("backup-failed", "cluster", message).hint(remedy(&schedule)));
+    }
+    if age_seconds > 2 * schedule.interval_seconds + GRACE_SECONDS {
+        let hint = "check the destination and the leader's log; meanwhile, run `sluice cluster backup FILE`";
+        problems.push(Diagnostic::error("backup-overdue", "cluster", age).hint(hint));
+    }
+    for node in view.nodes().into_iter().filter(|node| node.role == "control") {
+        if let Some(error) = rows::check_error(view, CURRENT, &node.id, set_ms).filter(|error| !error.is_empty()) {
+            let message = format!("this node cannot store backups in {}: {error}", schedule.destination);
+            let problem = Diagnostic::warning("backup-destination", format!("control node {}", node.id), message);
+            problems.push(problem.hint(remedy(&schedule)));
+        }
+    }
+    problems
+}
+
+/// Every node exports the metrics, so that the alert also fires without a leader.
+pub(super) async fn export_metrics<R: Replica>(replica: &R, metrics: &Metrics) {
+    let age = metrics.gauge(&metric::BACKUP_AGE_SECONDS, &[]);
+    let interval = metrics.gauge(&metric::BACKUP_INTERVAL_SECONDS, &[]);
+    loop {
+        let status = status(&replica.view(), replica.clock_ms()).unwrap_or_default();
+        age.set(status.age_seconds as f64);
+        interval.set(status.schedule.unwrap_or_default().interval_seconds as f64);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
