@@ -219,15 +219,15 @@ macro_rules! with_kinds {
             }
             Portal {
                 table: Portal, check: portal::check, put: put_portal,
-                levels: [],
+                levels: [THIRD: $crate::portal::needs_level_3],
                 key: [name], id: Client, name: name, indexed: true,
                 read_only: ["name", "createdDate"],
             }
             PortalSubscription {
                 table: PortalSubscription, check: portal::subscription, put: put_portal_subscription,
-                levels: [],
+                levels: [THIRD: |subscription| !subscription.pending_events.is_empty()],
                 key: [portal_name, id], id: Client, name: status, indexed: false,
-                read_only: ["portalName", "id", "planId", "issuer", "subject", "keyIds", "createdDate", "lastUpdatedDate"],
+                read_only: ["portalName", "id", "planId", "issuer", "subject", "keyIds", "pendingEvents", "createdDate", "lastUpdatedDate"],
             }
             Alarm {
                 table: Alarm, check: alarm::check, put: put_alarm,
