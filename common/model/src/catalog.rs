@@ -157,6 +157,12 @@ macro_rules! with_kinds {
                 key: [id], id: Account, name: id, indexed: false,
                 read_only: ["id"],
             }
+            Team {
+                table: Team, check: team::check, put: put_team,
+                levels: [],
+                key: [name], id: Client, name: name, indexed: true,
+                read_only: ["name"],
+            }
             VpcLink {
                 table: VpcLink, check: vpc_link::check, put: put_vpc_link,
                 levels: [SECOND: $crate::check::vpc_link::needs_level_2],
@@ -330,6 +336,8 @@ tables! {
     Part: table("part", FIRST, None, Visibility::WhenReferenced, ChangeRule::Rejected, OnRestore::Replaced),
     Deployment:
         table("deployment", FIRST, Some(2), Visibility::WhenReferenced, ChangeRule::Deployment, OnRestore::Replaced),
+    Team: table("team", THIRD, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced).owned_as("Team"),
+    TeamObject: table("team ownership", THIRD, Some(2), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced),
     VpcLink: table("VPC link", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
         .owned_as("VpcLink"),
     Credential: table("credential", FIRST, Some(1), Visibility::Always, ChangeRule::Plain, OnRestore::Replaced)
@@ -424,6 +432,12 @@ tables! {
     StagingBucket: table("staging bucket", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     StagedObject: table("staged object", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     StagingParameter: table("parameter", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+
+    // The records of teams that only control nodes use.
+    TeamControlObject: table("team ownership", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    TeamObjectCount: table("object count", THIRD, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Replaced),
+    TeamUpload: table("upload of a team", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
+    TeamReservation: table("reserved ID", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
 
     // Alarm evaluation.
     AlarmState: table("state of alarm", FIRST, Some(1), Visibility::Never, ChangeRule::AlarmHistory, OnRestore::Merged),

@@ -36,6 +36,7 @@ pub mod selection_pattern;
 pub mod spreadsheet;
 pub mod table;
 pub mod target;
+pub mod team;
 pub mod text;
 pub mod trust_store;
 pub mod waf_arn;
