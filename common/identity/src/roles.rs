@@ -160,6 +160,8 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Backups/Restore", ADMIN, MethodRouting::Local, AS_IT_COMES),
     row("/sluice.admin.v1.Backups/Rewind", ADMIN, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Backups/History", ADMIN, MethodRouting::Local, SMALL),
+    row("/sluice.admin.v1.BackupSchedules/Set", ADMIN, MethodRouting::Leader, SMALL),
+    row("/sluice.admin.v1.BackupSchedules/Delete", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Fleet/Drain", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Cluster/Promote", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Cluster/Demote", ADMIN, MethodRouting::Leader, SMALL),

@@ -452,6 +452,7 @@ tables! {
     Operator: table("operator", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept),
     ManagementGrant:
         table("management grant", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
+    BackupSchedule: table("backup schedule", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
     Audit: table("entry of the audit trail", FIRST, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Kept)
         .history(),
     RefusedCall:

@@ -179,6 +179,11 @@ impl Services {
         Box::pin(problems::export_metric(self.admin, metrics))
     }
 
+    /// Takes the scheduled backups while this node is the leader, and checks their destination. May be dropped at any time.
+    pub fn schedule_backups(self, metrics: Metrics) -> BoxFuture<'static, ()> {
+        Box::pin(backups::schedule::run(self.admin, metrics))
+    }
+
     /// Wipes the configuration on behalf of the client at `address`, which is not authenticated. Only for `sluice dev`.
     ///
     /// # Errors
@@ -234,6 +239,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
         .add_service(ApisServer::new(admin.clone()))
         .add_service(KeysServer::new(admin.clone()))
         .add_service(BackupsServer::new(admin.clone()))
+        .add_service(sluice_rpc::admin::backup_schedules_server::BackupSchedulesServer::new(admin.clone()))
         .add_service(FleetServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))
         .add_service(ClusterTimeServer::new(admin.clone()))
