@@ -68,8 +68,8 @@ pub(crate) async fn assemble(
     let acme = AcmeManager::new(raft.clone(), fleet.clone(), keys.clone(), identity.node_id.clone(), &metrics);
     let acme = if settings.development { acme.with_local_authority() } else { acme };
     let admin = AdminSettings { node_id: identity.node_id.clone(), keys, certificate_lifetime };
-    let soft_state =
-        SoftState { sessions: Arc::new(sessions), alarm_progress: Arc::new(JudgedAlarms(watch.progress())) };
+    let alarm_progress = Arc::new(JudgedAlarms(watch.progress(), watch.webhook_tester()));
+    let soft_state = SoftState { sessions: Arc::new(sessions), alarm_progress };
     let services = Services::new(raft.clone(), soft_state, admin, &metrics);
     let report = Arc::new(Report::new(raft.clone(), metrics.clone(), fleet.orders(), stops.all_but_peers.clone()));
 
