@@ -94,6 +94,8 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "admin.v1.Backups/Restore",
             "admin.v1.Backups/Rewind",
             "admin.v1.Backups/History",
+            "admin.v1.BackupSchedules/Set",
+            "admin.v1.BackupSchedules/Delete",
             "admin.v1.Cluster/Promote",
             "admin.v1.Cluster/Demote",
             "admin.v1.Cluster/RemoveNode",
