@@ -1,5 +1,8 @@
 //! The `Alarms` service: the state and history of alarms. `sluice-alarm` evaluates them.
 
+mod webhooks;
+
+use futures_util::future::BoxFuture;
 use sluice_model::check::alarm::cloudwatch::unavailable_reason;
 use sluice_plan::{StateView, document::read, error::AdminError, planner::described};
 use sluice_proto::{
@@ -27,6 +30,11 @@ pub trait AlarmProgress: Send + Sync + 'static {
 
     /// Adds webhook delivery errors and retry times to a transition of `alarm`.
     fn complete_transition(&self, alarm: &str, line: &mut AlarmHistoryLine);
+
+    /// Sends a test notification to the alarm's webhooks, from any node, and returns their outcomes.
+    fn send_test(&self, _alarm: String, _time_ms: u64) -> BoxFuture<'_, Vec<AlarmActionLine>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
 }
 
 #[tonic::async_trait]
