@@ -1,4 +1,4 @@
-//! `Apis.Review`: reports what a deployment would change, object by object, and which problems it would have.
+//! `Stages.Review`: reports what a deployment would change, object by object, and which problems it would have.
 
 use std::collections::{BTreeMap, BTreeSet};
 

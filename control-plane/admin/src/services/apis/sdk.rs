@@ -1,4 +1,4 @@
-//! `Apis.GenerateSdk`: generates a client SDK for a deployed stage.
+//! `Stages.GenerateSdk`: generates a client SDK for a deployed stage.
 
 use serde_json::{Value, json};
 use sluice_plan::error::{AdminError, Reason};
