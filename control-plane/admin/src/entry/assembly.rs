@@ -13,8 +13,8 @@ use sluice_rpc::{
         cluster_client::ClusterClient, cluster_server::ClusterServer, cluster_time_server::ClusterTimeServer,
         config_server::ConfigServer, console_server::ConsoleServer, fleet_server::FleetServer,
         functions_server::FunctionsServer, grants_server::GrantsServer, iam_server::IamServer, keys_server::KeysServer,
-        operators_server::OperatorsServer, problems_server::ProblemsServer, usage_server::UsageServer,
-        vpc_links_server::VpcLinksServer,
+        operators_server::OperatorsServer, problems_server::ProblemsServer, stages_server::StagesServer,
+        usage_server::UsageServer, vpc_links_server::VpcLinksServer,
     },
     portal::developers_server::DevelopersServer,
     raft::peer_server::PeerServer,
@@ -236,6 +236,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
     routes
         .add_service(config)
         .add_service(ConsoleServer::new(admin.clone()))
+        .add_service(StagesServer::new(admin.clone()))
         .add_service(ApisServer::new(admin.clone()))
         .add_service(KeysServer::new(admin.clone()))
         .add_service(BackupsServer::new(admin.clone()))
