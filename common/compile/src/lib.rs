@@ -13,6 +13,7 @@
 //! | `hash`, `input` | the 128-bit hash; the encoded rows and entries to compile |
 //! | `routing` | HTTP methods, resource paths and the route index |
 //! | `throttle` | rate limits and the IDs of their token buckets |
+//! | `team` | the limits of teams, and the owners of objects |
 //! | `expression` | mapping expressions, `$context`, stage variables and URI templates |
 //! | `schema` | JSON Schema validation of request bodies |
 //! | `integration` | HTTP, Lambda, AWS service, aggregate and mock integrations, and their mappings |
@@ -41,6 +42,7 @@ mod routing;
 mod schema;
 mod snapshot;
 mod stage;
+mod team;
 mod throttle;
 mod usage;
 mod web_acls;
@@ -137,6 +139,7 @@ pub use stage::{
     redacted_names::RedactedNames,
     web_socket_limits::WebSocketLimits,
 };
+pub use team::{CompiledTeam, Teams};
 pub use throttle::{Throttle, ThrottleId};
 pub use usage::{
     api_key::{KeyEntry, KeyId, PlanList},

@@ -3,6 +3,7 @@
 pub(crate) mod acme;
 pub(crate) mod build;
 pub(crate) mod catch_panic;
+mod changes;
 mod cloud_map;
 pub(crate) mod connection_access;
 pub(crate) mod map_rows;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use ahash::AHashMap;
 use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
+use sluice_proto::raft::Table;
 
 use crate::{
     auth::iam::Identities,
@@ -22,6 +24,7 @@ use crate::{
     },
     portal::Portals,
     stage::{CompiledStage, callees::Callees, redacted_names::RedactedNames},
+    team::Teams,
     throttle::{Throttle, ThrottleId},
     usage::{
         api_key::{KeyEntry, KeyId, KeyTable},
@@ -48,6 +51,8 @@ pub struct Snapshot {
     pub web_acls: WebAcls,
     /// The IAM identities.
     pub identities: Identities,
+    /// The teams and their objects.
+    pub teams: Teams,
     /// The account-level throttle.
     pub account: Option<Throttle>,
     /// The names to redact in the execution logs of all stages.
@@ -88,6 +93,7 @@ impl Snapshot {
             callees: Callees::default(),
             web_acls: WebAcls::default(),
             identities: Identities::default(),
+            teams: Teams::default(),
             account: None,
             redacted_names: RedactedNames::default(),
             acme_challenges: acme::AcmeChallenges::default(),
@@ -134,6 +140,26 @@ impl Snapshot {
     /// Returns the credentials for AWS services.
     pub fn credentials(&self) -> &Credentials {
         &self.callees.credentials
+    }
+
+    /// Returns the credentials that a function can use. In a cluster with teams, a function that is not in this snapshot has none, because
+    /// its team is not known.
+    pub fn function_credentials(&self, name: &str) -> Credentials {
+        if self.teams.is_empty() || self.has_function(name) {
+            self.callees.credentials.in_scope(self.teams.scope(Table::Function, name))
+        } else {
+            Credentials::default()
+        }
+    }
+
+    /// Returns whether a function exists.
+    pub fn has_function(&self, name: &str) -> bool {
+        self.callees.functions.contains(name)
+    }
+
+    /// Returns whether a VPC link exists.
+    pub fn has_link(&self, id: &str) -> bool {
+        self.callees.links.contains(id)
     }
 
     /// Returns the cluster's account ID and region.

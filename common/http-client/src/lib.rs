@@ -3,6 +3,9 @@
 //! Each request has its own connection, which closes when the future completes or is dropped. Redirects are not
 //! followed. The caller sets the timeout.
 
+pub mod cluster_ports;
+pub mod egress;
+
 use std::{
     error::Error as _,
     io,
@@ -112,7 +115,7 @@ impl HttpClient {
         let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
         let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
-        let tcp = TcpStream::connect((host.as_str(), port)).await.map_err(HttpError::Connect)?;
+        let tcp = egress::connect(&host, port).await.map_err(HttpError::Connect)?;
         tcp.set_nodelay(true).map_err(HttpError::Connect)?;
         if !is_tls {
             return Ok(Either::Left(tcp));

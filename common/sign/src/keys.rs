@@ -16,6 +16,7 @@ use std::{
 use reqsign_aws_v4::Credential;
 use reqsign_core::{Context, ProvideCredentialDyn as _};
 use sluice_compile::{AccessKey, AccessKeySource, CompiledCredential, Signing};
+use sluice_http_client::egress;
 use tokio::{
     runtime::Handle,
     sync::watch,
@@ -128,8 +129,11 @@ impl Keys {
         let sources = source::of(signing, &self.context);
         let (name, is_used) = (kept.credential.name.clone(), Arc::clone(&kept.is_used));
         let refreshed = refresh(sources, self.context.clone(), self.schedule, name, is_used, sender);
+        // Only admins can choose another source, which may need a link-local address.
+        let network =
+            kept.credential.network_policy().filter(|_| matches!(kept.credential.source, AccessKeySource::Here(_)));
         // The task ends when its entry is replaced, its key goes unused, or the node stops.
-        self.runtime.spawn(refreshed);
+        self.runtime.spawn(egress::restrict(network, refreshed));
         all.insert(kept.credential.name.clone(), kept.clone());
         kept
     }

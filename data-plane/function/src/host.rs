@@ -5,10 +5,13 @@
 //! The node's process limit is never exceeded. If a call needs a new process at the limit, the longest-idle process is stopped. If none is
 //! idle, a busy function gives up a process to a function that has none. See `process` for the life cycle of one process.
 
+mod team_limit;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use sluice_compile::Teams;
 use sluice_confine::Mechanisms;
 use sluice_model::{Digest, function::LATEST};
 use sluice_pipeline::{LineSink, Outcome, SnapshotSource};
@@ -75,6 +78,9 @@ pub struct Host {
     running: usize,
     /// Whether the host is waiting for a process to exit, so that another one can start within the node's process limit.
     makes_room: bool,
+    teams: Teams,
+    /// For each team, the function whose process is being stopped because of the team's limit.
+    team_evictions: HashMap<Arc<str>, Digest>,
     counts: Gauge,
     throttled: Counter,
     crowded: Counter,
@@ -112,6 +118,8 @@ impl Host {
             processes: JoinSet::new(),
             running: 0,
             makes_room: false,
+            teams: Teams::default(),
+            team_evictions: HashMap::new(),
             counts: metrics.gauge(&metric::FUNCTION_PROCESSES, &[]),
             throttled: throttled.clone(),
             crowded: metrics.counter(&metric::BOUNDS_HIT, &[bound::FUNCTIONS]),
@@ -183,6 +191,7 @@ impl Host {
                 Some(call) = self.calls.recv() => {
                     if !self.pools.contains_key(&call.function.digest) {
                         self.isolation.update_directories(&*source);
+                        self.update_teams(&*source);
                     }
                     self.take(call);
                 }
@@ -269,6 +278,9 @@ impl Host {
             functions.find(|function| function.document.function_name == name && &*function.version == LATEST).cloned()
         };
         for (function, queued) in self.queue.start(current, Instant::now()) {
+            if !self.pools.contains_key(&function.digest) {
+                self.update_teams(source);
+            }
             let (reply, outcome) = oneshot::channel();
             self.take(Call { function, event: queued.accepted.event.clone(), reply });
             self.attempts.spawn(async move { (queued, outcome_of(outcome).await) });
@@ -277,8 +289,14 @@ impl Host {
 
     fn take(&mut self, call: Call) {
         let digest = call.function.digest;
-        let pool = self.pools.entry(digest).or_insert_with(|| Pool::new(Arc::clone(&call.function)));
-        if let Some(refused) = pool.take(call) {
+        let pool = self.pools.entry(digest).or_insert_with(|| {
+            let mut pool = Pool::new(Arc::clone(&call.function));
+            pool.team = team_limit::limited_team(&self.teams, &pool);
+            pool
+        });
+        let is_disabled = pool.team.as_ref().is_some_and(|team| team.processes_max == Some(0));
+        let rejected = if is_disabled { Some(call) } else { pool.take(call) };
+        if let Some(refused) = rejected {
             self.throttled.increment(1);
             drop(refused.reply.send(Outcome::Throttled));
         }
@@ -289,13 +307,18 @@ impl Host {
         let now = Instant::now();
         // At the process limit, other functions may be waiting for a process to exit or become idle.
         let was_full = self.running >= self.settings.processes_max;
+        let full_team = self.full_team(digest);
         if matches!(news, News::Ended | News::Failed(_)) {
+            self.team_evictions.retain(|_, evicted| *evicted != digest);
             (self.running, self.makes_room) = (self.running - 1, false);
             self.counts.set(self.running as f64);
         }
         let may_be_given_up = matches!(news, News::Ready(_)) && was_full && !self.makes_room;
-        let is_given_up = may_be_given_up && self.pools.values_mut().any(|pool| pool.claims_process(now));
+        let is_given_up = may_be_given_up && self.is_process_claimed(now);
         self.makes_room |= is_given_up;
+        let is_given_up = is_given_up
+            || (matches!(news, News::Ready(_))
+                && full_team.as_ref().is_some_and(|team| self.yields_to_team(digest, team, now)));
         let pool = self.pools.get_mut(&digest).expect("a pool stays for as long as it has a process");
         match news {
             News::Began(give) => pool.began(give, now),
@@ -312,7 +335,7 @@ impl Host {
                 pool.failed(failure, now);
             }
         }
-        if !was_full {
+        if !was_full && full_team.is_none() {
             return self.start_wanted(digest);
         }
         let wanting = self.pools.iter().filter(|(_, pool)| pool.wants_process(now));
@@ -324,12 +347,13 @@ impl Host {
     /// Starts the processes that a function needs, up to the node's process limit.
     fn start_wanted(&mut self, digest: Digest) {
         let now = Instant::now();
-        while let Some(pool) = self.pools.get_mut(&digest).filter(|pool| pool.wants_process(now)) {
+        while let Some(pool) = self.pools.get(&digest).filter(|pool| pool.wants_process(now)) {
             // Calls wait here, so that a slow download holds none of the node's processes.
             let missing = pool.archives().filter(|archive| !self.archives.demand(archive, now)).count();
-            if missing > 0 {
+            if missing > 0 || self.waits_for_team(digest, now) {
                 return;
             }
+            let Some(pool) = self.pools.get_mut(&digest) else { return };
             if self.running >= self.settings.processes_max {
                 self.crowded.increment(1);
                 // Evict a process only for a waiting call, not for provisioned concurrency: the victim may be provisioned too.
@@ -388,6 +412,8 @@ impl Host {
         for (digest, function) in &current {
             self.pools.entry(*digest).or_insert_with(|| Pool::new(Arc::clone(*function)));
         }
+        self.update_teams(source);
+        self.trim_teams();
         // A replaced function starts a process only for a call that still waits.
         let wanting = self.pools.iter().filter(|(digest, pool)| current.contains_key(*digest) || pool.is_called());
         for digest in wanting.map(|(digest, _)| *digest).collect::<Vec<_>>() {

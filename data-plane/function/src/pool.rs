@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use sluice_compile::LocalFunction;
+use sluice_compile::{CompiledTeam, LocalFunction};
 use sluice_model::{function::all_code, limits};
 use sluice_pipeline::{LocalEvent, Outcome};
 use sluice_proto::model::Function;
@@ -44,13 +44,15 @@ pub(crate) struct Installed {
 #[derive(Debug)]
 pub(crate) struct Pool {
     pub(crate) installed: Arc<Installed>,
+    /// The function's team, if it has a process limit.
+    pub(crate) team: Option<Arc<CompiledTeam>>,
     /// Idle processes, longest idle first.
     idle: Vec<Idle>,
     waiting: VecDeque<Call>,
     /// The number of processes that are still initializing.
     starting: usize,
     /// The total number of processes, including those that are initializing or idle.
-    running: usize,
+    pub(crate) running: usize,
     rests_until: Option<Instant>,
     /// When this function, which has no process, began waiting for a slot under the node's process limit.
     crowded_since: Option<Instant>,
@@ -67,7 +69,7 @@ impl Pool {
     pub(crate) fn new(function: Arc<LocalFunction>) -> Self {
         let installed = Arc::new(Installed { function, code: OnceCell::new() });
         let (idle, waiting) = (Vec::new(), VecDeque::new());
-        Self { installed, idle, waiting, starting: 0, running: 0, rests_until: None, crowded_since: None }
+        Self { installed, team: None, idle, waiting, starting: 0, running: 0, rests_until: None, crowded_since: None }
     }
 
     /// Assigns `call` to an idle process or queues it. Returns the call if the queue is full.

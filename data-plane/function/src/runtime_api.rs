@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use sluice_http_client::cluster_ports::LoopbackPortGuard;
 use sluice_pipeline::Outcome;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -117,6 +118,8 @@ async fn serve(
     telling: watch::Sender<Connections>,
     streams: Arc<ResponseStreams>,
 ) {
+    // A team's integration must not receive another function's events.
+    let _excluded = listener.local_addr().map(|address| LoopbackPortGuard::new(address.port()));
     let asking = Arc::new(asking);
     let mut connections = JoinSet::new();
     loop {

@@ -87,8 +87,14 @@ impl Watched {
 
     async fn probe(&self, checked: &mut Checked) {
         let Shared { prober, turns, passed, failed, .. } = &self.shared;
-        let _turns = (self.turns.acquire().await, turns.acquire().await);
-        let outcome = prober.probe(&self.check, &self.target, checked.address).await;
+        let Ok(mut outcome) = timeout(self.check.timeout, prober.check_network(&self.link_id, checked.address)).await
+        else {
+            return;
+        };
+        if outcome.is_ok() {
+            let _turns = (self.turns.acquire().await, turns.acquire().await);
+            outcome = prober.probe(&self.check, &self.target, checked.address).await;
+        }
         if outcome.is_ok() { passed } else { failed }.increment(1);
         let before = checked.state;
         checked.take(outcome, &self.check);

@@ -6,6 +6,7 @@ use std::time::Instant;
 use http::header::HeaderMap;
 use http::{HeaderValue, Method, StatusCode};
 use sluice_compile::{CompiledCertificate, HttpProxy, ValueSource};
+use sluice_model::network::NetworkPolicy;
 
 use crate::body::request::RequestBody;
 use crate::body::response::Body;
@@ -89,6 +90,11 @@ pub trait Values: std::fmt::Debug {
 
     /// Returns the certificate that the request's stage presents to HTTPS backends.
     fn client_certificate(&self) -> Option<&Arc<CompiledCertificate>> {
+        None
+    }
+
+    /// Returns the network limits of the request's team.
+    fn network_policy(&self) -> Option<&Arc<NetworkPolicy>> {
         None
     }
 }

@@ -34,7 +34,7 @@ pub enum FaultKind {
     NoRoom,
     /// This core already has as many upstream connections as its settings allow.
     Exhausted,
-    /// The integration URI is invalid after variable substitution.
+    /// The integration URI is invalid after variable substitution, or its address is outside the team's networks.
     BadTarget,
     /// There is no access key to sign the call with.
     Unsigned,

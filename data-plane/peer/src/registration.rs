@@ -8,6 +8,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use sluice_cache::{Cache, Key};
+use sluice_http_client::cluster_ports::{self, AddressSource};
 use sluice_identity::{Channel, Dialer, NodeRole, Purpose};
 use sluice_proto::peer::{DataNode, RegisterRequest, Registered};
 use sluice_rpc::peer::directory_client::DirectoryClient;
@@ -94,6 +95,7 @@ impl Registration {
         update_list(&mut self.listed, registered);
         let all: Vec<DataNode> = self.listed.values().cloned().collect();
         self.connections.update(Some(&all));
+        cluster_ports::set(AddressSource::PeerDirectory, all.iter().map(|node| node.address.clone()).collect());
         let location = self.edge_location.as_deref().unwrap_or_default();
         let (nodes, remote_nodes) = all.into_iter().partition(|node| node.edge_location == location);
         let before = self.members.load_full();

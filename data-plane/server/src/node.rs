@@ -112,6 +112,7 @@ impl DataNode {
             let settings = options.settings.clone();
             let sockets = Sockets::bind(&settings).await?;
             let port = peers::port(&settings).await?;
+            sockets.exclude_from_teams(port.local_address());
             let metrics = Metrics::new();
             // Validate before joining, because a join token works only once.
             let preflight = Preflight::run(&settings, &metrics)?;
@@ -148,7 +149,7 @@ impl DataNode {
             None => NodeLimits::Alone(buckets),
         };
         let discovery = CloudMap::new(Handle::current(), &preflight.upstream_tls);
-        let prober = Prober::new(&preflight.upstream_tls).with_cloud_map(discovery.clone());
+        let prober = prober(&preflight, discovery.clone(), configuration.source());
         let (health, unhealthy) = Health::new(configuration.leader(), prober, &metrics);
         let (functions, host) = functions::of(&options, &configuration.health(), &metrics)?.unzip();
         let settings = options.settings;
@@ -280,6 +281,11 @@ impl DataNode {
         self.tasks.wait().await;
         info!("data node stopped");
     }
+}
+
+fn prober(preflight: &Preflight, cloud_map: CloudMap, source: Arc<dyn SnapshotSource>) -> Prober {
+    let prober = Prober::new(&preflight.upstream_tls).with_cloud_map(cloud_map);
+    prober.with_configuration(move || source.load().map(|served| served.snapshot))
 }
 
 /// The configuration source, limits, cache, telemetry sinks and other services from which [`Shared`] is built.

@@ -2,7 +2,7 @@
 //!
 //! AWS, "Control access to a REST API with IAM permissions". Without credentials, the gateway calls as the service
 //! `apigateway.amazonaws.com` and the function's resource policy must allow it. With a role, the role's policies or the
-//! resource policy must allow the role, and neither may deny it.
+//! resource policy must allow the role, and neither may deny it. Across teams, both must allow it.
 
 use std::borrow::Cow;
 
@@ -12,6 +12,7 @@ use sluice_policy::{Asked, Facts, Verdict};
 use crate::{
     auth::iam::{Identities, Identity},
     integration::function::policy::InvokePermission,
+    team::crosses_teams,
 };
 
 const ACTION: &str = "lambda:InvokeFunction";
@@ -79,7 +80,7 @@ impl Identities {
         permission: &InvokePermission,
         source: &InvocationSource<'_>,
     ) -> Result<(), String> {
-        let InvokePermission { invoked_arn, resource, credentials } = permission;
+        let InvokePermission { invoked_arn, resource, credentials, api_team, function_team } = permission;
         let identity = match credentials.as_deref() {
             None => None,
             Some(arn) if arn.ends_with(CALLER_CREDENTIALS) && resource.is_none() => return Ok(()),
@@ -88,7 +89,8 @@ impl Identities {
             })?),
             Some(arn) => {
                 let name = arn.rsplit('/').next().unwrap_or_default();
-                match (self.role(name), self.is_assumable(name, &InvocationFacts { source, identity: None })) {
+let role = self.role(name, api_team.as_deref());
+match (role, role.and_then(|_| self.is_assumable(name, &InvocationFacts { source, identity: None }))) {
                     // Imported APIs name roles that exist only on AWS, and roles of release 0.1.0 have no trust policy.
                     (_, None) if resource.is_none() => return Ok(()),
                     (Some(role), None | Some(true)) => Some(role),
@@ -103,11 +105,23 @@ impl Identities {
             Some(resource.policy.as_ref()?.judge(&Asked { action: ACTION, resource: &resource.arn, facts: &facts }))
         });
         let verdicts = [by_identity, by_resource];
-        if verdicts.contains(&Some(Verdict::Allowed)) && !verdicts.contains(&Some(Verdict::Denied)) {
+        let is_foreign = crosses_teams(api_team.as_deref(), function_team.as_deref())
+            || identity.is_some_and(|identity| identity.is_foreign_to(function_team.as_deref()));
+        let is_allowed = if is_foreign {
+            by_resource == Some(Verdict::Allowed) && by_identity.is_none_or(|verdict| verdict == Verdict::Allowed)
+        } else {
+            verdicts.contains(&Some(Verdict::Allowed)) && !verdicts.contains(&Some(Verdict::Denied))
+        };
+        if is_allowed {
             return Ok(());
         }
         let principal =
             identity.map_or_else(|| format!("{SERVICE} for {}", source.arn()), |identity| identity.arn.to_string());
-        Err(format!("{INVALID_PERMISSIONS}: {principal} is not allowed to invoke {invoked_arn}"))
+        let remedy = if is_foreign {
+            "; the function is outside the team, so its policy must name this API or role"
+        } else {
+            ""
+        };
+        Err(format!("{INVALID_PERMISSIONS}: {principal} is not allowed to invoke {invoked_arn}{remedy}"))
     }
 }

@@ -18,6 +18,7 @@ use crate::{
     auth::authorizer::DEFAULT_ARN_SCOPE,
     input::rows::Rows,
     integration::function::policy::{bind_function_arn, read_trust_policy},
+    team::{Teams, crosses_teams},
 };
 
 /// All IAM identities of a cluster. Cheap to clone.
@@ -44,6 +45,7 @@ pub struct Identity {
     /// The unique ID that distinguishes it from a deleted identity of the same name.
     pub id: Box<str>,
     account: AwsAccount,
+    team: Option<Arc<str>>,
     tags: BTreeMap<String, String>,
     /// The identity's policies. `None` if any cannot be parsed, which denies every request.
     policies: Option<Box<[NamedPolicy]>>,
@@ -84,26 +86,29 @@ impl Identities {
         [Table::Account, Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
 
     /// Reads the identities in `rows`, and decrypts their secrets with `key`.
-    pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
+    pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey, teams: &Teams) -> Self {
         let account = AwsAccount::from_row(rows.get(Table::Account, ACCOUNT_ID.as_bytes()));
         let policies = documents::<IamPolicy>(rows, Table::IamPolicy).filter_map(|document| {
             let policy = read_for_account(&document.policy_document, &account).ok()?;
             Some((document.policy_name.clone(), (document.policy_name.into(), Arc::new(policy))))
         });
         let policies: AHashMap<String, NamedPolicy> = policies.collect();
-        let identity = |arn: String, id: Option<String>, tags, attached: &[String], own: Vec<Option<NamedPolicy>>| {
-            let policies = attached.iter().map(|name| policies.get(name).cloned()).chain(own).collect();
-            Arc::new(Identity {
-                arn: arn.into(),
-                id: id.unwrap_or_default().into(),
-                account: account.clone(),
-                tags,
-                policies,
-            })
-        };
+        let identity =
+            |arn: String, team, id: Option<String>, tags, attached: &[String], own: Vec<Option<NamedPolicy>>| {
+                let policies = attached.iter().map(|name| policies.get(name).cloned()).chain(own).collect();
+                Arc::new(Identity {
+                    arn: arn.into(),
+                    id: id.unwrap_or_default().into(),
+                    account: account.clone(),
+                    team,
+                    tags,
+                    policies,
+                })
+            };
         let users = documents::<IamUser>(rows, Table::IamUser).map(|user| {
             let identity = identity(
                 account.user_arn(&user.user_name),
+                teams.owner_name(Table::IamUser, &user.user_name),
                 user.user_id,
                 user.tags,
                 &user.attached_policies,
@@ -120,8 +125,14 @@ impl Identities {
         });
         let roles = documents::<IamRole>(rows, Table::IamRole).map(|role| {
             let own = inline_and_aws_managed_policies(&role, &account);
-            let identity =
-                identity(account.role_arn(&role.role_name), role.role_id, role.tags, &role.attached_policies, own);
+            let identity = identity(
+                account.role_arn(&role.role_name),
+                teams.owner_name(Table::IamRole, &role.role_name),
+                role.role_id,
+                role.tags,
+                &role.attached_policies,
+                own,
+            );
             (role.role_name.into(), identity)
         });
         Self(Arc::new(IdentityTables {
@@ -136,8 +147,9 @@ impl Identities {
         }))
     }
 
-    pub(crate) fn role(&self, name: &str) -> Option<&Identity> {
-        self.0.roles.get(name).map(|role| &**role)
+    /// Returns a role if it belongs to `team`.
+    pub(crate) fn role(&self, name: &str, team: Option<&str>) -> Option<&Identity> {
+        self.0.roles.get(name).map(|role| &**role).filter(|role| role.team.as_deref() == team)
     }
 
     /// Returns whether the principal in `facts` may assume `role`. Returns `None` if the role has no trust policy.
@@ -185,6 +197,11 @@ impl Identity {
     /// Returns the ID of the cluster's account.
     pub fn account_id(&self) -> &str {
         self.account.id()
+    }
+
+    /// Returns whether a resource of the team `owner` must allow this identity in its own policy, as across AWS accounts.
+    pub fn is_foreign_to(&self, owner: Option<&str>) -> bool {
+        crosses_teams(self.team.as_deref(), owner)
     }
 
     /// Returns the value of a tag. As in IAM, the key's letter case is ignored.
@@ -345,7 +362,7 @@ mod tests {
     #[test]
     fn an_identity_needs_an_allow_and_no_deny() {
         let key = CredentialKey::of(&[1; 32], None);
-        let identities = Identities::of(&rows(&key), &key);
+        let identities = Identities::of(&rows(&key), &key, &Teams::default());
         let verdict = |name: &str, resource: &str| {
             let (secret, signatory) = identities.find(&format!("AKIA{name}"), None, 0).unwrap();
             assert_eq!(secret, format!("secret of {name}"));
@@ -365,7 +382,7 @@ mod tests {
     #[test]
     fn a_session_is_known_by_its_token_until_it_expires_or_its_role_is_another() {
         let key = CredentialKey::of(&[1; 32], None);
-        let identities = Identities::of(&rows(&key), &key);
+        let identities = Identities::of(&rows(&key), &key, &Teams::default());
         let session = IamSession {
             access_key_id: "ASIA1".into(),
             secret_access_key: "secret".into(),

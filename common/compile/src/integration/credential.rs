@@ -13,12 +13,17 @@ use sluice_model::{
     aws_account::{dns_suffix, partition_of},
     check::account::is_region,
     function::role_name,
+    network::NetworkPolicy,
 };
-use sluice_proto::model::{Account, Credential, Function};
+use sluice_proto::{
+    model::{Account, Credential, Function},
+    raft::Table,
+};
 
 use crate::{
     NOT_SUPPORTED_YET,
     expression::stage_variables::{Variables, substitute},
+    team::{ReferenceScope, Teams},
 };
 
 /// The SigV4 settings for the calls of an integration.
@@ -45,6 +50,7 @@ pub struct CompiledCredential {
     endpoints: BTreeMap<String, String>,
     is_for_functions: bool,
     is_default: bool,
+    network: Option<Arc<NetworkPolicy>>,
 }
 
 /// The source of an AWS access key.
@@ -90,6 +96,7 @@ pub struct Credentials {
     /// An unusable credential is `None`, so that its role does not fall back to the default.
     by_name: Arc<BTreeMap<Box<str>, Option<Arc<CompiledCredential>>>>,
     default: Option<Arc<CompiledCredential>>,
+    pub(super) scope: ReferenceScope,
 }
 
 impl fmt::Debug for AccessKey {
@@ -122,6 +129,11 @@ impl CompiledCredential {
     /// Returns all endpoint overrides, by `*`, `SERVICE` or `SERVICE.REGION`.
     pub fn endpoints(&self) -> impl Iterator<Item = (&str, &str)> {
         self.endpoints.iter().map(|(service, url)| (service.as_str(), url.trim_end_matches('/')))
+    }
+
+    /// Returns the network limits of the team that owns the credential, and so chooses its endpoints.
+    pub fn network_policy(&self) -> Option<Arc<NetworkPolicy>> {
+        self.network.clone()
     }
 
     /// Returns whether an admin allows functions to receive the key.
@@ -192,6 +204,7 @@ impl CompiledCredential {
             endpoints: document.endpoints,
             is_for_functions: document.for_functions == Some(true),
             is_default: false,
+            network: None,
         })
     }
 }
@@ -205,29 +218,54 @@ impl Credentials {
 
     /// Like [`Self::of`], with the default credential that the stored `account` document names.
     pub fn open<'a>(documents: impl Iterator<Item = &'a [u8]>, key: &CredentialKey, account: Option<&[u8]>) -> Self {
+        Self::with_teams(documents, key, account, &Teams::default())
+    }
+
+    pub(crate) fn with_teams<'a>(
+        documents: impl Iterator<Item = &'a [u8]>,
+        key: &CredentialKey,
+        account: Option<&[u8]>,
+        teams: &Teams,
+    ) -> Self {
         let default = account.and_then(|bytes| Account::decode(bytes).ok()?.default_credential);
         let credentials = documents.filter_map(|bytes| Credential::decode(bytes).ok()).map(|document| {
             let is_default = default.as_ref() == Some(&document.name);
             let name = Box::<str>::from(document.name.as_str());
+            let network = teams.owner(Table::Credential, &name).map(|team| Arc::clone(&team.network));
             let opened = key.with_open_secrets(document).filter(|one| one.level <= sluice_model::LEVEL);
             (
                 name,
-                opened.and_then(CompiledCredential::of).map(|one| Arc::new(CompiledCredential { is_default, ..one })),
+                opened
+                    .and_then(CompiledCredential::of)
+                    .map(|one| Arc::new(CompiledCredential { is_default, network, ..one })),
             )
         });
         let by_name: BTreeMap<_, _> = credentials.collect();
         let default = default.and_then(|name| by_name.get(name.as_str())?.clone());
-        Self { by_name: Arc::new(by_name), default }
+        Self { by_name: Arc::new(by_name), default, scope: ReferenceScope::without_team(teams) }
+    }
+
+    pub(crate) fn in_scope(&self, scope: ReferenceScope) -> Self {
+        Self { scope, ..self.clone() }
+    }
+
+    /// Returns the credentials that the owner of an object can use.
+    pub(super) fn for_owner(&self, table: Table, id: &str) -> Self {
+        self.in_scope(self.scope.teams.scope(table, id))
+    }
+
+    fn visible(&self, name: &str) -> Option<Option<Arc<CompiledCredential>>> {
+        self.by_name.get(name).filter(|_| self.scope.includes(Table::Credential, name)).cloned()
     }
 
     /// Returns the credential of this name.
     pub fn get(&self, name: &str) -> Option<Arc<CompiledCredential>> {
-        self.by_name.get(name)?.clone()
+        self.visible(name)?
     }
 
     /// Returns the credential with the role's name, or else the default.
     pub fn for_role(&self, role: &str) -> Option<Arc<CompiledCredential>> {
-        self.by_name.get(role).unwrap_or(&self.default).clone()
+        self.visible(role).unwrap_or_else(|| self.default.clone().filter(|_| self.scope.includes_default_credential()))
     }
 
     /// Returns the credential of a function's role, or else the default. The caller must check [`CompiledCredential::is_for_functions`].

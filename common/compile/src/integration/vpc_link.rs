@@ -19,12 +19,16 @@ use sluice_model::{
         load_balancer::{is_mappable, lookup_keys},
     },
 };
-use sluice_proto::model::{CloudMapSettings, Integration, Stage, VpcLink};
+use sluice_proto::{
+    model::{CloudMapSettings, Integration, Stage, VpcLink},
+    raft::Table,
+};
 
 use self::cloud_map::{CloudMapAccess, credential_name};
 use crate::{
     expression::stage_variables::{Variables, substitute},
     integration::credential::Credentials,
+    team::ReferenceScope,
 };
 
 const UNMAPPED: &str = "vpc-link-unmapped";
@@ -45,7 +49,7 @@ pub struct CompiledVpcLink {
 
 /// All VPC links of a cluster. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct VpcLinks(Arc<Links>);
+pub struct VpcLinks(Arc<Links>, ReferenceScope);
 
 #[derive(Debug, Clone, Default)]
 struct Links {
@@ -97,14 +101,27 @@ impl VpcLinks {
             let cloud_map = link.cloud_map.unwrap_or_default();
             links.by_id.insert(id, Link { pool, load_balancer_arns: link.load_balancer_arns, cloud_map });
         }
-        Self(Arc::new(links))
+        Self(Arc::new(links), ReferenceScope::default())
+    }
+
+    pub(crate) fn in_scope(&self, scope: ReferenceScope) -> Self {
+        Self(Arc::clone(&self.0), scope)
+    }
+
+    pub(crate) fn contains(&self, id: &str) -> bool {
+        self.0.by_id.contains_key(id)
+    }
+
+    fn visible(&self, id: &str) -> Option<&Link> {
+        self.0.by_id.get(id).filter(|_| self.1.includes(Table::VpcLink, id))
     }
 
     /// Gives each link the credential that signs its Cloud Map calls.
     #[must_use]
     pub fn with_cloud_map(mut self, credentials: &Credentials, account: &AwsAccount) -> Self {
         for link in Arc::make_mut(&mut self.0).by_id.values_mut() {
-            let access = CloudMapAccess::new(&link.cloud_map, credentials, account);
+            let access =
+                CloudMapAccess::new(&link.cloud_map, &credentials.for_owner(Table::VpcLink, &link.pool.id), account);
             Arc::make_mut(&mut link.pool).cloud_map = access.map(Arc::new);
         }
         self
@@ -119,7 +136,7 @@ impl VpcLinks {
     /// then the link's load balancer.
     pub(crate) fn select(&self, destination: &Destination, port: u16) -> Result<Arc<CompiledVpcLink>, Diagnostic> {
         let (id, target_arn) = (&destination.link_id, destination.target_arn.as_deref());
-        let link = self.0.by_id.get(id.as_str()).ok_or_else(|| {
+        let link = self.visible(id).ok_or_else(|| {
             let hint = "create it with this ID: `sluice vpc-link create NAME --id ID --target HOST:PORT`";
             Diagnostic::error("vpc-link-missing", AT, format!("the VPC link {id:?} does not exist")).hint(hint)
         })?;
@@ -160,8 +177,7 @@ impl VpcLinks {
     }
 
     fn mapped(&self, arn: &str, port: u16) -> Option<&Link> {
-        let id = lookup_keys(arn, port).iter().find_map(|key| self.0.mapped.get(key))?;
-        self.0.by_id.get(id)
+        lookup_keys(arn, port).iter().find_map(|key| self.visible(self.0.mapped.get(key)?))
     }
 }
 

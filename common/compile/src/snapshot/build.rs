@@ -4,7 +4,7 @@
 //! previous version stays in service. Unchanged data is shared with the previous snapshot. The caller must catch panics
 //! from plans and keys, with [`caught`].
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use ahash::AHashMap;
 use prost::Message;
@@ -27,11 +27,16 @@ use crate::{
     auth::iam::Identities,
     domain::Domains,
     input::rows::{Changed, RowChange, Rows},
-    integration::function::FunctionNames,
     portal::Portals,
     schema::ModelTable,
-    snapshot::{ApiUnit, Snapshot, StageUnit, acme::AcmeChallenges, catch_panic::caught},
+    snapshot::{
+        ApiUnit, Snapshot, StageUnit,
+        acme::AcmeChallenges,
+        catch_panic::caught,
+        changes::{ChangedCallees, touched_apis},
+    },
     stage::{CompiledStage, Staging, callees::Callees, redacted_names::RedactedNames, reuse::Reuse, web_acl_id},
+    team::{Teams, reassigned},
     throttle::Throttle,
     usage::{
         api_key::{KeyChange, KeyReader, KeyTable, hash_of_row},
@@ -76,11 +81,13 @@ fn compile_all(
     previous: Option<&Snapshot>,
 ) -> Snapshot {
     let keys = KeyTable::of(rows.rows(Table::KeyView).map(|(_, row)| row));
-    let callees = Callees::of(rows, credentials);
+    let teams = Teams::from_rows(rows);
+    let callees = Callees::of(rows, credentials, &teams);
     let (account, redacted_names) = account(rows);
     let stages = stages_by_api(rows, |_| true);
     let compiled = stages.into_iter().map(|(api_id, stages)| {
         let before = previous.and_then(|previous| previous.apis.get(&*api_id));
+        let callees = callees.for_api(&teams, &api_id);
         let unit =
             compile_api(rows, (credentials, &callees), &api_id, &stages, before.map(|unit| &**unit), Reuse::Unlinked);
         (api_id, Arc::new(unit))
@@ -94,7 +101,8 @@ fn compile_all(
         plans: rows.rows(Table::Plan).filter_map(|(key, row)| plan(key, row)).collect(),
         web_acls: WebAcls::from_rows(rows, &callees.account),
         callees,
-        identities: Identities::of(rows, credentials),
+        identities: Identities::of(rows, credentials, &teams),
+        teams,
         account,
         redacted_names,
         acme_challenges: AcmeChallenges::from_rows(rows),
@@ -108,6 +116,7 @@ fn compile_changes(
     changes: &[RowChange],
     previous: &Snapshot,
 ) -> Snapshot {
+    let teams = previous.teams.with_changes(rows, changes);
     let changed = ChangedCallees::new(changes);
     let mut touched = touched_apis(changes, &changed, previous);
     let (callees, reuse) = match &changed {
@@ -115,7 +124,7 @@ fn compile_changes(
         ChangedCallees::Functions(names) => {
             (previous.callees.with_functions(rows, credentials, names), Reuse::Unlinked)
         }
-        ChangedCallees::Any => (Callees::of(rows, credentials), Reuse::Unlinked),
+        ChangedCallees::Any => (Callees::of(rows, credentials, &teams), Reuse::Unlinked),
     };
     if callees.account != previous.callees.account {
         // Every stage has the account ID in its `$context`.
@@ -129,6 +138,7 @@ fn compile_changes(
                 Some(stages) => {
                     let api_id: Arc<str> = api_id.into();
                     let before = previous.apis.get(&api_id).map(|unit| &**unit);
+                    let callees = callees.for_api(&teams, &api_id);
                     let unit = compile_api(rows, (credentials, &callees), &api_id, &stages, before, reuse);
                     apis.insert(api_id, Arc::new(unit));
                 }
@@ -146,9 +156,10 @@ fn compile_changes(
         };
     }
     let keys = changed_keys(rows, changes, &previous.keys);
-    let is_of_identity = |change: &RowChange| Identities::TABLES.contains(&change.table);
+    let is_of_identity =
+        |change: &RowChange| Identities::TABLES.contains(&reassigned(change).map_or(change.table, |(table, _)| table));
     let identities = match changes.iter().any(is_of_identity) {
-        true => Identities::of(rows, credentials),
+        true => Identities::of(rows, credentials, &teams),
         false => previous.identities.clone(),
     };
     let (account, redacted_names) = account(rows);
@@ -170,34 +181,10 @@ fn compile_changes(
         plans,
         callees,
         identities,
+        teams,
         account,
         redacted_names,
         acme_challenges,
-    }
-}
-
-/// The changes to the cluster-wide resources that stages refer to.
-enum ChangedCallees {
-    Nothing,
-    Functions(FunctionNames),
-    Any,
-}
-
-impl ChangedCallees {
-    fn new(changes: &[RowChange]) -> Self {
-        let mut names = FunctionNames::new();
-        for change in changes {
-            match change.table {
-                Table::Function => {
-                    names.insert(String::from_utf8_lossy(&change.key).into());
-                }
-                // The account holds the custom issuers of user pools, and a setting holds the key that opens secrets.
-                Table::Account | Table::Setting => return Self::Any,
-                table if Callees::TABLES.contains(&table) => return Self::Any,
-                _ => {}
-            }
-        }
-        if names.is_empty() { Self::Nothing } else { Self::Functions(names) }
     }
 }
 
@@ -220,33 +207,6 @@ fn changed_keys(rows: &dyn Rows, changes: &[RowChange], previous: &KeyTable) -> 
     });
     let changes = changes.collect();
     previous.with(changes, reader)
-}
-
-/// Returns the IDs of the APIs to recompile after these changes. Broken APIs are retried when deployment data changes, because they may
-/// have been missing that data.
-fn touched_apis(changes: &[RowChange], callees: &ChangedCallees, previous: &Snapshot) -> BTreeSet<String> {
-    let mut touched = BTreeSet::new();
-    for change in changes.iter().filter(|change| matches!(change.table, Table::Stage | Table::Deployment)) {
-        if let Some((api_id, _)) = std::str::from_utf8(&change.key).ok().and_then(|key| key.split_once('/')) {
-            touched.insert(api_id.to_owned());
-        }
-    }
-    if changes.iter().any(|change| matches!(change.table, Table::Part | Table::Content)) {
-        let broken = previous.apis.iter().filter(|(_, unit)| unit.stages().any(|(_, stage)| stage.broken.is_some()));
-        touched.extend(broken.map(|(api_id, _)| api_id.to_string()));
-    }
-    let is_affected = |unit: &ApiUnit| match callees {
-        ChangedCallees::Nothing => false,
-        ChangedCallees::Functions(names) => !unit.functions.is_disjoint(names),
-        ChangedCallees::Any => {
-            unit.stages().filter_map(|(_, stage)| stage.serving.as_ref()).any(|stage| stage.is_linked())
-        }
-    };
-    if !matches!(callees, ChangedCallees::Nothing) {
-        let affected = previous.apis.iter().filter(|(_, unit)| is_affected(unit));
-        touched.extend(affected.map(|(api_id, _)| api_id.to_string()));
-    }
-    touched
 }
 
 type StageRows = Vec<(String, Result<Stage, prost::DecodeError>)>;
@@ -274,7 +234,6 @@ fn compile_api(
     previous: Option<&ApiUnit>,
     reuse: Reuse,
 ) -> ApiUnit {
-    let callees = &Callees { functions: callees.functions.recording(), ..callees.clone() };
     let mut deployments =
         Deployments { rows, credentials, account: &callees.account, api_id, previous, compiled: AHashMap::new() };
     let compiled = stages.iter().map(|(name, stage)| {

@@ -7,6 +7,7 @@ use sluice_policy::{Asked, Facts, Verdict};
 use crate::{
     snapshot::Snapshot,
     stage::{CompiledIntegration, CompiledStage},
+    team::crosses_teams,
 };
 
 /// The IAM action of all `@connections` requests.
@@ -36,7 +37,7 @@ impl Facts for FunctionFacts<'_> {
 
 impl Snapshot {
     /// Returns whether a Lambda function may call the stage's `@connections` API. The stage's own integrations may do so unless their role
-    /// denies it. Other functions need an explicit allow.
+    /// denies it. Other functions need an explicit allow, which does not reach beyond their team.
     ///
     /// `method` is the HTTP method, and `now` is in Unix seconds.
     pub fn function_may_manage_connections(
@@ -46,7 +47,9 @@ impl Snapshot {
         method: &str,
         now: u64,
     ) -> bool {
-        let role = self.callees.functions.role_name(function).and_then(|name| self.identities.role(name));
+        let team = self.teams.function_owner(function).map(|team| &*team.name);
+        let is_foreign = crosses_teams(team, self.teams.api_owner(&stage.api_id).map(|team| &*team.name));
+        let role = self.callees.functions.role_name(function).and_then(|name| self.identities.role(name, team));
         let verdict = role.map_or(Verdict::Silent, |role| {
             let facts = FunctionFacts { role_arn: &role.arn, now };
             role.judge(&Asked { action: MANAGE_CONNECTIONS, resource: &connections_arn(stage, method), facts: &facts })
@@ -58,9 +61,11 @@ impl Snapshot {
             _ => false,
         };
         match verdict {
-            Verdict::Allowed => true,
+            Verdict::Allowed if !is_foreign => true,
             Verdict::Denied => false,
-            Verdict::Silent => stage.main.methods.iter().any(|method| is_function(&method.integration)),
+            Verdict::Allowed | Verdict::Silent => {
+                stage.main.methods.iter().any(|method| is_function(&method.integration))
+            }
         }
     }
 }

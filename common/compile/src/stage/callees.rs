@@ -26,6 +26,7 @@ use crate::{
         service,
         vpc_link::{self, VpcLinks},
     },
+    team::Teams,
 };
 
 /// The cluster-wide resources that stages refer to. Cheap to clone.
@@ -52,16 +53,29 @@ impl Callees {
         ClusterResources { functions, credentials, pools, account }
     }
 
-    pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey) -> Self {
+    pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey, teams: &Teams) -> Self {
         let account_row = rows.get(Table::Account, ACCOUNT_ID.as_bytes());
         let account = AwsAccount::from_row(account_row);
-        let credentials = Credentials::open(rows.rows(Table::Credential).map(|(_, row)| row), key, account_row);
+        let credentials =
+            Credentials::with_teams(rows.rows(Table::Credential).map(|(_, row)| row), key, account_row, teams);
         Self {
             links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)).with_cloud_map(&credentials, &account),
             functions: Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account),
             pools: UserPools::of(account_row),
             credentials,
             account,
+        }
+    }
+
+    /// Returns the resources that an API can use. The copy records which functions are looked up.
+    pub(crate) fn for_api(&self, teams: &Teams, api_id: &str) -> Self {
+        let scope = teams.scope(Table::RestApi, api_id);
+        Self {
+            links: self.links.in_scope(scope.clone()),
+            functions: self.functions.recording(),
+            credentials: self.credentials.in_scope(scope),
+            pools: self.pools.clone(),
+            account: self.account.clone(),
         }
     }
 

@@ -82,7 +82,11 @@ impl RoleKeys {
 
     /// Returns the function's variables. Waits only for the first key of a credential, up to the signer's timeout.
     pub(crate) async fn environment(&self, function: &LocalFunction) -> RoleEnvironment {
-        let credentials = self.source.load().map(|served| served.snapshot.credentials().clone()).unwrap_or_default();
+        let credentials = self
+            .source
+            .load()
+            .map(|served| served.snapshot.function_credentials(&function.document.function_name))
+            .unwrap_or_default();
         let needs_key = !has_own_credentials(function);
         let mut environment = RoleEnvironment::default();
         let Some(signing) = self.signing(&credentials, function) else {
@@ -124,7 +128,9 @@ impl RoleKeys {
     fn signings_in_use(&self) -> Vec<Signing> {
         let Some(served) = self.source.load() else { return Vec::new() };
         let functions = served.snapshot.local_functions().filter(|function| !has_own_credentials(function));
-        let signings = functions.filter_map(|function| self.signing(served.snapshot.credentials(), function));
+        let signings = functions.filter_map(|function| {
+            self.signing(&served.snapshot.function_credentials(&function.document.function_name), function)
+        });
         let by_name: BTreeMap<_, _> = signings.map(|signing| (signing.credential.name.clone(), signing)).collect();
         by_name.into_values().collect()
     }

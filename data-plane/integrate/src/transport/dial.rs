@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sluice_compile::TlsPolicy;
+use sluice_http_client::egress::allowed_addresses;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -97,7 +98,14 @@ impl Dialer {
             }
         };
         let connect = async {
-            let (tcp, address) = connect_any(&resolution.addresses, deadline).await?;
+            let addresses = match &backend.network {
+                Some(policy) => allowed_addresses(policy, &resolution.addresses).await,
+                None => Ok(resolution.addresses.to_vec()),
+            };
+            // This kind of fault does not eject the target of a VPC link, which other teams may use.
+            let addresses =
+                addresses.map_err(|error| Fault::before_sending(FaultKind::BadTarget, error.to_string()))?;
+            let (tcp, address) = connect_any(&addresses, deadline).await?;
             Ok::<_, Fault>((self.handshake(backend, tcp, alpn).await?, address))
         };
         let (io, address) = timeout_at(deadline, connect).await.map_err(|_| {

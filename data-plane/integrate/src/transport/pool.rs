@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ahash::AHashMap;
 use rustls_pki_types::ServerName;
 use sluice_compile::{CompiledCertificate, HttpProxy, Origin, Scheme, TlsPolicy};
+use sluice_model::network::NetworkPolicy;
 use tokio::time::Instant;
 
 use crate::call::Values;
@@ -43,6 +44,8 @@ pub(crate) struct Backend {
     pub(crate) server_name: Option<ServerName<'static>>,
     /// The client certificate presented to this backend. Requests with different certificates never share a connection.
     pub(crate) certificate: Option<Arc<CompiledCertificate>>,
+    /// The limits that were checked when connecting. Requests with different limits never share a connection.
+    pub(crate) network: Option<Arc<NetworkPolicy>>,
     #[expect(clippy::vec_box, reason = "every request moves a connection several times")]
     idle: RefCell<Vec<Box<Conn>>>,
     shared: Rc<Shared>,
@@ -51,7 +54,7 @@ pub(crate) struct Backend {
 /// One CPU core's idle connections, grouped by backend.
 #[derive(Debug)]
 pub(crate) struct Pool {
-    /// The backends by host name. A host has one entry per combination of port, scheme, address and client certificate.
+    /// The backends by host name. A host has one entry per combination of port, scheme, address, client certificate and team.
     backends: RefCell<AHashMap<Box<str>, Vec<Rc<Backend>>>>,
     shared: Rc<Shared>,
 }
@@ -86,14 +89,25 @@ impl Pool {
                 (TransportSecurity::Https(proxy.tls), values.client_certificate().filter(|_| proxy.signing.is_none()))
             }
         };
+        let network = values.network_policy();
         let is_same = |known: &&Rc<Backend>| {
             let has_certificate = known.certificate.as_ref().map(Arc::as_ptr) == certificate.map(Arc::as_ptr);
-            known.port == origin.port && known.speaks == speaks && known.at == at && has_certificate
+            known.port == origin.port
+                && known.speaks == speaks
+                && known.at == at
+                && has_certificate
+                && known.network.as_ref() == network
         };
         if let Some(backend) = self.backends.borrow().get(&*origin.host).and_then(|known| known.iter().find(is_same)) {
             return Ok(Rc::clone(backend));
         }
-        let backend = Rc::new(Backend::new(origin, (speaks, certificate.cloned()), at, Rc::clone(&self.shared))?);
+        let backend = Rc::new(Backend::new(
+            origin,
+            (speaks, certificate.cloned()),
+            at,
+            network.cloned(),
+            Rc::clone(&self.shared),
+        )?);
         let mut backends = self.backends.borrow_mut();
         if backends.len() < BACKENDS_MAX {
             backends.entry(origin.host.clone()).or_default().push(Rc::clone(&backend));
@@ -120,6 +134,7 @@ impl Backend {
         origin: &Origin,
         (speaks, certificate): (TransportSecurity, Option<Arc<CompiledCertificate>>),
         at: Option<SocketAddr>,
+        network: Option<Arc<NetworkPolicy>>,
         shared: Rc<Shared>,
     ) -> Result<Self, Fault> {
         let host = origin.host.clone();
@@ -132,7 +147,17 @@ impl Backend {
                 )
             })?),
         };
-        Ok(Self { speaks, host, port: origin.port, at, server_name, certificate, idle: RefCell::default(), shared })
+        Ok(Self {
+            speaks,
+            host,
+            port: origin.port,
+            at,
+            server_name,
+            certificate,
+            network,
+            idle: RefCell::default(),
+            shared,
+        })
     }
 
     /// Takes the most recently used idle connection that is still usable.

@@ -4,6 +4,7 @@
 //! a probe does not verify certificates: it sends nothing confidential. Probes use no per-core state. `sluice-health` schedules them and
 //! evaluates the results.
 
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,11 +13,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
+use sluice_compile::Snapshot;
+use sluice_http_client::egress::allowed_addresses;
 use sluice_model::check::health_check::{HealthCheck, Protocol};
 use sluice_model::target::Target;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::discovery::cloud_map::CloudMap;
@@ -31,12 +34,24 @@ use crate::transport::io::Io;
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 /// How long a probe waits for the first lookup of a Cloud Map service.
 const DISCOVERY_WAIT: Duration = Duration::from_secs(2);
+/// How often a probe checks whether its VPC link has arrived in the node's configuration.
+const LINK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Sends health check probes to VPC link targets. Clones share the configuration.
 #[derive(Debug, Clone)]
 pub struct Prober {
     tls: Arc<ClientConfig>,
     cloud_map: Option<CloudMap>,
+    configuration: Option<SnapshotLoader>,
+}
+
+#[derive(Clone)]
+struct SnapshotLoader(Arc<dyn Fn() -> Option<Arc<Snapshot>> + Send + Sync>);
+
+impl fmt::Debug for SnapshotLoader {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("SnapshotLoader")
+    }
 }
 
 /// Why a probe has failed.
@@ -67,13 +82,38 @@ impl ProbeError {
 impl Prober {
     /// Creates a prober that uses `tls` for HTTPS health checks.
     pub fn new(tls: &UpstreamTls) -> Self {
-        Self { tls: Arc::clone(&tls.unverified), cloud_map: None }
+        Self { tls: Arc::clone(&tls.unverified), cloud_map: None, configuration: None }
     }
 
     /// Sets the Cloud Map cache with which the prober resolves Cloud Map targets.
     #[must_use]
     pub fn with_cloud_map(self, cloud_map: CloudMap) -> Self {
         Self { cloud_map: Some(cloud_map), ..self }
+    }
+
+    /// Sets the source of the configuration that names the team of each VPC link.
+    #[must_use]
+    pub fn with_configuration(self, load: impl Fn() -> Option<Arc<Snapshot>> + Send + Sync + 'static) -> Self {
+        Self { configuration: Some(SnapshotLoader(Arc::new(load))), ..self }
+    }
+
+    /// Checks `address` against the network limits of a VPC link's team. The leader can assign a probe before the link reaches this node,
+    /// so this waits for the link. Cancel-safe.
+    ///
+    /// # Errors
+    /// The team may not connect to the address.
+    pub async fn check_network(&self, link_id: &str, address: SocketAddr) -> Result<(), ProbeError> {
+        let Some(SnapshotLoader(load)) = &self.configuration else { return Ok(()) };
+        let team = loop {
+            if let Some(snapshot) = load().filter(|snapshot| snapshot.has_link(link_id)) {
+                break snapshot.teams.link_owner(link_id).cloned();
+            }
+            sleep(LINK_POLL_INTERVAL).await;
+        };
+        if let Some(team) = team {
+            allowed_addresses(&team.network, &[address]).await?;
+        }
+        Ok(())
     }
 
     /// Returns the Cloud Map services of the node's configuration, as (link ID, target).

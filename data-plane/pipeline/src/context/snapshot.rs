@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ahash::AHashMap;
-use sluice_compile::{CompiledCertificate, CompiledMethod, CompiledStage, RedactedNames, Snapshot};
+use sluice_compile::{CompiledCertificate, CompiledMethod, CompiledStage, CompiledTeam, RedactedNames, Snapshot};
 
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
@@ -53,6 +53,8 @@ pub(crate) struct StageState {
     logged: Option<LoggedStage>,
     /// The certificate that the stage presents to its backends.
     pub(crate) backend_certificate: Option<Arc<CompiledCertificate>>,
+    /// The team that owns the API.
+    pub(crate) team: Option<Arc<CompiledTeam>>,
     /// The stage's web ACL, or the reason why this node cannot enforce it.
     pub(crate) web_acl: Option<Result<Rc<WebAclState>, String>>,
     /// The field names that the execution log redacts.
@@ -104,6 +106,7 @@ impl SnapshotView {
                 tally: core.tally.stage(&name),
                 name,
                 logged,
+                team: self.snapshot.teams.api_owner(&stage.api_id).cloned(),
                 web_acl: (stage.web_acl.as_ref())
                     .map(|id| WebAclState::new(id, &self.snapshot, core.firewall(), &core.tally)),
                 backend_certificate: certificate_id.map(|id| self.snapshot.domains.client_certificate(id)),

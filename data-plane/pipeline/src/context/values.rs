@@ -21,6 +21,7 @@ use sluice_compile::{
     BodyPath, CompiledCertificate, CompiledMethod, CompiledStage, CompiledVariant, ContextVariable, LogVariable, Piece,
     ValueSource, Variables,
 };
+use sluice_model::network::NetworkPolicy;
 use sluice_model::protocol::DEFAULT;
 use sluice_template::{Value, json};
 
@@ -379,6 +380,10 @@ impl<'a> RequestValues<'a> {
 impl sluice_integrate::Values for RequestValues<'_> {
     fn client_certificate(&self) -> Option<&Arc<CompiledCertificate>> {
         self.in_flight?.backend_certificate()
+    }
+
+    fn network_policy(&self) -> Option<&Arc<NetworkPolicy>> {
+        Some(&self.in_flight?.team()?.network)
     }
 
     fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str)) {

@@ -17,7 +17,7 @@ use crate::flow::Flow;
 use crate::limits::headers::RateLimitStatus;
 use crate::limits::{Demands, Throttled};
 use crate::phases::authorize::Authorized;
-use crate::phases::guard::explain_limits;
+use crate::phases::guard::{explain_limits, refund_team_token, team_throttle};
 use crate::phases::phase::Phase;
 use crate::telemetry::counters::ThrottledBy;
 use crate::telemetry::phase_name;
@@ -56,6 +56,7 @@ impl<'v> Phase<'v> for Admit {
         let limits = &self.core.limits;
         if let Err(Throttled(id)) = limits.take(exchange.started(), &demands).done().await {
             limits.give_back(&authorized.guarded.tokens());
+            refund_team_token(&self.core, exchange);
             exchange.throttled(ThrottledBy::Plan);
             let limited = RateLimitStatus::refused("plan", routed.stage, &**limits, (&demands, id));
             let fault = Fault::new(FaultKind::Throttled, "the usage plan's rate limit was exceeded");
@@ -68,6 +69,7 @@ impl<'v> Phase<'v> for Admit {
         if let Err(shortage) = limits.count(exchange.started(), &usage).done().await {
             limits.give_back(&demands);
             limits.give_back(&authorized.guarded.tokens());
+            refund_team_token(&self.core, exchange);
             exchange.throttled(ThrottledBy::Quota);
             let is_told = routed.stage.rate_limit_headers;
             let limited = is_told.then(|| RateLimitStatus::by_quota(plan, SystemTime::now(), shortage)).flatten();
@@ -95,7 +97,9 @@ impl Admit {
         let account = routed.view.snapshot.account.map(|account| account.id);
         let held = authorized.guarded.tokens();
         let of_all = held.iter().map(|rate| (if account == Some(rate.id) { "account" } else { "stage" }, rate));
-        let limits = of_all.chain(of_plan.iter().map(|rate| ("plan", rate)));
+        let team = team_throttle(exchange);
+        let limits =
+            of_all.chain(team.iter().map(|rate| ("team", rate))).chain(of_plan.iter().map(|rate| ("plan", rate)));
         let limits = limits.map(|(policy, rate)| (policy, rate, self.core.limits.left(exchange.started(), rate)));
         if let Some((policy, rate, left)) = limits.min_by_key(|(_, _, left)| left.unwrap_or(u64::MAX)) {
             exchange.set_rate_limit(RateLimitStatus::within(policy, rate, left));

@@ -1,4 +1,4 @@
-//! Guard: applies the rate limits that all callers share: the account's, and the stage's limit for the method.
+//! Guard: applies the rate limits that all callers share: the team's, the account's, and the stage's limit for the method.
 //!
 //! The tokens are returned if a later limit rejects the request. They are not returned for an invalid API key, so the
 //! stage's limit also slows down key guessing. Connection rates are limited where connections are accepted.
@@ -47,12 +47,24 @@ impl<'v> Phase<'v> for Guard {
 
     async fn run(&self, routed: Box<Routed<'v>>, exchange: &mut Exchange) -> Flow<Guarded<'v>> {
         exchange.explain(Self::NAME, "limits", || {
-            explain_limits([("account", routed.view.snapshot.account), ("stage", routed.route.throttle)], None)
+            explain_limits(
+                [
+                    ("team", team_throttle(exchange)),
+                    ("account", routed.view.snapshot.account),
+                    ("stage", routed.route.throttle),
+                ],
+                None,
+            )
         });
+        if exchange.team().is_some_and(|team| team.throttle.is_some()) {
+            // Boxed, so that the futures of other requests do not grow.
+            Box::pin(self.take_team_token(&routed, exchange)).await?;
+        }
         let guarded = Guarded { routed };
         let routed = &guarded.routed;
         let taking = self.core.limits.take(exchange.started(), &guarded.tokens());
         if let Err(Throttled(id)) = taking.done().await {
+            refund_team_token(&self.core, exchange);
             let account = routed.view.snapshot.account;
             let (by, policy, detail) = match account.filter(|account| account.id == id) {
                 Some(_) => (ThrottledBy::Account, "account", "the account-level rate limit was exceeded"),
@@ -72,8 +84,35 @@ impl<'v> Phase<'v> for Guard {
     }
 }
 
+impl Guard {
+    /// Applies the team's limit. It comes first, so that a throttled team uses none of the account's tokens.
+    async fn take_team_token(&self, routed: &Routed<'_>, exchange: &mut Exchange) -> Result<(), Fault> {
+        let demands = Demands::new(team_throttle(exchange), None);
+        let Err(Throttled(id)) = self.core.limits.take(exchange.started(), &demands).done().await else {
+            return Ok(());
+        };
+        exchange.throttled(ThrottledBy::Account);
+        let status = RateLimitStatus::refused("team", routed.stage, &*self.core.limits, (&demands, id));
+        Err(Fault::new(FaultKind::Throttled, "the team's rate limit was exceeded").with_rate_limit(status))
+    }
+}
+
+pub(super) fn team_throttle(exchange: &Exchange) -> Option<Throttle> {
+    exchange.team()?.throttle
+}
+
+/// Refunds the team's token after a later limit has rejected the request.
+pub(super) fn refund_team_token(core: &Core, exchange: &Exchange) {
+    if let Some(throttle) = team_throttle(exchange) {
+        core.limits.give_back(&Demands::new(Some(throttle), None));
+    }
+}
+
 /// Describes the limits that apply to a request, for `route test`.
-pub(super) fn explain_limits(rates: [(&'static str, Option<Throttle>); 2], plan: Option<&CompiledPlan>) -> Explanation {
+pub(super) fn explain_limits<const N: usize>(
+    rates: [(&'static str, Option<Throttle>); N],
+    plan: Option<&CompiledPlan>,
+) -> Explanation {
     let rates = rates.into_iter().filter_map(|(name, throttle)| {
         let limit = throttle?.limit;
         // A rate is stored slightly lower than configured, so it is rounded below.

@@ -5,6 +5,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use sluice_compile::Exposure;
+use sluice_http_client::cluster_ports::{self, AddressSource};
 use sluice_pipeline::Scheme;
 use tokio::net::TcpListener;
 use tracing::info;
@@ -25,6 +26,13 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
+    /// Registers the listeners to which teams must not connect: all except those for public APIs.
+    pub(crate) fn exclude_from_teams(&self, peer: SocketAddr) {
+        let Addresses { operations, private_http, private_https, .. } = self.addresses;
+        let internal = [operations, peer].into_iter().chain(private_http).chain(private_https);
+        cluster_ports::set(AddressSource::DataListeners, internal.map(|address| address.to_string()).collect());
+    }
+
     /// Binds all configured ports.
     ///
     /// # Errors

@@ -11,17 +11,21 @@ use sluice_model::{
     function::{LATEST, arn, has_qualifiers, policies},
 };
 use sluice_policy::{Attached, Policy, disable_foreign_grants, document_for_account};
-use sluice_proto::model::Function;
+use sluice_proto::{model::Function, raft::Table};
+
+use crate::team::{ReferenceScope, crosses_teams};
 
 /// The inputs for checking whether the gateway may invoke a Lambda function.
 #[derive(Debug, Clone, PartialEq)]
 pub struct InvokePermission {
     /// The invoked function's ARN, including any version or alias. Identity policies are evaluated against it.
     pub(crate) invoked_arn: Box<str>,
-    /// The policy of the invoked version or alias, if the function has any policy.
+    /// The policy of the invoked version or alias, if the function has any policy or belongs to another team.
     pub(crate) resource: Option<ResourcePolicy>,
     /// The IAM ARN in the integration's or authorizer's credentials.
     pub(crate) credentials: Option<Box<str>>,
+    pub(crate) api_team: Option<Arc<str>>,
+    pub(crate) function_team: Option<Arc<str>>,
 }
 
 /// The policy of a function, version or alias.
@@ -39,6 +43,8 @@ pub(super) struct Policies {
     function_arn: Box<str>,
     /// The resource policies by version or alias. The function's own policy is under `$LATEST`.
     by_qualifier: BTreeMap<Box<str>, Option<Arc<Policy>>>,
+    /// The same policies as they apply to the APIs of other teams.
+    for_other_teams: BTreeMap<Box<str>, Option<Arc<Policy>>>,
     has_qualifiers: bool,
 }
 
@@ -47,9 +53,13 @@ impl Policies {
         let compiled = policies(function).map(|(qualifier, text)| {
             (qualifier.unwrap_or(LATEST).into(), read_function_policy(text, account).ok().map(Arc::new))
         });
+        let for_other_teams = policies(function).map(|(qualifier, text)| {
+            (qualifier.unwrap_or(LATEST).into(), read_for_other_teams(text, account).map(Arc::new))
+        });
         Self {
             function_arn: arn(account, &function.function_name, None).into(),
             by_qualifier: compiled.collect(),
+            for_other_teams: for_other_teams.collect(),
             has_qualifiers: has_qualifiers(function),
         }
     }
@@ -59,18 +69,29 @@ impl Policies {
         &self,
         qualifier: Option<&str>,
         credentials: Option<Box<str>>,
+        function: &str,
+        scope: &ReferenceScope,
     ) -> Option<InvokePermission> {
+        let (api_team, function_team) = (scope.team_name(), scope.teams.owner_name(Table::Function, function));
+        let is_foreign = crosses_teams(api_team.as_deref(), function_team.as_deref());
+        let by_qualifier = if is_foreign { &self.for_other_teams } else { &self.by_qualifier };
         let qualified = |qualifier: Option<&str>| match qualifier {
             Some(qualifier) => format!("{}:{qualifier}", self.function_arn).into_boxed_str(),
             None => self.function_arn.clone(),
         };
         let owner = qualifier.filter(|qualifier| self.has_qualifiers && *qualifier != LATEST);
-        let resource = (!self.by_qualifier.is_empty()).then(|| ResourcePolicy {
+        let resource = (is_foreign || !by_qualifier.is_empty()).then(|| ResourcePolicy {
             arn: qualified(owner),
-            policy: self.by_qualifier.get(owner.unwrap_or(LATEST)).cloned().flatten(),
+            policy: by_qualifier.get(owner.unwrap_or(LATEST)).cloned().flatten(),
         });
         let is_restricted = resource.is_some() || credentials.is_some();
-        is_restricted.then(|| InvokePermission { invoked_arn: qualified(qualifier), resource, credentials })
+        is_restricted.then(|| InvokePermission {
+            invoked_arn: qualified(qualifier),
+            resource,
+            credentials,
+            api_team,
+            function_team,
+        })
     }
 }
 
@@ -80,6 +101,36 @@ impl Policies {
 /// Everything that is invalid or cannot be evaluated, with the paths of its elements.
 pub fn read_function_policy(text: &str, account: &AwsAccount) -> Result<Policy, Diagnostics> {
     read_bound(serde_json::from_str(text).unwrap_or_default(), account)
+}
+
+/// Reads a function's policy without its grants to the whole account. Teams share the account ID, so these apply to the function's own team.
+fn read_for_other_teams(text: &str, account: &AwsAccount) -> Option<Policy> {
+    let mut document: Value = serde_json::from_str(text).ok()?;
+    let element = document.get_mut("Statement")?;
+    let mut statements = one_or_many(element).to_vec();
+    statements.retain(|statement| statement["Effect"] == "Deny" || !is_account_wide(statement));
+    *element = statements.into();
+    read_bound(document, account).ok()
+}
+
+/// Returns whether a statement limits its callers to an account, and not to specific APIs.
+fn is_account_wide(statement: &Value) -> bool {
+    let names_api = |arn: &Value| {
+        let id = arn.as_str().and_then(|arn| arn.splitn(6, ':').nth(5)?.split('/').next());
+        id.is_some_and(|id| !id.contains(['*', '?']))
+    };
+    let mut has_account = false;
+    for (operator, keys) in statement["Condition"].as_object().into_iter().flatten() {
+        for (key, values) in keys.as_object().into_iter().flatten() {
+            let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);
+            match key.to_ascii_lowercase().as_str() {
+                "aws:sourcearn" if !operator.contains("Not") && values.iter().all(names_api) => return false,
+                "aws:sourcearn" | "aws:sourceaccount" | "aws:principalaccount" => has_account = true,
+                _ => {}
+            }
+        }
+    }
+    has_account
 }
 
 /// Reads the trust policy of a role that invokes functions. Its statements name no resource.

@@ -8,7 +8,7 @@ use http::{Request, Uri};
 use rustls::ClientConfig;
 use serde_json::{Value, json};
 use sluice_compile::{CloudMapEndpoint, Signing};
-use sluice_http_client::HttpClient;
+use sluice_http_client::{HttpClient, egress};
 use sluice_model::target::cloud_map::{CloudMapService, ServiceId};
 use sluice_sign::{Payload, Signer};
 
@@ -85,7 +85,8 @@ impl Client {
     async fn call(&self, url: &str, signing: &Signing, operation: &str, input: &Value) -> Result<Value, String> {
         let failed = |reason: String| format!("Cloud Map {operation} failed: {reason}");
         let request = self.signed_request(url, signing, operation, input.to_string().into()).await.map_err(failed)?;
-        let response = self.http.fetch(request, RESPONSE_BYTES_MAX).await.map_err(|error| failed(error.to_string()))?;
+        let fetch = egress::restrict(signing.credential.network_policy(), self.http.fetch(request, RESPONSE_BYTES_MAX));
+        let response = fetch.await.map_err(|error| failed(error.to_string()))?;
         let output: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         if response.status().is_success() {
             return Ok(output);

@@ -1,8 +1,8 @@
-//! Access to a request's TLS session, custom domain and certificates.
+//! Access to a request's TLS session, custom domain, team and certificates.
 
 use std::sync::Arc;
 
-use sluice_compile::{CompiledCertificate, EndpointVariable};
+use sluice_compile::{CompiledCertificate, CompiledTeam, EndpointVariable};
 use sluice_model::domain::TlsVersion;
 
 use super::Exchange;
@@ -28,6 +28,12 @@ impl Exchange {
     /// Returns the verified client certificate, if the request's custom domain uses mutual TLS.
     pub(crate) fn client_certificate(&self) -> Option<&CertificateDetails> {
         Some(self.domain()?.client.as_ref()?.details())
+    }
+
+    /// Returns the team that owns the request's API.
+    #[inline]
+    pub(crate) fn team(&self) -> Option<&CompiledTeam> {
+        self.stage_state.as_ref()?.team.as_deref()
     }
 
     /// The certificate that the stage presents to its backends.

@@ -18,6 +18,7 @@ use sluice_policy::{Asked, Policy, Verdict};
 use super::explain::Origin as From;
 use super::identity::identify;
 use super::policy_request::PolicyRequest;
+use super::user_pool::IssuerNetwork;
 use super::{explain, holder, jwt, lambda, user_pool};
 use crate::context::exchange::{AuthorizerResult, Exchange};
 use crate::context::per_core::Core;
@@ -90,10 +91,13 @@ pub(super) fn check<'a>(
                 let asked = lambda::ask(core, shown, (identity, &access.invoking), (routed, &caller, exchange)).await;
                 asked.map_err(|refusal| fault(refusal, exchange))?
             }
-            AuthorizerMechanism::Jwt(rules) => jwt::verify(core, (authorizer, rules), identity, scopes).await?,
+            AuthorizerMechanism::Jwt(rules) => {
+                jwt::verify(core, (authorizer, rules), identity, scopes, IssuerNetwork::new(exchange)).await?
+            }
             AuthorizerMechanism::Issuers(known) => {
                 let token = identity.token().into_owned();
-                let verified = user_pool::verify(core, (authorizer, known), identity).await;
+                let verified =
+                    user_pool::verify(core, (authorizer, known), identity, IssuerNetwork::new(exchange)).await;
                 verified.map_err(|refusal| match refusal {
                     Refusal::Unauthorized => user_pool::refused(explain::of_token(known, &token), exchange),
                     refusal => fault(refusal, exchange),

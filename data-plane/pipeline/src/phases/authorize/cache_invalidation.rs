@@ -1,7 +1,8 @@
 //! Authorizes requests that invalidate a cache entry.
 //!
 //! AWS, "Invalidate an API Gateway cache entry": this needs `execute-api:InvalidateCache`. The signer's policies, the
-//! authorizer's policy or the resource policy must allow it, and none may deny it.
+//! authorizer's policy or the resource policy must allow it, and none may deny it. A signer of another team needs both its own
+//! policies and the resource policy.
 
 use sluice_policy::{Asked, Facts, Verdict};
 
@@ -34,7 +35,9 @@ pub(crate) fn may_invalidate(routed: &Routed<'_>, exchange: &Exchange) -> Result
     let of_policies = decided.into_iter().chain(of_api).map(|policy| policy.judge(&asked));
     let verdicts: Vec<Verdict> = of_signatory.into_iter().chain(of_policies).collect();
     let is_denied = verdicts.contains(&Verdict::Denied);
-    if verdicts.contains(&Verdict::Allowed) && !is_denied {
+    let team = exchange.team().map(|team| &*team.name);
+    let allows_needed = if signatory.is_some_and(|signatory| signatory.identity.is_foreign_to(team)) { 2 } else { 1 };
+    if verdicts.iter().filter(|verdict| **verdict == Verdict::Allowed).count() >= allows_needed && !is_denied {
         return Ok(());
     }
     let why = "the caller is not allowed to invalidate the cache (execute-api:InvalidateCache)";

@@ -3,6 +3,7 @@
 //! AWS, "Control access for invoking an API" and "How API Gateway resource policies affect authorization workflow":
 //! within one account, the caller's policies or the resource policy must allow the method, and neither may deny it. The
 //! body is buffered and hashed only if the access key is known, and no backend is called before it is verified.
+//! For a caller of another team, both must allow it, as across accounts.
 //! `UNSIGNED-PAYLOAD` is not supported; AWS accepts it only for S3.
 
 use std::borrow::Cow;
@@ -75,13 +76,20 @@ fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Res
     if let Some(policy) = policy {
         exchange.explain("authorize", "resource policy", || explain::of_policy(policy, &asked));
     }
+    let is_foreign = signatory.identity.is_foreign_to(exchange.team().map(|team| &*team.name));
     let verdict = match (of_caller, of_api) {
         (Verdict::Denied, _) | (_, Some(Verdict::Denied)) => Verdict::Denied,
-        (Verdict::Allowed, _) | (_, Some(Verdict::Allowed)) => return Ok(()),
-        (Verdict::Silent, _) => Verdict::Silent,
+        (Verdict::Allowed, Some(Verdict::Allowed)) => return Ok(()),
+        (Verdict::Allowed, _) | (_, Some(Verdict::Allowed)) if !is_foreign => return Ok(()),
+        _ => Verdict::Silent,
     };
     let of_policy = policy.map(|policy| format!("; the resource policy: {}", explain::of_policy(policy, &asked).text));
-    let why = explain::of_signatory(signatory, &asked).text + &of_policy.unwrap_or_default();
+    let remedy = if is_foreign {
+        "; a caller of another team needs an Allow in its own policies and in the resource policy"
+    } else {
+        ""
+    };
+    let why = explain::of_signatory(signatory, &asked).text + &of_policy.unwrap_or_default() + remedy;
     Err(refused(&signatory.arn(), &asked, verdict, why))
 }
 

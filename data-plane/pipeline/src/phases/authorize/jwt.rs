@@ -10,7 +10,7 @@ use std::time::{Instant, SystemTime};
 use sluice_authorize::{Decision, Identity, JwtError, Token};
 use sluice_compile::{CompiledAuthorizer, JwtRules};
 
-use super::user_pool::keys_of;
+use super::user_pool::{IssuerNetwork, keys_of};
 use crate::context::per_core::Core;
 use crate::fault::{ErrorDetails, Fault, FaultKind};
 
@@ -20,6 +20,7 @@ pub(super) async fn verify(
     (authorizer, rules): (&CompiledAuthorizer, &JwtRules),
     identity: Identity,
     scopes: &[Box<str>],
+    network: IssuerNetwork,
 ) -> Result<Rc<Decision>, Fault> {
     let invalid = |error: JwtError| rejection(FaultKind::Unauthorized, "invalid_token", error.to_string(), scopes);
     let token = Token::parse(&identity.token()).map_err(invalid)?;
@@ -28,8 +29,11 @@ pub(super) async fn verify(
         return Err(invalid(JwtError::Algorithm));
     }
     let trusted = token.issuer().and_then(|name| rules.issuer(name)).ok_or_else(|| invalid(JwtError::Issuer))?;
-    let fetch = || keys_of(Rc::clone(core), Arc::clone(&trusted.issuer));
-    let key = core.key_sets.find_for(&trusted.issuer.url, (token.key_id(), algorithm), Instant::now(), fetch).await;
+    let fetch = || keys_of(Rc::clone(core), Arc::clone(&trusted.issuer), network.clone());
+    let key = core
+        .key_sets
+        .find_for(&network.cache_key(&trusted.issuer), (token.key_id(), algorithm), Instant::now(), fetch)
+        .await;
     let key = key.map_err(|reason| Fault::new(FaultKind::AuthorizerConfigurationError, reason.to_string()))?;
     let key = key.ok_or_else(|| invalid(JwtError::UnknownKey))?;
     let is_audience = |audience: &str| trusted.has_audience(audience);

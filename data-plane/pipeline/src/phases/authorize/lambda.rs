@@ -13,6 +13,7 @@ use sluice_compile::{
     ValueSource,
 };
 use sluice_integrate::{Call, Forwarded, ForwardingMode, RequestBody, Values};
+use sluice_model::network::NetworkPolicy;
 
 use super::policy_request::PolicyRequest;
 use crate::{
@@ -61,7 +62,11 @@ pub(super) async fn ask(
         authorizer: Arc::clone(authorizer),
         api_id: Arc::clone(&routed.stage.api_id),
         client: Client::of(routed.received.connection),
-        request: RequestIdentifiers { id: exchange.id().uuid().to_string(), stage: Arc::clone(&routed.stage.name) },
+        request: RequestIdentifiers {
+            id: exchange.id().uuid().to_string(),
+            stage: Arc::clone(&routed.stage.name),
+            network: exchange.team().map(|team| Arc::clone(&team.network)),
+        },
         headers: HeaderMap::from_iter([
             (header::CONTENT_TYPE, HeaderValue::from_static("application/json")),
             (TRACE_ID, trace_id),
@@ -105,14 +110,19 @@ impl Client {
     }
 }
 
-/// The request ID and stage under which the function's output is logged.
+/// The request ID and stage under which the function's output is logged, and the network limits of the API's team.
 #[derive(Debug)]
 struct RequestIdentifiers {
     id: String,
     stage: Arc<str>,
+    network: Option<Arc<NetworkPolicy>>,
 }
 
 impl Values for RequestIdentifiers {
+    fn network_policy(&self) -> Option<&Arc<NetworkPolicy>> {
+        self.network.as_ref()
+    }
+
     fn each(&self, source: &ValueSource, take: &mut dyn FnMut(&str)) {
         match source {
             ValueSource::Context(ContextVariable::RequestId) => take(&self.id),
@@ -120,14 +130,6 @@ impl Values for RequestIdentifiers {
             _ => {}
         }
     }
-}
-
-/// An empty source of mapping values, for requests to a token issuer, which have no parameter mappings.
-#[derive(Debug)]
-pub(super) struct NoValues;
-
-impl Values for NoValues {
-    fn each(&self, _source: &ValueSource, _take: &mut dyn FnMut(&str)) {}
 }
 
 impl AuthorizerCall {

@@ -5,6 +5,7 @@
 //! their type.
 
 use std::{
+    borrow::Cow,
     rc::Rc,
     sync::Arc,
     time::{Instant, SystemTime},
@@ -13,16 +14,41 @@ use std::{
 use http::{HeaderMap, Method};
 use serde::Deserialize;
 use sluice_authorize::{Decision, Fetched, Identity, Keys, Outcome, Refusal, Token};
-use sluice_compile::{CompiledAuthorizer, HttpProxy, Issuer, TokenIssuers};
-use sluice_integrate::{Call, Forwarded, ForwardingMode, RequestBody};
-use sluice_model::limits;
+use sluice_compile::{CompiledAuthorizer, HttpProxy, Issuer, TokenIssuers, ValueSource};
+use sluice_integrate::{Call, Forwarded, ForwardingMode, RequestBody, Values};
+use sluice_model::{limits, network::NetworkPolicy};
 
-use super::lambda::NoValues;
 use crate::{
     context::{exchange::Exchange, per_core::Core},
     fault::{Fault, FaultKind},
     telemetry::step_recorder::Explanation,
 };
+
+/// The network limits for requests to a token issuer.
+#[derive(Debug, Clone)]
+pub(super) struct IssuerNetwork(Option<Arc<NetworkPolicy>>);
+
+impl IssuerNetwork {
+    pub(super) fn new(exchange: &Exchange) -> Self {
+        Self(exchange.team().map(|team| Arc::clone(&team.network)))
+    }
+
+    /// Returns the cache key of an issuer's JWKS. Failures are cached too, so one team's limits must not affect another's entry.
+    pub(super) fn cache_key<'a>(&self, issuer: &'a Issuer) -> Cow<'a, str> {
+        match &self.0 {
+            Some(policy) => Cow::Owned(format!("{} {}", policy.team(), issuer.url)),
+            None => Cow::Borrowed(&*issuer.url),
+        }
+    }
+}
+
+impl Values for IssuerNetwork {
+    fn each(&self, _source: &ValueSource, _take: &mut dyn FnMut(&str)) {}
+
+    fn network_policy(&self) -> Option<&Arc<NetworkPolicy>> {
+        self.0.as_ref()
+    }
+}
 
 /// Verifies a bearer token and caches the decision. No concurrency limit is needed, because concurrent verifications share one fetch of the
 /// issuer's keys.
@@ -30,11 +56,12 @@ pub(super) async fn verify(
     core: &Rc<Core>,
     (authorizer, known): (&CompiledAuthorizer, &TokenIssuers),
     identity: Identity,
+    network: IssuerNetwork,
 ) -> Outcome {
     let token = Token::read(&identity.token()).ok_or(Refusal::Unauthorized)?;
     let issuer = issuer_of(known, &token).ok_or(Refusal::Unauthorized)?;
-    let fetch = || keys_of(Rc::clone(core), Arc::clone(issuer));
-    let key = core.key_sets.find(&issuer.url, token.key_id(), Instant::now(), fetch).await;
+    let fetch = || keys_of(Rc::clone(core), Arc::clone(issuer), network.clone());
+    let key = core.key_sets.find(&network.cache_key(issuer), token.key_id(), Instant::now(), fetch).await;
     let key = key.map_err(Refusal::Undecided)?.ok_or(Refusal::Unauthorized)?;
     let decision = token.verify(&key, SystemTime::now(), |found| is_audience(known, found)).map(Rc::new)?;
     core.decisions.keep(identity, &decision, authorizer.ttl);
@@ -73,7 +100,7 @@ pub(super) fn is_audience(known: &TokenIssuers, found: &str) -> bool {
 }
 
 /// Fetches an issuer's discovery document and then its key set.
-pub(super) async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>) -> Fetched {
+pub(super) async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>, network: IssuerNetwork) -> Fetched {
     #[derive(Deserialize)]
     struct Discovery {
         issuer: String,
@@ -81,7 +108,7 @@ pub(super) async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>) -> Fetched {
     }
     let unknown =
         |why: String| Rc::<str>::from(format!("the signing keys of issuer {} cannot be fetched: {why}", issuer.url));
-    let found = get(&core, &issuer.discovery).await.map_err(unknown)?;
+    let found = get(&core, &issuer.discovery, &network).await.map_err(unknown)?;
     let found: Discovery = serde_json::from_slice(&found).map_err(|error| unknown(error.to_string()))?;
     // OpenID Connect Discovery 1.0, section 4.3.
     if !issuer.is_named(&found.issuer) {
@@ -93,11 +120,11 @@ pub(super) async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>) -> Fetched {
         return Err(unknown(format!("its jwks_uri {:?} does not use https", found.jwks_uri)));
     }
     let keys = HttpProxy::get(&found.jwks_uri, issuer.discovery.timeout).map_err(unknown)?;
-    let keys = get(&core, &keys).await.map_err(unknown)?;
+    let keys = get(&core, &keys, &network).await.map_err(unknown)?;
     Keys::read(&keys).map(Rc::new).ok_or_else(|| unknown("the response is not a JSON Web Key Set".to_owned()))
 }
 
-async fn get(core: &Core, resource: &HttpProxy) -> Result<bytes::Bytes, String> {
+async fn get(core: &Core, resource: &HttpProxy, network: &IssuerNetwork) -> Result<bytes::Bytes, String> {
     let began = Instant::now();
     let call = Call {
         method: &Method::GET,
@@ -105,7 +132,7 @@ async fn get(core: &Core, resource: &HttpProxy) -> Result<bytes::Bytes, String> 
         query: "",
         passed: ForwardingMode::All,
         body: RequestBody::empty(),
-        values: &NoValues,
+        values: network,
         api_id: "",
         trace_id: None,
         traceparent: None,

@@ -1,0 +1,178 @@
+//! Teams on a data node: their limits, and the owners of the objects that requests use.
+//!
+//! Objects without a team form a group of their own, so that a member cannot capture their references by creating an object of the same name.
+
+use std::sync::Arc;
+
+use ahash::AHashMap;
+use prost::Message as _;
+use sluice_limit::EnforcementPolicy;
+use sluice_model::{
+    network::NetworkPolicy,
+    team::{may_use, table_of_kind},
+};
+use sluice_proto::{
+    model::{Ownership, Team},
+    raft::Table,
+};
+
+use crate::{
+    hash::hash128,
+    input::rows::{RowChange, Rows},
+    throttle::{Throttle, ThrottleId, limit_from},
+};
+
+/// The tables whose owners data nodes check.
+const CHECKED: [Table; 6] =
+    [Table::RestApi, Table::Function, Table::Credential, Table::VpcLink, Table::IamRole, Table::IamUser];
+
+/// The limits of one team.
+#[derive(Debug)]
+pub struct CompiledTeam {
+    /// The team's name.
+    pub name: Arc<str>,
+    /// The rate limit that all of its APIs share.
+    pub throttle: Option<Throttle>,
+    /// The maximum number of function processes on each data node.
+    pub processes_max: Option<usize>,
+    /// The addresses that its integrations may reach.
+    pub network: Arc<NetworkPolicy>,
+    allows_default_credential: bool,
+}
+
+impl CompiledTeam {
+    fn new(team: &Team) -> Self {
+        let id = ThrottleId(hash128(format!("team/{}", team.name).as_bytes()));
+        Self {
+            name: team.name.as_str().into(),
+            throttle: limit_from(team.rate_limit, team.burst_limit)
+                .map(|limit| Throttle::of(id, limit, EnforcementPolicy::default())),
+            processes_max: team.max_function_processes.map(|count| count as usize),
+            network: Arc::new(NetworkPolicy::from_team(team)),
+            allows_default_credential: team.allow_default_credential(),
+        }
+    }
+
+    /// Reads a team. One that is missing or needs a later release gets no network and no processes.
+    fn from_rows(rows: &dyn Rows, name: &str) -> Self {
+        let stored = rows.get(Table::Team, name.as_bytes()).and_then(|row| Team::decode(row).ok());
+        Self::new(&stored.filter(|team| team.level <= sluice_model::LEVEL).unwrap_or_else(|| Team {
+            name: name.to_owned(),
+            max_function_processes: Some(0),
+            denied_networks: vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()],
+            ..Team::default()
+        }))
+    }
+}
+
+/// The teams of a cluster and their objects. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Teams(Arc<TeamTables>);
+
+#[derive(Debug, Default)]
+struct TeamTables {
+    by_name: AHashMap<String, Arc<CompiledTeam>>,
+    objects: AHashMap<Table, AHashMap<Box<str>, Ownership>>,
+}
+
+impl Teams {
+    pub(crate) fn from_rows(rows: &dyn Rows) -> Self {
+        let mut tables = TeamTables::default();
+        let mut names: Vec<_> =
+            rows.rows(Table::Team).map(|(key, _)| String::from_utf8_lossy(key).into_owned()).collect();
+        for (key, row) in rows.rows(Table::TeamObject) {
+            let (Some((table, id)), Ok(ownership)) = (checked_object(key), Ownership::decode(row)) else { continue };
+            names.push(ownership.team.clone());
+            tables.objects.entry(table).or_default().insert(id.into(), ownership);
+        }
+        for name in names.into_iter().filter(|name| !name.is_empty()) {
+            tables.by_name.entry(name).or_insert_with_key(|name| Arc::new(CompiledTeam::from_rows(rows, name)));
+        }
+        Self(Arc::new(tables))
+    }
+
+    pub(crate) fn with_changes(&self, rows: &dyn Rows, changes: &[RowChange]) -> Self {
+        let is_changed = changes.iter().any(|change| change.table == Table::Team || reassigned(change).is_some());
+        if is_changed { Self::from_rows(rows) } else { self.clone() }
+    }
+
+    /// Returns whether the cluster has no team.
+    pub fn is_empty(&self) -> bool {
+        self.0.by_name.is_empty()
+    }
+
+    /// Returns the team that owns an API.
+    pub fn api_owner(&self, id: &str) -> Option<&Arc<CompiledTeam>> {
+        self.owner(Table::RestApi, id)
+    }
+
+    /// Returns the team that owns a function.
+    pub fn function_owner(&self, name: &str) -> Option<&Arc<CompiledTeam>> {
+        self.owner(Table::Function, name)
+    }
+
+    /// Returns the team that owns a VPC link.
+    pub fn link_owner(&self, id: &str) -> Option<&Arc<CompiledTeam>> {
+        self.owner(Table::VpcLink, id)
+    }
+
+    pub(crate) fn owner(&self, table: Table, id: &str) -> Option<&Arc<CompiledTeam>> {
+        self.0.by_name.get(&self.ownership(table, id)?.team)
+    }
+
+    pub(crate) fn owner_name(&self, table: Table, id: &str) -> Option<Arc<str>> {
+        self.owner(table, id).map(|team| Arc::clone(&team.name))
+    }
+
+    fn ownership(&self, table: Table, id: &str) -> Option<&Ownership> {
+        self.0.objects.get(&table)?.get(id)
+    }
+
+    /// Returns the scope in which the references of an object are resolved.
+    pub(crate) fn scope(&self, table: Table, id: &str) -> ReferenceScope {
+        ReferenceScope { teams: self.clone(), team: self.owner(table, id).cloned() }
+    }
+}
+
+/// Returns the object whose ownership `change` affects, if data nodes check it.
+pub(crate) fn reassigned(change: &RowChange) -> Option<(Table, &str)> {
+    (change.table == Table::TeamObject).then(|| checked_object(&change.key))?
+}
+
+fn checked_object(key: &[u8]) -> Option<(Table, &str)> {
+    let (kind, id) = std::str::from_utf8(key).ok()?.split_once('/')?;
+    Some((table_of_kind(kind).filter(|table| CHECKED.contains(table))?, id))
+}
+
+/// The objects that one team can refer to. The default scope has no teams, so it includes every object.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ReferenceScope {
+    pub(crate) teams: Teams,
+    team: Option<Arc<CompiledTeam>>,
+}
+
+impl ReferenceScope {
+    pub(crate) fn without_team(teams: &Teams) -> Self {
+        Self { teams: teams.clone(), team: None }
+    }
+
+    pub(crate) fn team_name(&self) -> Option<Arc<str>> {
+        self.team.as_ref().map(|team| Arc::clone(&team.name))
+    }
+
+    pub(crate) fn includes(&self, table: Table, id: &str) -> bool {
+        match &self.team {
+            Some(team) => self.teams.ownership(table, id).is_some_and(|ownership| may_use(ownership, &team.name)),
+            None => self.teams.owner(table, id).is_none(),
+        }
+    }
+
+    pub(crate) fn includes_default_credential(&self) -> bool {
+        self.team.as_ref().is_none_or(|team| team.allows_default_credential)
+    }
+}
+
+/// Returns whether a caller of the team `caller` needs the permission of a resource that belongs to `owner`. A caller without a team does not.
+pub(crate) fn crosses_teams(caller: Option<&str>, owner: Option<&str>) -> bool {
+    caller.is_some() && caller != owner
+}
