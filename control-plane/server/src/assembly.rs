@@ -9,6 +9,7 @@ use std::{
 use sluice_acme::AcmeManager;
 use sluice_admin::{AdminSettings, Services, SoftState};
 use sluice_alarm::Watch;
+use sluice_http_client::cluster_ports::{self, AddressSource};
 use sluice_identity::{
     Credentials, Dialer, Identity, IdentityError, Keyring, Listener, ListenerKind, Plaintext, Port, Renewal,
     RevocationList,
@@ -144,11 +145,14 @@ pub(crate) struct Ports {
 
 impl Ports {
     pub(crate) async fn take(settings: &Settings) -> Result<Self, StartFailure> {
-        Ok(Self {
+        let ports = Self {
             admin: Port::take(&settings.listen_admin).await?,
             peer: Port::take(&settings.listen_peer).await?,
             http: Port::take(&settings.listen_http).await?,
-        })
+        };
+        let listeners = [&ports.admin, &ports.peer, &ports.http].map(|port| port.local_address().to_string());
+        cluster_ports::set(AddressSource::ControlListeners, listeners.into());
+        Ok(ports)
     }
 
     /// Checks that the settings allow listening without TLS on every port.
