@@ -123,17 +123,17 @@ impl StackCaller {
         let Principal::Iam(principal) = &self.call.principal else { return Ok(()) };
         let main = principal.caller.actions.first().cloned().unwrap_or_default();
         let actions = [IamAction { resource: arn.to_owned(), ..main }];
-        self.audited(snapshot.read(|view| principal.check_actions(view, &actions)))
+        self.audited(snapshot.read(|view| principal.check_actions(&view.unscoped(), &actions)))
     }
 
-    /// Returns a state that includes everything committed before the call.
+    /// Returns a state that includes everything committed before the call, as the caller's team sees it.
     ///
     /// # Errors
     /// `Denied` unless the caller may read the configuration. `Unavailable` without a leader.
     pub async fn snapshot(&self) -> Result<StackSnapshot, AdminError> {
         let snapshot = self.store.fresh_snapshot().await?;
         self.reauthorize(&snapshot)?;
-        Ok(snapshot)
+        Ok(snapshot.for_team(self.call.team()))
     }
 
     /// Commits stack records, with `summary` in the audit trail.

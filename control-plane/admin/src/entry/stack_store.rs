@@ -99,6 +99,7 @@ impl StackStore {
 pub struct StackSnapshot {
     /// The lock only makes the view `Sync`.
     view: Mutex<Box<View<dyn Tables + Send>>>,
+    team: Option<String>,
     key: CredentialKey,
     now_ms: u64,
 }
@@ -108,7 +109,24 @@ impl StackSnapshot {
     pub fn read<T>(&self, read: impl FnOnce(&StateView<'_>) -> T) -> T {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         let tables: &dyn Tables = &view.0;
-        read(&View(tables))
+        let all = View(tables);
+        read(&all.for_team(self.team()))
+    }
+
+    /// Returns the same state as `team` sees it.
+    #[must_use]
+    pub fn for_team(self, team: Option<&str>) -> Self {
+        Self { team: team.map(str::to_owned), ..self }
+    }
+
+    /// Returns the team to which reads are restricted.
+    pub fn team(&self) -> Option<&str> {
+        self.team.as_deref()
+    }
+
+    /// Returns the change that gives a new stack to that team.
+    pub fn claim_stack(&self, stack: &str) -> Option<RowChange> {
+        self.team().map(|team| sluice_plan::team::claim(Table::Stack, stack, team))
     }
 
     /// Returns the document with the ID `id`.
@@ -198,7 +216,7 @@ impl<R: Replica> Backend for Admin<R> {
         let view = self.replica.view();
         let key = self.tools.secrets.credentials(&view)?;
         let view: Box<View<dyn Tables + Send>> = Box::new(view);
-        Ok(StackSnapshot { view: Mutex::new(view), key, now_ms: self.replica.now_ms() })
+        Ok(StackSnapshot { view: Mutex::new(view), team: None, key, now_ms: self.replica.now_ms() })
     }
 
     async fn catch_up(&self) -> Result<(), AdminError> {

@@ -165,11 +165,11 @@ impl OutsideClient {
     ) -> Result<Route, OutsideError> {
         let (mut head, body) = request.into_parts();
         let region = self.region.clone().unwrap_or_else(|| self.gate.account_region());
-        if let Some(target) = self.gate.staging_target(service, &head, &body) {
+        if let Some(target) = self.gate.staging_target(&self.call, service, &head, &body) {
             self.authorize(service, &region, &mut head, &body, audit)?;
             return Ok(Route::Staging(target, head, body));
         }
-        let settings = self.gate.settings(service)?;
+        let settings = self.gate.settings(&self.call, service)?;
         if head.headers.contains_key(RELAYED) {
             return Err(rejected(
                 "it was relayed already; the default credential's endpoint must not be a Sluice management port",

@@ -105,8 +105,8 @@ pub(crate) trait Gate: Send + Sync {
     /// Returns the context of a call by a client of the management port.
     fn call(&self, principal: Principal, address: SocketAddr) -> Call;
 
-    /// Returns the settings, if the cluster relays `service`.
-    fn settings(&self, service: &str) -> Result<RelaySettings, OutsideError>;
+    /// Returns the settings, if the cluster relays `service` for this caller.
+    fn settings(&self, call: &Call, service: &str) -> Result<RelaySettings, OutsideError>;
 
     fn authorize(&self, call: &Call, region: &str, actions: &[OutsideAction]) -> Result<(), AdminError>;
 
@@ -120,7 +120,7 @@ pub(crate) trait Gate: Send + Sync {
 
     fn account_region(&self) -> String;
 
-    fn staging_target(&self, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget>;
+    fn staging_target(&self, call: &Call, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget>;
 
     async fn serve_staged(
         &self,
@@ -171,8 +171,8 @@ impl<R: Replica> Gate for NodeGate<R> {
         read::aws_account(&self.replica.view()).region().to_owned()
     }
 
-    fn staging_target(&self, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
-        staging::target(&self.replica.view(), service, head, body)
+    fn staging_target(&self, call: &Call, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
+        staging::target(&self.replica.view(), call, service, head, body)
     }
 
     async fn serve_staged(
@@ -208,7 +208,7 @@ impl<R: Replica> Gate for NodeGate<R> {
             .with_origin(origin)
     }
 
-    fn settings(&self, service: &str) -> Result<RelaySettings, OutsideError> {
+    fn settings(&self, call: &Call, service: &str) -> Result<RelaySettings, OutsideError> {
         let not_relayed = |reason: &str| OutsideError::NotRelayed(format!("the service '{service}' {reason}"));
         if NEVER_RELAYED.contains(&service) {
             return Err(not_relayed("is never relayed"));
@@ -217,6 +217,11 @@ impl<R: Replica> Gate for NodeGate<R> {
             return Err(not_relayed("is not known; set the client's endpoint for it to the service's own URL"));
         }
         let view = self.replica.view();
+        if let Some(team) = call.team().filter(|team| !view.team_settings(team).unwrap_or_default().allow_relay()) {
+            return Err(not_relayed(&format!(
+                "is not relayed for team {team}; ask an admin to run `sluice team set {team} --allow-relay true`"
+            )));
+        }
         let account = read::by_id::<Account>(&view, ACCOUNT_ID).unwrap_or_default();
         let mut services = account.relay_services;
         // Only stacks call an outside CloudFormation, and they check `stack_resource_types`.

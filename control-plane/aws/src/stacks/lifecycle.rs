@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use sluice_admin::StackCaller;
+use sluice_proto::raft::Table;
 
 use super::{
     errors::{invalid, rejection},
@@ -33,7 +34,12 @@ pub(super) fn check_name(member: &str, name: &str) -> Result<()> {
 pub(super) fn new_stack(state: &State, name: &str, region: Option<&str>) -> Result<Stack> {
     check_name("StackName", name)?;
     state.0.check_level()?;
-    if state.stack_keys(IDLE).len() + state.stack_keys(RUNNING).len() >= STACKS_MAX {
+    state.check_team_may_create(name)?;
+    if state.is_taken(name) {
+        return Err(already_exists(name));
+    }
+    let count = |group: &str| state.0.read(|view| view.unscoped().by_name(Table::Stack, group).len());
+    if count(IDLE) + count(RUNNING) >= STACKS_MAX {
         return Err(rejection(
             "LimitExceededException",
             format!("The cluster has {STACKS_MAX} stacks; delete one first"),
@@ -68,6 +74,7 @@ pub(super) fn reload(state: &State, caller: &StackCaller, planned: &Stack) -> Re
     match state.find(caller, &planned.name)? {
         Some(stack) if stack.id != planned.id => Err(already_exists(&stack.name)),
         Some(stack) if stack.operation.id == planned.operation.id && stack.status == planned.status => Ok(Some(stack)),
+        None if state.is_taken(&planned.name) => Err(already_exists(&planned.name)),
         None if planned.status == Status::ReviewInProgress && state.stack_by_key(&planned.key)?.is_none() => Ok(None),
         _ => Err(invalid(format!("Stack [{}] was changed by another request; try again", planned.name))),
     }

@@ -29,6 +29,7 @@ mod resources;
 mod runner;
 mod secrets;
 mod store;
+mod teams;
 mod transform;
 
 pub use self::grpc::add_stacks_service;

@@ -165,6 +165,7 @@ pub(super) fn missing_capability(name: &str) -> crate::error::OperationError {
 /// Reports everything in a template that Sluice or the request does not allow.
 fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_types: Option<&[String]>) -> Result<()> {
     let (mut problems, account, mut needed) = (Diagnostics::new(), state.settings(), None);
+    let without_relay = state.team().filter(|team| !team.allow_relay()).map(|team| team.name);
     for resource in evaluation.template.resources() {
         let (name, id, is_mapped) =
             (resource.resource_type.as_str(), &resource.logical_id, outside::mapping(resource).is_some());
@@ -188,6 +189,9 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
             && let Err(problem) = outside::check_allowed(&account, name)
         {
             report("", problem);
+        }
+        if let Some(team) = without_relay.as_ref().filter(|_| !is_mapped && resources::find(name, id).is_none()) {
+            report("", format!("{name} belongs to an outside service, and team {team} may not use the relay"));
         }
         let settings = evaluation.settings(resource, resource.preview.clone());
         let section = if is_mapped { outside::MAPPING_PATH } else { "Properties" };

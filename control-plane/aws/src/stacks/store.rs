@@ -96,6 +96,11 @@ impl State {
         self.get(Table::Stack, &[key])
     }
 
+    /// Returns whether a stack of any team has this name.
+    pub(super) fn is_taken(&self, name: &str) -> bool {
+        self.0.read(|view| view.unscoped().by_unique(Table::Stack, &unique(name))).is_some()
+    }
+
     /// Finds a stack by its name or ID, and checks the request's IAM action on it. A deleted stack has no name.
     pub(super) fn find(&self, caller: &StackCaller, name: &str) -> Result<Option<Stack>> {
         let key = match name.rsplit_once('/') {
@@ -154,17 +159,27 @@ impl State {
     }
 
     pub(super) fn export(&self, name: &str) -> Result<Option<Export>> {
+        Ok(self.export_of_any_team(name)?.filter(|export| self.is_visible(export)))
+    }
+
+    pub(super) fn export_of_any_team(&self, name: &str) -> Result<Option<Export>> {
         self.get(Table::StackExport, &[&export_key(name)])
     }
 
     pub(super) fn exports(&self) -> Result<Vec<Export>> {
-        self.list(Table::StackExport, &[])
+        let exports: Vec<Export> = self.list(Table::StackExport, &[])?;
+        Ok(exports.into_iter().filter(|export| self.is_visible(export)).collect())
+    }
+
+    /// Returns the keys of all teams' stacks that import an export.
+    pub(super) fn importer_keys(&self, name: &str) -> Vec<String> {
+        let rows = self.0.read(|view| view.unscoped().refs_to(Table::StackExport, &[export_key(name)], ROWS_MAX));
+        rows.into_iter().map(|(_, key)| key.concat()).collect()
     }
 
     /// Returns the names of the stacks that import an export.
     pub(super) fn importers(&self, name: &str) -> Result<Vec<String>> {
-        let rows = self.0.read(|view| view.refs_to(Table::StackExport, &[export_key(name)], ROWS_MAX));
-        let stacks = rows.iter().filter_map(|(_, key)| self.stack_by_key(&key.concat()).transpose());
+        let stacks = self.importer_keys(name).into_iter().filter_map(|key| self.stack_by_key(&key).transpose());
         stacks.map(|stack| Ok(stack?.name)).collect()
     }
 }
@@ -233,7 +248,9 @@ impl Transaction {
             expected_version: Some(self.state.version(Table::Stack, &[&stack.key])),
             ..PutRow::default()
         };
+        let claim = self.state.0.claim_stack(&stack.key).filter(|_| options.expected_version == Some(0));
         self.put_row(Table::Stack, &[&stack.key], self.state.seal(stack), options);
+        self.rows.extend(claim);
     }
 
     /// Sets the stack's status, adds the event, and writes the stack's row.

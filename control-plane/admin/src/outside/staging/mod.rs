@@ -1,10 +1,11 @@
 //! Artifact staging: the buckets and parameters that SAM, the CDK and Serverless create for their deployments.
 //!
 //! Requests for them are classified, authorized and audited like outside calls, but served from the cluster's state. Only stacks
-//! create and delete the buckets and parameters.
+//! create and delete the buckets and parameters. All teams share those of a bootstrap stack, but each has its own objects.
 
 mod checksum;
 mod listing;
+mod owner;
 mod resources;
 mod response;
 mod s3;
@@ -23,17 +24,16 @@ use crate::{access::call::Call, node::replica::Replica};
 
 /// The staged resource that a request addresses.
 pub(crate) enum StagingTarget {
-    Bucket { region: String },
+    Bucket { region: String, is_shared: bool },
     Parameter { name: String },
 }
 
 /// Returns the target of a request, or `None` if it is for the outside service.
-pub(super) fn target(view: &StateView, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
+pub(super) fn target(view: &StateView, call: &Call, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
     match (service, body) {
-        ("s3", _) => resources::bucket_region(view, head.uri.path().split('/').nth(1)?)
-            .map(|region| StagingTarget::Bucket { region }),
+        ("s3", _) => resources::bucket(view, call, head.uri.path().split('/').nth(1)?),
         ("ssm", OutsideBody::Buffered(bytes)) if head.headers.get("x-amz-target")? == "AmazonSSM.GetParameter" => {
-            resources::requested_parameter(view, bytes).map(|name| StagingTarget::Parameter { name })
+            resources::requested_parameter(view, call, bytes).map(|name| StagingTarget::Parameter { name })
         }
         _ => None,
     }
@@ -49,10 +49,11 @@ pub(super) async fn serve<R: Replica>(
 ) -> Result<Response<ByteStream>, AdminError> {
     let key = node.tools.secrets.credentials(&node.replica.view())?;
     Ok(match target {
-        StagingTarget::Parameter { name } => resources::get_parameter(&node.replica.view(), &key, &name),
-        StagingTarget::Bucket { region } => {
+        StagingTarget::Parameter { name } => resources::get_parameter(&node.replica.view(), call, &key, &name),
+        StagingTarget::Bucket { region, is_shared } => {
             let name = head.uri.path().split('/').nth(1).unwrap_or_default();
-            let bucket = Bucket::new(node.replica.clone(), key, name, &call.actor);
+            let mut bucket = Bucket::new(node.replica.clone(), key, name, call);
+            bucket.is_shared = is_shared;
             s3::serve(&bucket, &region, &head, body).await.unwrap_or_else(response::S3Error::into_response)
         }
     })

@@ -13,7 +13,7 @@ use sluice_plan::{
 };
 use sluice_proto::raft::{PutRow, RowChange, Table};
 
-use super::{response::buffered, store};
+use super::{StagingTarget, owner, response::buffered, store};
 use crate::{
     access::{
         call::Call,
@@ -25,6 +25,8 @@ use crate::{
 
 /// The CDK's parameters are never read from outside, where they would describe another bootstrap stack.
 const CDK_PARAMETERS: &str = "/cdk-bootstrap/";
+/// The logical IDs of the buckets in the bootstrap stacks of SAM and the CDK.
+const BOOTSTRAP_BUCKETS: [&str; 2] = ["SamCliSourceBucket", "StagingBucket"];
 const VALUE_BYTES_MAX: usize = 8 << 10;
 
 /// A stack's change of a staging bucket or a parameter.
@@ -73,7 +75,31 @@ impl StagingChange {
         )
     }
 
-    fn plan(&self, view: &StateView, key: &CredentialKey) -> Result<RowChange, AdminError> {
+    /// Returns the name of the resource's row. A member cannot take a name that other teams rely on.
+    fn row_name(&self, view: &StateView, call: &Call) -> Result<String, AdminError> {
+        let resource = call.stack_step.as_ref().map(|step| step.owner.clone()).unwrap_or_default();
+        let is_bootstrap = match self {
+            Self::CreateBucket { name, .. } => {
+                if call.team().is_some() && !name.ends_with(&resource.instance.to_ascii_lowercase()) {
+                    let message = "a team cannot choose the name of a staging bucket; omit BucketName";
+                    return Err(AdminError::new(Reason::Denied, message));
+                }
+                BOOTSTRAP_BUCKETS.contains(&resource.logical_id.as_str())
+            }
+            Self::PutParameter { name, .. } => {
+                let is_bootstrap = name.trim_start_matches('/').starts_with(&CDK_PARAMETERS[1..]);
+                if is_bootstrap && call.team().is_some() {
+                    let message = "all teams share the CDK's parameters; ask an admin to run `cdk bootstrap`";
+                    return Err(AdminError::new(Reason::Denied, message));
+                }
+                is_bootstrap
+            }
+            Self::DeleteBucket { .. } | Self::DeleteParameter { .. } => false,
+        };
+        Ok(owner::row_name(view, call, is_bootstrap))
+    }
+
+    fn plan(&self, view: &StateView, call: &Call, key: &CredentialKey) -> Result<RowChange, AdminError> {
         let (table, id, description) = match self {
             Self::CreateBucket { name, .. } | Self::DeleteBucket { name } => {
                 let is_name = (3..=63).contains(&name.len())
@@ -92,7 +118,11 @@ impl StagingChange {
                 (Table::StagingParameter, parameter_id(name), format!("the parameter {name}"))
             }
         };
-        let (row, version) = (row_ref(table, &id), view.get(table, &[&id]).map(|stored| stored.version));
+        let (name, stored) = (self.row_name(view, call)?, view.get(table, &[&id]));
+        if stored.as_ref().is_some_and(|stored| !owner::may_manage(view, call, &stored.name)) {
+            return Err(AdminError::conflict(format!("{description} already exists outside the team")));
+        }
+        let (row, version) = (row_ref(table, &id), stored.map(|stored| stored.version));
         let document = match (self, version) {
             (Self::CreateBucket { .. } | Self::PutParameter { overwrite: false, .. }, Some(_)) => {
                 return Err(AdminError::conflict(format!("{description} already exists")));
@@ -110,7 +140,7 @@ impl StagingChange {
             }
         };
         let expected_version = Some(version.unwrap_or(0));
-        Ok(put_row(PutRow { row: Some(row), document: document.into(), expected_version, ..PutRow::default() }))
+        Ok(put_row(PutRow { row: Some(row), name, document: document.into(), expected_version, ..PutRow::default() }))
     }
 }
 
@@ -121,12 +151,20 @@ pub(crate) async fn apply<R: Replica>(
     change: StagingChange,
 ) -> Result<(), AdminError> {
     let key = node.tools.secrets.credentials(&node.replica.view())?;
-    store::commit_rows(&node.replica, call, move |view| Ok(vec![change.plan(view, &key)?])).await
+    let caller = call.clone();
+    store::commit_rows(&node.replica, call, move |view| Ok(vec![change.plan(view, &caller, &key)?])).await
 }
 
-pub(super) fn bucket_region(view: &StateView, name: &str) -> Option<String> {
+pub(super) fn bucket(view: &StateView, call: &Call, name: &str) -> Option<StagingTarget> {
     let stored = key_is_valid(&[name]).then(|| view.get(Table::StagingBucket, &[name]))??;
-    String::from_utf8(stored.bytes.to_vec()).ok()
+    let (region, is_shared) = (String::from_utf8(stored.bytes.to_vec()).ok()?, stored.name == owner::SHARED);
+    (is_shared || owner::may_manage(view, call, &stored.name)).then_some(StagingTarget::Bucket { region, is_shared })
+}
+
+/// Returns the sealed value of a parameter that the caller may read.
+fn parameter(view: &StateView, call: &Call, name: &str) -> Option<bytes::Bytes> {
+    let stored = view.get(Table::StagingParameter, &[parameter_id(name)])?;
+    owner::may_read_parameter(view, call, &stored.name).then_some(stored.bytes)
 }
 
 fn parameter_id(name: &str) -> String {
@@ -134,20 +172,19 @@ fn parameter_id(name: &str) -> String {
 }
 
 /// Returns the name in the body of `GetParameter`, if the cluster serves that parameter.
-pub(super) fn requested_parameter(view: &StateView, body: &[u8]) -> Option<String> {
+pub(super) fn requested_parameter(view: &StateView, call: &Call, body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Input {
         #[serde(rename = "Name")]
         name: String,
     }
     let Input { name } = serde_json::from_slice(body).ok()?;
-    (name.starts_with(CDK_PARAMETERS) || view.get(Table::StagingParameter, &[parameter_id(&name)]).is_some())
+    (name.starts_with(CDK_PARAMETERS) || parameter(view, call, &name).is_some())
         .then_some(name)
 }
 
-pub(super) fn get_parameter(view: &StateView, key: &CredentialKey, name: &str) -> Response<ByteStream> {
-    let stored = view.get(Table::StagingParameter, &[parameter_id(name)]);
-    let (status, output) = match stored.and_then(|stored| key.open_stack_data(&stored.bytes)) {
+pub(super) fn get_parameter(view: &StateView, call: &Call, key: &CredentialKey, name: &str) -> Response<ByteStream> {
+    let (status, output) = match parameter(view, call, name).and_then(|sealed| key.open_stack_data(&sealed)) {
         Some(value) => {
             let parameter =
                 json!({"Name": name, "Type": "String", "Value": String::from_utf8_lossy(&value), "DataType": "text"});

@@ -1,6 +1,6 @@
 //! Stores staged objects in the chunk rows of function code, so that an archive and its function share their storage.
 //!
-//! A row is an object, a multipart upload or one of its parts. Each write evicts the oldest rows that no stack needs.
+//! A row is an object, a multipart upload or one of its parts. Each write evicts the oldest rows of its team that no stack needs.
 
 use std::{
     collections::BTreeMap,
@@ -35,9 +35,9 @@ use crate::{
     },
 };
 
-/// The capacity for rows that no stack needs.
+/// Each team's capacity for rows that no stack needs.
 const UNUSED_MAX: Usage = Usage { rows: 2_000, bytes: 512 << 20 };
-/// The capacity for objects that stacks need.
+/// Each team's capacity for objects that stacks need.
 const PINNED_MAX: Usage = Usage { rows: 10_000, bytes: 8 << 30 };
 /// Limits the size of one command. Later writes evict the rest.
 const EVICTIONS_MAX: usize = 2_000;
@@ -58,6 +58,8 @@ pub(super) struct StagedObject {
     /// The headers that a download returns.
     pub(super) headers: BTreeMap<String, String>,
     pub(super) chunks: Vec<Chunk>,
+    /// The team that uploaded the row.
+    pub(super) team: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -85,38 +87,62 @@ pub(super) struct Bucket<R> {
     replica: R,
     key: CredentialKey,
     pub(super) name: String,
+    /// Whether each team has its own objects in the bucket.
+    pub(super) is_shared: bool,
     actor: String,
+    team: Option<String>,
+    /// If a caller without a team runs a team's stack: that team, whose artifacts a rollback needs.
+    stack_team: Option<String>,
 }
 
 impl<R: Replica> Bucket<R> {
-    pub(super) fn new(replica: R, key: CredentialKey, name: &str, actor: &str) -> Self {
-        Self { replica, key, name: name.to_owned(), actor: actor.to_owned() }
+    pub(super) fn new(replica: R, key: CredentialKey, name: &str, call: &Call) -> Self {
+        let (actor, team) = (call.actor.clone(), call.team().map(str::to_owned));
+        let stack_team = super::owner::stack_team(&replica.view(), call).filter(|_| team.is_none());
+        Self { replica, key, name: name.to_owned(), is_shared: false, actor, team, stack_team }
+    }
+
+    fn row_id(&self, team: Option<&str>, id: &str) -> String {
+        team.filter(|_| self.is_shared).map_or_else(|| id.to_owned(), |team| format!("{team}:{id}"))
+    }
+
+    fn row_ids(&self, ids: &[String]) -> Vec<String> {
+        ids.iter().map(|id| self.row_id(self.team.as_deref(), id)).collect()
     }
 
     pub(super) fn get(&self, id: &str) -> Option<StagedObject> {
-        let key = [self.name.as_str(), id];
-        let stored = key_is_valid(&key).then(|| self.replica.view().get(Table::StagedObject, &key))??;
+        let find = |team: Option<&str>| {
+            let key = [self.name.clone(), self.row_id(team, id)];
+            key_is_valid(&key).then(|| self.replica.view().get(Table::StagedObject, &key)).flatten()
+        };
+        let stored = find(self.team.as_deref()).or_else(|| find(Some(self.stack_team.as_deref()?)))?;
         serde_json::from_slice(&stored.bytes).ok()
     }
 
-    /// Returns all rows of the bucket, in the order of their IDs.
+    /// Returns the caller's rows of the bucket, in the order of their IDs.
     pub(super) async fn rows(&self) -> Result<Vec<Summary>, AdminError> {
         let (view, name) = (self.replica.view(), self.name.clone());
-        run_blocking(move || scan(&view, &[name])).await
+        let mut rows = run_blocking(move || scan(&view, &[name])).await?;
+        rows.retain(|row| !self.is_shared || row.team == self.team);
+        Ok(rows)
     }
 
     /// Stores `object` under `id`, and deletes the rows `obsolete` in the same change.
     pub(super) async fn put(&self, id: String, object: StagedObject, obsolete: Vec<String>) -> Result<(), AdminError> {
-        let object = StagedObject { modified_ms: self.replica.now_ms(), ..object };
+        let (id, obsolete, team) = (self.row_id(self.team.as_deref(), &id), self.row_ids(&obsolete), self.team.clone());
+        let object = StagedObject { modified_ms: self.replica.now_ms(), team: team.clone(), ..object };
         let mut refs: Vec<_> = object.chunks.iter().map(|chunk| row_ref(Table::CodeChunk, &chunk.digest)).collect();
-        // An abandoned upload does not prevent the deletion of its bucket.
-        refs.extend((!object.is_pending).then(|| row_ref(Table::StagingBucket, &self.name)));
+        // A row that the bucket's owner cannot list does not prevent the deletion of the bucket.
+        let is_hidden = object.is_pending || (self.is_shared && team.is_some());
+        refs.extend((!is_hidden).then(|| row_ref(Table::StagingBucket, &self.name)));
         let (name, size) = (self.name.clone(), object.size());
         let document = serde_json::to_vec(&object).unwrap_or_default().into();
         let put = put_row(PutRow { row: Some(object_row(&name, &id)), document, refs, ..PutRow::default() });
         commit_rows(&self.replica, &self.call(), move |view| {
             let mut others = scan(view, &[]);
             others.retain(|row| row.bucket != name || (row.id != id && !obsolete.contains(&row.id)));
+            // Any upload can evict the rows of a deleted team.
+            others.retain(|row| row.team == team || row.team.as_ref().is_some_and(|other| view.team_settings(other).is_none()));
             let pinned = artifacts_in_use(view);
             let evicted = evictions(others, size, |row| {
                 !row.is_pending && pinned.contains(&format!("{}/{}", row.bucket, row.key))
@@ -128,7 +154,8 @@ impl<R: Replica> Bucket<R> {
     }
 
     /// Deletes the rows that exist among `ids`.
-    pub(super) async fn delete(&self, mut ids: Vec<String>) -> Result<(), AdminError> {
+    pub(super) async fn delete(&self, ids: Vec<String>) -> Result<(), AdminError> {
+        let mut ids = self.row_ids(&ids);
         ids.sort();
         ids.dedup();
         let name = self.name.clone();
@@ -196,6 +223,7 @@ pub(super) struct Summary {
     bucket: String,
     pub(super) id: String,
     version: u64,
+    team: Option<String>,
     pub(super) key: String,
     pub(super) is_pending: bool,
     pub(super) etag: String,
@@ -211,8 +239,8 @@ fn scan(view: &StateView, prefix: &[String]) -> Vec<Summary> {
         for (key, stored) in page.items {
             let [bucket, id] = <[String; 2]>::try_from(key).unwrap_or_default();
             let object: StagedObject = serde_json::from_slice(&stored.bytes).unwrap_or_default();
-            let (size, StagedObject { key, is_pending, etag, modified_ms, .. }) = (object.size(), object);
-            rows.push(Summary { bucket, id, version: stored.version, key, is_pending, etag, modified_ms, size });
+            let (size, StagedObject { key, is_pending, etag, modified_ms, team, .. }) = (object.size(), object);
+            rows.push(Summary { bucket, id, version: stored.version, team, key, is_pending, etag, modified_ms, size });
         }
         if !page.more {
             return rows;

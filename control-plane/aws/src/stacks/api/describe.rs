@@ -40,7 +40,7 @@ async fn describe_stacks(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
     let state = request.state().await?;
     let stacks = match request.members.stack() {
-        Some(_) => vec![request.stack(&state)?],
+        Some(name) => vec![request.stack(&state.for_describing(name))?],
         None => state.stacks()?.into_iter().filter(|stack| stack.status != Status::DeleteComplete).collect(),
     };
     let (stacks, next) = request.page(stacks, newest_first);

@@ -6,7 +6,7 @@ mod phases;
 mod run;
 mod steps;
 
-use std::{collections::BTreeSet, panic::AssertUnwindSafe, time::Duration};
+use std::{collections::BTreeMap, panic::AssertUnwindSafe, time::Duration};
 
 use futures_util::FutureExt as _;
 use tokio::{task::JoinSet, time::sleep};
@@ -23,13 +23,14 @@ use crate::error::Result;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The stacks that run at once. Others wait.
 const RUNS_MAX: usize = 16;
+const RUNS_PER_TEAM_MAX: usize = RUNS_MAX / 2;
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The deleted stacks that stay readable by their IDs.
 const DELETED_STACKS_MAX: usize = 100;
 
 /// Runs stacks whenever this node is the leader. May be dropped at any time.
 pub(crate) async fn supervise(engine: Engine) {
-    let (mut tasks, mut active) = (JoinSet::new(), BTreeSet::new());
+    let (mut tasks, mut active) = (JoinSet::new(), BTreeMap::<String, Option<String>>::new());
     loop {
         sleep(POLL_INTERVAL).await;
         if !engine.store().is_leader() {
@@ -43,8 +44,11 @@ pub(crate) async fn supervise(engine: Engine) {
                 warn!(error = message(&error), "cannot remove the records of a deleted stack");
             }
         }
-        for key in engine.state().map(|state| state.stack_keys(RUNNING)).unwrap_or_default() {
-            if active.len() < RUNS_MAX && active.insert(key.clone()) {
+        let Ok(state) = engine.state() else { continue };
+        for key in state.stack_keys(RUNNING) {
+            let team = state.team_of(&key);
+            let team_runs = active.values().filter(|other| team.is_some() && **other == team).count();
+            if active.len() < RUNS_MAX && team_runs < RUNS_PER_TEAM_MAX && active.insert(key.clone(), team).is_none() {
                 tasks.spawn(run_until_idle(engine.clone(), key));
             }
         }
