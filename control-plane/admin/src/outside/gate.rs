@@ -219,7 +219,7 @@ impl<R: Replica> Gate for NodeGate<R> {
         let view = self.replica.view();
         if let Some(team) = call.team().filter(|team| !view.team_settings(team).unwrap_or_default().allow_relay()) {
             return Err(not_relayed(&format!(
-                "is not relayed for team {team}; ask an admin to run `sluice team set {team} --allow-relay true`"
+                "is not relayed for team {team}; ask an admin to run `sluice team set {team} --allow-relay`"
             )));
         }
         let account = read::by_id::<Account>(&view, ACCOUNT_ID).unwrap_or_default();

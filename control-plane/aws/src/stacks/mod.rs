@@ -12,6 +12,7 @@
 //! | `evaluation`, `outputs` | evaluates a template against the existing resources |
 //! | `resources`, `outside` | the resource types |
 //! | `context`, `resource_type` | the interface of a resource type |
+//! | `teams` | the rules for team members |
 //! | `store`, `record` | the stored state |
 
 mod api;

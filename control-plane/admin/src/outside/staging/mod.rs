@@ -29,7 +29,13 @@ pub(crate) enum StagingTarget {
 }
 
 /// Returns the target of a request, or `None` if it is for the outside service.
-pub(super) fn target(view: &StateView, call: &Call, service: &str, head: &Parts, body: &OutsideBody) -> Option<StagingTarget> {
+pub(super) fn target(
+    view: &StateView,
+    call: &Call,
+    service: &str,
+    head: &Parts,
+    body: &OutsideBody,
+) -> Option<StagingTarget> {
     match (service, body) {
         ("s3", _) => resources::bucket(view, call, head.uri.path().split('/').nth(1)?),
         ("ssm", OutsideBody::Buffered(bytes)) if head.headers.get("x-amz-target")? == "AmazonSSM.GetParameter" => {

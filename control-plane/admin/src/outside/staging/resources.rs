@@ -179,8 +179,7 @@ pub(super) fn requested_parameter(view: &StateView, call: &Call, body: &[u8]) ->
         name: String,
     }
     let Input { name } = serde_json::from_slice(body).ok()?;
-    (name.starts_with(CDK_PARAMETERS) || parameter(view, call, &name).is_some())
-        .then_some(name)
+    (name.starts_with(CDK_PARAMETERS) || parameter(view, call, &name).is_some()).then_some(name)
 }
 
 pub(super) fn get_parameter(view: &StateView, call: &Call, key: &CredentialKey, name: &str) -> Response<ByteStream> {

@@ -142,7 +142,9 @@ impl<R: Replica> Bucket<R> {
             let mut others = scan(view, &[]);
             others.retain(|row| row.bucket != name || (row.id != id && !obsolete.contains(&row.id)));
             // Any upload can evict the rows of a deleted team.
-            others.retain(|row| row.team == team || row.team.as_ref().is_some_and(|other| view.team_settings(other).is_none()));
+            others.retain(|row| {
+                row.team == team || row.team.as_ref().is_some_and(|other| view.team_settings(other).is_none())
+            });
             let pinned = artifacts_in_use(view);
             let evicted = evictions(others, size, |row| {
                 !row.is_pending && pinned.contains(&format!("{}/{}", row.bucket, row.key))
