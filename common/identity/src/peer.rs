@@ -1,6 +1,6 @@
 //! The identity and role of a gRPC caller.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use tonic::{Request, Status};
 
@@ -157,6 +157,22 @@ impl Peer {
             actor: "anonymous".to_owned(),
             shown: PresentedCredential::Nothing,
         }
+    }
+}
+
+/// A request extension with the caller's team. It is absent if the caller is not limited to a team.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TeamMembership(Arc<str>);
+
+impl TeamMembership {
+    /// Marks a caller as a member of `team`.
+    pub fn new(team: &str) -> Self {
+        Self(team.into())
+    }
+
+    /// Returns the team's name.
+    pub fn team(&self) -> &str {
+        &self.0
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
     args::Global,
     commands::{
         access::{account, iam, key, plan, portal, usage},
-        admin::{audit, cluster, node, operator},
+        admin::{audit, cluster, node, operator, team},
         apis::{api, deployment, route, stage},
         apply,
         backends::{credential, function, layer, vpc_link},
@@ -162,6 +162,9 @@ pub(crate) enum Command {
     /// Manage operators (the people and programs that administer the cluster) and their roles, tokens and certificates
     #[command(subcommand)]
     Operator(operator::Command),
+    /// Manage teams, whose members see and change only their own objects
+    #[command(subcommand)]
+    Team(team::Command),
     /// Query the audit trail, which records who changed what in the cluster
     #[command(subcommand)]
     Audit(audit::Command),

@@ -17,6 +17,7 @@ mod retry;
 pub(crate) mod rollout;
 pub(crate) mod session;
 mod stack_owner;
+pub(crate) mod team;
 mod wrong_endpoint;
 
 use std::{
@@ -258,7 +259,7 @@ fn code_of(status: &Status) -> String {
 /// Whether a retry, on this node or another, may succeed.
 fn is_retryable(status: &Status) -> bool {
     match (code_of(status).as_str(), status.code()) {
-        ("not-leader" | "unavailable" | "outcome-unknown", _) => true,
+        ("not-leader" | "unavailable" | "outcome-unknown" | "throttled", _) => true,
         ("", Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled) => true,
         // Retry a transport error, but not a node that returns these codes itself.
         ("", Code::Unknown | Code::Internal) => status.source().is_some(),

@@ -25,7 +25,9 @@ pub(crate) struct SingleSignOn {
 impl SingleSignOn {
     pub(crate) fn new(settings: OidcSettings) -> Self {
         let OidcSettings { issuer, client_id, client_secret, scopes, roles, url } = settings;
-        let mappings = roles.iter().map(|RoleMapping { role, claim, value }| (role.as_str(), claim, value));
+        let mappings = roles.iter().map(|RoleMapping { role, team, claim, value }| {
+            (team.as_ref().map_or_else(|| role.to_string(), |team| format!("{role}@{team}")), claim, value)
+        });
         let hashed = serde_json::json!([issuer, client_id, mappings.collect::<Vec<_>>()]);
         let client_secret = client_secret.map(|secret| secret.expose().clone());
         Self {
@@ -40,7 +42,10 @@ impl SingleSignOn {
     /// Returns the credential of a session's user, unless the provider or the role mappings have changed since the sign-in.
     pub(crate) fn credential(&self, user: FederatedUser) -> Option<ClientCredential> {
         let role = OperatorRole::parse(&user.role).filter(|_| user.settings_hash == self.settings_hash)?;
-        Some(ClientCredential::Federated { name: user.name, role })
+        Some(match user.team {
+            Some(team) => ClientCredential::FederatedMember { name: user.name, role, team },
+            None => ClientCredential::Federated { name: user.name, role },
+        })
     }
 
     /// Redirects the browser to the provider.
@@ -66,23 +71,26 @@ impl SingleSignOn {
         let attempt: Attempt = cookies.read(LOGIN, head).ok_or(OidcError::Attempt)?;
         let identity = self.relying_party.finish(&self.client, &attempt, head.uri.query().unwrap_or_default()).await?;
         let name = user_name(&identity);
-        let Some(role) = self.role(&identity) else {
+        let Some(RoleMapping { role, team, .. }) = self.mapping(&identity).cloned() else {
             warn!(user = name, "console sign-in denied: no role mapping matches the ID token");
             let message =
                 format!("{name} has no role in this cluster; ask an admin to add one to --console-oidc-roles");
             return Err(HttpError(StatusCode::FORBIDDEN, message));
         };
-        info!(user = name, %role, "console sign-in");
-        let user = FederatedUser { name, role: role.as_str().to_owned(), settings_hash: self.settings_hash.clone() };
+        info!(user = name, %role, team = team.as_deref(), "console sign-in");
+        let user =
+            FederatedUser { name, role: role.as_str().to_owned(), team, settings_hash: self.settings_hash.clone() };
         let (cookie, csrf_token) = cookies.start_session(User::Federated(user), self.url.is_https())?;
         let page = pages::index_with(StatusCode::OK, "sluice-csrf-token", &csrf_token);
         Ok(([(header::SET_COOKIE, cookie)], page).into_response())
     }
 
-    fn role(&self, identity: &Identity) -> Option<OperatorRole> {
+    /// Returns the matching rule with the highest role. Among equal roles, one without a team wins, and then the first.
+    fn mapping(&self, identity: &Identity) -> Option<&RoleMapping> {
         // Some providers let users enter any address.
         let trusted = self.roles.iter().filter(|mapping| mapping.claim != "email" || identity.email_verified);
-        trusted.filter(|mapping| identity.has_claim(&mapping.claim, &mapping.value)).map(|mapping| mapping.role).max()
+        let matching = trusted.filter(|mapping| identity.has_claim(&mapping.claim, &mapping.value));
+        matching.rev().max_by_key(|mapping| (mapping.role, mapping.team.is_none()))
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) enum User {
 pub(crate) struct FederatedUser {
     pub(crate) name: String,
     pub(crate) role: String,
+    #[serde(default)]
+    pub(crate) team: Option<String>,
     /// Identifies the provider and the role mappings that granted the role.
     pub(crate) settings_hash: String,
 }

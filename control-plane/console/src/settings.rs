@@ -30,6 +30,7 @@ pub struct OidcSettings {
     /// The scopes to request.
     pub scopes: Vec<String>,
     /// The rules that map ID token claims to roles. A user gets the highest matching role, and cannot sign in if none matches.
+    /// Among equal roles, one without a team wins, and then the first.
     pub roles: Vec<RoleMapping>,
     /// The console's URL, to which the provider redirects.
     pub url: PublicUrl,
@@ -78,10 +79,11 @@ impl FromStr for PublicUrl {
     }
 }
 
-/// Grants a role to the users whose ID token has a claim with a value. The text form is `ROLE:CLAIM=VALUE`.
+/// Grants a role to the users whose ID token has a claim with a value. The text form is `ROLE[@TEAM]:CLAIM=VALUE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoleMapping {
     pub(crate) role: OperatorRole,
+    pub(crate) team: Option<String>,
     pub(crate) claim: String,
     pub(crate) value: String,
 }
@@ -93,10 +95,18 @@ impl FromStr for RoleMapping {
         let parsed = text.split_once(':').and_then(|(role, condition)| {
             let (claim, value) =
                 condition.split_once('=').filter(|(claim, value)| !claim.is_empty() && !value.is_empty())?;
-            Some(Self { role: OperatorRole::parse(role)?, claim: claim.to_owned(), value: value.to_owned() })
+            let (role, team) = match role.split_once('@') {
+                Some(("admin", _) | (_, "")) => return None,
+                Some((role, team)) => (role, Some(team.to_owned())),
+                None => (role, None),
+            };
+            Some(Self { role: OperatorRole::parse(role)?, team, claim: claim.to_owned(), value: value.to_owned() })
         });
         parsed.ok_or_else(|| {
-            format!("expected ROLE:CLAIM=VALUE with the role admin, deployer or viewer, such as admin:groups=ops, found `{text}`")
+            format!(
+                "expected ROLE:CLAIM=VALUE with the role admin, deployer, viewer, deployer@TEAM or viewer@TEAM, such as \
+                 admin:groups=ops, found `{text}`"
+            )
         })
     }
 }
@@ -122,8 +132,19 @@ mod tests {
     #[test]
     fn a_claim_may_contain_colons_and_a_value_equals_signs() {
         let (claim, value) = ("cognito:groups".to_owned(), "cn=ops".to_owned());
-        assert_eq!("admin:cognito:groups=cn=ops".parse(), Ok(RoleMapping { role: OperatorRole::Admin, claim, value }));
-        for text in ["root:groups=ops", "admin:groups", "admin:=ops", "admin:groups=", "groups=ops"] {
+        assert_eq!(
+            "admin:cognito:groups=cn=ops".parse(),
+            Ok(RoleMapping { role: OperatorRole::Admin, team: None, claim, value })
+        );
+        for text in [
+            "root:groups=ops",
+            "admin:groups",
+            "admin:=ops",
+            "admin:groups=",
+            "groups=ops",
+            "admin@shop:a=b",
+            "viewer@:a=b",
+        ] {
             assert!(text.parse::<RoleMapping>().is_err(), "{text}");
         }
     }

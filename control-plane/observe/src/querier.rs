@@ -1,17 +1,20 @@
 //! Clients for the metrics and log stores of all control nodes, including this one.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
-use sluice_identity::Channel;
+use prost::Message as _;
+use sluice_identity::{Channel, TeamMembership};
 use sluice_proto::telemetry::{
-    Asker, GetFramesReply, GetFramesRequest, GetLinesReply, GetLinesRequest, GetSumsReply, GetSumsRequest,
+    Asker, GetFramesReply, GetFramesRequest, GetLinesReply, GetLinesRequest, GetSumsReply, GetSumsRequest, TeamFilter,
 };
+use sluice_proto::{model::WebAcl, raft::Table};
 use sluice_raft::Raft;
 use sluice_rpc::telemetry::{kept_client::KeptClient, kept_server::Kept};
+use sluice_state::{Tables, View};
 use tonic::{Code, Request, Response, Status};
 
 use crate::Observer;
@@ -74,6 +77,20 @@ impl ClusterQuerier {
         &self.this
     }
 
+    /// Returns the objects in `table` that the caller's team owns, if it has a team. Shared objects are omitted, because their metrics include
+    /// other teams' requests.
+    pub(crate) fn team_filter<T>(&self, request: &Request<T>, table: Table) -> Option<TeamFilter> {
+        let team = request.extensions().get::<TeamMembership>()?.team();
+        let view = self.raft.view();
+        if table == Table::WebAcl {
+            return Some(TeamFilter { ids: web_acl_metric_names(&view, team) });
+        }
+        let mut ids = view.ids_of_team(team, table);
+        ids.retain(|id| view.ownership(table, id).team == team);
+        ids.sort_unstable();
+        Some(TeamFilter { ids })
+    }
+
     /// Returns a client for each control node, starting with this one.
     pub(crate) async fn all(&self) -> Vec<StoreClient> {
         let Self { this, raft, silent, .. } = self;
@@ -96,6 +113,18 @@ impl ClusterQuerier {
         }
         all
     }
+}
+
+/// Returns the sorted metric names that only the web ACLs of `team` have. Web ACLs with the same metric name share their series.
+fn web_acl_metric_names<T: Tables>(view: &View<T>, team: &str) -> Vec<String> {
+    let (mut own, mut foreign) = (BTreeSet::new(), BTreeSet::new());
+    for (key, stored) in view.list::<&str>(Table::WebAcl, &[], None, usize::MAX - 1).items {
+        let Ok(acl) = WebAcl::decode(stored.bytes) else { continue };
+        let configured = acl.visibility_config.map(|config| config.metric_name).filter(|name| !name.is_empty());
+        let names = if view.owner_of(Table::WebAcl, &key).as_deref() == Some(team) { &mut own } else { &mut foreign };
+        names.insert(configured.unwrap_or(acl.name));
+    }
+    own.difference(&foreign).cloned().collect()
 }
 
 impl RemoteStore {

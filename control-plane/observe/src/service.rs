@@ -5,9 +5,10 @@ use std::time::Instant;
 use sluice_identity::Peer;
 use sluice_proto::{
     admin::{GetMetricsReply, GetMetricsRequest},
+    raft::Table,
     telemetry::{
-        Asker, GetFramesReply, GetFramesRequest, GetLinesReply, GetLinesRequest, GetSumsReply, GetSumsRequest,
-        ReportReply, ReportRequest, record,
+        Asker, By, GetFramesReply, GetFramesRequest, GetLinesReply, GetLinesRequest, GetSumsReply, GetSumsRequest,
+        ReportReply, ReportRequest, TeamFilter, record,
     },
 };
 use sluice_rpc::{
@@ -53,9 +54,18 @@ impl ClusterQuerier {
     /// # Errors
     /// `InvalidArgument` for an invalid field; `ResourceExhausted` if the query is too large.
     pub async fn metrics(&self, request: GetMetricsRequest) -> Result<GetMetricsReply, Status> {
+        self.filtered_metrics(request, None).await
+    }
+
+    async fn filtered_metrics(
+        &self,
+        request: GetMetricsRequest,
+        team_filter: Option<TeamFilter>,
+    ) -> Result<GetMetricsReply, Status> {
         let now_ms = self.this().inner.now_ms();
         let mut asked = ValidatedQuery::parse(request, &self.this().inner.settings.cluster_id, now_ms)?;
         asked.question.of.set_asker(self.asker);
+        asked.question.of.team_filter = team_filter;
         let answer = query::ask(self.all().await, &asked.question, now_ms).await?;
         Ok(asked.reply(answer))
     }
@@ -101,7 +111,13 @@ impl Kept for Observer {
 #[tonic::async_trait]
 impl Metrics for ClusterQuerier {
     async fn get(&self, request: Request<GetMetricsRequest>) -> Result<Response<GetMetricsReply>, Status> {
-        self.metrics(request.into_inner()).await.map(Response::new)
+        let table = match request.get_ref().by() {
+            By::Target => Table::VpcLink,
+            By::WafRule => Table::WebAcl,
+            By::Nothing | By::Api | By::Stage | By::Method | By::Key | By::Node | By::Canary => Table::RestApi,
+        };
+        let team_filter = self.team_filter(&request, table);
+        self.filtered_metrics(request.into_inner(), team_filter).await.map(Response::new)
     }
 }
 

@@ -39,11 +39,14 @@ pub(crate) fn sums(store: &Store, request: &GetSumsRequest, until: Instant) -> R
     let detail = detail_of(request);
     for span in spans_of(&request.parts) {
         for api_id in owners_in(store, detail, &request.api_id, &span)? {
+            if request.team_filter.as_ref().is_some_and(|team| team.ids.binary_search(&api_id).is_err()) {
+                continue;
+            }
             adding.read(store, &detail.place(&api_id), &span, |adding, second, part, row| {
                 adding.add(second, part, &api_id, &row.series)
             })?;
         }
-        if request.by() == By::Node {
+        if request.by() == By::Node && request.team_filter.is_none() {
             adding.read(store, SPOOLS, &span, |adding, second, part, row| {
                 adding.total(second, part).add_figures(row.figures);
                 Ok(())

@@ -52,8 +52,8 @@ pub struct ConsoleFlags {
     pub console_oidc_scopes: Vec<String>,
 
     /// Comma-separated rules that map claims of the ID token to the roles admin, deployer and viewer. A user gets the
-    /// highest role that matches, and cannot sign in if none does. Default: none. Example:
-    /// admin:groups=platform,viewer:groups=support.
+    /// highest role that matches, and cannot sign in if none does. deployer@TEAM and viewer@TEAM limit the user to a
+    /// team. Default: none. Example: admin:groups=platform,viewer:groups=support.
     #[arg(long, env = "SLUICE_CONSOLE__OIDC_ROLES", value_name = "ROLE:CLAIM=VALUE", value_delimiter = ',')]
     pub console_oidc_roles: Vec<RoleMapping>,
 }

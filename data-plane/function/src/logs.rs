@@ -38,8 +38,11 @@ impl Logs {
     /// Returns the lines that any function logged for `request_id`, oldest first.
     pub fn of_request(&self, request_id: &str) -> Vec<LogEvent> {
         let logs = self.lock();
-        let events = logs.values().flat_map(|log| &log.events).filter(|event| event.request_id == request_id);
-        let mut events: Vec<_> = events.cloned().collect();
+        let mut events = Vec::new();
+        for (name, log) in logs.iter() {
+            let matching = log.events.iter().filter(|event| event.request_id == request_id);
+            events.extend(matching.map(|event| LogEvent { function_name: name.clone(), ..event.clone() }));
+        }
         events.sort_by_key(|event| event.timestamp);
         events
     }
@@ -52,7 +55,7 @@ impl Logs {
         let mut logs = self.lock();
         let log = logs.entry(function.to_owned()).or_default();
         log.bytes += LINE_BYTES + message.len();
-        log.events.push_back(LogEvent { timestamp, message, request_id, node_id });
+        log.events.push_back(LogEvent { timestamp, message, request_id, node_id, function_name: String::new() });
         while log.bytes > LOG_BYTES_MAX
             && let Some(oldest) = log.events.pop_front()
         {

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use sluice_identity::{LOCAL, OperatorRole, Peer, Role, roles};
+use sluice_identity::{OperatorRole, roles};
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
@@ -14,9 +14,8 @@ use sluice_proto::raft::{AuditCall, RequestId, Stamp};
 use uuid::{NoContext, Timestamp, Uuid};
 
 use super::{
-    federated::is_federated,
     iam::IamPrincipal,
-    operators::look_up,
+    operators::restrict,
     origin::Origin,
     permission::{Action, Permission, Resource},
     principal::Principal,
@@ -86,6 +85,11 @@ impl Call {
         }
     }
 
+    /// Returns the team to which the caller is limited.
+    pub(crate) fn team(&self) -> Option<&str> {
+        self.principal.team()
+    }
+
     /// Checks that the caller has at least the role `least`, which is needed for `what`.
     ///
     /// # Errors
@@ -98,28 +102,24 @@ impl Call {
         }
     }
 
-    /// Authorizes the call again on `view`, which may be newer than the state on which it was accepted.
+    /// Authorizes the call again on the unscoped `view`, which may be newer than the state on which it was accepted.
     ///
     /// # Errors
     /// `Denied` if the caller's credential is no longer valid or its permissions were reduced.
     pub(crate) fn reauthorize(&self, view: &StateView, now_ms: u64) -> Result<(), AdminError> {
         match &self.principal {
-            Principal::Peer(Peer { role: Role::Operator(role), actor, shown, .. })
-                if actor != LOCAL && !is_federated(actor) =>
-            {
-                if look_up(view, actor, shown, now_ms).is_some_and(|operator| operator.role >= *role) {
+            Principal::Peer(accepted) => {
+                let current = restrict(view, accepted.peer.clone(), accepted.restriction.clone(), now_ms);
+                if current.is_some_and(|current| current.restriction == accepted.restriction) {
                     return Ok(());
                 }
-                Err(AdminError::new(
-                    Reason::Denied,
-                    format!("the token or certificate of operator {actor} is no longer valid"),
-                ))
+                let message = format!("the token or certificate of operator {} is no longer valid", self.actor);
+                Err(AdminError::new(Reason::Denied, message))
             }
-            Principal::Peer(_) => Ok(()),
             Principal::Iam(accepted) => {
                 let current = IamPrincipal::look_up(view, accepted.caller.clone());
                 let current = current.map_err(|error| AdminError::new(Reason::Denied, error.to_string()))?;
-                if Some(current.authorize(view)?) < accepted.role {
+                if Some(current.authorize(view)?) < accepted.role || current.team != accepted.team {
                     return Err(current.denied("because the grant of the access key was reduced"));
                 }
                 self.permission.check(&self.principal)
@@ -136,7 +136,8 @@ impl Call {
     pub(crate) fn audited(&self) -> Option<AuditCall> {
         let Origin { address, taken_by, method } = self.origin.clone()?;
         let role = self.principal.role_name().to_owned();
-        Some(AuditCall { role, address, taken_by, method, ..AuditCall::default() })
+        let team = self.team().unwrap_or_default().to_owned();
+        Some(AuditCall { role, team, address, taken_by, method, ..AuditCall::default() })
     }
 
     /// Returns the caller's request `id`. If it is empty, uses the ID that the receiving node generated, or generates one.

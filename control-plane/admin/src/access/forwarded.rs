@@ -12,8 +12,9 @@ use tonic::Status;
 use super::{
     federated::is_federated,
     iam::{IamPrincipal, unauthenticated},
-    operators::look_up,
+    operators::{look_up, restrict},
     principal::Principal,
+    restrictions::Restriction,
 };
 
 /// Returns the caller of a forwarded request, with no more privileges than the forwarding node reported.
@@ -21,7 +22,10 @@ use super::{
 /// # Errors
 /// `invalid_argument` for an unknown role, `unauthenticated` for a credential that is not valid on this node.
 pub(crate) fn principal(view: &StateView, call: &ForwardRequest, now_ms: u64) -> Result<Principal, Status> {
-    let Some(caller) = &call.iam_caller else { return peer(view, call, now_ms).map(Principal::Peer) };
+    let Some(caller) = &call.iam_caller else {
+        let found = restrict(view, peer(view, call, now_ms)?, Restriction::from_team(&call.team), now_ms);
+        return found.map(Principal::Peer).ok_or_else(|| invalid_credential(&call.actor));
+    };
     let principal = IamPrincipal::look_up(view, caller.clone()).map_err(|error| unauthenticated(&error))?;
     Ok(Principal::Iam(Box::new(principal)))
 }
@@ -29,7 +33,8 @@ pub(crate) fn principal(view: &StateView, call: &ForwardRequest, now_ms: u64) ->
 /// Returns a request that identifies `principal` to the leader and has no other field set.
 pub(crate) fn request_for(principal: &Principal) -> ForwardRequest {
     let (actor, role) = (principal.actor().to_owned(), principal.role_name().to_owned());
-    let request = ForwardRequest { actor, role, ..ForwardRequest::default() };
+    let team = principal.team().unwrap_or_default().to_owned();
+    let request = ForwardRequest { actor, role, team, ..ForwardRequest::default() };
     match principal {
         Principal::Peer(peer) => with_credential(request, &peer.shown),
         Principal::Iam(principal) => ForwardRequest { iam_caller: Some(principal.caller.clone()), ..request },
@@ -62,15 +67,18 @@ fn peer(view: &StateView, call: &ForwardRequest, now_ms: u64) -> Result<Peer, St
                 _ if is_federated(actor) => Some(Operator::new(actor, reported)),
                 _ => look_up(view, actor, &shown, now_ms),
             };
-            let known = known.ok_or_else(|| {
-                Status::unauthenticated(format!(
-                    "the token or certificate of {actor} is no longer valid; ask an admin to run `sluice operator \
-                     rotate` or `sluice operator create`"
-                ))
-            })?;
+            let known = known.ok_or_else(|| invalid_credential(actor))?;
             Ok(Peer::operator(&Operator { role: known.role.min(reported), ..known }, shown))
         }
     }
+}
+
+/// Returns the error for an operator whose credential has been revoked during the call.
+pub(crate) fn invalid_credential(actor: &str) -> Status {
+    Status::unauthenticated(format!(
+        "the token or certificate of {actor} is no longer valid; ask an admin to run `sluice operator rotate` or \
+         `sluice operator create`"
+    ))
 }
 
 /// Returns the credential that the caller presented to the forwarding node.

@@ -19,7 +19,7 @@ use sluice_proto::{
 use sluice_sigv4::Unverified;
 use tonic::{Code, Status};
 
-use super::{grants, outside_actions::OutsideAction, policies};
+use super::{grants, outside_actions::OutsideAction, policies, restrictions::require_team};
 use crate::node::clock::now_seconds;
 
 /// The length at which the audit trail truncates a denied action.
@@ -37,6 +37,8 @@ pub(crate) struct IamPrincipal {
     pub(crate) caller: IamCaller,
     /// The role that is granted to the access key.
     pub(crate) role: Option<OperatorRole>,
+    /// The team to which the grant is limited.
+    pub(crate) team: Option<String>,
     /// The IAM user that owns the access key, or `None` for a role session.
     user: Option<IamUser>,
 }
@@ -48,15 +50,14 @@ impl IamPrincipal {
     /// The access key is unknown, inactive, replaced or expired, or its user or role does not exist.
     pub(crate) fn look_up(view: &StateView, caller: IamCaller) -> Result<Self, Unverified> {
         let account = read::aws_account(view);
-        let (arn, user_id, role, user) = if caller.role_name.is_empty() {
+        let (arn, user_id, grant, user) = if caller.role_name.is_empty() {
             let key = read::by_id::<IamAccessKey>(view, &caller.access_key_id).filter(grants::is_active);
             let key = key.filter(|key| grants::fingerprint(view, key) == caller.key_fingerprint);
             let user = key.and_then(|key| read::by_id::<IamUser>(view, &key.user_name));
             let user = user.ok_or(Unverified::Unrecognized)?;
             let grant = grants::find(view, &caller.access_key_id);
             let grant = grant.filter(|grant| grant.key_fingerprint == caller.key_fingerprint);
-            let role = grant.and_then(|grant| OperatorRole::parse(&grant.role));
-            (account.user_arn(&user.user_name), user.user_id.clone().unwrap_or_default(), role, Some(user))
+            (account.user_arn(&user.user_name), user.user_id.clone().unwrap_or_default(), grant, Some(user))
         } else {
             let role = read::by_id::<IamRole>(view, &caller.role_name);
             if role.is_none_or(|role| role.role_id.as_deref().unwrap_or_default() != caller.role_id) {
@@ -70,7 +71,9 @@ impl IamPrincipal {
         };
         // Key IDs and names are ASCII.
         let actor = format!("{} ({arn})", caller.access_key_id).chars().take(ACTOR_BYTES_MAX).collect();
-        Ok(Self { arn, user_id, account, actor, caller, role, user })
+        let role = grant.as_ref().and_then(|grant| OperatorRole::parse(&grant.role));
+        let team = grant.map(|grant| grant.team).filter(|team| !team.is_empty());
+        Ok(Self { arn, user_id, account, actor, caller, role, team, user })
     }
 
     /// Checks that the access key has a grant and that the policies allow every action of the request. Returns the granted role.
@@ -78,7 +81,7 @@ impl IamPrincipal {
     /// # Errors
     /// `Denied`, with a message in AWS's form.
     pub(crate) fn authorize(&self, view: &StateView) -> Result<OperatorRole, AdminError> {
-        let role = self.require_grant()?;
+        let role = self.require_grant(view)?;
         self.check_actions(view, &self.caller.actions).map(|()| role)
     }
 
@@ -87,7 +90,7 @@ impl IamPrincipal {
     /// # Errors
     /// `Denied`, with a message in AWS's form.
     pub(crate) fn authorize_outside(&self, view: &StateView, actions: &[OutsideAction]) -> Result<(), AdminError> {
-        if self.require_grant()? < OperatorRole::Deployer {
+        if self.require_grant(view)? < OperatorRole::Deployer {
             return Err(self.lacking(OperatorRole::Deployer));
         }
         match policies::first_outside_denial(view, self.require_user()?, &self.arn, &self.caller, actions) {
@@ -97,7 +100,7 @@ impl IamPrincipal {
     }
 
     /// Returns the granted role, for a request that has at least one action.
-    fn require_grant(&self) -> Result<OperatorRole, AdminError> {
+    fn require_grant(&self, view: &StateView) -> Result<OperatorRole, AdminError> {
         let user = self.require_user()?;
         let Some(role) = self.role else {
             return Err(self.denied(&format!(
@@ -108,6 +111,9 @@ impl IamPrincipal {
         };
         if self.caller.actions.is_empty() {
             return Err(self.denied("because the request has no IAM action"));
+        }
+        if let Some(team) = &self.team {
+            require_team(view, team)?;
         }
         Ok(role)
     }

@@ -16,4 +16,5 @@ pub(crate) mod passed_roles;
 pub(crate) mod permission;
 mod policies;
 pub(crate) mod principal;
+pub(crate) mod restrictions;
 pub(crate) mod stack_step;

@@ -3,12 +3,14 @@
 //! A deleted or expired operator, or a replaced credential, is rejected as soon as this node has applied the change.
 
 use sluice_identity::{
-    BOOTSTRAP, Operator, OperatorAuthError, OperatorCertificate, OperatorRole, Operators, PresentedCredential,
+    BOOTSTRAP, LOCAL, Operator, OperatorAuthError, OperatorCertificate, OperatorRole, Operators, Peer,
+    PresentedCredential, Role,
 };
 use sluice_plan::StateView;
 use sluice_proto::raft;
 use sluice_raft::Raft;
 
+use super::{federated::is_federated, principal::PeerPrincipal, restrictions::Restriction};
 use crate::node::replica::Replica;
 
 /// Authenticates operators against a replica's state.
@@ -31,6 +33,26 @@ impl<R: Replica> Operators for KnownOperators<R> {
     fn by_certificate(&self, certificate: &OperatorCertificate) -> Result<Operator, OperatorAuthError> {
         by_certificate(&self.replica.view(), certificate, self.replica.now_ms())
     }
+}
+
+/// Adds the restriction of an authenticated caller. `federated` is the one that a control node reports for a user of an identity provider.
+///
+/// Returns `None` for an operator whose credential or role is no longer valid in `view`.
+pub(crate) fn restrict(
+    view: &StateView,
+    peer: Peer,
+    federated: Option<Restriction>,
+    now_ms: u64,
+) -> Option<PeerPrincipal> {
+    let restriction = match peer.role {
+        Role::Operator(_) if is_federated(&peer.actor) => federated,
+        Role::Operator(role) if peer.actor != LOCAL => {
+            look_up(view, &peer.actor, &peer.shown, now_ms).filter(|current| current.role >= role)?;
+            view.operator(&peer.actor).as_ref().and_then(Restriction::from_operator)
+        }
+        Role::Operator(_) | Role::Control | Role::Data | Role::Anonymous => None,
+    };
+    Some(PeerPrincipal { peer, restriction })
 }
 
 /// Returns the operator named `actor` if the credential that it presented is still valid.
@@ -71,7 +93,7 @@ fn bootstrap_hash(view: &StateView) -> Option<blake3::Hash> {
     blake3::Hash::from_slice(&view.cluster()?.bootstrap_token_hash).ok()
 }
 
-/// Converts a stored operator, or fails if it has expired. An unknown role is treated as viewer.
+/// Converts a stored operator, or fails if it has expired. Any other role becomes viewer; [`restrict`] then limits `backup`.
 fn unexpired(found: raft::Operator, now_ms: u64) -> Result<Operator, OperatorAuthError> {
     if found.expires_ms != 0 && found.expires_ms <= now_ms {
         return Err(OperatorAuthError::Expired { name: found.name });

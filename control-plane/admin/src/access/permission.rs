@@ -54,7 +54,7 @@ impl Permission {
         Self { action: if is_read { Action::Read } else { Action::Write }, resource: resource(path, message) }
     }
 
-    /// Checks that `principal` has this permission. Nodes and anonymous clients are limited by the method table alone.
+    /// Checks that `principal` has this permission. Nodes, anonymous clients and the `backup` role are limited by method alone.
     ///
     /// # Errors
     /// `Denied`.
@@ -99,15 +99,15 @@ fn resource(path: &str, message: Option<&[u8]>) -> Resource {
                 .and_then(|message| config_kinds(method, message))
                 .map_or(Resource::AllKinds, Resource::Kinds);
         }
-        Some(("Apis", _)) => &[Kind::RestApi],
+        Some(("Apis" | "Stages", _)) => &[Kind::RestApi],
         Some(("Keys", _)) => &[Kind::ApiKey, Kind::UsagePlanKey],
         Some(("Usage", _)) => &[Kind::UsagePlan],
         Some(("VpcLinks", _)) => &[Kind::VpcLink],
         Some(("Functions", _)) => &[Kind::Function],
         Some(("Iam", _)) => &[Kind::IamRole],
-        Some(("Alarms", _)) => &[Kind::Alarm],
+        Some(("Alarms" | "AlarmWebhooks", _)) => &[Kind::Alarm],
         Some(("Stacks", _)) => return Resource::AllKinds,
-        Some(("Metrics" | "Logs", _) | ("Fleet", "Wait")) => return Resource::Telemetry,
+        Some(("Metrics" | "Logs" | "Errors", _) | ("Fleet", "Wait")) => return Resource::Telemetry,
         _ => return Resource::Cluster,
     };
     Resource::Kinds(kinds.iter().copied().collect())
@@ -148,7 +148,7 @@ mod tests {
         for method in roles::METHODS.iter().filter(for_operators) {
             for role in OperatorRole::ALL {
                 let principal =
-                    Principal::Peer(Peer::operator(&Operator::new("ann", role), PresentedCredential::Nothing));
+                    Principal::from(Peer::operator(&Operator::new("ann", role), PresentedCredential::Nothing));
                 for message in [None, Some(&[][..]), Some(&[0xff][..])] {
                     let is_granted = Permission::required(method.path, message).check(&principal).is_ok();
                     assert_eq!(is_granted, method.roles.contains(&Role::Operator(role)), "{role}: {}", method.path);

@@ -1,9 +1,14 @@
 //! The authenticated caller.
 
-use http::Extensions;
-use sluice_identity::{OperatorRole, Peer, Role};
+use std::ops::Deref;
 
-use super::iam::IamPrincipal;
+use http::Extensions;
+use sluice_identity::{OperatorRole, Peer, Role, TeamMembership};
+
+use super::{
+    iam::IamPrincipal,
+    restrictions::{BACKUP_ROLE, Restriction},
+};
 
 /// The role of every IAM principal, in the audit trail and in forwarded calls.
 pub(crate) const IAM_ROLE: &str = "iam";
@@ -12,9 +17,31 @@ pub(crate) const IAM_ROLE: &str = "iam";
 #[derive(Debug, Clone)]
 pub(crate) enum Principal {
     /// An operator, a node or an anonymous client.
-    Peer(Peer),
+    Peer(PeerPrincipal),
     /// An IAM user or role session.
     Iam(Box<IamPrincipal>),
+}
+
+/// A [`Peer`] with the limit that applies in addition to its role.
+#[derive(Debug, Clone)]
+pub(crate) struct PeerPrincipal {
+    pub(crate) peer: Peer,
+    pub(crate) restriction: Option<Restriction>,
+}
+
+impl Deref for PeerPrincipal {
+    type Target = Peer;
+
+    fn deref(&self) -> &Peer {
+        &self.peer
+    }
+}
+
+impl From<Peer> for Principal {
+    /// Returns an unrestricted caller. For a stored operator, use [`super::operators::restrict`].
+    fn from(peer: Peer) -> Self {
+        Self::Peer(PeerPrincipal { peer, restriction: None })
+    }
 }
 
 impl Principal {
@@ -22,14 +49,25 @@ impl Principal {
     pub(crate) fn from_extensions(extensions: &Extensions) -> Self {
         match extensions.get::<IamPrincipal>() {
             Some(principal) => Self::Iam(Box::new(principal.clone())),
-            None => Self::Peer(extensions.get().cloned().unwrap_or_else(Peer::anonymous)),
+            None => Self::Peer(PeerPrincipal {
+                peer: extensions.get().cloned().unwrap_or_else(Peer::anonymous),
+                restriction: extensions.get().cloned(),
+            }),
         }
     }
 
     /// Adds the caller to a request. An IAM principal gets no [`Peer`], so services that know only peers treat it as anonymous.
     pub(crate) fn insert_into(self, extensions: &mut Extensions) {
+        if let Some(team) = self.team() {
+            extensions.insert(TeamMembership::new(team));
+        }
         match self {
-            Self::Peer(peer) => drop(extensions.insert(peer)),
+            Self::Peer(PeerPrincipal { peer, restriction }) => {
+                extensions.insert(peer);
+                if let Some(restriction) = restriction {
+                    extensions.insert(restriction);
+                }
+            }
             Self::Iam(principal) => drop(extensions.insert(*principal)),
         }
     }
@@ -42,17 +80,35 @@ impl Principal {
         }
     }
 
+    /// Returns the team to which the caller is limited.
+    pub(crate) fn team(&self) -> Option<&str> {
+        match self {
+            Self::Peer(PeerPrincipal { restriction: Some(Restriction::Team(team)), .. }) => Some(team),
+            Self::Peer(_) => None,
+            Self::Iam(principal) => principal.team.as_deref(),
+        }
+    }
+
+    pub(crate) fn is_backup_only(&self) -> bool {
+        matches!(self, Self::Peer(PeerPrincipal { restriction: Some(Restriction::BackupOnly), .. }))
+    }
+
     pub(crate) fn role_name(&self) -> &'static str {
         match self {
+            Self::Peer(_) if self.is_backup_only() => BACKUP_ROLE,
             Self::Peer(peer) => peer.role.as_str(),
             Self::Iam(_) => IAM_ROLE,
         }
     }
 
-    /// Returns the role of an operator, or the role that is granted to an IAM principal's access key.
+    /// Returns the role of an operator, or the role that is granted to an IAM principal's access key. The `backup` role has none.
     pub(crate) fn operator_role(&self) -> Option<OperatorRole> {
         match self {
-            Self::Peer(Peer { role: Role::Operator(role), .. }) => Some(*role),
+            Self::Peer(PeerPrincipal { peer: Peer { role: Role::Operator(role), .. }, .. })
+                if !self.is_backup_only() =>
+            {
+                Some(*role)
+            }
             Self::Peer(_) => None,
             Self::Iam(principal) => principal.role,
         }

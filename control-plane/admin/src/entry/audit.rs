@@ -1,7 +1,7 @@
 //! Records the origin of each call and audits rejected calls.
 //!
 //! Every denial is recorded. Other errors are recorded for methods that write, also at the end of a stream. Successful writes
-//! carry their audit entry in their command. Unknown outcomes and the retries of a removed node are not recorded.
+//! carry their audit entry in their command. Unknown outcomes, throttled calls and the retries of a removed node are not recorded.
 
 use std::{
     future::Future,
@@ -22,15 +22,15 @@ use tonic::{Code, Status, body::Body};
 use tower::{Layer, Service};
 
 use crate::{
-    access::{origin::Origin, principal::IAM_ROLE},
-    entry::denial_recorder::Recorder,
+    access::{origin::Origin, principal::Principal},
+    entry::{call_limit::THROTTLED, denial_recorder::Recorder},
     node::clock::now_ms,
     services::audit::{DENIED, REFUSED},
 };
 
-/// A request extension in which authentication stores an IAM caller's name for the audit layer. [`CallerSlot`] does this for other callers.
+/// A request extension in which authentication stores the caller for the audit layer. [`CallerSlot`] has callers that are rejected earlier.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SeenIamPrincipal(pub(super) Arc<OnceLock<String>>);
+pub(super) struct PrincipalSlot(pub(super) Arc<OnceLock<Principal>>);
 
 /// Records the origin of calls and audits rejected calls. Goes before `PeerLayer`.
 #[derive(Clone)]
@@ -77,11 +77,11 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let origin = Origin::of(&request, &self.layer.node_id);
         let changes = roles::find(&origin.method).is_some_and(roles::Method::changes);
-        let (seen, seen_iam) = (CallerSlot::default(), SeenIamPrincipal::default());
-        request.extensions_mut().insert(seen_iam.clone());
+        let (seen, principal) = (CallerSlot::default(), PrincipalSlot::default());
+        request.extensions_mut().insert(principal.clone());
         request.extensions_mut().insert(origin.clone());
         request.extensions_mut().insert(seen.clone());
-        let watch = AuditedCall { recorder: self.layer.recorder.clone(), origin, seen, seen_iam, changes };
+        let watch = AuditedCall { recorder: self.layer.recorder.clone(), origin, seen, principal, changes };
         let responding = self.inner.call(request);
         Box::pin(async move { Ok(watch.over(responding.await?)) })
     }
@@ -92,7 +92,7 @@ struct AuditedCall {
     recorder: Recorder,
     origin: Origin,
     seen: CallerSlot,
-    seen_iam: SeenIamPrincipal,
+    principal: PrincipalSlot,
     changes: bool,
 }
 
@@ -121,15 +121,15 @@ impl AuditedCall {
         let ErrorDetails { code, attempted, more_attempted, .. } =
             ErrorDetails::decode(status.details()).unwrap_or_default();
         let Some(outcome) = outcome_of(&status, code, self.changes) else { return };
-        let peer = self.seen.peer().cloned().unwrap_or_else(Peer::anonymous);
-        let (actor, role) =
-            self.seen_iam.0.get().map_or((peer.actor, peer.role.as_str()), |actor| (actor.clone(), IAM_ROLE));
+        let peer = || Principal::from(self.seen.peer().cloned().unwrap_or_else(Peer::anonymous));
+        let principal = self.principal.0.get().cloned().unwrap_or_else(peer);
+        let actor = principal.actor().to_owned();
         if says_removed(&status) && !self.recorder.should_record_removed_node(&actor) {
             return;
         }
         let Origin { address, taken_by, method } = self.origin.clone();
-        let role = role.to_owned();
-        let call = AuditCall { role, address, taken_by, method, rows: attempted, more_rows: more_attempted };
+        let (role, team) = (principal.role_name().to_owned(), principal.team().unwrap_or_default().to_owned());
+        let call = AuditCall { role, team, address, taken_by, method, rows: attempted, more_rows: more_attempted };
         self.recorder.take(AuditEntry {
             actor,
             call: Some(call),
@@ -151,7 +151,7 @@ fn outcome_of(status: &Status, code: String, changes: bool) -> Option<String> {
         | Code::Aborted
         | Code::ResourceExhausted
         | Code::OutOfRange
-            if changes =>
+            if changes && code != THROTTLED =>
         {
             Some(if code.is_empty() { REFUSED.to_owned() } else { code })
         }

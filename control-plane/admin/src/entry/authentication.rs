@@ -9,16 +9,20 @@ use std::{
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Request, Response, header::AUTHORIZATION};
 use sluice_identity::{
-    CallerSlot, ConnectionPeer, OperatorRole, Proof, Role,
+    ConnectionPeer, OperatorRole, Peer, Proof, Role,
     roles::{self, Method},
 };
-use sluice_plan::StateView;
+use sluice_plan::{
+    StateView,
+    error::{AdminError, Reason},
+};
 use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt as _};
 
 use super::{
     BoxedService,
-    audit::SeenIamPrincipal,
+    audit::PrincipalSlot,
+    call_limit::CallLimiter,
     client::{ClientCredential, InProcessCaller},
     signature::IamCredential,
     stack_caller::StackCredential,
@@ -26,8 +30,11 @@ use super::{
 use crate::{
     access::{
         federated,
+        forwarded::invalid_credential,
         iam::{IamPrincipal, unauthenticated},
+        operators::restrict,
         principal::Principal,
+        restrictions::{BACKUP_METHOD, BACKUP_ROLE, Restriction, is_open_to_members, require_team},
     },
     node::replica::Replica,
     services::admin::Admin,
@@ -86,6 +93,10 @@ impl<R: Replica> Authentication<R> {
             }
             ClientCredential::OperatorCertificate(certificate) => Proof::Operator(certificate.clone()),
             ClientCredential::Federated { name, role } => Proof::Certificate(federated::peer(name, *role)),
+            ClientCredential::FederatedMember { name, role, team } => {
+                request.extensions_mut().insert(Restriction::Team(team.clone()));
+                Proof::Certificate(federated::peer(name, OperatorRole::Deployer.min(*role)))
+            }
             ClientCredential::None if is_plaintext() => Proof::Plaintext,
             ClientCredential::None => Proof::NoCertificate,
         };
@@ -109,14 +120,46 @@ impl<R: Replica> Authentication<R> {
     }
 }
 
+/// Follows `PeerLayer`. Applies the restriction of an operator, and checks that the caller may use the method.
+#[derive(Clone)]
+pub(super) struct PeerAdmission<R> {
+    pub(super) replica: R,
+    pub(super) limiter: CallLimiter,
+    pub(super) authenticated: BoxedService,
+}
+
+impl<R: Replica> PeerAdmission<R> {
+    pub(super) fn into_service(self) -> BoxedService {
+        BoxedService::new(tower::service_fn(move |request| self.serve(request)))
+    }
+
+    fn serve(&self, mut request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        match self.check(&mut request) {
+            Ok(()) => Box::pin(self.authenticated.clone().oneshot(request)),
+            Err(status) => Box::pin(std::future::ready(Ok(status.into_http()))),
+        }
+    }
+
+    fn check(&self, request: &mut Request<Body>) -> Result<(), Status> {
+        let peer = request.extensions().get::<Peer>().cloned().unwrap_or_else(Peer::anonymous);
+        if !matches!(peer.role, Role::Operator(_)) {
+            return roles::allow(request.uri().path(), peer.role).map(drop);
+        }
+        let (view, actor) = (self.replica.view(), peer.actor.clone());
+        let found = restrict(&view, peer, request.extensions_mut().remove(), self.replica.now_ms());
+        let principal = Principal::Peer(found.ok_or_else(|| invalid_credential(&actor))?);
+        // Before `admit`, so that the audit trail names only teams that exist. Older releases cannot store the name.
+        if let Some(team) = principal.team() {
+            self.limiter.check(&require_team(&view, team)?)?;
+        }
+        admit(&view, principal, request)
+    }
+}
+
 /// Adds an authenticated caller to `request`, if it may use the method.
 fn admit(view: &StateView, principal: Principal, request: &mut Request<Body>) -> Result<(), Status> {
-    match (&principal, request.extensions().get::<SeenIamPrincipal>(), request.extensions().get::<CallerSlot>()) {
-        (Principal::Iam(iam), Some(SeenIamPrincipal(seen)), _) => {
-            seen.get_or_init(|| iam.actor.clone());
-        }
-        (Principal::Peer(peer), _, Some(seen)) => seen.record(peer),
-        _ => {}
+    if let Some(PrincipalSlot(slot)) = request.extensions().get::<PrincipalSlot>() {
+        slot.get_or_init(|| principal.clone());
     }
     allow_method(view, &principal, request.uri().path())?;
     principal.insert_into(request.extensions_mut());
@@ -126,7 +169,19 @@ fn admit(view: &StateView, principal: Principal, request: &mut Request<Body>) ->
 /// Returns the method at `path` if `principal` may call it. An IAM principal needs a granted role and policies that permit the call, and is
 /// limited to deployer methods.
 pub(super) fn allow_method(view: &StateView, principal: &Principal, path: &str) -> Result<&'static Method, Status> {
+    if let Some(team) = principal.team().filter(|_| !is_open_to_members(path) && roles::find(path).is_some()) {
+        let message =
+            format!("{path} applies to the whole cluster, but the caller is limited to team {team}; ask an admin");
+        return Err(AdminError::new(Reason::Denied, message).into());
+    }
     match principal {
+        Principal::Peer(_) if principal.is_backup_only() => {
+            roles::find(path).filter(|_| path == BACKUP_METHOD).ok_or_else(|| {
+                Status::permission_denied(format!(
+                    "the caller has the role {BACKUP_ROLE}, which allows only `sluice cluster backup`"
+                ))
+            })
+        }
         Principal::Peer(peer) => roles::allow(path, peer.role),
         Principal::Iam(principal) => {
             let role = principal.authorize(view)?;

@@ -45,6 +45,15 @@ pub enum ClientCredential {
         /// The role that the user's claims map to.
         role: OperatorRole,
     },
+    /// A user of an identity provider who is limited to a team.
+    FederatedMember {
+        /// The user's name, which the audit trail records after `oidc:`.
+        name: String,
+        /// The role that the user's claims map to. A member is at most a deployer.
+        role: OperatorRole,
+        /// The team that the user's claims map to.
+        team: String,
+    },
 }
 
 /// The client on whose behalf a transport calls; a request extension.
@@ -86,7 +95,7 @@ impl AdminChannel {
     }
 
     fn aws_principal(&self) -> Principal {
-        let (gate, anonymous) = (&self.entry_point.outside, || Principal::Peer(Peer::anonymous()));
+        let (gate, anonymous) = (&self.entry_point.outside, || Principal::from(Peer::anonymous()));
         match &self.caller.credential {
             ClientCredential::Iam(credential) => gate.principal(Some(&*credential.0)),
             ClientCredential::None => gate.principal(None),

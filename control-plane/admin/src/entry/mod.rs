@@ -2,7 +2,7 @@
 //!
 //! A call passes these steps in order:
 //! 1. `audit` notes its origin, and records it later if it is rejected.
-//! 2. `authentication` identifies the caller and checks that it may use the method.
+//! 2. `authentication` identifies the caller and its team, applies the team's `call_limit`, and checks that it may use the method.
 //! 3. `forward` reads the message, authorizes its action and resource kinds, and runs it here or on the leader.
 //!
 //! The leader authenticates and authorizes a forwarded call again. `signature` verifies an AWS request before its first call.
@@ -10,6 +10,7 @@
 pub(crate) mod assembly;
 pub(crate) mod audit;
 mod authentication;
+mod call_limit;
 pub(crate) mod catch_up;
 pub(crate) mod client;
 pub(crate) mod denial_recorder;
@@ -29,13 +30,14 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use http::{Request, Response};
-use sluice_identity::{PeerLayer, RolesLayer};
+use sluice_identity::PeerLayer;
 use tonic::{body::Body, service::Routes};
 use tower::{Layer as _, Service, util::BoxCloneSyncService};
 
 use self::{
     audit::AuditLayer,
-    authentication::Authentication,
+    authentication::{Authentication, PeerAdmission},
+    call_limit::CallLimiter,
     catch_up::NewcomerLayer,
     denial_recorder::Recorder,
     forward::{Forward, MessageBudget},
@@ -66,7 +68,13 @@ impl EntryPoint {
         budget: MessageBudget,
     ) -> Self {
         let authenticated = BoxedService::new(Forward::new(routes, admin.replica.clone(), budget));
-        let peers = peer_layer.layer(RolesLayer.layer(authenticated.clone()));
+        let limiter = CallLimiter::default();
+        let admission = PeerAdmission {
+            replica: admin.replica.clone(),
+            limiter: limiter.clone(),
+            authenticated: authenticated.clone(),
+        };
+        let peers = peer_layer.layer(admission.into_service());
         let peers = BoxedService::new(NewcomerLayer::of(admin.replica.clone()).layer(peers));
         let authentication = Authentication { admin: Arc::new(admin.clone()), peers, authenticated };
         let node_id = admin.about.node_id.clone();
@@ -74,7 +82,7 @@ impl EntryPoint {
         Self {
             service,
             stacks: StackStore::new(admin, recorder.clone()),
-            verifier: Verifier { keys: Arc::new(admin.clone()), recorder, node_id },
+            verifier: Verifier { keys: Arc::new(admin.clone()), recorder, node_id, limiter },
             outside: admin.outside_gate(),
         }
     }

@@ -18,13 +18,13 @@ use sluice_model::{AwsAccount, level};
 use sluice_plan::{command::level::level_fits, document::read};
 use sluice_proto::{
     admin::ErrorDetails,
-    model::IamAccessKey,
+    model::{IamAccessKey, Team},
     raft::{AuditCall, AuditEntry, IamAction, IamCaller},
 };
 use sluice_sigv4::{BodyHash, Signature, SigningKeys, Unverified};
 use tonic::{Code, Status};
 
-use super::{EntryPoint, denial_recorder::Recorder};
+use super::{EntryPoint, call_limit::CallLimiter, denial_recorder::Recorder};
 use crate::{
     access::{
         deployment_session::DeploymentSession,
@@ -153,7 +153,7 @@ impl PendingSignature {
     /// Verifies the signature, given the hash of the whole body.
     ///
     /// # Errors
-    /// `Unauthenticated`.
+    /// `Unauthenticated`, or `ResourceExhausted` if the caller's team exceeds its call rate.
     pub fn verify(self, body: BodyHash) -> Result<IamIdentity, Status> {
         self.verify_with(|signature, secret, request| SigningKeys::default().verify(signature, secret, request, body))
     }
@@ -161,7 +161,7 @@ impl PendingSignature {
     /// Verifies the signature of an S3 request. The caller must check the body against `content_sha256`.
     ///
     /// # Errors
-    /// `Unauthenticated`.
+    /// `Unauthenticated`, or `ResourceExhausted` if the caller's team exceeds its call rate.
     pub fn verify_s3(self, content_sha256: &str) -> Result<IamIdentity, Status> {
         self.verify_with(|signature, secret, request| {
             SigningKeys::default().verify_s3(signature, secret, request, content_sha256)
@@ -182,6 +182,10 @@ impl PendingSignature {
             identity.verifier.audit(None, identity.address, &status, Some(row));
             return Err(status);
         }
+        // Only a verified request counts, so that an access key ID alone cannot exhaust a team's limit.
+        if let Some(team) = identity.team().and_then(|name| identity.verifier.keys.team(name)) {
+            identity.verifier.limiter.check(&team)?;
+        }
         Ok(identity)
     }
 }
@@ -195,6 +199,11 @@ impl IamIdentity {
     /// Returns AWS's unique ID of the user or role session.
     pub fn user_id(&self) -> &str {
         &self.principal.user_id
+    }
+
+    /// Returns the team to which the access key's grant is limited.
+    pub fn team(&self) -> Option<&str> {
+        self.principal.team.as_deref()
     }
 
     /// Returns the cluster's account.
@@ -226,6 +235,7 @@ pub(super) struct Verifier {
     pub(super) keys: Arc<dyn AccessKeys>,
     pub(super) recorder: Recorder,
     pub(super) node_id: String,
+    pub(super) limiter: CallLimiter,
 }
 
 impl fmt::Debug for Verifier {
@@ -252,6 +262,7 @@ impl Verifier {
             method: MANAGEMENT_AUTHORIZE.to_owned(),
             rows,
             more_rows: 0,
+            team: principal.and_then(|iam| iam.team.clone()).unwrap_or_default(),
         };
         let outcome = DENIED.to_owned();
         self.recorder.take(AuditEntry {
@@ -275,6 +286,8 @@ pub(super) trait AccessKeys: Send + Sync {
     ) -> Result<(IamPrincipal, Secret<String>), Status>;
 
     fn authorize(&self, caller: IamCaller) -> Result<(), Status>;
+
+    fn team(&self, name: &str) -> Option<Team>;
 }
 
 #[tonic::async_trait]
@@ -334,5 +347,9 @@ impl<R: Replica> AccessKeys for Admin<R> {
         let view = self.replica.view();
         IamPrincipal::look_up(&view, caller).map_err(|error| unauthenticated(&error))?.authorize(&view)?;
         Ok(())
+    }
+
+    fn team(&self, name: &str) -> Option<Team> {
+        self.replica.view().team_settings(name)
     }
 }

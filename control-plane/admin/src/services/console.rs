@@ -29,6 +29,7 @@ impl<R: Replica> console_server::Console for Admin<R> {
         let call = Call::from_request(&request);
         Ok(Response::new(GetCallerReply {
             role: call.principal.role_name().to_owned(),
+            team: call.team().unwrap_or_default().to_owned(),
             name: call.actor,
             node_id: self.about.node_id.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -1,6 +1,9 @@
 //! The `--role` of operators and management grants.
 
-use clap::ValueEnum;
+use clap::{
+    ValueEnum,
+    builder::{PossibleValue, PossibleValuesParser},
+};
 
 /// An operator role. Each includes the rights of those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -21,4 +24,10 @@ impl Role {
             Self::Admin => "admin",
         }
     }
+}
+
+/// Returns the parser for an operator's role, which can also be `backup`.
+pub(crate) fn operator_roles() -> PossibleValuesParser {
+    let backup = PossibleValue::new("backup").help("Create backups, and nothing else");
+    PossibleValuesParser::new(Role::value_variants().iter().filter_map(Role::to_possible_value).chain([backup]))
 }

@@ -42,7 +42,8 @@ impl AttemptErrors {
         } else {
             status
         };
-        let is_sent = !has_cause::<ConnectError>(&status);
+        // A throttled call has not been executed.
+        let is_sent = !has_cause::<ConnectError>(&status) && status.code() != tonic::Code::ResourceExhausted;
         self.is_sent |= is_sent;
         self.is_broken |= is_sent && status.source().is_some();
         // A status with a source was generated locally. Only control nodes attach details.
@@ -87,6 +88,7 @@ impl CallError {
                 let what_to_do = if failure.exit == Exit::Unknown { what_to_do } else { "" };
                 CliError { message: format!("{}{what_to_do}", failure.message), ..failure }
             }
+            Self::GaveUp { errors, .. } if !errors.is_sent && errors.returned.is_some() => errors.into_failure(),
             Self::GaveUp { urls, errors } => {
                 let wrong_endpoint =
                     errors.wrong_endpoint.as_ref().map(|(url, reason)| (reason.code(), reason.advice(url)));

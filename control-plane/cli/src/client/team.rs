@@ -3,7 +3,10 @@
 use sluice_proto::model::Kind;
 
 use crate::{
-    client::{resource_kind::ResourceKind, session::{Session, ShowValue}},
+    client::{
+        resource_kind::ResourceKind,
+        session::{Session, ShowValue},
+    },
     error::CliError,
     output::table::{column, rate},
 };

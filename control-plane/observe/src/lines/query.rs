@@ -8,6 +8,7 @@ use prost::Message as _;
 use sluice_model::limits::{LOG_LINES_DEFAULT, LOG_LINES_MAX};
 use sluice_proto::{
     admin::{LogLine, QueryLogsReply, QueryLogsRequest},
+    raft::Table,
     telemetry::{GetLinesRequest, KeptLine, Shown},
 };
 use sluice_rpc::admin::logs_server::{Logs, LogsServer};
@@ -31,10 +32,9 @@ impl ClusterQuerier {
 #[tonic::async_trait]
 impl Logs for ClusterQuerier {
     async fn query(&self, request: Request<QueryLogsRequest>) -> Result<Response<QueryLogsReply>, Status> {
-        let asked = LogQuery::new(
-            parse(request.into_inner(), &self.this().inner.settings.cluster_id)?,
-            self.this().inner.now_ms(),
-        );
+        let team_filter = self.team_filter(&request, Table::RestApi);
+        let parsed = parse(request.into_inner(), &self.this().inner.settings.cluster_id)?;
+        let asked = LogQuery::new(GetLinesRequest { team_filter, ..parsed }, self.this().inner.now_ms());
         ask(self.all().await, &asked).await.map(Response::new)
     }
 }
@@ -112,6 +112,7 @@ fn parse(request: QueryLogsRequest, cluster_id: &str) -> Result<GetLinesRequest,
         newest_first,
         lines_max,
         hung_up,
+        team_filter: None,
     })
 }
 

@@ -92,6 +92,10 @@ impl<'s> Search<'s> {
     }
 
     fn rows(&mut self, api_id: &str, span: Range<u64>, bytes_max: usize) -> Result<(), StoreError> {
+        let team = self.wanted.request.team_filter.as_ref().filter(|_| api_id != ALL_APIS);
+        if team.is_some_and(|team| team.ids.binary_search_by(|id| id.as_str().cmp(api_id)).is_err()) {
+            return Ok(());
+        }
         let direction = match self.wanted.order {
             SortOrder::OldestFirst => Direction::Forward,
             SortOrder::NewestFirst => Direction::Reverse,

@@ -32,7 +32,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if operator.name == BOOTSTRAP || self.stored(&id).is_some() {
             return already_exists(&id);
         }
-        if !matches!(operator.role.as_str(), ADMIN | "deployer" | "viewer") {
+        if !matches!(operator.role.as_str(), ADMIN | "deployer" | "viewer" | "backup") {
             return invalid("expected a role of admin, deployer or viewer, found another");
         }
         let (from, to) = keys::rows_below(Table::Operator, &[]);

@@ -83,6 +83,7 @@ impl Log {
             method: "/a/B".to_owned(),
             rows: vec!["put plan p1".to_owned()],
             more_rows: 1,
+            team: String::new(),
         };
         for (nth, name) in ["p1", "p2", "p3", "p4", "p5"].into_iter().enumerate() {
             self.now_ms += 1_000;

@@ -3,6 +3,7 @@
 use sluice_plan::error::AdminError;
 use sluice_proto::{
     admin::{DescribeRequestReply, DescribeRequestRequest, LogEvent, RequestStory},
+    raft::Table,
     sync::{Test, Tested},
 };
 use uuid::Uuid;
@@ -26,6 +27,11 @@ pub(super) async fn describe_request<R: Replica>(
         let events = log_events.into_iter().map(|event| LogEvent { node_id: node_id.clone(), ..event });
         reply.log_events.extend(events);
         reply.story = reply.story.or(story.map(|story| RequestStory { node_id, ..story }));
+    }
+    if let Some(team) = call.team() {
+        let view = admin.replica.view();
+        reply.story = reply.story.filter(|story| view.ownership(Table::RestApi, &story.api_id).team == team);
+        reply.log_events.retain(|event| view.ownership(Table::Function, &event.function_name).team == team);
     }
     if reply.story.is_some() || !reply.log_events.is_empty() {
         return Ok(reply);

@@ -36,9 +36,11 @@ pub(super) async fn list<R: Replica>(
     are_known(&message)?;
     let before = PageToken::parse(message.page_token.as_deref())?.and_then(|token| token.0.into_iter().next());
     let before = before.map(|key| AuditKey::new(&key));
-    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    fresh_view(&admin.replica, call, message.stale).await?;
+    // A scoped view has no audit trail.
+    let (view, caller_team) = (admin.replica.view(), call.team().map(str::to_owned));
     let (stale, number) = (message.stale, view.number());
-    let reply = run_blocking(move || page(&view, before.as_ref(), &Wanted::of(message), size)).await?;
+    let reply = run_blocking(move || page(&view, before.as_ref(), &Wanted::new(message, caller_team), size)).await?;
     Ok(admin.answer(stale, number, reply))
 }
 
@@ -95,15 +97,19 @@ struct Wanted {
     actor: Option<String>,
     method: Option<String>,
     outcome: Option<String>,
+    team: Option<String>,
+    caller_team: Option<String>,
 }
 
 impl Wanted {
-    fn of(message: ListAuditRequest) -> Self {
+    fn new(message: ListAuditRequest, caller_team: Option<String>) -> Self {
         Self {
             since_ms: message.since_ms.unwrap_or(0),
             actor: message.actor,
             method: message.method.map(|method| method.to_lowercase()),
             outcome: message.outcome,
+            team: Some(message.team).filter(|team| !team.is_empty()),
+            caller_team,
         }
     }
 
@@ -114,7 +120,9 @@ impl Wanted {
 
     fn has(&self, entry: &AuditEntry) -> bool {
         let method = entry.call.as_ref().map_or("", |call| call.method.as_str());
+        let team = entry.call.as_ref().map_or("", |call| call.team.as_str());
         entry.time_ms >= self.since_ms
+            && self.team.iter().chain(&self.caller_team).all(|required| required == team)
             && self.actor.as_ref().is_none_or(|actor| is_actor(&entry.actor, actor))
             && self.outcome.as_ref().is_none_or(|outcome| entry.outcome == *outcome)
             && self.method.as_ref().is_none_or(|wanted| method.to_lowercase().contains(wanted))
@@ -132,6 +140,7 @@ fn line(entry: AuditEntry) -> AuditLine {
         time_ms: entry.time_ms,
         actor: entry.actor,
         role: call.role,
+        team: call.team,
         address: call.address,
         taken_by: call.taken_by,
         method: call.method,

@@ -32,7 +32,7 @@ pub(crate) async fn reset<R: Replica>(admin: &Admin<R>, address: SocketAddr) -> 
         return Err(AdminError::new(Reason::Denied, "only a cluster without TLS can be reset"));
     }
     let principal =
-        Principal::Peer(Peer::operator(&Operator::new(LOCAL, OperatorRole::Admin), PresentedCredential::Nothing));
+        Principal::from(Peer::operator(&Operator::new(LOCAL, OperatorRole::Admin), PresentedCredential::Nothing));
     let (address, taken_by) = (address.to_string(), admin.about.node_id.clone());
     let origin = Origin { address, taken_by, method: MANAGEMENT_RESET.to_owned() };
     let call =

@@ -1,6 +1,7 @@
 //! The `Fleet` service: the nodes and the revisions that they serve.
 
 mod drain;
+mod team_filter;
 
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,7 @@ use sluice_rpc::admin::fleet_server;
 use tonic::{Request, Response, Status};
 
 pub(crate) use self::drain::order_to_leave;
+use self::team_filter::TeamApis;
 use sluice_plan::{document::read, error::AdminError};
 
 use crate::{
@@ -24,13 +26,21 @@ use crate::{
 impl<R: Replica> fleet_server::Fleet for Admin<R> {
     async fn wait(&self, request: Request<WaitRequest>) -> Result<Response<WaitReply>, Status> {
         let call = Call::from_request(&request);
-        let WaitRequest { revision, timeout_ms, api_ids } = request.into_inner();
+        let WaitRequest { revision, timeout_ms, mut api_ids } = request.into_inner();
         let revision = revision.ok_or_else(|| {
             AdminError::invalid("revision", "the request must specify the configuration revision to wait for", "")
         })?;
         let left = leave_by(call.deadline).saturating_duration_since(Instant::now());
         let timeout = Duration::from_millis(timeout_ms).min(left);
-        Ok(Response::new(self.sessions.wait(revision, api_ids, timeout).await))
+        let team_apis = call.team().map(|team| TeamApis::new(&self.replica.view(), team));
+        if let Some(apis) = &team_apis {
+            apis.limit_wait(&mut api_ids);
+        }
+        let mut reply = self.sessions.wait(revision, api_ids, timeout).await;
+        if let Some(apis) = &team_apis {
+            apis.filter_wait(&mut reply);
+        }
+        Ok(Response::new(reply))
     }
 
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<DrainReply>, Status> {
@@ -46,8 +56,11 @@ impl<R: Replica> fleet_server::Fleet for Admin<R> {
         let view = fresh_view(&self.replica, &call, message.stale).await?;
         let revision = view.revision();
         let mut lines = self.control_lines(&view);
-        drop(view);
         lines.extend(self.sessions.nodes());
+        if let Some(apis) = call.team().map(|team| TeamApis::new(&view, team)) {
+            lines.iter_mut().for_each(|line| apis.filter_node(line));
+        }
+        drop(view);
         lines.retain(|line| message.role.as_ref().is_none_or(|role| *role == line.role));
         // A node that could not compile the configuration may serve an outdated version of any API.
         let is_broken = |line: &NodeLine, api_id| line.broken_apis.contains(api_id) || !line.not_compiled.is_empty();

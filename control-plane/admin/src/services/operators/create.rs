@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sluice_identity::{BOOTSTRAP, ClusterKey, OperatorRole, Secret, check_operator_name, operator_token, token_hash};
+use sluice_identity::{BOOTSTRAP, ClusterKey, Secret, check_operator_name, operator_token, token_hash};
 use sluice_plan::error::{AdminError, Reason};
 use sluice_proto::{
     admin::{CreateOperatorReply, CreateOperatorRequest, OperatorLine, RotateOperatorReply, RotateOperatorRequest},
@@ -10,7 +10,15 @@ use sluice_proto::{
 };
 
 use super::{line, list};
-use crate::{access::call::Call, node::replica::Replica, proposal::propose::here, services::admin::Admin};
+use crate::{
+    access::{
+        call::Call,
+        restrictions::{BACKUP_ROLE, check_new_member},
+    },
+    node::replica::Replica,
+    proposal::propose::here,
+    services::admin::Admin,
+};
 
 /// Maximum lifetime of an operator that has an expiry.
 const TTL_MAX: Duration = Duration::from_secs(10 * 366 * 86_400);
@@ -22,20 +30,19 @@ pub(super) async fn create<R: Replica>(
 ) -> Result<CreateOperatorReply, AdminError> {
     let request = admin.request_id(call, &message.request_id, &message)?;
     check_operator_name(&message.name).map_err(|text| AdminError::invalid("name", text, ""))?;
-    let role = OperatorRole::parse(&message.role).ok_or_else(|| {
-        let text = format!("the role must be admin, deployer or viewer, found `{}`", message.role);
-        AdminError::invalid(
-            "role",
-            text,
-            sluice_model::nearest::did_you_mean(&message.role, ["admin", "deployer", "viewer"]),
-        )
-    })?;
+    let roles = ["admin", "deployer", "viewer", BACKUP_ROLE];
+    if !roles.contains(&message.role.as_str()) {
+        let text = format!("the role must be admin, deployer, viewer or backup, found `{}`", message.role);
+        return Err(AdminError::invalid("role", text, sluice_model::nearest::did_you_mean(&message.role, roles)));
+    }
+    check_new_member(&admin.replica.view(), &message.team, &message.role)?;
     let ttl_ms = message.ttl_seconds.map(|ttl| ttl_ms(ttl, TTL_MAX)).transpose()?;
     let (token, request_id) = (token(admin, call, &request)?, request.id.clone());
     let time_ms = admin.replica.now_ms();
     let operator = Operator {
         name: message.name.clone(),
-        role: role.as_str().to_owned(),
+        role: message.role.clone(),
+        team: message.team.clone(),
         token_hash: token_hash(token.expose()).as_bytes().to_vec().into(),
         expires_ms: ttl_ms.map_or(0, |ttl| time_ms + ttl),
         created_ms: time_ms,

@@ -25,6 +25,7 @@ use crate::{
     access::{
         call::Call,
         grants::{self, GRANTS_MAX},
+        restrictions::check_new_member,
     },
     node::{replica::Replica, secrets::ClusterSecrets},
     proposal::{
@@ -61,8 +62,12 @@ impl<R: Replica> grants_server::Grants for Admin<R> {
     }
 
     async fn list(&self, request: Request<ListGrantsRequest>) -> Result<Response<ListGrantsReply>, Status> {
-        let view = fresh_view(&self.replica, &Call::from_request(&request), false).await?;
-        let items = grants::all(&view).into_iter().map(|grant| line(&view, grant)).collect();
+        let call = Call::from_request(&request);
+        fresh_view(&self.replica, &call, false).await?;
+        // A scoped view has no grants.
+        let view = self.replica.view();
+        let visible = grants::all(&view).into_iter().filter(|grant| call.team().is_none_or(|team| grant.team == team));
+        let items = visible.map(|grant| line(&view, grant)).collect();
         Ok(Response::new(ListGrantsReply { items }))
     }
 }
@@ -87,8 +92,10 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
         None => return Err(AdminError::invalid("accessKeyId", "specify an access key or a user", "")),
     };
     let plan = {
+        let team = message.team;
         let (tools, secrets, id) = (admin.tools.clone(), admin.secrets.clone(), id.clone());
         move |view: View<R::Tables>, stamp: &Stamp, _| {
+            check_new_member(&view, &team, role.as_str())?;
             let (mut dry_run, mut ids) = (DryRun::new(&view, stamp), ids.clone());
             let mut planner = Planner::new(dry_run.view(), &tools, &mut ids, stamp);
             let (key_rows, secret) = match &new_key {
@@ -99,7 +106,7 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
             let key = read::by_id::<IamAccessKey>(dry_run.view(), &id).ok_or_else(|| {
                 AdminError::not_found(format!("access key {id} does not exist")).about(Kind::IamAccessKey, &[&id])
             })?;
-            let grant = grant_row(&view, &key, sealed_secret(&view, &secrets, &key, &secret)?, role, stamp)?;
+            let grant = grant_row(&view, &key, sealed_secret(&view, &secrets, &key, &secret)?, role, &team, stamp)?;
             let rows = [vec![grant], key_rows, rewrite_identity(&view, &key)].concat();
             Ok(Intent { uploads: Uploads::default(), rows, told: secret })
         }
@@ -155,11 +162,18 @@ fn grant_row(
     key: &IamAccessKey,
     sealed_secret: String,
     role: OperatorRole,
+    team: &str,
     stamp: &Stamp,
 ) -> Result<RowChange, AdminError> {
     if grants::find(view, &key.access_key_id).is_none() && grants::all(view).len() >= GRANTS_MAX {
         let message = format!("the cluster has the maximum of {GRANTS_MAX} management grants; revoke one first");
         return Err(AdminError::new(Reason::Capacity, message));
+    }
+    // The members of the user's team may know the secrets of its keys.
+    if let Some(owner) = view.owner_of(Table::IamUser, &[&key.user_name]).filter(|owner| owner != team) {
+        let message =
+            format!("user {} belongs to team {owner}, so its grants must be limited to that team", key.user_name);
+        return Err(AdminError::invalid("team", message, format!("use --team {owner}, or another user")));
     }
     let grant = ManagementGrant {
         access_key_id: key.access_key_id.clone(),
@@ -169,11 +183,13 @@ fn grant_row(
         created_ms: stamp.time_ms,
         created_by: stamp.actor.clone(),
         sealed_secret,
+        team: team.to_owned(),
     };
+    let membership = if team.is_empty() { String::new() } else { format!(", team {team}") };
     Ok(put_row(PutRow {
         row: Some(row(Table::ManagementGrant, vec![key.access_key_id.clone()])),
         document: grant.encode_to_vec().into(),
-        name: format!("{role}, user {}", key.user_name),
+        name: format!("{role}, user {}{membership}", key.user_name),
         ..PutRow::default()
     }))
 }
@@ -203,8 +219,17 @@ fn line(view: &StateView, grant: ManagementGrant) -> GrantLine {
         None => "void",
     };
     let management_only = !grant.sealed_secret.is_empty();
-    let ManagementGrant { access_key_id, role, user_name, created_ms, created_by, .. } = grant;
-    GrantLine { access_key_id, user_name, role, status: status.to_owned(), created_ms, created_by, management_only }
+    let ManagementGrant { access_key_id, role, user_name, created_ms, created_by, team, .. } = grant;
+    GrantLine {
+        access_key_id,
+        user_name,
+        role,
+        status: status.to_owned(),
+        created_ms,
+        created_by,
+        management_only,
+        team,
+    }
 }
 
 fn no_grant(id: &str) -> AdminError {

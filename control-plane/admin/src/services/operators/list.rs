@@ -13,7 +13,7 @@ use crate::{
     services::{admin::Admin, pagination::PageToken},
 };
 
-/// Lists operators by name, including the bootstrap operator. Tokens are omitted.
+/// Lists operators by name, including the bootstrap operator. A member sees only its team. Tokens are omitted.
 pub(super) async fn list<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
@@ -21,8 +21,11 @@ pub(super) async fn list<R: Replica>(
 ) -> Result<Response<ListOperatorsReply>, AdminError> {
     let size = read::page_size(message.page_size)?;
     let after = PageToken::parse(message.page_token.as_deref())?.and_then(|token| token.0.into_iter().next());
-    let view = fresh_view(&admin.replica, call, message.stale).await?;
+    fresh_view(&admin.replica, call, message.stale).await?;
+    // A scoped view has no operators.
+    let view = admin.replica.view();
     let mut lines: Vec<OperatorLine> = view.operators().into_iter().map(line).chain(bootstrap(&view)).collect();
+    lines.retain(|line| call.team().is_none_or(|team| line.team == team));
     lines.sort_by(|one, other| one.name.cmp(&other.name));
     lines.retain(|line| after.as_ref().is_none_or(|after| line.name > *after));
     if let Some(name) = &message.name {

@@ -74,6 +74,7 @@ fn line(operator: Operator) -> OperatorLine {
     OperatorLine {
         name: operator.name,
         role: operator.role,
+        team: operator.team,
         expires_ms: operator.expires_ms,
         created_ms: operator.created_ms,
         created_by: operator.created_by,

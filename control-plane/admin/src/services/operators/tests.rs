@@ -17,7 +17,7 @@ use crate::{
 
 fn asked(name: &str, request_id: &[u8]) -> CreateOperatorRequest {
     let (request_id, name, role) = (request_id.to_vec(), name.to_owned(), "deployer".to_owned());
-    CreateOperatorRequest { request_id, name, role, ttl_seconds: None }
+    CreateOperatorRequest { request_id, name, role, ..CreateOperatorRequest::default() }
 }
 
 fn call() -> Call {

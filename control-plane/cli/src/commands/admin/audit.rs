@@ -56,6 +56,9 @@ pub(crate) struct List {
     /// Show only calls with this outcome: done, denied or an error code
     #[arg(long, value_name = "OUTCOME")]
     outcome: Option<String>,
+    /// Show only calls made by the members of this team
+    #[arg(long, value_name = "TEAM")]
+    team: Option<String>,
     #[command(flatten)]
     page: Page,
 }
@@ -77,6 +80,7 @@ async fn list(session: &Session, wanted: &List) -> Result<(), CliError> {
             actor: wanted.actor.clone(),
             method: wanted.method.clone(),
             outcome: wanted.outcome.clone(),
+            team: wanted.team.clone().unwrap_or_default(),
             page_size,
             page_token,
             stale: session.freshness.stale,
@@ -102,6 +106,7 @@ fn line_json(line: &AuditLine) -> Value {
         "timeMs": line.time_ms,
         "actor": line.actor,
         "role": line.role,
+        "team": text(&line.team),
         "address": line.address,
         "takenBy": line.taken_by,
         "method": line.method.trim_start_matches("/sluice.admin.v1."),

@@ -18,7 +18,7 @@ use sluice_proto::admin::{
 use sluice_rpc::admin::operators_client::OperatorsClient;
 
 use crate::{
-    args::{Confirmation, Page, duration, freshness::Freshness, role::Role},
+    args::{Confirmation, Page, duration, freshness::Freshness, role::operator_roles},
     client::{resource_kind::pages, session::Session},
     error::CliError,
     output::{
@@ -27,13 +27,14 @@ use crate::{
     },
 };
 
-const COLUMNS: [Column; 6] = [
+const COLUMNS: [Column; 7] = [
     column("NAME", "name"),
     column("ROLE", "role"),
     time("EXPIRES", "expiresDate"),
     time("TOKEN OF", "tokenDate"),
     time("CERTIFICATE UNTIL", "certificateExpiresDate"),
     column("BY", "createdBy"),
+    column("TEAM", "team"),
 ];
 
 #[derive(Debug, Subcommand)]
@@ -43,13 +44,17 @@ pub(crate) enum Command {
     #[command(after_help = "\
 Examples:
   sluice operator create alice --role admin --token-file-out alice.token
-  sluice operator create ci --role deployer --ttl 90d > ci.token")]
+  sluice operator create ci --role deployer --ttl 90d > ci.token
+  sluice operator create shop-ci --role deployer --team shop > shop.token")]
     Create {
         /// Name of the operator; may contain a-z, 0-9 and `._-@`
         name: String,
         /// Role that defines the operator's permissions
-        #[arg(long, value_enum)]
-        role: Role,
+        #[arg(long, value_parser = operator_roles())]
+        role: String,
+        /// Limit a viewer or deployer to this team's objects
+        #[arg(long, value_name = "TEAM")]
+        team: Option<String>,
         /// How long the operator has access to the cluster, such as 30d [default: no expiry]
         #[arg(long, value_parser = duration::parse, value_name = "TIME")]
         ttl: Option<Duration>,
@@ -113,7 +118,9 @@ Example:
 impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
-            Self::Create { name, role, ttl, token_file_out } => create(session, name, role, ttl, token_file_out).await,
+            Self::Create { name, role, team, ttl, token_file_out } => {
+                create(session, name, role, team, ttl, token_file_out).await
+            }
             Self::List(page) => list(&session.reading(page.freshness), &page).await,
             Self::Get { name, freshness } => get(&session.reading(freshness), name).await,
             Self::Delete { name, consent } => delete(session, name, consent).await,
@@ -130,14 +137,16 @@ impl Command {
 async fn create(
     session: &Session,
     name: String,
-    role: Role,
+    role: String,
+    team: Option<String>,
     ttl: Option<Duration>,
     file: Option<PathBuf>,
 ) -> Result<(), CliError> {
     let message = CreateOperatorRequest {
         request_id: session.requests.next(),
         name,
-        role: role.name().to_owned(),
+        role,
+        team: session.checked_team(team).await?,
         ttl_seconds: ttl.map(|ttl| ttl.as_secs().max(1)),
     };
     let reply = session
@@ -164,7 +173,8 @@ fn print_token(
     token: &str,
     file: Option<&Path>,
 ) -> Result<(), CliError> {
-    let (name, role) = (&operator.name, &operator.role);
+    let OperatorLine { name, role, team, .. } = operator;
+    let role = if team.is_empty() { role.clone() } else { format!("{role} of team {team}") };
     let lost = format!(
         "the token of {name} was created but cannot be shown again; issue another with `sluice operator \
          rotate {name}`"
@@ -256,6 +266,7 @@ fn operator_json(operator: &OperatorLine) -> Value {
     json!({
         "name": operator.name,
         "role": operator.role,
+        "team": Some(&operator.team).filter(|team| !team.is_empty()),
         "expiresDate": date(operator.expires_ms),
         "createdDate": date(operator.created_ms),
         "createdBy": operator.created_by,

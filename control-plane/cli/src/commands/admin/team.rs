@@ -6,10 +6,17 @@ mod settings;
 use clap::Subcommand;
 use sluice_proto::model::{Team, document};
 
-use self::{objects::{Assignment, ObjectQuery, Sharing}, settings::Settings};
+use self::{
+    objects::{Assignment, ObjectQuery, Sharing},
+    settings::Settings,
+};
 use crate::{
     args::{Confirmation, Page, freshness::Freshness},
-    client::{resource_kind::put, session::{Session, ShowValue}, team::TEAM},
+    client::{
+        resource_kind::put,
+        session::{Session, ShowValue},
+        team::TEAM,
+    },
     error::CliError,
 };
 

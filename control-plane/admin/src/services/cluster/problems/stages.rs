@@ -17,8 +17,12 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
     let disabled = admin.tools.function_hosts.warning().map(Diagnostic::from);
     let disabled = disabled.map(|found| Diagnostic { severity: Severity::Error, at: "functions".to_owned(), ..found });
     let mut problems = Vec::new();
-    for (name, review) in admin.tools.stage_reviews.review_all(view, &key) {
+    // All callers share the cache of reviews, so it must not be filled from one team's view.
+    for (name, review) in admin.tools.stage_reviews.review_all(&view.unscoped(), &key) {
         let [api_id, stage] = &name[..] else { continue };
+        if !read::api_exists(view, api_id) {
+            continue;
+        }
         let disabled = disabled.as_ref().filter(|_| review.calls_local_functions);
         let found =
             review.problems.iter().chain(disabled).cloned().chain(unenforced_plans(view, api_id, stage, &review));

@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     column("ACCESS KEY", "accessKeyId"),
     column("USER", "userName"),
     column("ROLE", "role"),
@@ -23,6 +23,7 @@ const COLUMNS: [Column; 7] = [
     time("GRANTED", "createdDate"),
     column("BY", "createdBy"),
     column("MANAGEMENT ONLY", "managementOnly"),
+    column("TEAM", "team"),
 ];
 
 #[derive(Debug, Subcommand)]
@@ -38,6 +39,9 @@ Examples:
         /// Role that limits the key's rights; the user's policies can narrow them
         #[arg(long, value_enum)]
         role: Role,
+        /// Limit a viewer or deployer to this team's objects
+        #[arg(long, value_name = "TEAM")]
+        team: Option<String>,
         /// Create a key whose secret never reaches a data node (recommended). It cannot call deployed APIs
         #[arg(long, conflicts_with = "access_key")]
         management_only: bool,
@@ -67,9 +71,9 @@ pub(crate) struct KeyChoice {
 impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
-            Self::Create { key, role, management_only } => {
+            Self::Create { key, role, team, management_only } => {
                 let new_key = if management_only { Key::ManagementOnlyUserName } else { Key::UserName };
-                create(session, key.user.map(new_key).or(key.access_key.map(Key::AccessKeyId)), role).await
+                create(session, key.user.map(new_key).or(key.access_key.map(Key::AccessKeyId)), role, team).await
             }
             Self::List => list(session).await,
             Self::Revoke { id } => revoke(session, id).await,
@@ -77,9 +81,10 @@ impl Command {
     }
 }
 
-async fn create(session: &Session, key: Option<Key>, role: Role) -> Result<(), CliError> {
+async fn create(session: &Session, key: Option<Key>, role: Role, team: Option<String>) -> Result<(), CliError> {
+    let team = session.checked_team(team).await?;
     let is_new_key = !matches!(key, Some(Key::AccessKeyId(_)));
-    let message = PutGrantRequest { request_id: session.requests.next(), key, role: role.name().to_owned() };
+    let message = PutGrantRequest { request_id: session.requests.next(), key, role: role.name().to_owned(), team };
     let reply = session
         .client
         .call(session.timeout, message, async |channel, request| GrantsClient::new(channel).put(request).await)
@@ -89,7 +94,8 @@ async fn create(session: &Session, key: Option<Key>, role: Role) -> Result<(), C
     if !secret.is_empty() {
         document["secretAccessKey"] = json!(secret);
     }
-    let what = format!("the role {} to access key {id} of user {}", grant.role, grant.user_name);
+    let team = if grant.team.is_empty() { String::new() } else { format!(" in team {}", grant.team) };
+    let what = format!("the role {}{team} to access key {id} of user {}", grant.role, grant.user_name);
     session.output.changed(Changed { verb: "granted", what, document, revision: None });
     if !is_new_key {
         return Ok(());
@@ -133,6 +139,7 @@ fn grant_json(grant: &GrantLine) -> Value {
         "accessKeyId": grant.access_key_id,
         "userName": grant.user_name,
         "role": grant.role,
+        "team": Some(&grant.team).filter(|team| !team.is_empty()),
         "status": grant.status,
         "createdDate": grant.created_ms / 1000,
         "createdBy": grant.created_by,

@@ -1,6 +1,9 @@
 //! The `team` commands that list, move and share objects.
 
-use clap::{Args, builder::{NonEmptyStringValueParser, PossibleValuesParser}};
+use clap::{
+    Args,
+    builder::{NonEmptyStringValueParser, PossibleValuesParser},
+};
 use serde_json::{Value, json};
 use sluice_model::team::{kinds, table_of_kind};
 use sluice_proto::admin::{
@@ -12,7 +15,11 @@ use crate::{
     args::Page,
     client::{resource_kind::pages, session::Session},
     error::{CliError, diagnostic_json},
-    output::{Changed, Format, plural::counted, table::{Column, column}},
+    output::{
+        Changed, Format,
+        plural::counted,
+        table::{Column, column},
+    },
 };
 
 const COLUMNS: [Column; 5] = [
@@ -45,8 +52,10 @@ pub(crate) struct Assignment {
 impl Assignment {
     pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
         let Self { team, objects, with_related, force, dry_run } = self;
-        let (target, team) = if team == "none" { ("to no team".to_owned(), String::new()) } else { (format!("to team {team}"), team) };
-        let message = AssignObjectsRequest { request_id: session.requests.next(), team, objects, with_related, force, dry_run };
+        let (target, team) =
+            if team == "none" { ("to no team".to_owned(), String::new()) } else { (format!("to team {team}"), team) };
+        let message =
+            AssignObjectsRequest { request_id: session.requests.next(), team, objects, with_related, force, dry_run };
         let reply = session
             .client
             .call(session.timeout, message, async |channel, request| TeamsClient::new(channel).assign(request).await)
@@ -108,7 +117,9 @@ impl ObjectQuery {
             let message = ListTeamObjectsRequest { team, kind, page_size, page_token };
             let reply = session
                 .client
-                .read(session.timeout, message, async |channel, request| TeamsClient::new(channel).list_objects(request).await)
+                .read(session.timeout, message, async |channel, request| {
+                    TeamsClient::new(channel).list_objects(request).await
+                })
                 .await?;
             Ok((reply.objects.iter().map(object_json).collect(), reply.next_page_token))
         })
@@ -122,7 +133,9 @@ fn kind_names() -> Vec<&'static str> {
 
 fn parse_object(text: &str) -> Result<TeamObjectRef, String> {
     match text.split_once('/') {
-        Some((kind, id)) if table_of_kind(kind).is_some() && !id.is_empty() => Ok(TeamObjectRef { kind: kind.to_owned(), id: id.to_owned() }),
+        Some((kind, id)) if table_of_kind(kind).is_some() && !id.is_empty() => {
+            Ok(TeamObjectRef { kind: kind.to_owned(), id: id.to_owned() })
+        }
         _ => Err(format!("expected KIND/NAME, such as api/orders; the kinds are {}", kind_names().join(", "))),
     }
 }
