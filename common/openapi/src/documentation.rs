@@ -1,6 +1,10 @@
 //! Parses and writes AWS documentation parts (`x-amazon-apigateway-documentation`), which `RestApi.documentation` stores as JSON text.
 //!
-//! Invalid entries and unknown fields are preserved.
+//! Invalid entries and unknown fields are preserved. One such field holds the *details* of an imported file, which parts cannot express.
+
+mod details;
+pub(crate) mod import;
+mod storage;
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -12,9 +16,11 @@ use serde_json::{Map, Value, json};
 use sluice_model::{
     check::text::is_status_code,
     ids::{SHORT_ID_CHARS, id_from_name},
+    protocol::Protocol,
 };
 
 use crate::{
+    path::PathTemplate,
     paths::VERBS,
     source::{Parameters, Resolver},
     text,
@@ -188,19 +194,10 @@ impl Documentation {
             sluice_model::json::check_weight(text.as_bytes(), sluice_model::json::WEIGHT_MAX).ok()?;
             return Some(Self::parse(Some(&text)));
         }
-        let parts = elements(&file).into_iter().filter_map(|(location, pointer)| {
-            let element = file.pointer(&pointer)?;
-            let fields = standard_fields(&location).iter();
-            let properties: Map<_, _> =
-                fields.filter_map(|name| Some(((*name).to_owned(), element.get(name)?.clone()))).collect();
-            if properties.is_empty() {
-                return None;
-            }
-            let properties = if location.r#type == "API" { json!({"info": properties}) } else { properties.into() };
-            Some(Part::new(location, properties))
-        });
+        let details = details::extract(&file, Protocol::Rest, &PathTemplate::default()).unwrap_or_default();
         let mut documentation = Self::default();
-        documentation.merge(parts.collect());
+        documentation.merge(parts_of(&file).filter(|part| part.location.path.is_none()).collect());
+        documentation.merge(parts_of(&details).filter(|part| part.location.path.is_some()).collect());
         Some(documentation)
     }
 
@@ -263,6 +260,21 @@ impl Documentation {
             element.extend(fields.filter_map(|name| Some(((*name).to_owned(), properties.get(name)?.clone()))));
         }
     }
+}
+
+/// Returns a part for each element of `file` that has a description or another standard field.
+fn parts_of(file: &Value) -> impl Iterator<Item = Part> {
+    elements(file).into_iter().filter_map(move |(location, pointer)| {
+        let element = file.pointer(&pointer)?;
+        let fields = standard_fields(&location).iter();
+        let properties: Map<_, _> =
+            fields.filter_map(|name| Some(((*name).to_owned(), element.get(name)?.clone()))).collect();
+        if properties.is_empty() {
+            return None;
+        }
+        let properties = if location.r#type == "API" { json!({"info": properties}) } else { properties.into() };
+        Some(Part::new(location, properties))
+    })
 }
 
 /// Returns whether documentation at the location `part` applies to `element`. Parameters and responses inherit documentation from parent

@@ -145,7 +145,7 @@ pub fn read_as(
     options: &Options<'_>,
     parameters: &Parameters,
 ) -> Result<Imported, Diagnostics> {
-    read_rewritten(protocol, text, file_name, options, parameters, &|_| Diagnostics::new())
+    read_parsed(protocol, text, parse(text, file_name, parameters)?, options, |_, _, _| {})
 }
 
 /// Returns a file as JSON with its CloudFormation functions evaluated, or `None` if that fails.
@@ -153,7 +153,8 @@ pub fn evaluate(text: &[u8], file_name: &str, parameters: &Parameters) -> Option
     parse(text, file_name, parameters).ok()?.0
 }
 
-/// Like [`read_as`], but lets `rewrite` change the [evaluated](evaluate) file before it is converted.
+/// Like [`read_as`], but lets `rewrite` change the [evaluated](evaluate) file before it is converted. Also stores the file's
+/// descriptions, types and examples as the API's documentation.
 ///
 /// # Errors
 /// The errors that `rewrite` returns, or those of the file.
@@ -169,11 +170,32 @@ pub fn read_rewritten(
     if let Some(errors) = root.as_mut().map(rewrite).filter(Diagnostics::has_errors) {
         return Err(errors);
     }
+    read_parsed(protocol, text, (root, spellings, problems), options, documentation::import::store)
+}
+
+fn read_parsed(
+    protocol: Option<Protocol>,
+    text: &[u8],
+    (root, spellings, problems): (Option<Value>, Spellings, Problems),
+    options: &Options<'_>,
+    add_documentation: fn(&Document<'_>, BasePath, &mut RestApi),
+) -> Result<Imported, Diagnostics> {
     let detect = || Some(detect::protocol(root.as_ref()?, text, options.backend.is_some()));
     match protocol.or_else(detect).unwrap_or_default() {
-        Protocol::Rest => read_tree(root, spellings, problems, options).map(Imported::Rest),
+        Protocol::Rest => {
+            let (api, warnings) = convert(root, spellings, problems, |document| {
+                let mut api = api(document, options);
+                add_documentation(document, options.base_path, &mut api.rest_api);
+                api
+            })?;
+            Ok(Imported::Rest(ImportedApi { warnings, ..api }))
+        }
         Protocol::Http => {
-            let (api, warnings) = convert(root, spellings, problems, |document| http::read(document, options))?;
+            let (api, warnings) = convert(root, spellings, problems, |document| {
+                let mut api = http::read(document, options);
+                add_documentation(document, options.base_path, &mut api.api);
+                api
+            })?;
             Ok(Imported::Http(ImportedHttpApi { warnings, ..api }))
         }
         Protocol::WebSocket => {

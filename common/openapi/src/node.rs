@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Maximum length of a `$ref` chain. A longer chain is treated as a cycle.
-const REFERENCE_HOPS_MAX: usize = 16;
+pub(crate) const REFERENCE_HOPS_MAX: usize = 16;
 
 /// Whether a file is Swagger 2 or OpenAPI 3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -342,7 +342,7 @@ impl<'p> Document<'p> {
     }
 }
 
-fn percent_decoded(text: &str) -> String {
+pub(crate) fn percent_decoded(text: &str) -> String {
     if !text.contains('%') {
         return text.to_owned();
     }

@@ -1,14 +1,19 @@
 //! The description of an API for its consumers: standard OpenAPI 3.0 that reveals nothing about the backends.
 //!
-//! Every field is copied from an export by an allow-list. Integrations, authorizer settings, policies, gateway responses,
+//! Every field is copied from an export or its documentation by an allow-list. Integrations, authorizer settings, policies, gateway responses,
 //! resource tags, unused models and references to other files are therefore absent.
 
-mod schemas;
-mod security;
+mod overlay;
+pub(crate) mod schemas;
+pub(crate) mod security;
 #[cfg(test)]
 mod tests;
 
+use std::collections::HashSet;
+
 use serde_json::{Map, Value, json};
+use sluice_model::protocol::Protocol;
+use sluice_proto::model::Method;
 
 use self::{schemas::Schemas, security::Schemes};
 use crate::{Extensions, Format, ImportedApi, ImportedHttpApi, documentation::Documentation, write, write_http};
@@ -29,13 +34,21 @@ const METHODS: [(&str, bool); 7] = [
 ];
 
 /// Returns the public description of a REST API, without `servers`.
-pub fn rest_api(api: ImportedApi, documentation: &Documentation) -> Value {
-    describe(write(api, Format::OpenApi3, &extensions()).description, documentation)
+pub fn rest_api(mut api: ImportedApi, documentation: &Documentation) -> Value {
+    api.methods.retain(|method| !is_preflight(method));
+    describe(write(api, Format::OpenApi3, &extensions()).description, documentation, Protocol::Rest)
 }
 
 /// Returns the public description of an HTTP API, without `servers`.
 pub fn http_api(api: ImportedHttpApi, documentation: &Documentation) -> Value {
-    describe(write_http(api, &extensions()).description, documentation)
+    describe(write_http(api, &extensions()).description, documentation, Protocol::Http)
+}
+
+/// Returns whether a method only responds to CORS preflight requests, which consumers never send themselves.
+fn is_preflight(method: &Method) -> bool {
+    let mut headers = method.method_responses.values().flat_map(|response| response.response_parameters.keys());
+    method.http_method == "OPTIONS"
+        && headers.any(|name| name.to_ascii_lowercase().ends_with(".access-control-allow-origin"))
 }
 
 /// Returns the AWS extensions needed to find which headers or query parameters carry credentials.
@@ -43,7 +56,9 @@ fn extensions() -> Extensions {
     Extensions::Only(vec!["authorizer", "authtype"])
 }
 
-fn describe(mut export: Value, documentation: &Documentation) -> Value {
+fn describe(mut export: Value, documentation: &Documentation, protocol: Protocol) -> Value {
+    let details = documentation.details();
+    overlay::apply(&mut export, &details, protocol);
     documentation.annotate(&mut export);
     let mut describer = Describer { schemas: Schemas::new(&export), schemes: Schemes::new(&export) };
     let mut paths = Map::new();
@@ -63,7 +78,19 @@ fn describe(mut export: Value, documentation: &Documentation) -> Value {
     let mut components = Map::new();
     set(&mut components, "schemas", describer.schemas.into_used().into());
     set(&mut components, "securitySchemes", describer.schemes.into_used().into());
-    json!({"openapi": "3.0.1", "info": info, "paths": paths, "components": components})
+    let mut file = Map::from_iter([("openapi".to_owned(), json!("3.0.1")), ("info".to_owned(), info.into())]);
+    set(&mut file, "externalDocs", copy(&details["externalDocs"], &["url", "description"]).into());
+    set(&mut file, "tags", used_tags(&details["tags"], &paths));
+    file.insert("paths".to_owned(), paths.into());
+    file.insert("components".to_owned(), components.into());
+    file.into()
+}
+
+fn used_tags(tags: &Value, paths: &Map<String, Value>) -> Value {
+    let names = paths.values().flat_map(members).flat_map(|(_, operation)| items(&operation["tags"]));
+    let mut used: HashSet<&str> = names.filter_map(Value::as_str).collect();
+    let tags = items(tags).filter(|tag| tag["name"].as_str().is_some_and(|name| used.remove(name)));
+    tags.map(|tag| Value::from(copy(tag, &["name", "description"]))).collect()
 }
 
 struct Describer<'a> {
@@ -95,7 +122,7 @@ impl Describer<'_> {
         let mut operation = copy(source, &["operationId", "summary", "description", "deprecated"]);
         set(&mut operation, "tags", items(&source["tags"]).filter(|tag| tag.is_string()).cloned().collect());
         set(&mut operation, "externalDocs", copy(&source["externalDocs"], &["url", "description"]).into());
-        set(&mut operation, "parameters", parameters(path, source).into());
+        set(&mut operation, "parameters", self.parameters(path, source).into());
         set(&mut operation, "requestBody", self.message(&source["requestBody"]).into());
         let responses = members(&source["responses"])
             .map(|(status, response)| (status.clone(), Value::from(self.message(response))));
@@ -107,45 +134,62 @@ impl Describer<'_> {
     /// Describes a request body or a response.
     fn message(&mut self, source: &Value) -> Map<String, Value> {
         let mut message = copy(source, &["description", "required"]);
-        let headers = members(&source["headers"]).map(|(name, header)| {
-            (name.clone(), Value::from(string_typed(copy(header, &["description", "required"]))))
-        });
+        let headers =
+            members(&source["headers"]).map(|(name, header)| (name.clone(), Value::from(self.parameter(header))));
         set(&mut message, "headers", Value::Object(headers.collect()));
-        let content = members(&source["content"])
-            .map(|(media_type, media)| (media_type.clone(), json!({"schema": self.schemas.copy(&media["schema"])})));
+        let content =
+            members(&source["content"]).map(|(media_type, media)| (media_type.clone(), Value::from(self.typed(media))));
         set(&mut message, "content", Value::Object(content.collect()));
         message
     }
-}
 
-/// Lists every variable of the path, declared or not, and then the other parameters.
-fn parameters(path: &str, operation: &Value) -> Vec<Value> {
-    let declared = || items(&operation["parameters"]);
-    let variables = path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
-    let in_path = variables.map(|variable| {
-        let name = variable.trim_end_matches('+');
-        let mut parameter = Map::from_iter([("name".to_owned(), json!(name)), ("in".to_owned(), json!("path"))]);
-        let source = declared().find(|parameter| parameter["in"] == "path" && parameter["name"] == name);
-        parameter.extend(copy(source.unwrap_or(&Value::Null), &["description"]));
-        parameter.insert("required".to_owned(), true.into());
-        parameter.extend(variable.ends_with('+').then(|| (GREEDY.to_owned(), Value::Bool(true))));
+    /// Lists every variable of the path, declared or not, and then the other parameters.
+    fn parameters(&mut self, path: &str, operation: &Value) -> Vec<Value> {
+        let declared = || items(&operation["parameters"]);
+        let mut all = Vec::new();
+        for variable in path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}')) {
+            let name = variable.trim_end_matches('+');
+            let mut parameter = Map::from_iter([("name".to_owned(), json!(name)), ("in".to_owned(), json!("path"))]);
+            let source = declared().find(|parameter| parameter["in"] == "path" && parameter["name"] == name);
+            parameter.extend(self.parameter(source.unwrap_or(&Value::Null)));
+            parameter.insert("required".to_owned(), true.into());
+            parameter.extend(variable.ends_with('+').then(|| (GREEDY.to_owned(), Value::Bool(true))));
+            all.push(Value::from(parameter));
+        }
+        let others = declared().filter(|parameter| parameter["in"] == "query" || parameter["in"] == "header");
+        all.extend(others.map(|parameter| Value::from(self.parameter(parameter))));
+        all
+    }
+
+    /// Describes a parameter or a response header.
+    fn parameter(&mut self, source: &Value) -> Map<String, Value> {
+        let mut parameter = copy(source, &["name", "in", "description", "required", "deprecated", "style", "explode"]);
+        parameter.extend(self.typed(source));
+        if !source["schema"].is_object() {
+            parameter.insert("schema".to_owned(), json!({"type": "string"}));
+        }
         parameter
-    });
-    let others = declared().filter(|parameter| parameter["in"] != "path");
-    let others = others.map(|parameter| copy(parameter, &["name", "in", "description", "required"]));
-    in_path.chain(others).map(|parameter| string_typed(parameter).into()).collect()
-}
+    }
 
-fn string_typed(mut parameter: Map<String, Value>) -> Map<String, Value> {
-    parameter.insert("schema".to_owned(), json!({"type": "string"}));
-    parameter
+    /// Copies the schema and examples of a parameter or media type.
+    fn typed(&mut self, source: &Value) -> Map<String, Value> {
+        let mut fields = Map::from_iter([("schema".to_owned(), self.schemas.copy(&source["schema"]))]);
+        fields.extend(source.get("example").map(|example| ("example".to_owned(), example.clone())));
+        let examples = members(&source["examples"]).filter_map(|(name, source)| {
+            let mut example = copy(source, &["summary"]);
+            example.insert("value".to_owned(), source.get("value")?.clone());
+            Some((name.clone(), Value::Object(example)))
+        });
+        set(&mut fields, "examples", Value::Object(examples.collect()));
+        fields
+    }
 }
 
 /// Copies `fields` from `source`, skipping values that are not strings or booleans. User-supplied documentation could otherwise insert
 /// arbitrary JSON.
-fn copy(source: &Value, fields: &[&str]) -> Map<String, Value> {
+pub(crate) fn copy(source: &Value, fields: &[&str]) -> Map<String, Value> {
     let field = |name: &&str| {
-        let is_flag = matches!(*name, "required" | "deprecated");
+        let is_flag = matches!(*name, "required" | "deprecated" | "explode");
         let value = source.get(*name).filter(|value| if is_flag { value.is_boolean() } else { value.is_string() })?;
         Some(((*name).to_owned(), value.clone()))
     };
@@ -153,16 +197,16 @@ fn copy(source: &Value, fields: &[&str]) -> Map<String, Value> {
 }
 
 /// Sets a field unless its value is an empty list or object.
-fn set(object: &mut Map<String, Value>, field: &str, value: Value) {
+pub(crate) fn set(object: &mut Map<String, Value>, field: &str, value: Value) {
     if items(&value).next().is_some() || members(&value).next().is_some() {
         object.insert(field.to_owned(), value);
     }
 }
 
-fn items(value: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(crate) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }

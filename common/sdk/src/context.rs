@@ -10,7 +10,7 @@ use crate::{
     Error, Language,
     json::text,
     names::{Case, Scope},
-    operations::{self, Body, Content, Operation},
+    operations::{self, Body, Content, Operation, Parameter},
     package::Package,
     types::{Field, Model, RESERVED_TYPES, Type, Types},
 };
@@ -30,6 +30,8 @@ pub(crate) fn build(openapi: &Value, language: Language, package: &Package) -> R
             imported(kind, &mut imports);
         }
     }
+    let credentials: BTreeSet<&str> = operations.iter().flat_map(|one| &one.credentials).map(String::as_str).collect();
+    let named: Vec<&str> = credentials.iter().filter_map(|credential| Some(credential.split_once(':')?.1)).collect();
     let mut methods = language.method_scope();
     let operations = operations.iter().map(|one| operation(language, one, &mut methods, &mut types.names));
     let Package { name, version, service, group_id, artifact_id } = package;
@@ -40,6 +42,8 @@ pub(crate) fn build(openapi: &Value, language: Language, package: &Package) -> R
         "base_url": text(&openapi["servers"][0]["url"]),
         "package": {"name": name, "version": version, "service": service, "group": group_id, "artifact": artifact_id},
         "imports": imports,
+        "credentials": credentials,
+        "named_credentials": named,
     });
     context["operations"] = operations.collect();
     context["models"] = models.iter().map(|one| model(language, one)).collect();
@@ -95,6 +99,15 @@ fn field_documentation(language: Language, field: &Field<'_>) -> String {
     paragraphs(all)
 }
 
+fn parameter_documentation(language: Language, parameter: &Parameter<'_>) -> String {
+    let mut all = vec![parameter.description.trim().to_owned()];
+    if let (Language::Java | Language::Ruby, Some(Type::Enum(values))) = (language, &parameter.kind) {
+        all.push(format!("One of {}.", json!(values)));
+    }
+    all.extend(parameter.separator.map(|separator| format!("Separate several values with {separator}.")));
+    paragraphs(all)
+}
+
 fn operation(language: Language, operation: &Operation<'_>, methods: &mut Scope, classes: &mut Scope) -> Value {
     let reference: fn(&str) -> String = match language {
         Language::Python => |name| format!("models.{name}"),
@@ -110,7 +123,8 @@ fn operation(language: Language, operation: &Operation<'_>, methods: &mut Scope,
             "id": id,
             "location": parameter.location,
             "required": parameter.is_required,
-            "doc": parameter.description.trim(),
+            "type": parameter.kind.as_ref().map(|kind| language.type_name(kind, reference)),
+            "doc": parameter_documentation(language, parameter),
         })
     });
     let body = operation.body.as_ref().map(|body| {

@@ -1,6 +1,6 @@
 //! Extracts the operations of an OpenAPI file for SDK generation.
 
-use std::fmt::Write as _;
+use std::{collections::HashSet, fmt::Write as _};
 
 use serde_json::Value;
 
@@ -38,6 +38,10 @@ pub(crate) struct Parameter<'a> {
     /// Where the parameter is sent: `path`, `query` or `header`.
     pub(crate) location: &'a str,
     pub(crate) description: &'a str,
+    /// The type of the value; `None` if any text is accepted.
+    pub(crate) kind: Option<Type>,
+    /// The separator of a list that is sent as one value.
+    pub(crate) separator: Option<&'static str>,
     pub(crate) is_required: bool,
 }
 
@@ -86,7 +90,7 @@ pub(crate) fn read<'a>(openapi: &'a Value, types: &mut Types<'a>) -> Vec<Operati
                 method: method.to_ascii_uppercase(),
                 path: path_template(path, source),
                 source,
-                parameters: parameters(source, &credentials),
+                parameters: parameters(source, &credentials, types),
                 body,
                 result: if result == Type::Null { Type::Any } else { result },
                 accept: successes().find_map(|(_, response)| content(response)).map_or("*/*", |(accept, _)| accept),
@@ -130,7 +134,7 @@ fn body<'a>(method: &str, source: &'a Value, name: &str, types: &mut Types<'a>) 
 }
 
 /// Returns an operation's parameters, except credentials, which the generated client adds itself.
-fn parameters<'a>(operation: &'a Value, credentials: &[String]) -> Vec<Parameter<'a>> {
+fn parameters<'a>(operation: &'a Value, credentials: &[String], types: &mut Types<'a>) -> Vec<Parameter<'a>> {
     let is_credential = |parameter: &Parameter<'_>| {
         let own = format!("{}:{}", parameter.location, parameter.name);
         credentials.iter().any(|credential| match credential.as_str() {
@@ -139,11 +143,21 @@ fn parameters<'a>(operation: &'a Value, credentials: &[String]) -> Vec<Parameter
             other => own == other || parameter.location == "header" && own.eq_ignore_ascii_case(other),
         })
     };
-    let all = items(&operation["parameters"]).map(|parameter| Parameter {
-        name: text(&parameter["name"]),
-        location: text(&parameter["in"]),
-        description: text(&parameter["description"]),
-        is_required: parameter["required"] == true,
+    let all = items(&operation["parameters"]).map(|parameter| {
+        let kind = types.convert(&parameter["schema"], text(&parameter["name"])).without_null().clone();
+        let separator = separator(parameter).filter(|_| matches!(kind, Type::Array(_)));
+        Parameter {
+            kind: Some(kind).filter(|kind| match kind {
+                Type::Array(item) => separator.is_none() && is_scalar(item),
+                // An undocumented parameter is a string too.
+                kind => *kind != Type::String && is_scalar(kind),
+            }),
+            separator,
+            name: text(&parameter["name"]),
+            location: text(&parameter["in"]),
+            description: text(&parameter["description"]),
+            is_required: parameter["required"] == true,
+        }
     });
     let mut parameters: Vec<_> =
         all.filter(|one| matches!(one.location, "path" | "query" | "header") && !is_credential(one)).collect();
@@ -151,21 +165,47 @@ fn parameters<'a>(operation: &'a Value, credentials: &[String]) -> Vec<Parameter
     parameters
 }
 
+fn is_scalar(kind: &Type) -> bool {
+    match kind {
+        Type::Union(types) => types.iter().all(is_scalar),
+        kind => matches!(kind, Type::String | Type::Integer | Type::Number | Type::Boolean | Type::Enum(_)),
+    }
+}
+
+/// Returns the name of the separator of a list, or `None` if the parameter is repeated for each item.
+fn separator(parameter: &Value) -> Option<&'static str> {
+    match (text(&parameter["in"]), parameter["style"].as_str().unwrap_or("form"), parameter["explode"].as_bool()) {
+        ("query", _, Some(true)) | ("query", "form", None) => None,
+        (_, "spaceDelimited", _) => Some("spaces"),
+        (_, "pipeDelimited", _) => Some("vertical bars"),
+        _ => Some("commas"),
+    }
+}
+
+pub(crate) fn is_bearer(scheme: &Value) -> bool {
+    scheme["scheme"] == "bearer" || scheme["type"] == "oauth2" || scheme["type"] == "openIdConnect"
+}
+
+/// Lists the credentials of all alternatives. A client sends those that it has.
 fn credentials(openapi: &Value, operation: &Value) -> Vec<String> {
     let mut credentials = Vec::new();
-    for (name, _) in members(&operation["security"][0]) {
+    for (name, _) in items(&operation["security"]).flat_map(members) {
         let scheme = &openapi["components"]["securitySchemes"][name];
         let credential = format!("{}:{}", text(&scheme["in"]), text(&scheme["name"]));
         if scheme["x-amazon-apigateway-authtype"] == "awsSigv4" {
             credentials.push("sigv4".to_owned());
         } else if credential.eq_ignore_ascii_case("header:x-api-key") {
             credentials.push("apiKey".to_owned());
-        } else if scheme["scheme"] == "bearer" || credential.eq_ignore_ascii_case("header:authorization") {
+        } else if is_bearer(scheme) || credential.eq_ignore_ascii_case("header:authorization") {
             credentials.extend(["token".to_owned(), "header:Authorization".to_owned()]);
+        } else if scheme["type"] == "http" {
+            credentials.push("header:Authorization".to_owned());
         } else if scheme["in"] == "header" || scheme["in"] == "query" {
             credentials.push(credential);
         }
     }
+    let mut seen = HashSet::new();
+    credentials.retain(|credential| seen.insert(credential.clone()));
     credentials
 }
 

@@ -106,7 +106,10 @@ impl<'a> Credentials<'a> {
                 let fields = SIGV4_VARIABLES.iter().map(|(key, name)| json!({"key": key, "value": variable(name)}));
                 let fields: Vec<_> = fields.chain([json!({"key": "service", "value": "execute-api"})]).collect();
                 credentials.auth = json!({"type": "awsv4", "awsv4": fields});
-            } else if scheme["scheme"] == "bearer" {
+            } else if scheme["scheme"] == "basic" {
+                let fields = ["username", "password"].map(|key| json!({"key": key, "value": variable(key)}));
+                credentials.auth = json!({"type": "basic", "basic": fields});
+            } else if crate::operations::is_bearer(scheme) {
                 credentials.auth =
                     json!({"type": "bearer", "bearer": [{"key": "token", "value": variable("bearerToken")}]});
             } else {

@@ -3,7 +3,7 @@
 use sluice_model::{check, protocol::Protocol};
 use sluice_openapi::{
     Extensions, Format, Imported, ImportedApi, ImportedHttpApi, Options, documentation::Documentation, public, read,
-    read_as, source::Parameters, write, write_http,
+    read_as, read_rewritten, source::Parameters, write, write_http,
 };
 use sluice_proto::model::document::Kind;
 
@@ -32,6 +32,8 @@ pub const TARGET: Target = Target {
         "integration.request.path.id",
         "responses:",
         "x-sluice-patch:",
+        "x-sluice-documentation: {x-sluice-details: {paths: ",
+        "examples:",
         "/$default:",
         "payloadFormatVersion: 2.0",
         "x-amazon-apigateway-cors: {allowOrigins: ['*']}",
@@ -76,6 +78,11 @@ pub fn run(input: &[u8]) {
             Err(found) => assert!(found.has_errors(), "a file is refused for an error"),
         }
         for protocol in [None, Some(Protocol::Http)] {
+            if let Ok(api) =
+                read_rewritten(protocol, input, file, &options, &Parameters::default(), &|_| Default::default())
+            {
+                check_documented(api);
+            }
             match read_as(protocol, input, file, &options, &Parameters::default()) {
                 Ok(Imported::Http(api)) => check_http_export(api),
                 Ok(Imported::Rest(_)) => {}
@@ -83,6 +90,15 @@ pub fn run(input: &[u8]) {
             }
         }
     }
+}
+
+fn check_documented(api: Imported) {
+    check_public(&match api {
+        Imported::Rest(api) => {
+            public::rest_api(api.clone(), &Documentation::parse(api.rest_api.documentation.as_deref()))
+        }
+        Imported::Http(api) => public::http_api(api.clone(), &Documentation::parse(api.api.documentation.as_deref())),
+    });
 }
 
 fn check_http_export(api: ImportedHttpApi) {

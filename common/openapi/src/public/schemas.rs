@@ -18,25 +18,31 @@ const NESTED: &str = "items prefixItems additionalItems contains additionalPrope
 /// The keywords whose value maps names to schemas.
 const NAMED: &str = "properties patternProperties definitions $defs dependentSchemas";
 
-pub(super) struct Schemas<'a> {
+pub(crate) struct Schemas<'a> {
     definitions: &'a Value,
+    /// The start of a reference to one of `definitions`.
+    prefix: &'static str,
     used: BTreeSet<String>,
     /// The names of referenced models that have not been copied yet.
     pending: Vec<String>,
 }
 
 impl<'a> Schemas<'a> {
-    pub(super) fn new(export: &'a Value) -> Self {
-        Self { definitions: &export["components"]["schemas"], used: BTreeSet::new(), pending: Vec::new() }
+    pub(crate) fn new(file: &'a Value) -> Self {
+        let (definitions, prefix) = match file.get("swagger") {
+            Some(_) => (&file["definitions"], "#/definitions/"),
+            None => (&file["components"]["schemas"], PREFIX),
+        };
+        Self { definitions, prefix, used: BTreeSet::new(), pending: Vec::new() }
     }
 
     /// Copies a schema of an operation.
-    pub(super) fn copy(&mut self, schema: &Value) -> Value {
+    pub(crate) fn copy(&mut self, schema: &Value) -> Value {
         self.copy_within(schema, None)
     }
 
     /// Returns every model that the copied schemas refer to, directly or not.
-    pub(super) fn into_used(mut self) -> Map<String, Value> {
+    pub(crate) fn into_used(mut self) -> Map<String, Value> {
         let (definitions, mut models) = (self.definitions, BTreeMap::new());
         while let Some(name) = self.pending.pop() {
             let model = self.copy_within(&definitions[&name], Some(&name));
@@ -72,13 +78,13 @@ impl<'a> Schemas<'a> {
 
     /// Rewrites a `$ref` relative to the root of the OpenAPI file. Returns `None` if its target is outside the file's models.
     fn reference(&mut self, reference: &str, model: Option<&str>) -> Option<String> {
-        let Some(rest) = reference.strip_prefix(PREFIX) else {
+        let Some(rest) = reference.strip_prefix(self.prefix) else {
             return Some(format!("{PREFIX}{}{}", model?, reference.strip_prefix('#')?));
         };
         let name = rest.split('/').next().filter(|name| self.definitions.get(*name).is_some())?;
         if self.used.insert(name.to_owned()) {
             self.pending.push(name.to_owned());
         }
-        Some(reference.to_owned())
+        Some(format!("{PREFIX}{rest}"))
     }
 }

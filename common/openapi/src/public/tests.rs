@@ -44,7 +44,7 @@ fn export() -> Value {
 
 #[test]
 fn only_allowed_fields_are_copied() {
-    let file = describe(export(), &Documentation::default());
+    let file = describe(export(), &Documentation::default(), Protocol::Rest);
     assert!(!file.to_string().contains("SECRET"), "{file:#}");
     let properties = json!({
         "x-tag": {"$ref": "#/components/schemas/Tag"}, "self": {"$ref": "#/components/schemas/Pet"}, "owner": {},
@@ -58,7 +58,7 @@ fn only_allowed_fields_are_copied() {
 
 #[test]
 fn any_methods_and_greedy_paths_become_standard_openapi() {
-    let file = describe(export(), &Documentation::default());
+    let file = describe(export(), &Documentation::default(), Protocol::Rest);
     assert_eq!(members(&file["paths"]).map(|(path, _)| path).collect::<Vec<_>>(), ["/files/{path}"]);
     let item = &file["paths"]["/files/{path}"];
     assert_eq!(members(item).map(|(method, _)| method).collect::<Vec<_>>(), ["get", "post", "put", "patch", "delete"]);

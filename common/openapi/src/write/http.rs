@@ -9,8 +9,9 @@ use sluice_model::{
 };
 use sluice_proto::model::{Route, RouteIntegration};
 
-use super::{Extensions, Written, endpoint, fields::Fields, info, security::Schemes, tags};
+use super::{Extensions, Written, endpoint, fields::Fields, info, object_or_text, security::Schemes, tags};
 use crate::{
+    documentation::import::HTTP_FIELD,
     fields::{CORS, IMPORT_EXPORT_VERSION, INTEGRATIONS, PROTOCOL_TYPE},
     http::{ImportedHttpApi, UNNAMED_PREFIX},
     integration,
@@ -20,6 +21,8 @@ use crate::{
 
 /// Exports an HTTP API as OpenAPI 3.0. Re-importing a full export yields the same API in normalized form ([`ImportedHttpApi::canonical`]).
 pub fn write_http(api: ImportedHttpApi, extensions: &Extensions) -> Written {
+    let documentation =
+        api.api.documentation.as_deref().filter(|_| extensions.includes("documentation")).map(object_or_text);
     let ImportedHttpApi { api, routes, integrations, authorizers, .. } = api.canonical();
     let schemes = Schemes::for_routes(&authorizers, &routes);
     // An integration that only one route uses has that route's key as its ID, and is written inline.
@@ -49,6 +52,7 @@ pub fn write_http(api: ImportedHttpApi, extensions: &Extensions) -> Written {
         .with("components", components)
         .with_even_empty(CORS, &api.cors_configuration)
         .with("x-amazon-apigateway-api-key-source", api.api_key_selection_expression.as_ref().map(|_| "AUTHORIZER"))
+        .with(HTTP_FIELD, documentation)
         .with(IMPORT_EXPORT_VERSION, "1.0")
         .with(PROTOCOL_TYPE, "HTTP")
         .into();

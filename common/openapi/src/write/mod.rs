@@ -1,8 +1,8 @@
 //! Exports an API as OpenAPI 3.0 or Swagger 2.0, with AWS extensions.
 //!
 //! Importing the result with [`crate::read`] yields [`ImportedApi::canonical`]. Settings that the format cannot express go in
-//! `x-sluice-patch`. The caller serializes the tree as JSON or YAML. Data that Sluice does not store is not exported: operation
-//! descriptions, examples and server URLs.
+//! `x-sluice-patch`. The caller serializes the tree as JSON or YAML. Operation descriptions and examples appear only in the
+//! documentation extension, and server URLs are not stored.
 
 mod extensions;
 mod fields;

@@ -48,6 +48,7 @@ pub(super) const SECRET_FIELDS: &[(Kind, &str)] = &[
     (Kind::Function, "versions.*.environment.variables.*"),
     (Kind::IamAccessKey, "secretAccessKey"),
     (Kind::Portal, "signIn.clientSecret"),
+    (Kind::Portal, "signingSecret"),
 ];
 
 fn secret_fields(kind: &str) -> impl Iterator<Item = (Kind, Vec<&'static str>)> {

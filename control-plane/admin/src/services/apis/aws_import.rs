@@ -15,10 +15,11 @@ use sluice_proto::{
 };
 
 /// Codes of warnings that AWS does not report. They are dropped so that `failOnWarnings` accepts the same files as on AWS.
-const ADVISORY_CODES: [&str; 12] = [
+const ADVISORY_CODES: [&str; 13] = [
     "aws-limit",
     "base-path-ignored",
     "description-cut",
+    "documentation-reduced",
     "integration-missing",
     "model-renamed",
     "parameter-left-out",
@@ -57,23 +58,15 @@ pub(super) fn unreadable_file_error(file: &[u8], file_name: &str) -> Option<Admi
     is_unreadable.then(|| AdminError::faults(problems.into_messages()))
 }
 
-/// Drops the API's documentation if the import ignores it. Otherwise, if there is none, derives it from the descriptions in `file`, as AWS
-/// does.
+/// Drops the API's documentation if the import ignores it. Otherwise adds the parts that only AWS creates, such as those of models.
 pub(super) fn read_documentation(api: &mut RestApi, file: &[u8], options: &AwsImport) {
     if options.ignore_documentation {
         api.documentation = None;
-    } else if api.documentation.is_none() {
-        let text = Documentation::from_file(file).and_then(|documentation| documentation.to_text());
-        api.documentation = text.filter(|text| text.len() <= DOCUMENTATION_BYTES_MAX);
-    }
-}
-
-/// Merges the documentation of `existing` and `imported`, and stores the result in `imported`.
-pub(super) fn merge_documentation(imported: &mut RestApi, existing: &RestApi) {
-    if imported.documentation.is_some() && existing.documentation.is_some() {
-        let mut documentation = Documentation::parse(existing.documentation.as_deref());
-        documentation.merge(Documentation::parse(imported.documentation.as_deref()).parts);
-        imported.documentation = documentation.to_text();
+    } else if let Some(mut documentation) = Documentation::from_file(file) {
+        let fits = |text: &String| text.len() <= DOCUMENTATION_BYTES_MAX;
+        let Some(parts_only) = documentation.to_text().filter(fits) else { return };
+        documentation.extend_from(Documentation::parse(api.documentation.as_deref()));
+        api.documentation = documentation.to_compact_text().filter(fits).or(Some(parts_only));
     }
 }
 

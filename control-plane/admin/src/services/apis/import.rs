@@ -10,7 +10,7 @@ use std::{
 
 use futures_util::Stream;
 use sluice_model::{AwsAccount, dynamic_reference::DynamicReference, limits::IMPORT_BYTES_MAX, protocol::Protocol};
-use sluice_openapi::{BasePath, Options, source::Parameters};
+use sluice_openapi::{BasePath, Options, documentation::Documentation, source::Parameters};
 use sluice_plan::{
     StateView,
     command::uploads::upload_commands,
@@ -354,9 +354,10 @@ fn planned(
     // Preserve the name, which scripts rely on. AWS's PutRestApi uses the file's title on overwrite, so the AWS-compatible API passes the
     // title as the name.
     let name = parsed.name.clone().or_else(|| Some(present.as_ref()?.rest_api.name.clone()));
+    let mut warnings = parsed.warnings.clone();
     let existing = parsed.aws.as_ref().and(present.as_ref()).map(|present| present.rest_api.clone());
-    if let (Some(Mode::Merge), Some(existing)) = (parsed.update, &existing) {
-        aws_import::merge_documentation(&mut contents.rest_api, existing);
+    if let (Some(Mode::Merge), Some(present)) = (parsed.update, &present) {
+        warnings.extend(Documentation::merge_into(&mut contents.rest_api, &present.rest_api).into_messages());
     }
     contents = match (parsed.update, present) {
         (Some(Mode::Merge), Some(present)) => merged(present, contents),
@@ -369,7 +370,6 @@ fn planned(
     }
     contents.rest_api.warnings = parsed.warnings.iter().map(in_words).collect();
     contents.rest_api.warnings.truncate(WARNINGS_KEPT_MAX);
-    let mut warnings = parsed.warnings.clone();
     warnings.extend(contents.check_and_seal(view, &*tools.secrets)?);
     if parsed.fail_on_warnings && !warnings.is_empty() {
         let message = "the file has warnings and the import is set to fail on warnings; nothing was changed";

@@ -1,4 +1,4 @@
-//! `api document`: stores the descriptions of an OpenAPI file as documentation parts.
+//! `api document`: stores the descriptions, types and examples of an OpenAPI file as an API's documentation.
 
 use std::path::PathBuf;
 
@@ -27,15 +27,16 @@ pub(crate) struct Document {
 impl Document {
     pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
         let failed = |problem: &str| CliError::failed(format!("{}: {problem}", self.file.display()));
-        let documentation = Documentation::from_file(&files::read(&self.file)?);
+        let file = files::read(&self.file)?;
+        let api_id = session.id_of(&API, &self.api).await?;
+        let documentation = Documentation::for_import(&file, session.protocol_of(&api_id).await?);
         let documentation = documentation.ok_or_else(|| failed("expected an uncompressed OpenAPI or Swagger file"))?;
-        let text = documentation.to_text().filter(|_| !documentation.parts.is_empty());
+        let text = documentation.to_text();
         let text = text.ok_or_else(|| failed("the file has no summaries, descriptions or documentation parts"))?;
         if text.len() > DOCUMENTATION_BYTES_MAX {
             let (found, limit) = (text.len(), DOCUMENTATION_BYTES_MAX);
             return Err(failed(&format!("the documentation has {found} bytes, but the limit is {limit}")));
         }
-        let api_id = session.id_of(&API, &self.api).await?;
         let operations = vec![replace("documentation", text)];
         let patch = Patch { target: Some(API.named(&[&api_id])), operations, expected_version: None };
         let reply = session.change(vec![operation::Kind::Patch(patch)]).await?;
