@@ -131,6 +131,7 @@ impl Command {
             Self::Cluster(command) => return command.run(session).await,
             Self::JoinCommand(command) => command.run(session).await?,
             Self::Operator(command) => command.run(session).await?,
+            Self::Team(command) => command.run(session).await?,
             Self::Audit(command) => command.run(session).await?,
             Self::Usage(command) => command.run(session).await?,
             Self::Account(command) => command.run(session).await?,

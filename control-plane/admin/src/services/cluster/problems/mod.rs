@@ -44,14 +44,18 @@ const METRIC_INTERVAL_MAX: Duration = Duration::from_secs(120);
 fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     problems.extend(certificates::detect(view));
-    problems.extend(crate::services::backups::schedule::problems(view, admin.replica.clock_ms()));
-    problems.extend(cluster_time::detect(&admin.replica));
     problems.extend(log_groups::detect(view));
     problems.extend(foreign_accounts::detect(view));
-    problems.extend(management_grants::detect(view));
-    problems.extend(nodes::detect(admin, view));
     problems.extend(stages::detect(admin, view));
     problems.extend(waf::detect(view));
+    // The remaining detectors concern the whole cluster, and may name any team's objects.
+    if view.team().is_some() {
+        return problems;
+    }
+    problems.extend(crate::services::backups::schedule::problems(view, admin.replica.clock_ms()));
+    problems.extend(cluster_time::detect(&admin.replica));
+    problems.extend(management_grants::detect(view));
+    problems.extend(nodes::detect(admin, view));
     problems
 }
 
