@@ -193,11 +193,11 @@ impl<R: Replica> Gate for NodeGate<R> {
         let view = self.replica.view();
         match signer.map(|caller| IamPrincipal::look_up(&view, caller.clone())) {
             Some(Ok(principal)) => Principal::Iam(Box::new(principal)),
-            None if view.cluster().is_some_and(|cluster| cluster.plaintext) => Principal::Peer(Peer::operator(
+            None if view.cluster().is_some_and(|cluster| cluster.plaintext) => Principal::from(Peer::operator(
                 &Operator::new(LOCAL, OperatorRole::Admin),
                 PresentedCredential::Nothing,
             )),
-            Some(Err(_)) | None => Principal::Peer(Peer::anonymous()),
+            Some(Err(_)) | None => Principal::from(Peer::anonymous()),
         }
     }
 

@@ -188,7 +188,7 @@ impl<R: Replica> Bucket<R> {
 
     /// Returns the context of one write. It has no origin, so it adds no second audit entry.
     fn call(&self) -> Call {
-        let principal = Principal::Peer(Peer { actor: self.actor.clone(), ..Peer::anonymous() });
+        let principal = Principal::from(Peer { actor: self.actor.clone(), ..Peer::anonymous() });
         Call::new(principal, Action::Write, Resource::Cluster, Instant::now() + WRITE_TIMEOUT)
     }
 }

@@ -22,6 +22,12 @@ pub(super) async fn status<R: Replica>(
     call: &Call,
     asked: &StatusRequest,
 ) -> Result<Response<StatusReply>, AdminError> {
+    if asked.digest && call.team().is_some() {
+        return Err(AdminError::new(
+            Reason::Denied,
+            "the digest covers all teams' objects; omit --digest, or ask an admin",
+        ));
+    }
     let view = fresh_view(&admin.replica, call, asked.stale).await?;
     let cluster = view.cluster().unwrap_or_default();
     let sealing_key = view.sealing_key();
