@@ -114,3 +114,19 @@ tests:
           - exp_labels: {severity: ticket}
             exp_annotations: {summary: "`sluice cluster problems` lists 3 problems"}
       - {eval_time: 20m, alertname: SluiceClusterProblems}
+
+  - name: a backup is overdue after two intervals, also while a node has not received the schedule
+    interval: 1m
+    input_series:
+      - {series: 'sluice_backup_age_seconds{instance="a"}', values: 0+60x30 0+60x5}
+      - {series: 'sluice_backup_interval_seconds{instance="a"}', values: 600x36}
+      - {series: 'sluice_backup_age_seconds{instance="b"}', values: 0x36}
+      - {series: 'sluice_backup_interval_seconds{instance="b"}', values: 0x36}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: SluiceBackupOverdue}
+      - eval_time: 30m
+        alertname: SluiceBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations: {summary: no scheduled backup has succeeded for 30m 0s}
+      - {eval_time: 33m, alertname: SluiceBackupOverdue}

@@ -184,6 +184,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "`sluice cluster problems` lists {{ $value }} problems"
+      - alert: SluiceBackupOverdue
+        expr: min(sluice_backup_age_seconds and sluice_backup_interval_seconds > 0) > 2 * max(sluice_backup_interval_seconds) + 60
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "no scheduled backup has succeeded for {{ $value | humanizeDuration }}"
       - alert: SluiceDiskSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(sluice_raft_sync_seconds_bucket[5m]))) > 0.1
         for: 10m

@@ -30,6 +30,14 @@ control:
   storage:
     size: 10Gi
     className: "" # default: the cluster's default class; use a local disk or one with equally fast fsync
+  # Scheduled backups; see deploy/docs/backup.md. A restore also needs a copy of /var/lib/sluice/node/cluster.key.
+  backup:
+    every: "" # such as 1h; `never` ends the schedule, and an empty value leaves it as it is
+    keep: 24
+    directory: "" # a path on a volume from extraVolumeMounts, preferably one that all control pods share
+    s3: "" # instead of a directory: s3://BUCKET/PREFIX
+    credential: "" # for s3: a name from `sluice credential create`
+    region: "" # for s3; default: the account's region
   # Whether two control nodes may share a machine: DoNotSchedule (no) or ScheduleAnyway (yes).
   spread: DoNotSchedule
   # The Service RELEASE-admin: port 7100 for the CLI, and port 7180 for the web console and the AWS management API.

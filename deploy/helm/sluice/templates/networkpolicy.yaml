@@ -27,6 +27,12 @@ spec:
             matchLabels:
               {{- include "sluice.selector" . | nindent 14 }}
               app.kubernetes.io/component: data
+        {{- if (.Values.control.backup | default dict).every }}
+        - podSelector:
+            matchLabels:
+              {{- include "sluice.selector" . | nindent 14 }}
+              app.kubernetes.io/component: backup-schedule
+        {{- end }}
         {{- with .Values.networkPolicy.dataNodes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
