@@ -5,6 +5,7 @@
 
 mod post;
 mod signature;
+mod test_notification;
 mod unsent;
 
 use std::time::Duration;
