@@ -24,6 +24,7 @@ mod restore;
 mod revision;
 mod rotation;
 mod staged;
+mod team;
 mod transaction;
 mod usage;
 
