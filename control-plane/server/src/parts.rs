@@ -197,6 +197,16 @@ impl Wiring {
         });
     }
 
+    /// Spawns the task that takes scheduled backups.
+    pub(crate) fn schedule_backups(&mut self, services: Services) {
+        let backups = services.schedule_backups(self.metrics.clone());
+        let backups = self.stops.all_but_peers.clone().run_until_cancelled_owned(backups);
+        self.start("the backup task", async {
+            backups.await;
+            Ok(())
+        });
+    }
+
     /// Spawns the task that exports the number of cluster problems as a metric.
     pub(crate) fn export_problems(&mut self, services: Services) {
         let export = services.export_problems(self.metrics.clone());

@@ -1,6 +1,7 @@
 //! `cluster`: status, membership, key rotation, join tokens and backups.
 
 mod backup;
+mod backup_schedule;
 mod problems;
 mod reset_time;
 mod restore;
@@ -111,6 +112,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Token(Token),
     Backup(Backup),
+    BackupSchedule(backup_schedule::Schedule),
     Restore(Restore),
 }
 
@@ -148,6 +150,7 @@ impl Command {
             Self::RotateKey { wait_timeout } => rotate_key::run(session, wait_timeout).await,
             Self::ResetTime { consent } => reset_time::run(session, consent).await,
             Self::Backup(backup) => backup.run(session).await,
+            Self::BackupSchedule(schedule) => schedule.run(session).await,
             Self::Restore(restore) => restore.run(session).await,
             Self::Promote { node } => membership::promote(session, node).await,
             Self::Demote { node } => membership::demote(session, node).await,
@@ -209,6 +212,7 @@ fn status_json(reply: &StatusReply, members: &[Value]) -> Value {
             "sealedWithOld": reply.sealed_with_old_key,
         },
         "warnings": reply.warnings.iter().map(diagnostic_json).collect::<Vec<_>>(),
+        "backup": backup_schedule::status_json(reply.backup.as_ref()),
         "members": members,
     });
     if let (Some(state), Some(fields)) = (&reply.state, value.as_object_mut()) {
