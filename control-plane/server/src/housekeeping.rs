@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use sluice_http_client::cluster_ports::{self, AddressSource};
 use sluice_model::limits::TIME_AHEAD_MS_MAX;
 use sluice_proto::raft::{Command, Node, ProposeRequest, PutNode, Stamp, Trim, command};
 use sluice_raft::Raft;
@@ -27,6 +28,10 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Runs the maintenance loop. `this` is this node's desired row in the node table. Cancel safe.
 pub(crate) async fn run(raft: Raft, this: Node) {
     loop {
+        cluster_ports::set(
+            AddressSource::NodeTable,
+            raft.view().nodes().into_iter().flat_map(internal_addresses).collect(),
+        );
         let announced = announce(&raft, &this).await;
         if raft.leadership().borrow().this {
             move_members(&raft).await;
@@ -39,6 +44,14 @@ pub(crate) async fn run(raft: Raft, this: Node) {
         };
         tokio::time::sleep(pause).await;
     }
+}
+
+/// Returns the addresses of a node to which teams must not connect. A data node's listed port serves APIs, so only its host is used.
+fn internal_addresses(node: Node) -> Vec<String> {
+    if node.role == "control" {
+        return vec![node.public_address, node.peer_address];
+    }
+    Vec::from_iter(node.public_address.rsplit_once(':').map(|(host, _)| format!("{host}:0")))
 }
 
 /// The status of this node's row in the replicated node table.

@@ -6,6 +6,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use sluice_http_client::cluster_ports::{self, AddressSource};
 use sluice_identity::{RevocationList, says_removed, status_text};
 use sluice_model::{LEVEL, Revision, StateDigest};
 use sluice_proto::{
@@ -191,6 +192,10 @@ impl Session<'_> {
         let lookup_key = lookup_key.map_err(|_| {
             lost("the control node sent an invalid secret for hashing API keys: it is not 32 bytes long")
         })?;
+        cluster_ports::set(
+            AddressSource::ConfigurationStream,
+            [&welcome.control_addresses[..], &welcome.internal_addresses[..]].concat(),
+        );
         self.wires.own.revoked.extend(welcome.revoked_control_nodes, REVOKED_MAX);
         self.queue_work(Work::Welcome { lookup_key, control_addresses: welcome.control_addresses }).await
     }

@@ -208,6 +208,7 @@ where
             level: cluster.level,
             lookup_key: lookup_key.to_vec().into(),
             control_addresses: self.control_nodes.addresses.clone(),
+            internal_addresses: self.control_nodes.internal_addresses.clone(),
             session_id: self.registered.session_id().to_owned(),
             revoked_control_nodes: self.control_nodes.revoked.clone(),
         };
