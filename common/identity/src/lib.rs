@@ -71,7 +71,7 @@ pub use operator::{
     BOOTSTRAP, LOCAL, Operator, OperatorAuthError, OperatorCertificate, OperatorRole, Operators, PresentedCredential,
     check_operator_name, operator_token,
 };
-pub use peer::{NodeRole, Peer, Role};
+pub use peer::{NodeRole, Peer, Role, TeamMembership};
 pub use renewal::{Renewal, RenewalOutcome, Renewer};
 pub use revoked::{REMOVED_STATUS, RevocationList, removed, says_removed};
 pub use sealing::{ClusterKey, Sealer, sealing_key};

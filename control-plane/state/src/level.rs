@@ -13,6 +13,11 @@ use crate::entry_size::large_puts;
 pub fn level_of(command: &Command) -> u32 {
     match &command.kind {
         Some(Kind::Restore(restore)) if !restore.history_cluster_id.is_empty() => level::SECOND,
+        Some(Kind::CreateOperator(create))
+            if create.operator.as_ref().is_some_and(|new| !new.team.is_empty() || new.role == "backup") =>
+        {
+            level::THIRD
+        }
         Some(Kind::Change(change)) => {
             let tables = tables_in(change).map(|table| describe(table).level);
             tables.chain(large_puts(change).map(|_| level::THIRD)).fold(level::FIRST, u32::max)
