@@ -71,7 +71,7 @@ pub const fn rule(table: Table) -> OwnershipRule {
         Table::StackExport | Table::StackObject => Common,
         Table::StagingBucket | Table::StagedObject | Table::StagingParameter => Common,
         Table::TeamObject | Table::TeamControlObject | Table::TeamObjectCount => Hidden,
-        Table::TeamUpload | Table::TeamReservation => Hidden,
+        Table::TeamUpload | Table::TeamReservation | Table::BackupSchedule => Hidden,
         Table::Operator | Table::ManagementGrant | Table::JoinToken | Table::Audit | Table::RefusedCall => Hidden,
         Table::Domain | Table::AcmeAccount | Table::UsageAnswer | Table::Probe | Table::Unspecified => Hidden,
     }
