@@ -1,8 +1,8 @@
 //! Conditions of statements.
 //!
 //! AWS, "IAM JSON policy elements: Condition operators". One matching value is enough; a negated operator needs none to match. An absent
-//! key matches nothing, so a negated operator is true for it. Every key has at most one value, so `ForAnyValue:`, `ForAllValues:` and
-//! `IfExists` only decide the result for an absent key.
+//! key matches nothing, so a negated operator is true for it. Only `aws:TagKeys` has several values. For other keys, `ForAnyValue:`,
+//! `ForAllValues:` and `IfExists` only decide the result for an absent key.
 
 use std::{cmp::Ordering, net::IpAddr};
 
@@ -25,6 +25,15 @@ pub(crate) struct Condition {
     pub(crate) key: Box<str>,
     pub(crate) kind: KeyKind,
     pub(crate) test: Test,
+    /// Set only for `aws:TagKeys`.
+    pub(crate) quantifier: Option<Quantifier>,
+}
+
+/// How many values of a multivalued key must pass the test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Quantifier {
+    All,
+    Any,
 }
 
 /// The test that a condition applies to its key's value.
@@ -71,8 +80,17 @@ pub(crate) enum Relation {
 
 impl Condition {
     pub(crate) fn holds(&self, facts: &dyn Facts) -> bool {
-        let found = facts.fact(&self.key);
-        let found = found.as_deref().map(|value| self.kind.normalize(value, Polarity::Restricts));
+        let Some(quantifier) = self.quantifier else { return self.accepts(facts.fact(&self.key).as_deref()) };
+        let keys = facts.tag_keys();
+        match quantifier {
+            _ if keys.is_empty() => self.accepts(None),
+            Quantifier::All => keys.into_iter().all(|key| self.accepts(Some(key))),
+            Quantifier::Any => keys.into_iter().any(|key| self.accepts(Some(key))),
+        }
+    }
+
+    fn accepts(&self, found: Option<&str>) -> bool {
+        let found = found.map(|value| self.kind.normalize(value, Polarity::Restricts));
         match (&self.test, found) {
             (Test::Absent(wanted), found) => found.is_none() == *wanted,
             (Test::OneOf(wanted, _), Some(found)) => wanted.has(&found),

@@ -34,7 +34,7 @@ pub(crate) const SUPPLIED: [&str; 21] = [
     "aws:vpcsourceip",
 ];
 
-/// AWS condition keys that policies may use but that Sluice never sets on a request.
+/// AWS condition keys that policies may use but that Sluice never sets on a request to an API.
 const ALWAYS_ABSENT: [&str; 31] = [
     "aws:assumedroot",
     "aws:calledvia",

@@ -50,6 +50,11 @@ pub trait Facts {
     /// Returns the value of a lowercase condition key, such as `aws:sourceip`, or `None` if the request lacks it.
     fn fact(&self, key: &str) -> Option<Cow<'_, str>>;
 
+    /// Returns the values of `aws:TagKeys`.
+    fn tag_keys(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
     /// Returns alternative ARNs for the request, one for each other way that a backend might interpret its path. They are used only to deny
     /// access.
     fn resource_aliases(&self) -> &[String] {

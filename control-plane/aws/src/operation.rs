@@ -1,6 +1,7 @@
 //! The types that describe an AWS service and its operations.
 
 mod lenient;
+pub(crate) mod request_tags;
 
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use sluice_model::{Diagnostic, Diagnostics};
 
 use super::no_variable;
 use crate::{
-    condition::{Condition, Otherwise, Relation, Test, Wanted, instant, network, number, truth},
+    condition::{Condition, Otherwise, Quantifier, Relation, Test, Wanted, instant, network, number, truth},
     key::{KeyKind, SUPPLIED},
     pattern::Pattern,
     policy::Polarity,
@@ -51,7 +51,10 @@ pub(super) fn read(element: Option<&Value>, polarity: Polarity, problems: &mut D
                 continue;
             };
             match values_of(values).map(|values| test(operator, &values, kind, polarity)) {
-                Some(Ok(test)) => conditions.push(Condition { key: key.to_ascii_lowercase().into(), kind, test }),
+                Some(Ok(test)) => {
+                    let quantifier = key.eq_ignore_ascii_case("aws:TagKeys").then(|| quantifier(operator, &test));
+                    conditions.push(Condition { key: key.to_ascii_lowercase().into(), kind, test, quantifier });
+                }
                 Some(Err((code, message))) => problems.push(Diagnostic::error(code, at.as_str(), message)),
                 None => problems.error("invalid-policy", at.as_str(), "expected a value or a list of values"),
             }
@@ -61,6 +64,14 @@ pub(super) fn read(element: Option<&Value>, polarity: Polarity, problems: &mut D
         }
     }
     conditions.into()
+}
+
+/// Without a set operator, one matching value is enough, and a negated operator needs none to match.
+fn quantifier(operator: &str, test: &Test) -> Quantifier {
+    match (operator.split_once(':'), test) {
+        (Some(("ForAllValues", _)), _) | (None, Test::NoneOf(..)) => Quantifier::All,
+        _ => Quantifier::Any,
+    }
 }
 
 /// Reports operators without condition keys, which would be true for every request.

@@ -4,14 +4,19 @@
 //! otherwise the grant alone decides. As on data nodes, the partition and region in a policy's ARNs are ignored. A
 //! request is denied if a policy cannot be read or tests a condition key that has no source here.
 
-use std::{borrow::Cow, cell::Cell};
+mod tags;
+
+use std::{
+    borrow::Cow,
+    cell::{Cell, OnceCell},
+};
 
 use sluice_model::AwsAccount;
 use sluice_plan::{StateView, document::read};
 use sluice_policy::{Asked, Attached, Facts, Policy, Verdict, document_for_account};
 use sluice_proto::{
     model::{IamPolicy, IamRole, IamUser},
-    raft::{IamAction, IamCaller},
+    raft::{IamAction, IamCaller, IamTags},
 };
 
 use super::outside_actions::OutsideAction;
@@ -34,9 +39,18 @@ pub(super) fn first_denial<'a>(
         Err(name) => return Some((actions.first()?, format!("because the policy {name} cannot be evaluated"))),
     };
     let needs_allow = policies.iter().any(|policy| policy.allows_beyond("execute-api"));
-    let facts =
-        ConditionKeys { caller, user, arn, resource_account: Some(account.id()), has_unsupported: Cell::new(false) };
     actions.iter().find_map(|request| {
+        let read_tags = || tags::resource_tags(view, caller, &request.resource);
+        let facts = ConditionKeys {
+            caller,
+            user,
+            arn,
+            resource_account: Some(account.id()),
+            request_tags: caller.request_tags.as_ref(),
+            resource_tags: OnceCell::new(),
+            read_tags: &read_tags,
+            has_unsupported: Cell::new(false),
+        };
         let action = request.action.as_str();
         let resource = with_stored_path(view, normalize(&with_local_tagged_arn(&request.resource, &account)));
         let policies: Cow<'_, [Policy]> = match resource.strip_prefix(ROLE_PREFIX) {
@@ -77,7 +91,16 @@ pub(super) fn first_outside_denial(
         }
     };
     let needs_allow = policies.iter().any(|policy| policy.allows_beyond("execute-api"));
-    let facts = ConditionKeys { caller, user, arn, resource_account: None, has_unsupported: Cell::new(false) };
+    let facts = ConditionKeys {
+        caller,
+        user,
+        arn,
+        resource_account: None,
+        request_tags: None,
+        resource_tags: OnceCell::new(),
+        read_tags: &|| None,
+        has_unsupported: Cell::new(false),
+    };
     actions.iter().find_map(|outside| {
         let named = outside.to_iam();
         let request = Asked { action: &named.action, resource: &named.resource, facts: &facts };
@@ -96,7 +119,10 @@ pub(super) fn first_outside_denial(
 
 fn denial_reason(facts: &ConditionKeys<'_>, action: &str, (is_denied, is_allowed): (bool, bool)) -> Option<String> {
     if facts.has_unsupported.get() {
-        Some("because a policy uses a condition key that is not supported for management requests".to_owned())
+        Some(
+            "because a policy uses a condition key that is not supported for this request, or an ambiguous tag"
+                .to_owned(),
+        )
     } else if is_denied {
         Some("with an explicit deny in an identity-based policy".to_owned())
     } else {
@@ -201,11 +227,43 @@ struct ConditionKeys<'a> {
     arn: &'a str,
     /// `None` for an outside service, whose account is not known.
     resource_account: Option<&'a str>,
+    /// `None` if the tags are not known.
+    request_tags: Option<&'a IamTags>,
+    resource_tags: OnceCell<Option<IamTags>>,
+    read_tags: &'a dyn Fn() -> Option<IamTags>,
     has_unsupported: Cell<bool>,
 }
 
+impl ConditionKeys<'_> {
+    /// Returns the value of a tag. Conditions ignore the case of its key, so keys that differ only in case must have the same value.
+    fn tag<'t>(&self, tags: Option<&'t IamTags>, key: &str) -> Option<Cow<'t, str>> {
+        let key = key.to_lowercase();
+        let mut matching =
+            tags.into_iter().flat_map(|tags| &tags.values).filter(|(name, _)| name.to_lowercase() == key);
+        let first = matching.next().map(|(_, value)| value);
+        if tags.is_none() || matching.any(|(_, value)| Some(value) != first) {
+            self.has_unsupported.set(true);
+        }
+        first.map(Cow::from)
+    }
+}
+
 impl Facts for ConditionKeys<'_> {
+    fn tag_keys(&self) -> Vec<&str> {
+        let Some(tags) = self.request_tags else {
+            self.has_unsupported.set(true);
+            return Vec::new();
+        };
+        tags.values.keys().chain(&tags.removed_keys).map(String::as_str).collect()
+    }
+
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
+        if let Some(tag) = key.strip_prefix("aws:requesttag/") {
+            return self.tag(self.request_tags, tag);
+        }
+        if let Some(tag) = key.strip_prefix("aws:resourcetag/") {
+            return self.tag(self.resource_tags.get_or_init(self.read_tags).as_ref(), tag);
+        }
         if let Some(tag) = key.strip_prefix("aws:principaltag/") {
             return self
                 .user

@@ -4,6 +4,8 @@
 //! limits and the resource policy. An `as_client` test uses the deployed stage instead. The request is sent once; without a response, the
 //! error warns that the backend may have been called. `sluice-data` runs the invocation.
 
+mod teams;
+
 use std::{collections::BTreeSet, time::Instant};
 
 use prost::Message;
@@ -300,8 +302,9 @@ fn usable_links(view: &StateView, called: &BTreeSet<(Table, String)>) -> Vec<Vpc
 pub(crate) async fn run_on_data_node<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
-    test: Test,
+    mut test: Test,
 ) -> Result<Tested, AdminError> {
+    teams::add_rows(&admin.replica.view(), call.team(), &mut test);
     let tested = anywhere(admin, call, test).await?;
     let lost = tested.diagnostics.iter().find(|problem| problem.code == Reason::OutcomeUnknown.code());
     match lost {
