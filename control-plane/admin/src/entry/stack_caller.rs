@@ -86,6 +86,18 @@ impl StackCaller {
         &self.call.actor
     }
 
+    /// Returns the team to which the caller is limited.
+    pub fn team(&self) -> Option<&str> {
+        self.call.team()
+    }
+
+    /// Names another method in the audit entries, for a request that is not about a stack.
+    #[must_use]
+    pub fn audited_as(self, method: &str) -> Self {
+        let AuditCall { address, taken_by, .. } = self.call.audited().unwrap_or_default();
+        Self { call: self.call.with_origin(Origin { address, taken_by, method: method.to_owned() }), store: self.store }
+    }
+
     /// Returns the caller's identity, for [`StackStore::authorize_step`]. It confers the caller's rights, so store it encrypted.
     pub fn identity(&self) -> Vec<u8> {
         let caller_address = self.call.audited().unwrap_or_default().address;

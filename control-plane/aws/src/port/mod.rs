@@ -114,6 +114,10 @@ impl Exchange {
     fn admin_error(&self, status: Status) -> AwsError {
         let error = AdminError::from(status);
         match self.service {
+            // Every SDK retries this code, whatever the service.
+            _ if error.details.code == "throttled" => {
+                AwsError::new(StatusCode::TOO_MANY_REQUESTS, "ThrottlingException", error.message)
+            }
             Some(service) => (service.admin_error)(error),
             None => error.into_common(),
         }

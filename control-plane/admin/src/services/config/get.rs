@@ -38,7 +38,10 @@ pub(super) async fn get<R: Replica>(
     } else if message.show_value && kind == Kind::RouteIntegration {
         call.require(OperatorRole::Deployer, "the backend credentials of an integration")?;
     } else if message.show_value {
-        call.require(OperatorRole::Admin, "the value of an API key")?;
+        // A team has no admin, and Terraform reads the values of its keys.
+        let least =
+            if call.team().is_some() && kind == Kind::ApiKey { OperatorRole::Deployer } else { OperatorRole::Admin };
+        call.require(least, "the value of an API key")?;
     }
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     let (document, version) = read::document(&view, kind, &name.ids).ok_or_else(|| {

@@ -1,8 +1,13 @@
-//! The account settings.
+//! The account settings. Each team has its own `cloudwatchRoleArn`, because many projects set it.
 
 use serde_json::{Value, json};
+use sluice_admin::StackCaller;
 use sluice_model::{check::vpc_link::is_arn, ids::ACCOUNT_ID};
-use sluice_proto::{admin, model::Account};
+use sluice_proto::{
+    admin,
+    model::Account,
+    raft::{PutRow, RowChange, RowRef, Table, row_change},
+};
 use tonic::Code;
 
 use super::{
@@ -31,11 +36,31 @@ pub(super) const DEFAULT_RATE_LIMIT: f64 = 10_000.0;
 const USAGE_PLANS: &str = "UsagePlans";
 
 async fn get(call: Call) -> Result<Value> {
-    Ok(render(call.admin.find(&[ACCOUNT_ID]).await?.unwrap_or_default()))
+    Ok(render(read(&call.admin, &call.admin.channel().stack_caller()).await?))
+}
+
+async fn read(admin: &AdminClient, caller: &StackCaller) -> Result<Account> {
+    let mut account: Account = admin.find(&[ACCOUNT_ID]).await?.unwrap_or_default();
+    if let Some(team) = caller.team() {
+        let stored = caller.snapshot().await?.read(|view| view.unscoped().get(Table::TeamLoggingRole, &[team]));
+        let arn = stored.map(|stored| String::from_utf8_lossy(&stored.bytes).into_owned());
+        account.cloudwatch_role_arn = arn.filter(|arn| !arn.is_empty());
+    }
+    Ok(account)
 }
 
 async fn update(call: Call) -> Result<Value> {
     let patches = patch::read(&call.input, "updateAccountInput")?;
+    let caller = call.admin.channel().stack_caller().audited_as("/sluice.admin.v1.Config/Change");
+    if let Some(team) = caller.team() {
+        let mut account = read(&call.admin, &caller).await?;
+        patches.iter().try_for_each(|patch| apply(&mut account, patch))?;
+        let row = Some(RowRef { table: Table::TeamLoggingRole.into(), key: vec![team.to_owned()] });
+        let document = account.cloudwatch_role_arn.clone().unwrap_or_default().into();
+        let kind = Some(row_change::Kind::Put(PutRow { row, document, ..PutRow::default() }));
+        caller.commit(format!("set cloudwatchRoleArn of team {team}"), vec![RowChange { kind }]).await?;
+        return Ok(render(account));
+    }
     let races = [Code::Aborted, Code::AlreadyExists];
     Ok(render(first_document(commit_retrying(&call.admin, &races, || plan(&call.admin, &patches)).await?)?))
 }
