@@ -122,7 +122,7 @@ fn web_acl_metric_names<T: Tables>(view: &View<T>, team: &str) -> Vec<String> {
         let Ok(acl) = WebAcl::decode(stored.bytes) else { continue };
         let configured = acl.visibility_config.map(|config| config.metric_name).filter(|name| !name.is_empty());
         let names = if view.owner_of(Table::WebAcl, &key).as_deref() == Some(team) { &mut own } else { &mut foreign };
-        names.insert(configured.unwrap_or(acl.name));
+        names.insert(configured.unwrap_or(if acl.name.is_empty() { acl.id } else { acl.name }));
     }
     own.difference(&foreign).cloned().collect()
 }
