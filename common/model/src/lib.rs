@@ -28,6 +28,7 @@ pub mod limits;
 pub mod log_group;
 pub mod lossy_json;
 pub mod nearest;
+pub mod network;
 pub mod part;
 pub mod portal;
 pub mod protocol;
