@@ -414,6 +414,7 @@ tables! {
     LogDeletion:
         table("deletion of log events", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
     AcmeAccount: table("ACME account", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    TeamLoggingRole: table("logging role", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     InitialDefault: table("default", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     Owned: table("ownership", FIRST, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     Alarm: table("alarm", FIRST, Some(1), Visibility::Never, ChangeRule::Alarm, OnRestore::Replaced).owned_as("Alarm"),
