@@ -1,6 +1,9 @@
 //! Reads teams and the ownership of objects. These reads ignore the view's team scope.
 
+use std::sync::Arc;
+
 use prost::Message;
+use sluice_model::network::NetworkPolicy;
 use sluice_model::team::{kind_name, ownership_table, owning_object};
 use sluice_proto::{
     model::{Ownership, Team},
@@ -47,6 +50,11 @@ impl<T: Tables + ?Sized> View<T> {
     pub fn owner_of<S: AsRef<str>>(&self, table: Table, key: &[S]) -> Option<String> {
         let (table, id) = owning_object(table, key)?;
         Some(self.ownership(table, id).team).filter(|team| !team.is_empty())
+    }
+
+    /// Returns the network limits of the team that owns an object.
+    pub fn network_policy(&self, table: Table, id: &str) -> Option<Arc<NetworkPolicy>> {
+        Some(Arc::new(NetworkPolicy::from_team(&self.team_settings(&self.owner_of(table, &[id])?)?)))
     }
 
     /// Returns the sorted IDs of the objects in `table` that `team` owns or shares.
