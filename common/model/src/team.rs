@@ -63,6 +63,7 @@ pub const fn rule(table: Table) -> OwnershipRule {
         Table::AlarmState | Table::AlarmTransition => Child(Table::Alarm, 0),
         Table::PortalSubscription => Child(Table::Portal, 0),
         Table::StackRecord => Child(Table::Stack, 0),
+        Table::TeamLoggingRole => Hidden,
         Table::Team | Table::Owned | Table::CodeArchive => Special,
         // No call reads these by digest.
         Table::Content | Table::Part | Table::CodeChunk => Common,
