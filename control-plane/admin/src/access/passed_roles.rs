@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use sluice_compile::Variables;
 use sluice_model::{AwsAccount, Digest};
-use sluice_plan::{StateView, document::read};
+use sluice_plan::{StateView, document::read, team::document_roles};
 use sluice_proto::{
-    model::{Aggregation, Authorizer, Method, RouteIntegration, Stage},
-    raft::{IamAction, PartEntry, Table},
+    model::Stage,
+    raft::{IamAction, PartEntry},
     sync::Test,
 };
 
@@ -86,19 +86,4 @@ fn entries(view: &StateView, part: &Bytes) -> Vec<PartEntry> {
 fn entry_roles(view: &StateView, entry: &PartEntry) -> Vec<String> {
     let content = Digest::from_slice(&entry.content).and_then(|digest| view.content(&digest));
     document_roles(entry.table(), &content.unwrap_or_default())
-}
-
-fn document_roles(table: Table, bytes: &[u8]) -> Vec<String> {
-    let fields: Option<(Option<String>, Option<Aggregation>)> = match table {
-        Table::Method => read::decode::<Method>(table, bytes)
-            .and_then(|method| method.method_integration)
-            .map(|integration| (integration.credentials, integration.aggregation)),
-        Table::RouteIntegration => read::decode::<RouteIntegration>(table, bytes)
-            .map(|integration| (integration.credentials_arn, integration.aggregation)),
-        Table::Authorizer => read::decode::<Authorizer>(table, bytes).map(|one| (one.authorizer_credentials, None)),
-        _ => None,
-    };
-    let (own, aggregation) = fields.unwrap_or_default();
-    let calls = aggregation.into_iter().flat_map(|aggregation| aggregation.calls).filter_map(|call| call.credentials);
-    calls.chain(own).filter(|role| !role.is_empty()).collect()
 }

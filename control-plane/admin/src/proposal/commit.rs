@@ -4,16 +4,21 @@
 //! request's, so a replay follows the same path. Errors and no-ops are decided on a state at least as recent as the call.
 //! A node that may not be the leader checks the caller's credential again immediately before it proposes.
 
+use std::sync::Arc;
+
 use futures_util::{StreamExt as _, stream};
 use prost::Message as _;
+use sluice_identity::OperatorRole;
 use sluice_plan::{
     StateView,
     command::uploads::{Uploads, upload_commands},
     document::ids::derived_id,
     error::{AdminError, Reason},
+    planner::Tools,
+    team::{self, Author},
 };
-use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, outcome};
-use sluice_state::{View, entry_bytes_max};
+use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, Table, outcome};
+use sluice_state::{Rescope as _, View, entry_bytes_max};
 
 use crate::{
     access::{account_rule, call::Call, grants},
@@ -95,6 +100,24 @@ where
     P: Send + 'static,
     F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<P>, AdminError> + Clone + Send + 'static,
 {
+    commit_documents(replica, None, call, request, how, plan, uploaded).await
+}
+
+/// Like [`commit`], for changes that can contain a member's `sealed:` values, which are verified with `tools`.
+pub(crate) async fn commit_documents<R, P, F>(
+    replica: &R,
+    tools: Option<Arc<Tools>>,
+    call: &Call,
+    request: RequestId,
+    how: How,
+    plan: F,
+    uploaded: &(dyn Fn(usize, usize) + Send + Sync),
+) -> Result<Done<P>, AdminError>
+where
+    R: Replica,
+    P: Send + 'static,
+    F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<P>, AdminError> + Clone + Send + 'static,
+{
     let mut last = AdminError::new(
         Reason::VersionChanged,
         "the change was not applied, because other clients kept changing the same configuration; try again",
@@ -117,7 +140,7 @@ where
             Some(Err(refused)) => return Err(refused),
             None => {}
         }
-        let (intent, stamp) = match planned(replica, call, &request, how, plan.clone(), attempt).await {
+        let (intent, stamp) = match planned(replica, tools.clone(), call, &request, how, plan.clone(), attempt).await {
             Ok(planned) => planned,
             // The error may come from a stale view, so catch up and check again.
             Err(_) if !fresh => {
@@ -160,6 +183,7 @@ where
 /// Runs `plan` on this node's current state, and checks that the caller may make the resulting changes.
 async fn planned<R, P, F>(
     replica: &R,
+    tools: Option<Arc<Tools>>,
     call: &Call,
     request: &RequestId,
     how: How,
@@ -175,11 +199,12 @@ where
     let time_ms = replica.now_ms();
     let stamp = call.stamp(time_ms, Some(request.clone()));
     let plan_and_authorize = {
-        let (principal, stamp, stack_step) = (call.principal.clone(), stamp.clone(), call.stack_step.clone());
+        let (call, stamp) = (call.clone(), stamp.clone());
         move || -> Result<Intent<P>, AdminError> {
-            let mut intent = plan(view.clone(), &stamp, attempt)?;
-            effects::authorize(&view, &principal, &stamp, &intent.uploads, &intent.rows)?;
-            stack_rows::extend(&view, stack_step.as_deref(), &mut intent.rows)?;
+            let mut intent = plan(View(view.0.clone().rescope(call.team())), &stamp, attempt)?;
+            stack_rows::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
+            enforce_teams(&view, tools.as_deref(), &call, &stamp, &mut intent)?;
+            effects::authorize(&view, &call.principal, &stamp, &intent.uploads, &intent.rows)?;
             Ok(intent)
         }
     };
@@ -191,6 +216,24 @@ where
     account_rule::protect(&view, call, &intent.rows)?;
     grants::protect(&view, call.principal.operator_role(), &mut intent.rows)?;
     Ok((intent, stamp))
+}
+
+/// Applies the rules of teams to a plan. `view` is unscoped.
+pub(crate) fn enforce_teams<P>(
+    view: &StateView,
+    tools: Option<&Tools>,
+    call: &Call,
+    stamp: &Stamp,
+    intent: &mut Intent<P>,
+) -> Result<(), AdminError> {
+    let stack_team = call.stack_step.as_ref().and_then(|step| view.owner_of(Table::Stack, &[&step.owner.stack]));
+    let author = match (call.team(), &stack_team) {
+        (Some(team), _) => Author::Member(team),
+        (None, Some(team)) => Author::OnBehalfOf(team),
+        (None, None) if call.principal.operator_role() == Some(OperatorRole::Admin) => Author::Admin,
+        (None, None) => Author::ClusterWide,
+    };
+    team::enforce(view, tools.map(|tools| &*tools.secrets), author, stamp, &intent.uploads, &mut intent.rows)
 }
 
 /// Uploads the API definition data that a change will refer to. Objects are sent before the lists that refer to them.

@@ -3,7 +3,7 @@
 use prost::Message as _;
 use sluice_plan::{command::apply_lock::is_lock_row, error::describe_row};
 use sluice_proto::{
-    model::Stage,
+    model::{Ownership, Stage},
     raft::{AuditCall, Command, Deploy, RowChange, RowRef, Table, command, row_change},
 };
 use sluice_state::stamp_mut;
@@ -36,7 +36,10 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
     use command::Kind;
     let one = match &command.kind {
         Some(Kind::Change(change)) => {
-            let rows = lasting_rows(&change.rows);
+            let mut rows = lasting_rows(&change.rows);
+            if !change.rows.iter().all(is_team_record) {
+                rows.retain(|row| !is_team_record(row));
+            }
             let told = || {
                 let is_grant = change.rows.first().is_some_and(puts_grant);
                 rows.iter()
@@ -112,6 +115,27 @@ fn lasting_rows(rows: &[RowChange]) -> Vec<&RowChange> {
     lasting
 }
 
+/// Returns whether a change records ownership. The audit trail lists such rows only when objects are moved or shared.
+fn is_team_record(change: &RowChange) -> bool {
+    let row = match &change.kind {
+        Some(row_change::Kind::Put(put)) => put.row.as_ref(),
+        Some(row_change::Kind::Delete(delete)) => delete.row.as_ref(),
+        _ => None,
+    };
+    row.is_some_and(|row| {
+        matches!(row.table(), Table::TeamObject | Table::TeamControlObject | Table::TeamUpload | Table::TeamReservation)
+    })
+}
+
+fn ownership_in_words(row: Option<&RowRef>, document: &[u8]) -> String {
+    let object = row.map(|row| row.key.join(" ")).unwrap_or_default();
+    let Ownership { team, shared_with } = Ownership::decode(document).unwrap_or_default();
+    let owner = if team.is_empty() { "no team".to_owned() } else { format!("team {team}") };
+    let shared =
+        if shared_with.is_empty() { String::new() } else { format!(", shared with {}", shared_with.join(", ")) };
+    format!("assign {object} to {owner}{shared}")
+}
+
 fn puts_grant(change: &RowChange) -> bool {
     let Some(row_change::Kind::Put(put)) = &change.kind else { return false };
     put.row.as_ref().is_some_and(|row| row.table() == Table::ManagementGrant)
@@ -128,6 +152,12 @@ fn change_in_words(change: &RowChange) -> String {
         if name.is_empty() { row } else { format!("{row} ({name})") }
     };
     match &change.kind {
+        Some(row_change::Kind::Put(put)) if is_team_record(change) => {
+            ownership_in_words(put.row.as_ref(), &put.document)
+        }
+        Some(row_change::Kind::Delete(delete)) if is_team_record(change) => {
+            ownership_in_words(delete.row.as_ref(), &[])
+        }
         Some(row_change::Kind::Put(put)) => format!("put {}", named(&put.row, &put.name)),
         Some(row_change::Kind::Delete(delete)) => format!("delete {}", named(&delete.row, "")),
         Some(row_change::Kind::ReplaceParts(replace)) => format!("import api {} ({})", replace.api_id, replace.name),

@@ -57,7 +57,7 @@ impl From<Rejected> for AdminError {
         let error = AdminError::new(reason, rejection_in_words(&rejected));
         // A valid change can still exceed a limit, so add a hint on how to proceed.
         let diagnostics = match reason {
-            Reason::Capacity => {
+            Reason::Capacity if rejected.row.as_ref().map(RowRef::table) != Some(Table::Team) => {
                 let row = rejected.row.as_ref().map(describe_row).unwrap_or_default();
                 vec![fault(reason.code(), row, error.message.as_str(), "split the change into smaller changes")]
             }
@@ -87,6 +87,9 @@ fn rejection_in_words(rejected: &Rejected) -> String {
         },
         Code::VersionChanged if !row.is_empty() => {
             format!("{row} was changed by someone else; read it again and repeat the change")
+        }
+        Code::Referenced if rejected.row.as_ref().map(RowRef::table) == Some(Table::Team) => {
+            format!("{row} still owns or shares objects; see `sluice team objects`, and move, unshare or delete them")
         }
         Code::Referenced if !other.is_empty() => format!("{row} is still used by {other}; {}", way_out(rejected)),
         Code::NotUnique if !other.is_empty() => format!("{other} already has this value"),

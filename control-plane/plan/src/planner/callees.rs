@@ -1,9 +1,11 @@
 //! Finds the VPC links, functions and credentials that a stage depends on.
 
+use bytes::Bytes;
+use prost::Message as _;
 use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed, functions_needed};
-use sluice_model::{AwsAccount, CredentialKey, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, CredentialKey, function::has_policy, ids::ACCOUNT_ID};
 use sluice_proto::{
-    model::{Diagnostic, Stage},
+    model::{Diagnostic, Function, Stage},
     raft::{RowRef, Table},
 };
 
@@ -37,34 +39,56 @@ impl Planner<'_> {
         if read::default_credential(self.view).is_some() {
             called.retain(|(table, name)| !is_missing_credential(self.view, *table, name));
         }
+        // A team cannot prevent the deletion of another team's function.
+        called.retain(|(table, name)| *table != Table::Function || foreign_function(self.view, name).is_none());
         called.into_iter().map(|(table, id)| row(table, vec![id])).collect()
     }
 }
 
 /// Loads all VPC links and credentials, plus the functions that any of the API `versions` calls on `stage`. `key` decrypts their secrets.
 pub(super) fn callees(view: &StateView, key: &CredentialKey, versions: &[&[Entry]], stage: &Stage) -> Callees {
+    // Data nodes resolve names within the API's team, whoever deploys it.
+    if let Some(team) = view.owner_of(Table::RestApi, &[&stage.api_id]).filter(|_| view.team().is_none()) {
+        return callees(&view.for_team(Some(team.as_str())), key, versions, stage);
+    }
     let links = view.list::<&str>(Table::VpcLink, &[], None, usize::MAX - 1).items;
     // Finding the names decodes every method.
-    let has_functions = !view.list::<&str>(Table::Function, &[], None, 1).items.is_empty();
+    let has_functions = view.team().is_some() || !view.list::<&str>(Table::Function, &[], None, 1).items.is_empty();
     let names = versions.iter().filter(|_| has_functions).flat_map(|entries| functions_needed(entries, stage));
-    let functions: Vec<_> = names.filter_map(|name| view.get(Table::Function, &[name])).collect();
+    let own = |name: &str| view.get(Table::Function, &[name]).map(|stored| stored.bytes);
+    let functions: Vec<Bytes> = names.filter_map(|name| own(&name).or_else(|| foreign_function(view, &name))).collect();
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
     let aws_account = AwsAccount::from_row(account.as_deref());
     let credentials = credentials(view, key);
     Callees {
         links: VpcLinks::of(links.iter().map(|(_, stored)| &*stored.bytes)).with_cloud_map(&credentials, &aws_account),
-        functions: Functions::open(functions.iter().map(|stored| &*stored.bytes), key, &aws_account),
+        functions: Functions::open(functions.iter().map(|bytes| &bytes[..]), key, &aws_account),
         pools: UserPools::of(account.as_deref()),
         account: aws_account,
         credentials,
     }
 }
 
+/// Returns a function outside the view's team, if it has a policy that could admit the team. Data nodes evaluate the policy.
+fn foreign_function(view: &StateView, name: &str) -> Option<Bytes> {
+    view.team().filter(|_| view.get(Table::Function, &[name]).is_none())?;
+    let function = read::by_id::<Function>(&view.unscoped(), name).filter(has_policy)?;
+    // The team's view lacks the function's credential.
+    Some(Function { credential: None, ..function }.encode_to_vec().into())
+}
+
 /// Loads all credentials. `key` decrypts their secrets.
 pub(super) fn credentials(view: &StateView, key: &CredentialKey) -> Credentials {
     let rows = view.list::<&str>(Table::Credential, &[], None, usize::MAX - 1).items;
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
-    Credentials::open(rows.iter().map(|(_, stored)| &*stored.bytes), key, account.as_deref())
+    // A team can be granted the default credential without seeing it.
+    let hidden = read::default_credential(view).filter(|name| is_missing_credential(view, Table::Credential, name));
+    let default = hidden.and_then(|name| view.unscoped().get(Table::Credential, &[name]));
+    Credentials::open(
+        rows.iter().map(|(_, stored)| stored).chain(&default).map(|stored| &*stored.bytes),
+        key,
+        account.as_deref(),
+    )
 }
 
 /// Returns a warning for each role of a deployment that falls back to the default credential.

@@ -50,7 +50,7 @@ const LISTED_WARNINGS: [&str; 22] = [
 /// Maximum number of problems recorded per stage and diagnostic code. This limits the cache size.
 const PROBLEMS_PER_CODE_MAX: usize = 20;
 /// Every review depends on all rows of these tables.
-const SHARED_TABLES: [Table; 3] = [Table::Account, Table::Credential, Table::VpcLink];
+const SHARED_TABLES: [Table; 4] = [Table::Account, Table::Team, Table::Credential, Table::VpcLink];
 
 /// The findings about one stage and its canary.
 #[derive(Debug, Default)]
@@ -104,6 +104,10 @@ fn shared_fingerprint(view: &StateView) -> blake3::Hash {
         for (key, stored) in view.list::<&str>(table, &[], None, usize::MAX - 1).items {
             hasher.update(key.concat().as_bytes()).update(&stored.version.to_le_bytes());
         }
+    }
+    let owners = view.unscoped().list::<&str>(Table::TeamObject, &[], None, usize::MAX - 1).items;
+    for (key, stored) in owners {
+        hasher.update(key.concat().as_bytes()).update(&stored.bytes);
     }
     hasher.finalize()
 }

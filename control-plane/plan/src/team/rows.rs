@@ -1,13 +1,25 @@
-//! Builds the rows that record ownership.
+//! Builds the rows that record ownership, and relates rows to their objects.
 
+use std::{collections::BTreeSet, fmt};
+
+use bytes::Bytes;
 use prost::Message as _;
-use sluice_model::team::{kind_name, ownership_table};
+use sluice_model::{
+    Digest,
+    catalog::describe,
+    team::{kind_name, ownership_table, owning_object},
+};
 use sluice_proto::{
     model::Ownership,
-    raft::{PutRow, RowChange, RowRef, Table},
+    raft::{PutRow, RowChange, RowRef, Table, row_change::Kind},
 };
 
-use crate::{document::resource_kind::row, planner::put_row};
+use crate::{
+    StateView,
+    document::resource_kind::row,
+    error::{AdminError, Reason},
+    planner::put_row,
+};
 
 /// Returns the change that gives a new object to `team`. It belongs in the command that creates the object.
 pub fn claim(table: Table, id: &str, team: &str) -> RowChange {
@@ -34,4 +46,96 @@ pub(super) fn put_ownership(table: Table, id: &str, ownership: &Ownership, expec
         expected_version,
         ..PutRow::default()
     })
+}
+
+/// Identifies an object that has an owner of its own.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct ObjectId {
+    /// The table that stores the object.
+    pub table: Table,
+    /// The object's key in that table.
+    pub id: String,
+}
+
+impl ObjectId {
+    /// Identifies the object `id` of `table`.
+    pub fn new(table: Table, id: impl Into<String>) -> Self {
+        Self { table, id: id.into() }
+    }
+
+    /// Returns the object that a row is, or is part of.
+    pub(super) fn from_row(row: &RowRef) -> Option<Self> {
+        owning_object(row.table(), &row.key).map(|(table, id)| Self::new(table, id))
+    }
+
+    pub(super) fn exists(&self, view: &StateView) -> bool {
+        view.get(self.table, &[&self.id]).is_some()
+    }
+
+    pub(super) fn ownership(&self, view: &StateView) -> Ownership {
+        view.ownership(self.table, &self.id)
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} {}", describe(self.table).display_name, self.id.replace("%2F", "/"))
+    }
+}
+
+/// Returns the row that a change writes or deletes.
+pub(super) fn target(change: &RowChange) -> Option<RowRef> {
+    match change.kind.as_ref()? {
+        Kind::Put(put) => put.row.clone(),
+        Kind::Delete(delete) => delete.row.clone(),
+        Kind::ReplaceParts(replace) => Some(row(Table::RestApi, vec![replace.api_id.clone()])),
+        Kind::Deploy(deploy) => Some(row(Table::Deployment, vec![deploy.api_id.clone(), deploy.deployment_id.clone()])),
+    }
+}
+
+pub(super) fn is_deletion(change: &RowChange) -> bool {
+    matches!(change.kind, Some(Kind::Delete(_)))
+}
+
+/// Returns the document that a change puts. For a deployment, that is its stage.
+pub(super) fn put_of(change: &RowChange) -> Option<(&RowRef, &PutRow)> {
+    let put = match change.kind.as_ref()? {
+        Kind::Put(put) => put,
+        Kind::Deploy(deploy) => deploy.stage.as_ref()?,
+        Kind::Delete(_) | Kind::ReplaceParts(_) => return None,
+    };
+    Some((put.row.as_ref()?, put))
+}
+
+/// Returns the documents in the given parts of an API.
+pub(super) fn part_documents<'a>(view: &StateView, parts: impl IntoIterator<Item = &'a Bytes>) -> Vec<(RowRef, Bytes)> {
+    let parts = parts.into_iter().filter_map(|digest| view.part(&Digest::from_slice(digest)?));
+    let documents = parts.flat_map(|part| part.entries).filter_map(|entry| {
+        let bytes = view.content(&Digest::from_slice(&entry.content)?)?;
+        Some((row(entry.table(), entry.key), bytes))
+    });
+    documents.collect()
+}
+
+/// Returns the stored documents of an object. Those of an API are its stages, its current definition and what the stages serve.
+pub(super) fn stored_documents(view: &StateView, object: &ObjectId) -> Vec<(RowRef, Bytes)> {
+    if object.table != Table::RestApi {
+        let stored = view.get(object.table, &[&object.id]);
+        return Vec::from_iter(stored.map(|stored| (row(object.table, vec![object.id.clone()]), stored.bytes)));
+    }
+    let mut parts: BTreeSet<Bytes> = view.api_row(&object.id).into_iter().flat_map(|(_, api)| api.parts).collect();
+    let mut documents = Vec::new();
+    for (key, stage) in view.list(Table::Stage, &[&object.id], None, usize::MAX - 1).items {
+        let served = view.refs_from(Table::Stage, &key).into_iter().filter(|to| to.table() == Table::Deployment);
+        parts
+            .extend(served.filter_map(|to| view.deployment(&object.id, to.key.last()?)).flat_map(|(_, one)| one.parts));
+        documents.push((row(Table::Stage, key), stage.bytes));
+    }
+    documents.extend(part_documents(view, &parts));
+    documents
+}
+
+pub(super) fn denied(message: impl Into<String>) -> AdminError {
+    AdminError::new(Reason::Denied, message)
 }

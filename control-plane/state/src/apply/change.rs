@@ -31,8 +31,8 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
                 rejected
             })?;
         }
-        self.count_team_objects()?;
-        self.close_apis()
+        self.close_apis()?;
+        self.count_team_objects()
     }
 
     pub(super) fn put(&mut self, put: &PutRow) -> StepResult {

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use sluice_model::team::{kind_name, ownership_table};
+use sluice_model::team::{kind_name, ownership_table, table_of_kind};
 use sluice_proto::{
     model::Ownership,
     raft::{StoredRow, Table, rejected::Code},
 };
 
 use super::{
-    rejection::{StepResult, reject_row},
+    rejection::{StepResult, not_found, reject_row},
     transaction::Transaction,
 };
 use crate::{
@@ -44,6 +44,14 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
     pub(super) fn count_team_objects(&mut self) -> StepResult {
         let mut differences: BTreeMap<String, i64> = BTreeMap::new();
         for (id, before) in self.before.iter().filter(|(id, _)| is_counted(id)) {
+            // A move can race with the object's deletion.
+            if let [kind, key] = id.parts().as_slice()
+                && let Some(object) = table_of_kind(kind).map(|table| RowId::new(table, key.as_str()))
+                && self.stored(id).is_some()
+                && self.stored(&object).is_none()
+            {
+                return not_found(&object);
+            }
             for (row, difference) in [(before.clone(), -1), (self.stored(id), 1)] {
                 let ownership = row.and_then(|row| Ownership::decode(row.document).ok()).unwrap_or_default();
                 *differences.entry(ownership.team).or_default() += difference;

@@ -12,7 +12,7 @@ use sluice_proto::{
     model::Diagnostic,
     raft::Stamp,
 };
-use sluice_state::View;
+use sluice_state::{Rescope as _, View};
 
 use crate::{
     access::{
@@ -21,7 +21,7 @@ use crate::{
     },
     node::{blocking::run_blocking, replica::Replica},
     proposal::{
-        commit::{Done, How, Intent, Place, Weight, commit},
+        commit::{Done, How, Intent, Place, Weight, commit_documents, enforce_teams},
         view::barrier,
     },
     services::{admin::Admin, audit::attempted, config::references::look_up},
@@ -45,7 +45,7 @@ pub(super) async fn apply<R: Replica>(
     }
     let objects = files.objects.clone();
     let found = {
-        let (view, objects) = (admin.replica.view(), objects.clone());
+        let (view, objects) = (admin.replica.team_view(call.team()), objects.clone());
         run_blocking(move || objects.iter().flat_map(|object| references::in_object(&view, object)).collect())
     };
     let found = found.await?;
@@ -68,7 +68,8 @@ pub(super) async fn apply<R: Replica>(
         return dry_run(admin, call, plan).await;
     }
     let turn = admin.turns.next(call.deadline).await?;
-    let done = commit(&admin.replica, call, request, how, plan.clone(), &|_, _| {}).await;
+    let done =
+        commit_documents(&admin.replica, Some(admin.tools.clone()), call, request, how, plan.clone(), &|_, _| {}).await;
     let done = done.map_err(|refused| refused.attempting(attempted::apply(&objects)))?;
     drop(turn);
     match done {
@@ -92,7 +93,15 @@ where
     barrier(&admin.replica, call.deadline).await?;
     let view = admin.replica.view();
     let stamp = call.stamp(admin.replica.now_ms(), None);
-    let (mut objects, diagnostics) = run_blocking(move || plan(view, &stamp, 0)).await??.told;
+    let (tools, caller) = (admin.tools.clone(), call.clone());
+    let planned = run_blocking(move || -> Result<Intent<Told>, AdminError> {
+        let mut intent = plan(View(view.0.clone().rescope(caller.team())), &stamp, 0)?;
+        if caller.team().is_some() {
+            enforce_teams(&view, Some(&*tools), &caller, &stamp, &mut intent)?;
+        }
+        Ok(intent)
+    });
+    let (mut objects, diagnostics) = planned.await??.told;
     mask_differences(call, &mut objects);
     // A real apply would generate different IDs.
     objects.iter_mut().filter(|object| object.effect == "created").for_each(|object| object.id.clear());

@@ -23,7 +23,7 @@ use crate::{
     access::call::{Call, leave_by},
     node::replica::Replica,
     proposal::{
-        commit::{Done, How, Intent, Place, Weight, commit},
+        commit::{Done, How, Intent, Place, Weight, commit_documents},
         propose::Committed,
     },
     services::{admin::Admin, audit::attempted, config::replay::replayed},
@@ -67,7 +67,7 @@ pub(crate) async fn change<R: Replica>(
             Ok(Intent { uploads: Uploads::default(), rows, told: (results, warnings) })
         }
     };
-    let done = commit(&admin.replica, call, request, how, plan, &|_, _| {}).await;
+    let done = commit_documents(&admin.replica, Some(admin.tools.clone()), call, request, how, plan, &|_, _| {}).await;
     let done = done.map_err(|refused| refused.attempting(attempted::change(&operations)))?;
     match done {
         Done::Committed((results, diagnostics), committed) => {
@@ -83,7 +83,7 @@ pub(crate) async fn change<R: Replica>(
         Done::Replayed(committed) => {
             // The view of a new leader may be older than the outcome that the log just gave it.
             crate::proposal::view::barrier(&admin.replica, call.deadline).await?;
-            let results = replayed(&admin.replica.view(), &admin.tools, ids, &operations);
+            let results = replayed(&admin.replica.team_view(call.team()), &admin.tools, ids, &operations);
             let revision: Revision = admin.revision(committed.number);
             Ok(ChangeReply { revision: Some(revision), results, diagnostics: Vec::new() })
         }

@@ -20,6 +20,7 @@ use sluice_plan::{
     },
     error::{AdminError, Reason, fault},
     planner::put_row,
+    team::claim_upload,
 };
 use sluice_proto::{
     admin::UploadCodeRequest,
@@ -144,9 +145,11 @@ async fn store_archive<R: Replica>(
     sha256: String,
     archive: &CodeArchive,
 ) -> Result<FunctionCode, AdminError> {
-    let row = put_row(archive_row(&checked_key(&sha256)?, archive));
+    let key = checked_key(&sha256)?;
+    let mut rows = vec![put_row(archive_row(&key, archive))];
+    rows.extend(call.team().map(|team| claim_upload(&key, team)));
     let time_ms = replica.now_ms();
-    propose::anywhere_of(replica, sluice_plan::command::change(call.stamp(time_ms, None), vec![row]), call).await?;
+    propose::anywhere_of(replica, sluice_plan::command::change(call.stamp(time_ms, None), rows), call).await?;
     Ok(reference(sha256, archive))
 }
 

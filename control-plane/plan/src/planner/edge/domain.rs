@@ -35,8 +35,7 @@ impl Planner<'_> {
         let mut errors = Vec::from_iter(self.host_collision(&domain));
         errors.extend(self.unloaded_trust_store_version(&domain, &before));
         let mut refs = Vec::new();
-        let tls = [self.certificate_ref(&domain, &before), self.trust_store_ref(&domain)].into_iter().flatten();
-        for reference in tls.chain(self.target_refs(&domain)) {
+        for reference in self.tls_refs(&domain, &before).into_iter().chain(self.target_refs(&domain)) {
             match reference {
                 Ok(reference) if refs.contains(&reference) => {}
                 Ok(reference) => refs.push(reference),
@@ -89,6 +88,20 @@ impl Planner<'_> {
         let message =
             format!("{} is served on this domain, so it cannot also serve an API", describe_row(&row(table, key)));
         Some(fault("conflict", at, message, "use another domain for the API"))
+    }
+
+    /// A team that only shares a domain need not see its certificate and trust store, and cannot change them.
+    fn tls_refs(&self, domain: &DomainName, before: &DomainName) -> Vec<Reference> {
+        let name = &before.domain_name;
+        if self
+            .view
+            .team()
+            .is_some_and(|team| !name.is_empty() && self.view.ownership(Table::DomainName, name).team != team)
+        {
+            let stored = self.view.refs_from(Table::DomainName, &[name]).into_iter();
+            return stored.filter(|to| matches!(to.table(), Table::Certificate | Table::TrustStore)).map(Ok).collect();
+        }
+        [self.certificate_ref(domain, before), self.trust_store_ref(domain)].into_iter().flatten().collect()
     }
 
     fn certificate_ref(&self, domain: &DomainName, before: &DomainName) -> Option<Reference> {

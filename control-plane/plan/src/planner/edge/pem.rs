@@ -1,6 +1,6 @@
 //! Reads the PEM of server and client certificates, and reports its problems.
 
-use sluice_model::certificate::is_sealed;
+use sluice_model::{CredentialKey, certificate::is_sealed};
 use sluice_proto::model::Diagnostic;
 use sluice_x509::{Input, KeyPairPem, PemError, Purpose, has_private_key};
 
@@ -67,12 +67,27 @@ impl PemFields {
     }
 }
 
+/// Limits `open` to private keys that were sealed for the caller's `team` or equal the `stored` one. An opened key is sealed again for the
+/// team, so the later check of the planned rows cannot detect a copied one.
+pub(super) fn within_team(
+    team: Option<&str>,
+    key: &CredentialKey,
+    stored: Option<String>,
+    open: impl Fn(String) -> Option<String>,
+) -> impl FnOnce(String) -> Option<String> {
+    move |sealed: String| {
+        let is_own = team.is_none() || key.sealing_team(&sealed).as_deref() == team;
+        let opened = open(sealed);
+        if is_own || opened == stored.and_then(open) { opened } else { None }
+    }
+}
+
 fn plain_key(key: &str, open: impl FnOnce(String) -> Option<String>) -> Result<String, AdminError> {
     if !is_sealed(key) {
         return Ok(key.to_owned());
     }
     open(key.to_owned()).ok_or_else(|| {
-        let message = "cannot decrypt the private key: it was copied from another cluster or another setting";
+        let message = "cannot decrypt the private key: it was copied from another cluster, team or setting";
         AdminError::faults(vec![fault("sealed-elsewhere", "privateKey", message, "provide the key as PEM")])
     })
 }

@@ -1,0 +1,184 @@
+//! The `Teams` service: moves, shares and lists the objects of teams.
+
+use sluice_model::{
+    log_group::row_key,
+    team::{kind_name, kinds, table_of_kind},
+};
+use sluice_plan::{
+    StateView,
+    command::change,
+    document::{read, resource_kind::row},
+    error::AdminError,
+    team::{ObjectId, Transfer},
+};
+use sluice_proto::{
+    admin::{
+        AssignObjectsRequest, ListTeamObjectsReply, ListTeamObjectsRequest, ShareObjectsRequest, TeamObject,
+        TeamObjectRef, TeamObjectsReply,
+    },
+    model::Ownership,
+    raft::{RequestId, Table},
+};
+use sluice_rpc::admin::teams_server;
+use tonic::{Request, Response, Status};
+
+use crate::{
+    access::call::Call,
+    node::{blocking::run_blocking, replica::Replica},
+    proposal::{propose, stack_rows, view::fresh_view},
+    services::{admin::Admin, pagination::PageToken},
+};
+
+/// The number of objects that one command moves.
+const BATCH_ROWS: usize = 2_000;
+/// The number of changed objects that a response lists.
+const LISTED_OBJECTS_MAX: usize = 1_000;
+
+#[tonic::async_trait]
+impl<R: Replica> teams_server::Teams for Admin<R> {
+    async fn assign(&self, request: Request<AssignObjectsRequest>) -> Result<Response<TeamObjectsReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let id = self.request_id(&call, &message.request_id, &message)?;
+        let id = (!message.dry_run).then_some(id);
+        let reply = transfer(self, &call, id, move |view| {
+            let mut objects = resolve(view, &message.objects)?;
+            objects.extend(stack_resources(view, &objects));
+            Transfer::assign(view, objects, &message)
+        });
+        Ok(Response::new(reply.await?))
+    }
+
+    async fn share(&self, request: Request<ShareObjectsRequest>) -> Result<Response<TeamObjectsReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let id = self.request_id(&call, &message.request_id, &message)?;
+        let reply = transfer(self, &call, Some(id), move |view| {
+            Transfer::share(view, resolve(view, &message.objects)?, &message)
+        });
+        Ok(Response::new(reply.await?))
+    }
+
+    async fn list_objects(
+        &self,
+        request: Request<ListTeamObjectsRequest>,
+    ) -> Result<Response<ListTeamObjectsReply>, Status> {
+        let call = Call::from_request(&request);
+        let message = request.into_inner();
+        let view = fresh_view(&self.replica, &call, false).await?;
+        Ok(Response::new(run_blocking(move || list(&view, &message)).await??))
+    }
+}
+
+/// Plans a change of ownership and commits it. Without a request ID, it is a dry run.
+async fn transfer<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    request: Option<RequestId>,
+    plan: impl FnOnce(&StateView) -> Result<Transfer, AdminError> + Send + 'static,
+) -> Result<TeamObjectsReply, AdminError> {
+    let _turn = admin.turns.next(call.deadline).await?;
+    let view = fresh_view(&admin.replica, call, false).await?;
+    let planned = run_blocking(move || -> Result<_, AdminError> {
+        let transfer = plan(&view)?;
+        let (rows, count) = (transfer.rows(&view), transfer.objects.len() as u64);
+        let mut changed = Vec::from_iter(transfer.objects);
+        changed.sort_by_key(|(object, _)| object.table == Table::ApiKey);
+        changed.truncate(LISTED_OBJECTS_MAX);
+        let objects = changed.into_iter().map(|(object, ownership)| describe(&view, object, ownership)).collect();
+        Ok((rows, TeamObjectsReply { objects, count, revision: None, diagnostics: transfer.warnings }))
+    });
+    let (rows, mut reply) = planned.await??;
+    let Some(request) = request else { return Ok(reply) };
+    // The last batch is a full one, so that everything but API keys moves at once.
+    for (remaining, batch) in rows.rchunks(BATCH_ROWS).enumerate().rev() {
+        let stamp = call.stamp(admin.replica.now_ms(), (remaining == 0).then(|| request.clone()));
+        let committed = propose::here(&admin.replica, change(stamp, batch.to_vec()), call.deadline).await?;
+        reply.revision = Some(admin.revision(committed.number));
+    }
+    Ok(reply)
+}
+
+fn table_named(kind: &str) -> Result<Table, AdminError> {
+    table_of_kind(kind).ok_or_else(|| {
+        let names: Vec<&str> = kinds().map(|(_, name)| name).collect();
+        AdminError::invalid("kind", format!("expected one of {}, found `{kind}`", names.join(", ")), "")
+    })
+}
+
+/// Finds objects by ID or name.
+fn resolve(view: &StateView, objects: &[TeamObjectRef]) -> Result<Vec<ObjectId>, AdminError> {
+    let find = |TeamObjectRef { kind, id }: &TeamObjectRef| -> Result<ObjectId, AdminError> {
+        let table = table_named(kind)?;
+        let ids = match table {
+            _ if read::exists(view, table, &[row_key(id)]) => vec![row_key(id)],
+            Table::Stack => view.by_unique(table, blake3::hash(id.as_bytes()).as_bytes()).unwrap_or_default(),
+            _ => read::ids_by_name(view, table, id),
+        };
+        match ids.as_slice() {
+            [found] => Ok(ObjectId::new(table, found)),
+            [] => Err(AdminError::not_found(format!("there is no {kind} with the ID or name `{id}`"))),
+            _ => {
+                let message = format!("{} objects of kind {kind} are named `{id}`", ids.len());
+                Err(AdminError::invalid("objects", message, "select one of them by ID"))
+            }
+        }
+    };
+    objects.iter().map(find).collect()
+}
+
+/// Returns the objects that the stacks among `objects` have created.
+fn stack_resources(view: &StateView, objects: &[ObjectId]) -> Vec<ObjectId> {
+    let stacks: Vec<&String> = objects.iter().filter(|one| one.table == Table::Stack).map(|one| &one.id).collect();
+    let mut resources = Vec::new();
+    for (table, _) in kinds().filter(|_| !stacks.is_empty()) {
+        for (key, _) in view.list::<&str>(table, &[], None, usize::MAX - 1).items {
+            let object = row(table, key);
+            if stack_rows::owner(view, &object).is_some_and(|owner| stacks.contains(&&owner.stack)) {
+                resources.push(ObjectId::new(table, object.key.concat()));
+            }
+        }
+    }
+    resources
+}
+
+fn describe(view: &StateView, object: ObjectId, Ownership { team, shared_with }: Ownership) -> TeamObject {
+    // A stack's indexed name is its state.
+    let stored = view.get(object.table, &[&object.id]).filter(|_| object.table != Table::Stack);
+    let (kind, name) = (kind_name(object.table).unwrap_or_default().to_owned(), stored.map(|stored| stored.name));
+    TeamObject { kind, id: object.id, name: name.unwrap_or_default(), team, shared_with }
+}
+
+/// Lists a page of objects by kind and ID. `view` is the caller's.
+fn list(view: &StateView, message: &ListTeamObjectsRequest) -> Result<ListTeamObjectsReply, AdminError> {
+    let team = Some(message.team.as_str()).filter(|team| !team.is_empty()).or(view.team());
+    if let Some(team) = team.filter(|team| view.get(Table::Team, &[team]).is_none()) {
+        return Err(AdminError::not_found(format!("team {team} does not exist")));
+    }
+    let only = (!message.kind.is_empty()).then(|| table_named(&message.kind)).transpose()?;
+    let size = read::page_size(message.page_size)?;
+    let token = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0).unwrap_or_default();
+    let first_kind = token.first().map_or("", String::as_str);
+    let mut tables: Vec<_> =
+        kinds().filter(|(table, kind)| only.is_none_or(|only| only == *table) && *kind >= first_kind).collect();
+    tables.sort_by_key(|(_, kind)| *kind);
+    let owned_count = team.map_or(0, |team| view.team_object_count(team));
+    let mut reply = ListTeamObjectsReply { owned_count, ..ListTeamObjectsReply::default() };
+    let mut last_key = None;
+    for (table, kind) in tables {
+        let after = token.get(1..).filter(|_| kind == first_kind);
+        let page = view.for_team(team).list::<&str>(table, &[], after, size - reply.objects.len());
+        last_key = page.items.last().map(|(key, _)| vec![kind.to_owned(), key.concat()]).or(last_key);
+        for (key, _) in page.items.into_iter().filter(|(_, stored)| table != Table::Stack || stored.name != "deleted") {
+            let object = ObjectId::new(table, key.concat());
+            let mut ownership = view.ownership(table, &object.id);
+            ownership.shared_with.retain(|other| view.team().is_none_or(|own| own == other.as_str()));
+            reply.objects.push(describe(view, object, ownership));
+        }
+        if page.more {
+            reply.next_page_token = PageToken(last_key.unwrap_or_default()).to_text();
+            break;
+        }
+    }
+    Ok(reply)
+}

@@ -1,0 +1,84 @@
+//! The host names that a team may claim, and domains that serve the APIs of several teams.
+
+use prost::Message as _;
+use sluice_model::team::may_use;
+use sluice_proto::{
+    model::{DomainName, Team},
+    raft::{RowChange, Table, row_change::Kind},
+};
+
+use super::rows::{ObjectId, denied, is_deletion, target};
+use crate::{
+    StateView,
+    document::read,
+    error::{AdminError, Reason},
+    planner::checked,
+};
+
+/// Checks that a team may serve `name`, or obtain a certificate for it. A new domain takes requests from the wildcard that covers it.
+pub(super) fn check_host_name(view: &StateView, team: &Team, name: &str) -> Result<(), AdminError> {
+    let name = name.to_ascii_lowercase();
+    let exact = ObjectId::new(Table::DomainName, &name);
+    let wildcard = ObjectId::new(Table::DomainName, format!("*.{}", name.split_once('.').unwrap_or_default().1));
+    let is_listed = team
+        .allowed_domains
+        .iter()
+        .any(|allowed| *allowed == name || allowed.strip_prefix('*').is_some_and(|suffix| name.ends_with(suffix)));
+    let is_allowed = if exact.exists(view) {
+        exact.ownership(view).team == team.name
+    } else if wildcard.exists(view) {
+        may_use(&wildcard.ownership(view), &team.name) || team.allowed_domains.contains(&name)
+    } else {
+        is_listed
+    };
+    if is_allowed {
+        return Ok(());
+    }
+    Err(denied(format!(
+        "team {} may not use the host name {name}; ask an admin to add it to the team's allowed domains, or to share a \
+         wildcard domain that covers it",
+        team.name
+    )))
+}
+
+/// Checks a member's change of a domain, and restores the mappings and routing rules that the team's view hides.
+pub(super) fn merge(view: &StateView, team: &Team, change: &mut RowChange) -> Result<(), AdminError> {
+    let Some(row) = target(change).filter(|row| row.table() == Table::DomainName) else { return Ok(()) };
+    let name = row.key.concat();
+    let Some(stored) = read::by_id::<DomainName>(view, &name) else { return check_host_name(view, team, &name) };
+    let visible = read::by_id::<DomainName>(&view.for_team(Some(team.name.as_str())), &name).unwrap_or_default();
+    if is_deletion(change) && visible != stored {
+        return Err(AdminError::new(Reason::Referenced, format!("domain {name} still serves APIs of other teams")));
+    }
+    let Some(Kind::Put(put)) = &mut change.kind else { return Ok(()) };
+    let mut domain: DomainName = read::decode(Table::DomainName, &put.document).unwrap_or_default();
+    let is_owner = view.ownership(Table::DomainName, &name).team == team.name;
+    if !is_owner && (DomainName { mappings: visible.mappings.clone(), ..domain.clone() }) != visible {
+        return Err(denied(format!(
+            "domain {name} is shared with team {}, which may change only its own mappings",
+            team.name
+        )));
+    }
+    let mut hidden = stored.mappings;
+    hidden.retain(|mapping| !visible.mappings.contains(mapping));
+    let has_portal = !view.refs_to(Table::DomainName, &[&name], 1).is_empty();
+    for path in domain.mappings.iter().map(|mapping| &mapping.base_path) {
+        let is_new = visible.mappings.iter().all(|old| old.base_path != *path);
+        // The longest base path wins, so a mapping below another team's would take its requests.
+        let is_taken = hidden.iter().any(|other| format!("{path}/").starts_with(&format!("{}/", other.base_path)));
+        if is_new && (is_taken || has_portal) {
+            return Err(AdminError::conflict(format!("{name}/{path} is already served outside team {}", team.name)));
+        }
+    }
+    domain.mappings.extend(hidden);
+    domain.routing_rules.extend(stored.routing_rules.into_iter().filter(|rule| !visible.routing_rules.contains(rule)));
+    checked(&domain)?;
+    put.document = domain.encode_to_vec().into();
+    let mut refs = view.refs_from(Table::DomainName, &row.key);
+    refs.retain(|to| {
+        matches!(to.table(), Table::RestApi | Table::Stage)
+            && view.owner_of(to.table(), &to.key).as_ref() != Some(&team.name)
+    });
+    put.refs.extend(refs);
+    Ok(())
+}

@@ -1,0 +1,216 @@
+//! Checks a planned change against the ownership of objects, and records the owners of new objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sluice_model::{
+    catalog::describe,
+    team::{kind_name, may_use},
+};
+use sluice_proto::{
+    model::Ownership,
+    raft::{ManagementGrant, Rejected, RowChange, RowRef, Stamp, Table, outcome, rejected::Code, row_change::Kind},
+};
+use sluice_state::{Draft, View};
+
+use super::{
+    documents::MemberChange,
+    domain, reservation,
+    rows::{ObjectId, denied, is_deletion, ownership_row, put_of, put_ownership, target},
+};
+use crate::{
+    StateView,
+    command::uploads::{Uploads, upload_commands},
+    document::read,
+    error::{AdminError, Reason, describe_row},
+    planner::{PENDING, removal},
+    secrets::Secrets,
+};
+
+/// The caller who makes a change.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Author<'a> {
+    /// An admin.
+    Admin,
+    /// Any other caller without a team.
+    ClusterWide,
+    /// A caller without a team who changes a stack of this team.
+    OnBehalfOf(&'a str),
+    /// A member of this team.
+    Member(&'a str),
+}
+
+/// Checks planned `rows` against the unscoped `view`, and adds the rows that record ownership.
+/// Without `secrets`, a member's rows cannot contain sealed values.
+///
+/// # Errors
+/// The author may not change or use an object, a name is taken, or the team has reached its limit.
+pub fn enforce(
+    view: &StateView,
+    secrets: Option<&dyn Secrets>,
+    author: Author<'_>,
+    stamp: &Stamp,
+    uploads: &Uploads,
+    rows: &mut Vec<RowChange>,
+) -> Result<(), AdminError> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    check_team_changes(view, author, rows)?;
+    let Author::Member(team) = author else {
+        if !view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() {
+            let team = if let Author::OnBehalfOf(team) = author { Some(team) } else { None };
+            add_ownership(view, team, rows);
+            reservation::reserve_deleted(view, stamp.time_ms, rows);
+        }
+        return Ok(());
+    };
+    let settings = view.team_settings(team).ok_or_else(|| denied(format!("team {team} no longer exists")))?;
+    // The team's view lacks the functions for which these markers must remain.
+    rows.retain(|change| !is_deletion(change) || target(change).is_none_or(|row| row.table() != Table::LogDeletion));
+    for change in rows.iter_mut() {
+        check_write(view, team, change)?;
+        reservation::check(view, team, stamp.time_ms, change)?;
+        domain::merge(view, &settings, change)?;
+    }
+    add_ownership(view, Some(team), rows);
+    reservation::reserve_deleted(view, stamp.time_ms, rows);
+    let stamp = Stamp { request: None, audit: None, ..stamp.clone() };
+    let mut commands = upload_commands(uploads.clone(), &stamp);
+    commands.push(crate::command::change(stamp, rows.clone()));
+    let mut draft = Draft::new(&view.0);
+    for command in &commands {
+        if let Some(outcome::Kind::Rejected(rejected)) = sluice_state::apply(&mut draft, PENDING, command).outcome.kind
+        {
+            return Err(without_foreign_names(view, team, rejected));
+        }
+    }
+    let after = View(&draft);
+    MemberChange { before: view, after: &after, team: &settings }.check(secrets, rows)
+}
+
+/// Only admins change teams, and a team with members cannot be deleted: a later team of that name would inherit them.
+fn check_team_changes(view: &StateView, author: Author<'_>, rows: &mut Vec<RowChange>) -> Result<(), AdminError> {
+    let mut released = Vec::new();
+    for change in rows.iter() {
+        let Some(name) = target(change).filter(|row| row.table() == Table::Team).map(|row| row.key.concat()) else {
+            continue;
+        };
+        if !matches!(author, Author::Admin) {
+            return Err(denied(format!("changing team {name} requires the role admin")));
+        }
+        if !is_deletion(change) {
+            continue;
+        }
+        if let Some(member) = first_member(view, &name) {
+            return Err(AdminError::new(
+                Reason::Referenced,
+                format!("team {name} still has {member}; delete it first"),
+            ));
+        }
+        // A deleted stack keeps its row, under this indexed name.
+        let mut stacks = view.ids_of_team(&name, Table::Stack);
+        stacks.retain(|id| view.get(Table::Stack, &[id]).is_none_or(|stack| stack.name == "deleted"));
+        released.extend(stacks.iter().map(|id| removal(ownership_row(Table::Stack, id), None)));
+    }
+    rows.splice(0..0, released);
+    Ok(())
+}
+
+fn first_member(view: &StateView, team: &str) -> Option<String> {
+    if let Some(operator) = view.operators().into_iter().find(|operator| operator.team == team) {
+        return Some(format!("the operator {}", operator.name));
+    }
+    let grants = view.list::<&str>(Table::ManagementGrant, &[], None, usize::MAX - 1).items.into_iter();
+    let mut grants = grants.filter_map(|(_, row)| read::decode::<ManagementGrant>(Table::ManagementGrant, &row.bytes));
+    grants.find(|grant| grant.team == team).map(|grant| format!("the grant of access key {}", grant.access_key_id))
+}
+
+fn check_write(view: &StateView, team: &str, change: &RowChange) -> Result<(), AdminError> {
+    let row = target(change).unwrap_or_default();
+    if is_written_by_server(row.table()) {
+        return Ok(());
+    }
+    let Some(object) = ObjectId::from_row(&row) else {
+        let kind = describe(row.table()).display_name;
+        return Err(denied(format!("the {kind} applies to the whole cluster, so a team's member cannot change it")));
+    };
+    let ownership = object.ownership(view);
+    if ownership.team == team || !object.exists(view) {
+        Ok(())
+    } else if !may_use(&ownership, team) {
+        // Only a creation gets here, because the plan did not see the object.
+        let error =
+            AdminError::from(Rejected { code: Code::AlreadyExists.into(), row: Some(row), ..Rejected::default() });
+        Err(AdminError { message: format!("{object} already exists outside team {team}; use another name"), ..error })
+    } else if object.table == Table::DomainName && !is_deletion(change) {
+        Ok(())
+    } else {
+        Err(denied(format!("{object} is shared with team {team}, which may use it but not change it")))
+    }
+}
+
+/// Returns whether a table's rows only accompany other changes, or come from a service that checks the team itself.
+fn is_written_by_server(table: Table) -> bool {
+    matches!(table, Table::Owned | Table::LogDeletion | Table::StackRecord | Table::StackObject | Table::CodeChunk)
+        || matches!(table, Table::StagingBucket | Table::StagedObject | Table::StagingParameter)
+}
+
+/// Gives new objects to the author's team. An object that the change deletes and creates again retains its teams.
+fn add_ownership(view: &StateView, team: Option<&str>, rows: &mut Vec<RowChange>) {
+    let inherited = if team.is_none() { inherited_teams(view, rows) } else { BTreeMap::new() };
+    let (mut owners, mut deleted) = (BTreeMap::new(), BTreeSet::new());
+    for change in rows.iter_mut() {
+        let row = target(change).filter(|row| kind_name(row.table()).is_some());
+        let Some(object) = row.as_ref().and_then(ObjectId::from_row) else { continue };
+        let team = team.or(inherited.get(&object).map(String::as_str));
+        if is_deletion(change) {
+            owners.remove(&object);
+            deleted.insert(object);
+        } else if deleted.contains(&object) && object.exists(view) {
+            let ownership = object.ownership(view);
+            owners.insert(object, ownership);
+        } else if let Some(team) = team.filter(|_| !owners.contains_key(&object) && !object.exists(view)) {
+            // Another team may create the object before this change commits.
+            match &mut change.kind {
+                Some(Kind::Put(put)) => put.expected_version = Some(0),
+                Some(Kind::ReplaceParts(replace)) => replace.expected_version = Some(0),
+                _ => {}
+            }
+            owners.insert(object, Ownership { team: team.to_owned(), shared_with: Vec::new() });
+        }
+    }
+    owners.retain(|_, ownership| *ownership != Ownership::default());
+    rows.extend(owners.iter().map(|(object, ownership)| put_ownership(object.table, &object.id, ownership, None)));
+}
+
+/// Returns the team of each written access key's user, and of each plan that an API key joins.
+fn inherited_teams(view: &StateView, rows: &[RowChange]) -> BTreeMap<ObjectId, String> {
+    let team_of_user = |user: &RowRef| {
+        let record = ownership_row(Table::IamUser, user.key.first()?);
+        let claim = rows.iter().filter_map(put_of).find(|(row, _)| **row == record);
+        let claimed = claim.and_then(|(_, put)| read::decode::<Ownership>(Table::TeamObject, &put.document));
+        claimed.map(|ownership| ownership.team).or_else(|| view.owner_of(Table::IamUser, &user.key))
+    };
+    let teams = rows.iter().filter_map(put_of).filter_map(|(row, put)| match (row.table(), row.key.as_slice()) {
+        (Table::PlanKey, [plan, key]) => {
+            Some((ObjectId::new(Table::ApiKey, key), view.owner_of(Table::Plan, &[plan])?))
+        }
+        (Table::IamAccessKey, [id]) => Some((ObjectId::new(Table::IamAccessKey, id), team_of_user(put.refs.first()?)?)),
+        _ => None,
+    });
+    teams.collect()
+}
+
+fn without_foreign_names(view: &StateView, team: &str, rejected: Rejected) -> AdminError {
+    let other = rejected.other.as_ref().and_then(ObjectId::from_row);
+    if other.is_none_or(|other| !other.exists(view) || may_use(&other.ownership(view), team)) {
+        return rejected.into();
+    }
+    let row = rejected.row.as_ref().map(describe_row).unwrap_or_default();
+    let message = match rejected.code() {
+        Code::Referenced => format!("{row} is still used outside team {team}; ask an admin to remove that use"),
+        _ => format!("the name or value of {row} is already used outside team {team}; use another one"),
+    };
+    AdminError { message, ..AdminError::from(rejected) }
+}
