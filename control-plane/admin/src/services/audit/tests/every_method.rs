@@ -32,6 +32,8 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
             ("Config" | "Apis" | "Keys", _) => configure(&port, path).await,
             // `sluice-aws` implements this service. tests/aws/test_stacks_cluster.py checks its entry.
             ("Stacks", _) => continue,
+            // These need the background tasks of every node. tests/aws/test_backup_schedule.py checks their entries.
+            ("BackupSchedules", _) => continue,
             ("Operators", _) => keep_operators(&port, path).await,
             ("Grants", _) => grant(&port, path).await,
             ("Backups", _) => keep_backups(&port, path).await,
