@@ -19,11 +19,10 @@ mod tests;
 
 use sluice_proto::admin::{
     DescribeRequestReply, DescribeRequestRequest, DiffReply, DiffRequest, ExportApiReply, ExportApiRequest,
-    ImportReply, ImportRequest, ListRoutesReply, ListRoutesRequest, MatchRouteReply, MatchRouteRequest,
-    TestMethodReply, TestMethodRequest,
+    GenerateSdkReply, GenerateSdkRequest, ImportReply, ImportRequest, ListRoutesReply, ListRoutesRequest,
+    MatchRouteReply, MatchRouteRequest, ReviewReply, ReviewRequest, TestMethodReply, TestMethodRequest,
 };
-use sluice_proto::admin::{GenerateSdkReply, GenerateSdkRequest, ReviewReply, ReviewRequest};
-use sluice_rpc::admin::apis_server;
+use sluice_rpc::admin::{apis_server, stages_server};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -77,16 +76,6 @@ impl<R: Replica> apis_server::Apis for Admin<R> {
         Ok(diff::diff(self, &call, request.into_inner()).await?)
     }
 
-    async fn review(&self, request: Request<ReviewRequest>) -> Result<Response<ReviewReply>, Status> {
-        let call = Call::from_request(&request);
-        Ok(Response::new(review::review(self, &call, request.into_inner()).await?))
-    }
-
-    async fn generate_sdk(&self, request: Request<GenerateSdkRequest>) -> Result<Response<GenerateSdkReply>, Status> {
-        let call = Call::from_request(&request);
-        Ok(Response::new(sdk::generate(self, &call, request.into_inner()).await?))
-    }
-
     async fn match_route(&self, request: Request<MatchRouteRequest>) -> Result<Response<MatchRouteReply>, Status> {
         let call = Call::from_request(&request);
         Ok(matching::match_route(self, &call, request.into_inner()).await?)
@@ -103,5 +92,18 @@ impl<R: Replica> apis_server::Apis for Admin<R> {
     ) -> Result<Response<DescribeRequestReply>, Status> {
         let call = Call::from_request(&request);
         Ok(Response::new(describe_request::describe_request(self, &call, request.into_inner()).await?))
+    }
+}
+
+#[tonic::async_trait]
+impl<R: Replica> stages_server::Stages for Admin<R> {
+    async fn review(&self, request: Request<ReviewRequest>) -> Result<Response<ReviewReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(review::review(self, &call, request.into_inner()).await?))
+    }
+
+    async fn generate_sdk(&self, request: Request<GenerateSdkRequest>) -> Result<Response<GenerateSdkReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(sdk::generate(self, &call, request.into_inner()).await?))
     }
 }
