@@ -236,6 +236,7 @@ mod tests {
             message: message.into(),
             node_id: "n1".into(),
             request_id: "id".into(),
+            ..LogEvent::default()
         };
         merge_function_output(&mut entries, vec![event(2, "c"), event(2, "d"), event(2, "d")]);
         let entries: Vec<_> = entries.iter().map(|line| (line.time_ms, line.log, &*line.message)).collect();
