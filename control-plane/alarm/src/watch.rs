@@ -77,7 +77,11 @@ impl<R: Replica, P: Points> Watch<R, P> {
             sleep(CATCH_UP_EVERY).await;
         }
         info!("this node now evaluates alarms");
-        tokio::join!(self.judge_all(), self.webhooks.send_all(&self.replica, &self.progress, || self.stamp()));
+        tokio::join!(
+            self.judge_all(),
+            self.webhooks.send_all(&self.replica, &self.progress, || self.stamp()),
+            self.webhooks.send_subscription_events(&self.replica, || self.stamp()),
+        );
     }
 
     async fn judge_all(&self) {
