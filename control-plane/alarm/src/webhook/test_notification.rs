@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
+use sluice_http_client::egress;
 use sluice_model::check::alarm::cloudwatch::is_arn;
 use sluice_proto::{
     admin::AlarmActionLine,
-    raft::{AlarmAction, AlarmState, alarm_action::Outcome},
+    raft::{AlarmAction, AlarmState, Table, alarm_action::Outcome},
 };
 use uuid::Uuid;
 
@@ -20,6 +21,7 @@ impl Webhooks {
     pub(crate) async fn send_test<R: Replica>(&self, replica: &R, name: &str, time_ms: u64) -> Vec<AlarmActionLine> {
         let view = replica.view();
         let secret = self.signing_key(&view, name);
+        let network = view.network_policy(Table::Alarm, name);
         let alarms = tokio::task::spawn_blocking(move || Watched::all(&view)).await.unwrap_or_default();
         let Some(watched) = alarms.into_iter().find(|watched| watched.alarm.alarm_name == name) else {
             return Vec::new();
@@ -38,6 +40,6 @@ impl Webhooks {
             let error = result.err().unwrap_or_default();
             AlarmActionLine { url: action.url, outcome: outcome.as_str_name().to_owned(), time_ms, error }
         });
-        join_all(calls).await
+        egress::restrict(network, join_all(calls)).await
     }
 }
