@@ -35,6 +35,8 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
             // These need the background tasks of every node. tests/aws/test_backup_schedule.py checks their entries.
             ("BackupSchedules", _) => continue,
             ("Operators", _) => keep_operators(&port, path).await,
+            // tests/aws/test_team_transfer.py checks these entries.
+            ("Teams", _) => continue,
             ("Grants", _) => grant(&port, path).await,
             ("Backups", _) => keep_backups(&port, path).await,
             ("Usage", _) => keep_usage(&port, path).await,
