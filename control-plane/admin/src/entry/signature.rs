@@ -19,7 +19,7 @@ use sluice_plan::{command::level::level_fits, document::read};
 use sluice_proto::{
     admin::ErrorDetails,
     model::{IamAccessKey, Team},
-    raft::{AuditCall, AuditEntry, IamAction, IamCaller},
+    raft::{AuditCall, AuditEntry, IamAction, IamCaller, IamTags},
 };
 use sluice_sigv4::{BodyHash, Signature, SigningKeys, Unverified};
 use tonic::{Code, Status};
@@ -211,13 +211,20 @@ impl IamIdentity {
         &self.principal.account
     }
 
+    /// Supplies the tags in the request, for the conditions of policies. `read` is called only if the user has a policy.
+    #[must_use]
+    pub fn with_request_tags(mut self, read: impl FnOnce() -> Option<IamTags>) -> Self {
+        self.principal.caller.request_tags = self.principal.has_policies().then(read).flatten();
+        self
+    }
+
     /// Checks that the access key has a grant and that its user's policies allow all `actions`.
     ///
     /// # Errors
     /// `PermissionDenied`, or `Unauthenticated` if the key has become invalid.
     pub fn authorize(&self, actions: Vec<IamAction>) -> Result<IamCredential, Status> {
-        let caller = IamCaller { actions, ..self.principal.caller.clone() };
-        let authorized = self.verifier.keys.authorize(caller.clone());
+        let mut caller = IamCaller { actions, ..self.principal.caller.clone() };
+        let authorized = self.verifier.keys.authorize(&mut caller);
         authorized.inspect_err(|status| self.verifier.audit(Some(&self.principal), self.address, status, None))?;
         Ok(IamCredential(Box::new(caller)))
     }
@@ -285,7 +292,7 @@ pub(super) trait AccessKeys: Send + Sync {
         signature: &Signature<'_>,
     ) -> Result<(IamPrincipal, Secret<String>), Status>;
 
-    fn authorize(&self, caller: IamCaller) -> Result<(), Status>;
+    fn authorize(&self, caller: &mut IamCaller) -> Result<(), Status>;
 
     fn team(&self, name: &str) -> Option<Team>;
 }
@@ -343,9 +350,10 @@ impl<R: Replica> AccessKeys for Admin<R> {
         Ok((principal, Secret::new(secret)))
     }
 
-    fn authorize(&self, caller: IamCaller) -> Result<(), Status> {
+    fn authorize(&self, caller: &mut IamCaller) -> Result<(), Status> {
         let view = self.replica.view();
-        IamPrincipal::look_up(&view, caller).map_err(|error| unauthenticated(&error))?.authorize(&view)?;
+        IamPrincipal::record_resource_tags(&view, caller);
+        IamPrincipal::look_up(&view, caller.clone()).map_err(|error| unauthenticated(&error))?.authorize(&view)?;
         Ok(())
     }
 
