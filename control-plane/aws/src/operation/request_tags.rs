@@ -48,20 +48,19 @@ pub(crate) fn request_tags(service: &Service, operation: &Operation, input: &Inp
         "ImportApi" | "ReimportApi" => {
             imported(Protocol::Http, input.members::<Value>().ok()?["body"].as_str()?.as_bytes())?
         }
-        // A stack update authorizes the tagging operations without their members, so empty ones count as unknown.
-        name if name.starts_with("Tag") || name == "AddTagsToCertificate" => {
-            pairs(&members()?.0).filter(|tags| !tags.is_empty())?
-        }
+        name if name.starts_with("Tag") || name == "AddTagsToCertificate" => pairs(&members()?.0)?,
         name if name.starts_with("Untag") || name == "RemoveTagsFromCertificate" => {
-            let removed_keys: Vec<String> = if operation.route.is_some() {
-                input.query.iter().filter(|(name, _)| name == "tagKeys").map(|(_, key)| key.clone()).collect()
-            } else {
+            // Stack updates list the removed keys in the query, for every service.
+            let in_query = input.query.iter().filter(|(name, _)| name == "tagKeys");
+            let mut removed_keys: Vec<_> = in_query.map(|(_, key)| key.clone()).collect();
+            if operation.route.is_none() {
                 let (tags, keys) = members()?;
                 let tags = tags.as_array().filter(|_| matches!(service.signing_name, "acm" | "logs"));
-                let items = keys.as_array().into_iter().chain(tags).flatten();
-                items.map(|item| item.get("Key").unwrap_or(item).as_str().map(str::to_owned)).collect::<Option<_>>()?
-            };
-            return (!removed_keys.is_empty()).then(|| IamTags { removed_keys, ..IamTags::default() });
+                for item in keys.as_array().into_iter().chain(tags).flatten() {
+                    removed_keys.push(item.get("Key").unwrap_or(item).as_str()?.to_owned());
+                }
+            }
+            return Some(IamTags { removed_keys, ..IamTags::default() });
         }
         name if ACCEPTS_TAGS.split(' ').any(|known| known == name) => pairs(&members()?.0)?,
         _ => BTreeMap::new(),
