@@ -13,7 +13,7 @@ use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
 };
-use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, RowChange};
+use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, IamTags, RowChange};
 use tonic::Status;
 
 use super::stack_store::{StackSnapshot, StackStore};
@@ -21,6 +21,7 @@ use crate::{
     access::{
         call::Call,
         forwarded,
+        iam::IamPrincipal,
         origin::Origin,
         permission::{Action, Permission, Resource},
         principal::Principal,
@@ -65,11 +66,12 @@ impl StackStore {
         &self,
         identity: &[u8],
         step: Arc<StackStep>,
-        actions: Option<Vec<IamAction>>,
+        actions: Option<(Vec<IamAction>, Option<IamTags>)>,
     ) -> Result<(StackCredential, SocketAddr), Status> {
         let mut identity = ForwardRequest::decode(identity).map_err(|error| Status::internal(error.to_string()))?;
-        if let (Some(iam), Some(actions)) = (&mut identity.iam_caller, actions) {
-            iam.actions = actions;
+        if let (Some(iam), Some((actions, request_tags))) = (&mut identity.iam_caller, actions) {
+            (iam.actions, iam.request_tags) = (actions, request_tags);
+            self.snapshot()?.read(|view| IamPrincipal::record_resource_tags(view, iam));
         }
         let address = identity.caller_address.parse().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let (credential, snapshot) = (StackCredential { identity: Arc::new(identity), step }, self.snapshot()?);

@@ -33,7 +33,7 @@ pub use self::{guard::RequestGuard, stacks::run_stacks};
 use crate::{
     client::AdminClient,
     error::{AdminError, AwsError, OperationError},
-    operation::{Call, Caller, CallerIdentity, Input, Operation, Service},
+    operation::{Call, Caller, CallerIdentity, Input, Operation, Service, request_tags::request_tags},
     protocol::Protocol,
     services,
 };
@@ -281,6 +281,7 @@ async fn authorize(
     }
     let is_small = input.body.len() <= SMALL_BYTES_MAX;
     let check = move || {
+        let identity = identity.with_request_tags(|| request_tags(service, operation, &input));
         let source = ActionSource { operation, input: &input, account: identity.account(), caller_arn: identity.arn() };
         let credential = identity.authorize(stacks::request_actions(service, &source)?);
         let credential = credential.map_err(|status| (service.admin_error)(status.into()))?;

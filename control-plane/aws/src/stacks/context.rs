@@ -6,7 +6,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, OutsideClient, StackOwner, StackStep, StackStore};
 use sluice_model::{AwsAccount, CredentialKey};
-use sluice_proto::raft::{IamAction, Table};
+use sluice_proto::raft::{IamAction, IamTags, Table};
 use tonic::Status;
 
 use super::{
@@ -17,7 +17,7 @@ use super::{
 use crate::{
     client::AdminClient,
     error::{AwsError, Result},
-    operation::{Call, Caller, Input, Operation, Service},
+    operation::{Call, Caller, Input, Operation, Service, request_tags::request_tags},
 };
 
 /// Returns the IAM actions that the management port requires for a request.
@@ -77,17 +77,20 @@ impl Context {
     /// Checks the IAM actions of an operation, and returns its call.
     pub(crate) fn authorize(&self, service: &Service, operation: &Operation, input: Input) -> Result<Call, StepError> {
         let actions = (self.engine.actions)(service, operation, &input, &self.cluster_account)?;
-        let admin = self.client(Some(actions))?;
+        let admin = self.client(Some((actions, request_tags(service, operation, &input))))?;
         Ok(Call { admin, input, caller: Caller { identity: None }, region: Some(self.stack.region.clone()) })
     }
 
     /// Checks one IAM action, and returns a client for direct access to documents.
     pub(crate) fn admin(&self, action: &str, resource: &str) -> Result<AdminClient, StepError> {
-        self.client(Some(vec![IamAction { action: action.to_owned(), resource: resource.to_owned() }]))
+        self.client(Some((
+            vec![IamAction { action: action.to_owned(), resource: resource.to_owned() }],
+            Some(IamTags::default()),
+        )))
     }
 
     /// Returns a client that is authorized for `actions`, or else for the request that started the operation.
-    pub(super) fn client(&self, actions: Option<Vec<IamAction>>) -> Result<AdminClient, StepError> {
+    pub(super) fn client(&self, actions: Option<(Vec<IamAction>, Option<IamTags>)>) -> Result<AdminClient, StepError> {
         let (credential, address) =
             self.engine.store().authorize_step(&self.stack.operation.identity, Arc::clone(&self.step), actions)?;
         Ok(AdminClient::new(AdminChannel::new(
