@@ -164,6 +164,9 @@ impl<'a> Step<'a> {
 
     /// Commits `puts`. Returns false if a document has changed since it was read.
     pub(super) async fn commit(&self, admin: &AdminClient, puts: Vec<Put>) -> Result<bool> {
+        if puts.is_empty() {
+            return Ok(true);
+        }
         let operations =
             puts.into_iter().map(|put| admin::Operation { kind: Some(operation::Kind::Put(put)) }).collect();
         match admin.change(operations).await {
