@@ -14,7 +14,7 @@ use sluice_rpc::{
         config_server::ConfigServer, console_server::ConsoleServer, fleet_server::FleetServer,
         functions_server::FunctionsServer, grants_server::GrantsServer, iam_server::IamServer, keys_server::KeysServer,
         operators_server::OperatorsServer, problems_server::ProblemsServer, stages_server::StagesServer,
-        usage_server::UsageServer, vpc_links_server::VpcLinksServer,
+        teams_server::TeamsServer, usage_server::UsageServer, vpc_links_server::VpcLinksServer,
     },
     portal::developers_server::DevelopersServer,
     raft::peer_server::PeerServer,
@@ -249,6 +249,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
         .add_service(GrantsServer::new(admin.clone()))
         .add_service(AuditServer::new(admin.clone()))
         .add_service(UsageServer::new(admin.clone()))
+        .add_service(TeamsServer::new(admin.clone()))
         .add_service(VpcLinksServer::new(admin.clone()))
         .add_service(FunctionsServer::new(admin.clone()))
         .add_service(IamServer::new(admin.clone()))
