@@ -108,7 +108,7 @@ sluice_quick_tools() {
     command -v pebble >/dev/null 2>&1 || sluice_install_packages pebble || true
     sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
     sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
-    sluice_pip grpcio==1.85.1 || true
+    sluice_pip grpcio==1.85.1 grpcio-reflection==1.85.1 protobuf==7.37.1 || true
     sluice_npm express@5.3.0 serverless-http@4.0.0 || true
     command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true
     sluice_npm playwright-core@1.64.1 axe-core@4.14.1 || true
