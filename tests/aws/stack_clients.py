@@ -54,11 +54,12 @@ class CdkProject(Project):
     variable, example, stack = "CDK_CLI", "cdk", "hello-cdk"
     deploy_flags, unchanged = ("--require-approval=never",), "(no changes)"
     logs, delete = None, ("destroy", "--force")
+    assumes_roles = True
 
     def run(self, *arguments, status=0):
         output = super().run(*arguments, "--no-notices", status=status)
         # If it cannot assume a role, the CDK only warns and uses its own key.
-        assert "could not be used to assume" not in output
+        assert "could not be used to assume" not in output or not self.assumes_roles
         return output
 
     def bootstrap(self):

@@ -59,10 +59,25 @@ def check_functions(*, has_namespaces: bool) -> None:
     assert codes == ([] if has_namespaces else ["confinement-incomplete"] * 2), problems
 
 
+def check_backups() -> None:
+    schedule = f"{SLUICE} cluster backup-schedule --every 1h --keep 2 --directory"
+    run("groupadd backups && install -d -g backups -m 2770 /srv/backups")
+    for directory, reason in [("/srv/backups", "ReadWritePaths"), ("/var/tmp/backups", "private temporary directory")]:
+        assert reason in run(f"! {schedule} {directory} 2>&1")
+    drop_in = Path("/etc/systemd/system/sluice-control.service.d/backups.conf")
+    drop_in.parent.mkdir(exist_ok=True)
+    drop_in.write_text("[Service]\nReadWritePaths=/srv/backups\nSupplementaryGroups=backups\n")
+    run("systemctl daemon-reload && systemctl restart sluice-control")
+    for directory in ("/srv/backups", "/var/lib/sluice-backups"):
+        location = json.loads(run(f"{schedule} {directory}", attempts=5))["last"]["location"]
+        run(f"{SLUICE} cluster backup --verify {location}")
+
+
 def main() -> None:
     if not Path("/etc/sluice/data.toml").exists():
         install()
         check_functions(has_namespaces=True)
+        check_backups()
         print("PASSED: first boot")
         return
     check_functions(has_namespaces=True)
