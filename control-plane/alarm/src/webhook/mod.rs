@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use metrics::Counter;
+use sluice_http_client::egress;
 use sluice_identity::Keyring;
 use sluice_model::{CredentialKey, check::alarm::signing_key, credential::KEY_ROW};
 use sluice_proto::{
@@ -101,6 +102,7 @@ impl Webhooks {
         // The transition was deleted with its alarm.
         let Some((mut transition, version)) = found else { return Sent { key, is_done: true, answers: before } };
         let secret = self.signing_key(&view, &key[0]);
+        let network = view.network_policy(Table::Alarm, &key[0]);
         drop(view);
         let now_ms = stamp().time_ms;
         let signed = secret.map(|secret| Signed::new(&secret, &transition.id, now_ms / 1_000, &transition.message));
@@ -108,7 +110,7 @@ impl Webhooks {
             Some(Ok(())) => Ok(()),
             _ => self.call(&key[0], action, signed.as_ref()).await,
         });
-        let answers = join_all(calls).await;
+        let answers = egress::restrict(network, join_all(calls)).await;
         let since_ms = transition.state.as_ref().map_or(0, |state| state.time_ms);
         let is_late = now_ms.saturating_sub(since_ms) > GIVE_UP_MS;
         let mut ended = Vec::new();
