@@ -77,6 +77,7 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
         Some(Kind::DeleteOperator(delete)) => Some(format!("delete operator {}", delete.name)),
         Some(Kind::RenewCertificate(renew)) => Some(format!("renew the certificate of node {}", renew.node_id)),
         Some(Kind::ResetTime(_)) => Some("reset the cluster's time and redate later records".to_owned()),
+        Some(Kind::UpdateKeys(update)) => update.step.as_ref().and_then(describe_key_update),
         Some(Kind::RotateKey(_)) => Some("rotate the cluster key".to_owned()),
         Some(Kind::GrantUsage(grant)) => {
             Some(format!("leave api key {} {} requests in usage plan {}", grant.key_id, grant.left, grant.plan_id))
@@ -97,6 +98,18 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
     let rows: Vec<String> = one.into_iter().collect();
     let all = rows.len();
     (rows, all)
+}
+
+fn describe_key_update(step: &sluice_proto::raft::update_keys::Step) -> Option<String> {
+    use sluice_proto::raft::update_keys::Step;
+    match step {
+        Step::AddCredentialKey(_) => Some("rotate the credential key".to_owned()),
+        Step::SetAuthority(_) => Some("rotate the cluster's CA".to_owned()),
+        Step::Rejoin(used) => {
+            used.node.as_ref().map(|node| format!("rejoin data node {} by token {}", node.id, used.id))
+        }
+        Step::ResealDocuments(_) | Step::FinishResealing(_) | Step::ConfirmAuthority(_) => None,
+    }
 }
 
 /// Returns the row changes worth auditing. Omits the temporary API edits that an automatic deployment makes and then undoes.
