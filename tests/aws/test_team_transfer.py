@@ -1,0 +1,182 @@
+"""Moving and sharing objects, pruning, the limit of objects, and ownership in backups."""
+
+import contextlib
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from daemons import Node
+from files_support import document, effects, rest_api, write
+from harness import error_of, eventually, request
+from http_api_support import echo_backend
+from ownership_support import MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, proxy, role_arn
+from secure_cluster import start_control_nodes
+from tls_support import Identity
+
+
+@pytest.fixture(scope="module")
+def admin(tmp_path_factory):
+    with start_control_nodes(tmp_path_factory.mktemp("transfer")) as nodes:
+        yield Caller(nodes)
+
+
+def plan(name, api, *keys):
+    return document("UsagePlan", name, apiStages=[{"api": api, "stage": "prod"}], keys=keys)
+
+
+def test_a_move_never_separates_objects_silently(admin):
+    member = Caller(admin.nodes, "heirs")
+    handler = function("old", lambdaSettings={"role": role_arn("old")})
+    admin.apply(handler, document("IamRole", "old"), rest_api("old", calls_function("old")), document("ApiKey", "old"), plan("old", "old", "old"))
+    assert "would lose access to function old" in admin.failure("team", "assign", "heirs", "api/old")
+    assert admin.cli("team", "assign", "heirs", "api/old", "--with-related", "--dry-run")["count"] == 5
+    assert member.objects() == []
+    admin.cli("team", "assign", "heirs", "api/old", "--with-related")
+    assert member.objects() == ["api/old", "function/old", "key/old", "plan/old", "role/old"]
+    assert "assign function old to team heirs" in json.dumps(admin.cli("audit", "list"))
+    assert admin.cli("team", "assign", "heirs", "api/old")["count"] == 0
+
+    assert not admin.nodes.problems("function-missing")
+    assert admin.cli("team", "assign", "none", "function/old", "--force")["diagnostics"]
+    assert admin.nodes.problems("function-missing")
+    for arguments, message in [(["typo", "api/old"], "team typo does not exist"), (["heirs", "api/typo"], "no api with")]:
+        assert message in admin.failure("team", "assign", *arguments)
+
+
+def test_a_stack_moves_with_its_resources_and_a_user_with_its_keys(admin):
+    first, second = Caller(admin.nodes, "first"), Caller(admin.nodes, "second")
+    template = {"Resources": {"Key": {"Type": "AWS::ApiGateway::ApiKey", "Properties": {"Name": "stacked"}}}}
+    stacks, wait = first.client("cloudformation"), {"StackName": "app", "WaiterConfig": {"Delay": 0.1, "MaxAttempts": 600}}
+    stacks.create_stack(StackName="app", TemplateBody=json.dumps(template))
+    stacks.get_waiter("stack_create_complete").wait(**wait)
+    first.cli("iam", "user", "create", "robot")
+    key = admin.cli("iam", "access-key", "create", "robot")["accessKeyId"]
+    assert admin.cli("team", "assign", "second", "stack/app", "user/robot")["count"] == 4
+    assert {"key/stacked", f"access-key/{key}"} <= set(second.objects()) - set(first.objects())
+    stacks = second.client("cloudformation")
+    stacks.delete_stack(StackName="app")
+    stacks.get_waiter("stack_delete_complete").wait(**wait)
+    assert not [name for name in second.objects() if name.startswith(("stack/", "key/"))]
+
+
+def test_a_shared_object_is_usable_but_read_only(admin):
+    member = Caller(admin.nodes, "guests")
+    admin.apply(credential("common"), function("private"), document("Credential", "node", credentialSource="Environment"))
+    admin.cli("team", "share", "guests", "credential/common")
+    assert "assign credential common to no team, shared with guests" in json.dumps(admin.cli("audit", "list"))
+    member.apply(rest_api("guest", calls_service("common")))
+    assert "may use it but not change it" in member.rejection(credential("common", "another"))
+    assert "not encrypted for team" in member.rejection(credential("copy", member.sealed_value("Credential", "common")))
+    assert "would lose access to credential common" in admin.failure("team", "unshare", "guests", "credential/common")
+    assert "cannot be shared" in admin.failure("team", "share", "guests", "function/private")
+    assert "identity of the data nodes" in admin.failure("team", "share", "guests", "credential/node")
+
+    member.cli("api", "delete", "guest", "--yes")
+    assert "still has the operator guests" in admin.failure("team", "delete", "guests", "--yes")
+    admin.cli("operator", "delete", "guests", "--yes")
+    assert "still owns or shares objects" in admin.failure("team", "delete", "guests", "--yes")
+    admin.cli("team", "unshare", "guests", "credential/common")
+    admin.cli("team", "delete", "guests", "--yes")
+
+
+def test_teams_map_their_own_paths_on_a_shared_domain(admin):
+    name, members = "*.shared.test", [Caller(admin.nodes, team) for team in ["left", "right"]]
+    identity = Identity(admin.nodes.directory, "ca", is_ca=True).issue(name)
+    admin.apply(document("Certificate", "wild", certificate=identity.pem, privateKey=identity.key_pem), document("DomainName", name, certificateId="wild"))
+    assert "host name" in members[0].rejection(document("DomainName", "left.shared.test"))
+    for member in members:
+        admin.cli("team", "share", member.team, f"domain/{name}")
+        member.apply(rest_api("site", MOCK))
+        member.client("apigateway").create_base_path_mapping(domainName=name, basePath=member.team, restApiId=member.api_id("site"), stage="prod")
+    left, right = members
+
+    def paths(caller):
+        return sorted(mapping["basePath"] for mapping in caller.export("DomainName", name)["spec"].get("mappings", []))
+
+    def domain(**spec):
+        return document("DomainName", name, certificateId="wild", **spec)
+
+    assert (paths(left), paths(admin)) == (["left"], ["left", "right"])
+    for path in ["right", "right/v2"]:
+        assert "already served outside" in left.rejection(domain(mappings=[{"api": "site", "stage": "prod", "basePath": path}]))
+    assert "only its own mappings" in left.rejection(domain(routingMode="ROUTING_RULE_ONLY"))
+    assert error_of(left.client("apigateway").delete_domain_name, domainName=name)[0] == 403
+    left.apply(domain())
+    assert paths(admin) == ["right"]
+    assert "still used by domain" in right.failure("api", "delete", "site", "--yes")
+    admin.cli("team", "share", "left", "certificate/wild")
+    assert left.apply(document("DomainName", "left.shared.test", certificateId="wild")) == ["created"]
+
+
+def test_pruning_stays_within_the_callers_team(admin):
+    callers = [admin, Caller(admin.nodes, "red"), Caller(admin.nodes, "blue")]
+    for caller in callers:
+        caller.cli("apply", "-f", write(admin.nodes.directory, credential(f"of-{caller.team}")), "--owner", "ci")
+    admin.cli("team", "share", "red", "credential/of-blue")
+    for caller in callers:
+        result = caller.cli("apply", "-f", write(admin.nodes.directory, credential(f"new-{caller.team}")), "--owner", "ci", "--prune", "--yes")
+        assert effects(result) == ["created", "deleted"] and result["items"][1]["name"] == f"of-{caller.team}"
+
+
+def test_the_object_limit_is_exact_under_concurrent_creation(admin):
+    member = Caller(admin.nodes, "small", "--max-objects", "5")
+    with ThreadPoolExecutor(8) as pool:
+        results = list(pool.map(lambda number: member.run("key", "create", f"k{number}"), range(8)))
+    assert sum("its limit is 5" in result.stderr for result in results) == 3
+    admin.apply(credential("gift"))
+    assert "its limit is 5" in admin.failure("team", "assign", "small", "credential/gift")
+    member.cli("key", "delete", member.objects()[0].removeprefix("key/"), "--yes")
+    admin.cli("team", "assign", "small", "credential/gift")
+    assert len(member.cli("team", "objects", "--page-size", "1")["items"]) == 5
+
+
+def test_a_restore_returns_owners_and_counts(admin):
+    member, backup = Caller(admin.nodes, "saved", "--max-objects", "2"), admin.nodes.directory / "backup"
+    member.apply(api_with_secret("saved", "'token'"), document("ApiKey", "saved"))
+    admin.cli("cluster", "backup", backup)
+    admin.cli("team", "assign", "none", "api/saved", "key/saved")
+    member.apply(credential("later"))
+    admin.cli("cluster", "restore", backup, "--yes")
+    assert member.objects() == ["api/saved", "key/saved"]
+    assert "its limit is 2" in member.rejection(credential("later"))
+
+
+@pytest.mark.slow
+def test_a_large_plan_moves_in_batches_and_survives_a_change_of_leader(tmp_path):
+    with start_control_nodes(tmp_path, count=3) as nodes:
+        nodes.leader()
+        first, second = Caller(nodes, "first"), Caller(nodes, "second", "--max-objects", "5001")
+        plan_id = first.cli("plan", "create", "gold")["id"]
+        (tmp_path / "keys.csv").write_text("name,key,usageplanIds\n" + "".join(f"k{n},{n:030},{plan_id}\n" for n in range(5000)))
+        first.cli("key", "import", tmp_path / "keys.csv")
+        assert nodes.cli("team", "assign", "second", "plan/gold")["count"] == 5001
+        nodes.cli("cluster", "transfer-leader")
+        assert (len(first.objects()), len(second.objects())) == (0, 5001)
+        assert "its limit is 5001" in second.rejection(credential("more"))
+
+
+@pytest.mark.slow
+def test_secrets_and_alarms_of_teams_under_traffic_and_after_a_key_rotation(tmp_path):
+    with start_control_nodes(tmp_path) as nodes, echo_backend() as backend, contextlib.ExitStack() as stack:
+        (tmp_path / "join").write_text(nodes.cli("cluster", "token", "create", "--role", "data")["token"])
+        data = Node(stack, tmp_path / "data", "data", "--control", nodes.admin_url, "--join-token-file", tmp_path / "join")
+        gateway, busy, idle = data.start().wait_until_ready().urls["http"], Caller(nodes, "busy"), Caller(nodes, "idle")
+        for member in [idle, busy]:
+            api = rest_api("site", proxy(uri=backend, requestParameters={"integration.request.header.Authorization": f"'{member.team}'"}))
+            member.apply(api, alarm(member.team, namespace="AWS/ApiGateway", dimensions={"ApiName": "site"}))
+        exported, host = busy.export("RestApi", "site"), f"{busy.api_id('site')}.execute-api.localhost"
+        nodes.cli("cluster", "rotate-key", "--credentials")
+
+        def state(member):
+            return member.client("cloudwatch").describe_alarms()["MetricAlarms"][0]["StateValue"]
+
+        def fires():
+            response = request(f"{gateway}/prod/", headers={"Host": host})
+            assert response.status == 200 and response.json()["headers"]["authorization"] == ["busy"]
+            assert state(busy) == "ALARM"
+
+        eventually(fires, timeout=90)
+        assert state(idle) == "INSUFFICIENT_DATA"
+        for copy in [exported | {"name": "old"}, busy.export("RestApi", "site") | {"name": "new"}]:
+            assert "not encrypted for team idle" in idle.rejection(copy)
+            assert busy.apply(copy) == ["created"]
