@@ -6,12 +6,15 @@
 //! Encryption is deterministic, so digests are stable and exported configuration can be applied again. A modified ciphertext fails to
 //! decrypt. Stored rows reveal only the length of each credential and which credentials are equal.
 //!
-//! The key is derived from the cluster's lookup key, which data nodes also receive. A restore into another cluster stores the original key
-//! in a row, encrypted under the new cluster's lookup key. The restored configuration and its earlier exports therefore remain usable.
+//! The first key is derived from the cluster's lookup key, which data nodes also receive. A restore into another cluster stores the original key
+//! in a row, encrypted under the new cluster's lookup key. The restored configuration and its earlier exports therefore remain usable. A
+//! rotation adds a random key; see `ring`.
 
+mod ring;
 mod route;
+mod text;
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use aes_gcm_siv::{
     Aes256GcmSiv, KeyInit as _, Nonce,
@@ -49,8 +52,16 @@ const KEY: &[u8] = b"key";
 const STACK_DATA: &[u8] = b"stack data";
 
 /// The key that encrypts and decrypts the credentials in a cluster's configuration.
+///
+/// It also holds the keys that it has replaced, which only decrypt. Sealing a value of such a key re-encrypts it.
 #[derive(Clone, PartialEq, Eq)]
-pub struct CredentialKey([u8; 32]);
+pub struct CredentialKey {
+    current: [u8; 32],
+    /// Newest first.
+    earlier: Arc<[[u8; 32]]>,
+    /// The team to which newly sealed values are bound.
+    team: Option<Arc<str>>,
+}
 
 impl fmt::Debug for CredentialKey {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -59,18 +70,6 @@ impl fmt::Debug for CredentialKey {
 }
 
 impl CredentialKey {
-    /// Returns the key stored in `row` (see [`KEY_ROW`]) if there is one, or else the key derived from `lookup_key`.
-    pub fn of(lookup_key: &[u8; 32], row: Option<&[u8]>) -> Self {
-        let own = Self(blake3::derive_key("sluice credentials of backends v1", lookup_key));
-        let brought = row.and_then(|row| own.open_bytes(KEY, row)?.try_into().ok());
-        brought.map_or(own, Self)
-    }
-
-    /// Encrypts this key for storage as [`KEY_ROW`] in the cluster that has `lookup_key`.
-    pub fn to_row(&self, lookup_key: &[u8; 32]) -> Vec<u8> {
-        Self::of(lookup_key, None).seal_bytes(KEY, &self.0)
-    }
-
     /// Encrypts the plaintext credentials of a method in place.
     ///
     /// Returns an error for each credential that was encrypted with another key.
@@ -81,9 +80,10 @@ impl CredentialKey {
                 Some(Source::Static(text)) if is_credential(name) => {
                     *value = self.seal_text(CONSTANT, text);
                 }
-                Some(Source::Sealed(sealed)) if self.open_text(CONSTANT, sealed).is_none() => {
-                    problems.push(unopened(call, name));
-                }
+                Some(Source::Sealed(sealed)) => match self.reseal_text(CONSTANT, sealed) {
+                    Some(resealed) => *value = resealed,
+                    None => problems.push(unopened(call, name)),
+                },
                 Some(_) | None => {}
             }
         }
@@ -142,15 +142,15 @@ impl CredentialKey {
         value: &mut String,
         problems: &mut Diagnostics,
     ) {
-        match sealed_text(value) {
+        match sealed_text(value).map(|sealed| self.reseal_text(what, sealed)) {
             None => *value = self.seal_text(what, value),
-            Some(sealed) if self.open_text(what, sealed).is_none() => {
+            Some(None) => {
                 let message = "cannot decrypt the secret: it was copied from another cluster or another setting; \
                  specify it in plain text";
                 problems
                     .push(Diagnostic::error("sealed-elsewhere", at, message).hint("provide the secret in plain text"));
             }
-            Some(_) => {}
+            Some(Some(resealed)) => *value = resealed,
         }
     }
 
@@ -158,27 +158,19 @@ impl CredentialKey {
         self.open_text(what, sealed_text(value)?)
     }
 
-    pub(crate) fn seal_text(&self, what: &[u8], text: &str) -> String {
-        format!("{SEALED}{}", STANDARD.encode(self.seal_bytes(what, text.as_bytes())))
-    }
-
-    fn open_text(&self, what: &[u8], sealed: &str) -> Option<String> {
-        String::from_utf8(self.open_bytes(what, &STANDARD.decode(sealed).ok()?)?).ok()
-    }
-
     pub(crate) fn seal_bytes(&self, what: &[u8], bytes: &[u8]) -> Vec<u8> {
-        let sealed = self.cipher().encrypt(&Nonce::default(), Payload { msg: bytes, aad: what });
+        let sealed = cipher(&self.current).encrypt(&Nonce::default(), Payload { msg: bytes, aad: what });
         sealed.expect("documents are far below the 64 GiB that AES-GCM-SIV seals at once")
     }
 
     pub(crate) fn open_bytes(&self, what: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
-        self.cipher().decrypt(&Nonce::default(), Payload { msg: sealed, aad: what }).ok()
+        self.keys().find_map(|key| cipher(key).decrypt(&Nonce::default(), Payload { msg: sealed, aad: what }).ok())
     }
+}
 
-    /// Builds the cipher. With a fixed nonce, AES-GCM-SIV is deterministic and reveals only whether plaintexts are equal (RFC 8452).
-    fn cipher(&self) -> Aes256GcmSiv {
-        Aes256GcmSiv::new(&self.0.into())
-    }
+/// Builds the cipher. With a fixed nonce, AES-GCM-SIV is deterministic and reveals only whether plaintexts are equal (RFC 8452).
+fn cipher(key: &[u8; 32]) -> Aes256GcmSiv {
+    Aes256GcmSiv::new(&(*key).into())
 }
 
 /// Returns whether a constant mapped to `parameter`, such as `integration.request.header.Authorization`, is treated as a credential.

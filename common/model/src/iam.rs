@@ -87,9 +87,10 @@ impl CredentialKey {
         STANDARD.encode(self.seal_bytes(SESSION, &session.encode_to_vec()))
     }
 
-    /// Decrypts a session token. Returns `None` if this cluster did not issue it.
+    /// Decrypts a session token. Returns `None` if this cluster did not issue it with the current key. An earlier key may have
+    /// been stolen, and could forge a session of any role.
     pub fn open_session(&self, token: &str) -> Option<IamSession> {
-        IamSession::decode(&*self.open_bytes(SESSION, &STANDARD.decode(token).ok()?)?).ok()
+        IamSession::decode(&*self.without_earlier().open_bytes(SESSION, &STANDARD.decode(token).ok()?)?).ok()
     }
 }
 

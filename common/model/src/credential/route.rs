@@ -17,7 +17,9 @@ impl CredentialKey {
         {
             if let Some(text) = plain_credential(name, value) {
                 *value = self.seal_text(CONSTANT, text);
-            } else if sealed_text(value).is_some_and(|sealed| self.open_text(CONSTANT, sealed).is_none()) {
+            } else if let Some(resealed) = sealed_text(value).and_then(|sealed| self.reseal_text(CONSTANT, sealed)) {
+                *value = resealed;
+            } else if sealed_text(value).is_some() {
                 errors.push(undecryptable(call, name));
             }
         }
