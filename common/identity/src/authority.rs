@@ -62,9 +62,13 @@ pub struct SignedCertificate {
 impl Authority {
     /// Generates a CA for `cluster_id` and returns it with its PEM-encoded private key.
     pub(crate) fn make(cluster_id: &str) -> Result<(Self, Secret<String>), IdentityError> {
+        Self::with_name(cluster_id, &format!("sluice cluster {cluster_id}"))
+    }
+
+    pub(crate) fn with_name(cluster_id: &str, common_name: &str) -> Result<(Self, Secret<String>), IdentityError> {
         let key = KeyPair::generate().map_err(failure("a new CA key"))?;
         let key_pem = Secret::new(key.serialize_pem());
-        let mut params = params(cluster_id, &format!("sluice cluster {cluster_id}"), SystemTime::now() + CA_VALIDITY)?;
+        let mut params = params(cluster_id, common_name, SystemTime::now() + CA_VALIDITY)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri_name(&ca_uri(cluster_id))?];

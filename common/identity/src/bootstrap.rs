@@ -114,14 +114,20 @@ pub fn reseal_cluster(
     sealed_lookup_key: &str,
 ) -> Result<(String, String), IdentityError> {
     let sealer = Sealer::under(keys, key_id)?;
-    let reseal = |location: &str, sealed: &str| match sealed {
-        "" => Ok(String::new()),
-        sealed => sealer.seal(location, sealer.open(location, sealed)?.expose()),
-    };
-    Ok((reseal(CA_KEY_LOCATION, sealed_ca_key)?, reseal(LOOKUP_KEY_LOCATION, sealed_lookup_key)?))
+    Ok((sealer.reseal(CA_KEY_LOCATION, sealed_ca_key)?, sealer.reseal(LOOKUP_KEY_LOCATION, sealed_lookup_key)?))
 }
 
 impl Authority {
+    /// Generates the CA for the bundle `version`. Returns its certificate and its encrypted private key.
+    ///
+    /// # Errors
+    /// `Random` or `Certificate`.
+    pub fn generate_sealed(cluster_id: &str, version: u32, sealer: &Sealer) -> Result<(String, String), IdentityError> {
+        // Each CA has its own subject, by which clients select it from a bundle.
+        let (authority, key) = Self::with_name(cluster_id, &format!("sluice cluster {cluster_id} v{version}"))?;
+        Ok((authority.ca_pem().to_owned(), sealer.seal(CA_KEY_LOCATION, key.expose().as_bytes())?))
+    }
+
     /// Loads the CA from its certificate and encrypted private key, as stored in the replicated state.
     ///
     /// # Errors

@@ -3,13 +3,16 @@
 //! Without TLS, a node sends its cluster, role and ID as metadata. An operator's token is sent only over TLS.
 
 use std::{
-    sync::Arc,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
 };
 
 use http::{HeaderMap, Request, Response};
 use tonic::{Status, body::Body, transport};
 use tower::Service;
+
+use crate::trusted_cas::RetirementWatch;
 
 /// The error that a plaintext HTTP/2 client gets from a TLS port: it parses the TLS alert as the header of a 1,300 KiB frame.
 const TLS_AS_FRAME: &str = "frame with invalid size";
@@ -18,12 +21,42 @@ const TLS_AS_FRAME: &str = "frame with invalid size";
 #[derive(Debug, Clone)]
 pub struct Channel {
     inner: transport::Channel,
+    retirement: RetirementWatch,
+    shared: Arc<SharedTransport>,
     metadata: Arc<HeaderMap>,
 }
 
+type OpenTransport = Box<dyn Fn() -> transport::Channel + Send + Sync>;
+
+/// The transport of a channel and its clones. It is replaced when a CA is retired, and calls in flight finish on the old one.
+struct SharedTransport {
+    open: OpenTransport,
+    current: Mutex<(transport::Channel, RetirementWatch)>,
+}
+
+impl fmt::Debug for SharedTransport {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("SharedTransport").finish_non_exhaustive()
+    }
+}
+
+impl SharedTransport {
+    fn current(&self) -> (transport::Channel, RetirementWatch) {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let (channel, retirement) = &mut *current;
+        if retirement.has_fired() {
+            retirement.reset();
+            *channel = (self.open)();
+        }
+        (channel.clone(), retirement.clone())
+    }
+}
+
 impl Channel {
-    pub(crate) fn new(inner: transport::Channel, metadata: Arc<HeaderMap>) -> Self {
-        Self { inner, metadata }
+    pub(crate) fn new(open: OpenTransport, retirement: RetirementWatch, metadata: Arc<HeaderMap>) -> Self {
+        let shared = Arc::new(SharedTransport { current: Mutex::new((open(), retirement)), open });
+        let (inner, retirement) = shared.current();
+        Self { inner, retirement, shared, metadata }
     }
 }
 
@@ -33,6 +66,9 @@ impl Service<Request<Body>> for Channel {
     type Future = <transport::Channel as Service<Request<Body>>>::Future;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        if self.retirement.has_fired() {
+            (self.inner, self.retirement) = self.shared.current();
+        }
         Service::poll_ready(&mut self.inner, context)
     }
 

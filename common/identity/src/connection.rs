@@ -14,7 +14,7 @@ use tokio::{
 use tokio_rustls::TlsStream;
 use tonic::transport::server::Connected;
 
-use crate::{OperatorCertificate, Peer, revoked::CloseTimer};
+use crate::{OperatorCertificate, Peer, revoked::CloseTimer, trusted_cas::RetirementWatch};
 
 /// A connection's remote address and authentication result. tonic adds it to each request's extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub struct Connection {
 #[derive(Debug)]
 enum Stream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<TlsStream<TcpStream>>, RetirementWatch),
 }
 
 impl Connection {
@@ -65,8 +65,8 @@ impl Connection {
         Self { stream: Stream::Plain(stream), peer: ConnectionPeer::new(address, Proof::Plaintext) }
     }
 
-    pub(crate) fn tls(stream: TlsStream<TcpStream>, peer: ConnectionPeer) -> Self {
-        Self { stream: Stream::Tls(Box::new(stream)), peer }
+    pub(crate) fn tls(stream: TlsStream<TcpStream>, peer: ConnectionPeer, retirement: RetirementWatch) -> Self {
+        Self { stream: Stream::Tls(Box::new(stream), retirement), peer }
     }
 
     /// Returns the remote end's address and authentication result.
@@ -95,7 +95,13 @@ impl AsyncRead for Connection {
         }
         match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
-            Stream::Tls(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Tls(stream, retirement) => {
+                let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+                if certificate.is_some_and(|certificate| !retirement.allows(certificate)) {
+                    return Poll::Ready(Ok(()));
+                }
+                Pin::new(stream).poll_read(context, buffer)
+            }
         }
     }
 }
@@ -104,7 +110,7 @@ impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
@@ -115,28 +121,28 @@ impl AsyncWrite for Connection {
     ) -> Poll<io::Result<usize>> {
         match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(context, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(context, bytes),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_write_vectored(context, bytes),
         }
     }
 
     fn is_write_vectored(&self) -> bool {
         match &self.stream {
             Stream::Plain(stream) => stream.is_write_vectored(),
-            Stream::Tls(stream) => stream.is_write_vectored(),
+            Stream::Tls(stream, _) => stream.is_write_vectored(),
         }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_flush(context),
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_shutdown(context),
         }
     }
 }

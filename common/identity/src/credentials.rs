@@ -16,12 +16,13 @@ use rustls::{
 };
 use x509_parser::{prelude::FromDer as _, time::ASN1Time};
 
-use crate::{IdentityError, Secret, authority::CLOCK_ALLOWANCE, tls};
+use crate::{IdentityError, Secret, authority::CLOCK_ALLOWANCE, tls, trusted_cas::TrustedCas};
 
 /// A node's certificate and private key. Clones share them, and see a replacement.
 #[derive(Clone)]
 pub struct Credentials {
     cell: Arc<RwLock<Arc<CertificatePair>>>,
+    pub(crate) cas: TrustedCas,
 }
 
 /// A certificate and its private key, in PEM and parsed form.
@@ -31,6 +32,8 @@ struct CertificatePair {
     key_pem: Secret<String>,
     certified: Arc<CertifiedKey>,
     serial: String,
+    /// The DER-encoded name of the issuing CA.
+    issuer: Vec<u8>,
     validity: Validity,
 }
 
@@ -56,7 +59,7 @@ impl Credentials {
     /// `Certificate` if either is invalid or they do not match.
     pub fn new(certificate_pem: &str, key_pem: Secret<String>) -> Result<Self, IdentityError> {
         let current = CertificatePair::new(certificate_pem, key_pem)?;
-        Ok(Self { cell: Arc::new(RwLock::new(Arc::new(current))) })
+        Ok(Self { cell: Arc::new(RwLock::new(Arc::new(current))), cas: TrustedCas::default() })
     }
 
     /// Replaces the certificate and key for future handshakes, in all clones.
@@ -85,6 +88,19 @@ impl Credentials {
         Secret::new(format!("{}{}", ended(&current.certificate_pem), ended(current.key_pem.expose())))
     }
 
+    /// Returns the position in a bundle of the CA that issued the certificate.
+    pub(crate) fn issuer_in(&self, ca_pem: &str) -> Option<usize> {
+        let current = self.current();
+        tls::certificates(ca_pem, "the CA bundle").ok()?.iter().position(|ca| {
+            let parsed = x509_parser::certificate::X509Certificate::from_der(ca);
+            parsed.is_ok_and(|(_, ca)| ca.subject().as_raw() == current.issuer.as_slice())
+        })
+    }
+
+    pub(crate) fn certified_key(&self) -> Arc<CertifiedKey> {
+        Arc::clone(&self.current().certified)
+    }
+
     fn current(&self) -> Arc<CertificatePair> {
         self.cell.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -105,10 +121,11 @@ impl CertificatePair {
             until: instant(parsed.validity().not_after.timestamp()),
         };
         let serial = hex::encode(parsed.raw_serial());
+        let issuer = parsed.issuer().as_raw().to_vec();
         let certified = CertifiedKey::from_der(chain, tls::private_key(&key_pem)?, &tls::provider())
             .map_err(|error| IdentityError::certificate("the certificate and its key", error))?;
         let certificate_pem = certificate_pem.to_owned();
-        Ok(Self { certificate_pem, key_pem, certified: Arc::new(certified), serial, validity })
+        Ok(Self { certificate_pem, key_pem, certified: Arc::new(certified), serial, issuer, validity })
     }
 }
 

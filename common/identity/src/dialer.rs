@@ -20,6 +20,7 @@ use crate::{
     address::{Address, Scheme},
     layers::{CLUSTER_HEADER, NODE_HEADER, ROLE_HEADER},
     tls,
+    trusted_cas::TrustedCas,
 };
 
 /// A channel's type of traffic, which determines its connect and keepalive timeouts.
@@ -88,23 +89,25 @@ pub struct Dialer {
 
 #[derive(Debug, Clone)]
 struct Tls {
+    /// The configuration for the CAs that were trusted at startup.
     config: Arc<ClientConfig>,
+    cas: TrustedCas,
+    own: Option<Credentials>,
     cluster_id: Arc<str>,
 }
 
-/// The identity that a TLS server must have, and the connector that verifies it.
+/// The identity that a TLS server must have, and the settings that verify it.
 #[derive(Clone)]
 struct ExpectedServer {
-    connector: TlsConnector,
+    settings: Tls,
     role: NodeRole,
-    cluster_id: Arc<str>,
     name: ServerName<'static>,
 }
 
 impl Tls {
     fn of(&self, role: NodeRole) -> Result<ExpectedServer, IdentityError> {
         let name = tls::server_name(role, &self.cluster_id)?;
-        Ok(ExpectedServer { connector: self.config.clone().into(), role, cluster_id: self.cluster_id.clone(), name })
+        Ok(ExpectedServer { settings: self.clone(), role, name })
     }
 }
 
@@ -124,7 +127,7 @@ impl Dialer {
             return Ok(Self { tls: None, stated: headers(&stated)?, proof: Arc::default(), plaintext, revoked });
         };
         let config = tls::client_config(ca_pem, Some(credentials))?;
-        let tls = Some(Tls { config, cluster_id: identity.cluster_id.as_str().into() });
+        let tls = Some(Tls { config, cas: credentials.cas.clone(), own: Some(credentials.clone()), cluster_id: identity.cluster_id.as_str().into() });
         Ok(Self { tls, stated: Arc::default(), proof: Arc::default(), plaintext, revoked: RevocationList::default() })
     }
 
@@ -137,6 +140,21 @@ impl Dialer {
     /// Returns the list of removed nodes that this dialer rejects.
     pub fn revoked(&self) -> &RevocationList {
         &self.revoked
+    }
+
+    /// Passes the cluster's CA bundle to this node's [`crate::Renewal`], which saves and installs it.
+    pub fn offer_ca_bundle(&self, pem: &str) {
+        if let Some(tls) = &self.tls {
+            tls.cas.offer(pem);
+        }
+    }
+
+    /// Makes this dialer and its channels verify servers against a new CA bundle.
+    ///
+    /// # Errors
+    /// `Certificate` if the bundle is unusable.
+    pub fn trust_ca_bundle(&self, pem: &str) -> Result<(), IdentityError> {
+        self.tls.as_ref().map_or(Ok(()), |tls| tls.cas.install(pem))
     }
 
     /// Creates a dialer for an operator. The credentials are sent only over TLS.
@@ -163,6 +181,8 @@ impl Dialer {
             ServerTrust::None => None,
             ServerTrust::Ca(pem) => Some(Tls {
                 config: tls::client_config(pem, own.as_ref())?,
+                cas: TrustedCas::default(),
+                own,
                 cluster_id: tls::cluster_of_ca(pem)?.into(),
             }),
         };
@@ -198,7 +218,13 @@ impl Dialer {
             let (target, wanted, revoked) = (target.clone(), wanted.clone(), revoked.clone());
             async move { connect(&target, wanted, plaintext, &revoked).await.map(TokioIo::new) }
         });
-        Ok(Channel::new(endpoint.connect_with_connector_lazy(connect), metadata))
+        let runtime = tokio::runtime::Handle::current();
+        let open = move || {
+            let _entered = runtime.enter();
+            endpoint.connect_with_connector_lazy(connect.clone())
+        };
+        let retirement = tls.map(|tls| tls.cas.clone()).unwrap_or_default().watch();
+        Ok(Channel::new(Box::new(open), retirement, metadata))
     }
 
     /// Returns the TLS configuration for `target`, or `None` to use plaintext. Fails if neither is allowed.
@@ -280,7 +306,7 @@ async fn connect(
     let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
     stream.set_nodelay(true)?;
     let address = stream.peer_addr()?;
-    let Some(ExpectedServer { connector, role, cluster_id, name }) = wanted else {
+    let Some(ExpectedServer { settings: Tls { config, cas, own, cluster_id }, role, name }) = wanted else {
         // A `.localhost` name could resolve to a remote address, so check the actual peer.
         if plaintext == Plaintext::LoopbackOnly && !address.ip().is_loopback() {
             let refused = IdentityError::PlaintextOffLoopback { address: address.to_string() };
@@ -289,7 +315,12 @@ async fn connect(
         return Ok(Connection::plain(stream, address));
     };
     let expected = name.to_str().into_owned();
-    let stream = connector.connect(name, stream).await.map_err(|error| {
+    let retirement = cas.watch();
+    let config = match cas.installed() {
+        Some(ca_pem) => tls::client_config(&ca_pem, own.as_ref()).map_err(io::Error::other)?,
+        None => config,
+    };
+    let stream = TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
         io::Error::new(
             error.kind(),
             format!("TLS handshake with {} failed (expected server name {expected}): {error}", target.authority),
@@ -301,7 +332,7 @@ async fn connect(
     let node_id = server.map_err(|failure| io::Error::other(format!("{}: {failure}", target.authority)))?;
     match node_id {
         Some(node_id) if !revoked.contains(&node_id) => {
-            Ok(Connection::tls(stream.into(), ConnectionPeer::new(address, Proof::NoCertificate)))
+            Ok(Connection::tls(stream.into(), ConnectionPeer::new(address, Proof::NoCertificate), retirement))
         }
         Some(node_id) => Err(io::Error::other(format!(
             "the server at {} is node {node_id}, which was removed from the cluster",

@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use crate::{
     Channel, ClusterKey, Credentials, Dialer, Identity, IdentityError, JoinToken, Keyring, NodeRole, Plaintext,
-    Purpose, Secret, Trust, certificate_request, files, status_text, unused_token::TOKEN_ID_FILE, write_secret,
+    Purpose, Secret, Trust, ca_bundle, certificate_request, files, status_text, unused_token::TOKEN_ID_FILE, write_secret,
 };
 
 /// The timeout of one call to a control node.
@@ -84,6 +84,24 @@ pub async fn join(
     request: Join<'_>,
     save_keys: impl FnOnce(&[ClusterKey]) -> Result<(), IdentityError>,
 ) -> Result<JoinOutcome, IdentityError> {
+    exchange_token(request, None, save_keys).await
+}
+
+/// Gets a new certificate for the data node `identity`, which retains its ID. Cancel safe.
+///
+/// # Errors
+/// As for [`join`].
+pub async fn rejoin(mut request: Join<'_>, identity: &Identity) -> Result<JoinOutcome, IdentityError> {
+    // An older release rejects a request with an ID, instead of admitting a new node.
+    request.node.id.clone_from(&identity.node_id);
+    exchange_token(request, identity.credentials(), |_| Ok(())).await
+}
+
+async fn exchange_token(
+    request: Join<'_>,
+    previous: Option<&Credentials>,
+    save_keys: impl FnOnce(&[ClusterKey]) -> Result<(), IdentityError>,
+) -> Result<JoinOutcome, IdentityError> {
     check_token(&request)?;
     let dialer = Dialer::of_joining(request.token, request.plaintext)?;
     let channels: Vec<Channel> = request
@@ -93,13 +111,17 @@ pub async fn join(
         .collect::<Result<_, _>>()?;
     let give_up = Instant::now() + request.patience;
     let attempt = prepare(&request, &channels, give_up).await?;
-    let message = JoinRequest {
+    let mut message = JoinRequest {
         request_id: attempt.request_id.to_vec(),
         token_id: attempt.token_id.clone(),
         token_secret: attempt.token_secret.clone(),
         csr_pem: attempt.csr_pem.clone(),
         node: Some(request.node.clone()),
+        ..JoinRequest::default()
     };
+    if let Some(previous) = previous {
+        crate::rejoin::sign(&mut message, previous)?;
+    }
     let asked = ask(&channels, give_up, |channel| {
         let message = message.clone();
         async move { Ok(ClusterClient::new(channel).join(timed(message)).await?.into_inner()) }
@@ -258,6 +280,9 @@ fn keep(
         Trust::Plaintext
     } else {
         let ca_pem = request.token.and_then(|token| token.ca_pem.clone()).unwrap_or_default();
+        // A rotation of the CA may have advanced since the token was created.
+        let is_outdated = ca_bundle::version(&ca_pem) < ca_bundle::version(&reply.ca_certificate_pem);
+        let ca_pem = if is_outdated { reply.ca_certificate_pem } else { ca_pem };
         // Detect a mismatched certificate and key now, rather than on the first call.
         Trust::Tls { ca_pem, credentials: Credentials::new(&reply.certificate_pem, Secret::new(attempt.key_pem))? }
     };

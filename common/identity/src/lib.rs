@@ -1,7 +1,7 @@
 //! Identity and transport security within a cluster: certificates, join tokens, encryption of stored secrets, and authenticated gRPC
 //! connections.
 //!
-//! Operators and removed nodes are recorded in the replicated state, not here. Rotating the CA is not supported.
+//! Operators and removed nodes are recorded in the replicated state, not here.
 //!
 //! # Layers
 //!
@@ -21,9 +21,11 @@
 mod address;
 mod authority;
 mod bootstrap;
+pub mod ca_bundle;
 mod channel;
 mod compat;
 mod connection;
+mod credential_keys;
 mod credentials;
 mod data_directory;
 mod dialer;
@@ -38,6 +40,7 @@ mod layers;
 mod listener;
 mod operator;
 mod peer;
+mod rejoin;
 mod renewal;
 mod revoked;
 pub mod roles;
@@ -46,6 +49,7 @@ mod secret;
 mod tls;
 #[cfg(test)]
 mod transport_tests;
+mod trusted_cas;
 mod unused_token;
 
 pub use address::is_loopback;
@@ -62,7 +66,7 @@ pub use error::IdentityError;
 pub use files::{read_secret, write_public, write_secret};
 pub use host::{AdvertisedHostError, Host, Name};
 pub use identity::{Identity, Trust};
-pub use join::{Join, JoinOutcome, join};
+pub use join::{Join, JoinOutcome, join, rejoin};
 pub use join_token::{JoinToken, JoinTokenError, admit};
 pub use keyring::Keyring;
 pub use layers::{CallerSlot, Gate, GatedService, PeerGate, PeerLayer, RolesGate, RolesLayer, grpc_server};
@@ -72,6 +76,7 @@ pub use operator::{
     check_operator_name, operator_token,
 };
 pub use peer::{NodeRole, Peer, Role, TeamMembership};
+pub use rejoin::verify_rejoin;
 pub use renewal::{Renewal, RenewalOutcome, Renewer};
 pub use revoked::{REMOVED_STATUS, RevocationList, removed, says_removed};
 pub use sealing::{ClusterKey, Sealer, sealing_key};

@@ -22,7 +22,7 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsStream};
 use tracing::{debug, warn};
 
-use crate::{Connection, ConnectionPeer, Identity, IdentityError, Plaintext, Proof, Trust, tls};
+use crate::{Connection, ConnectionPeer, Credentials, Identity, IdentityError, Plaintext, Proof, Trust, tls};
 
 /// The maximum number of concurrent handshakes per listener. Further clients wait in the kernel's backlog.
 const HANDSHAKES_MAX: usize = 256;
@@ -97,11 +97,18 @@ impl Port {
                 self.allows_plaintext(plaintext)?;
                 None
             }
-            Trust::Tls { ca_pem, credentials } => Some(tls::server_config(ca_pem, credentials, kind)?),
+            Trust::Tls { ca_pem, credentials } => Some(ServerTls { initial: tls::server_config(ca_pem, credentials, kind)?, credentials: credentials.clone() }),
         };
         let Self { tcp, address } = self;
         Ok(Listener { tcp, address, tls, kind, cluster_id: identity.cluster_id.clone() })
     }
+}
+
+#[derive(Debug, Clone)]
+struct ServerTls {
+    /// The configuration for the CAs that were trusted at startup.
+    initial: Arc<rustls::ServerConfig>,
+    credentials: Credentials,
 }
 
 /// A bound listener.
@@ -109,7 +116,7 @@ impl Port {
 pub struct Listener {
     tcp: TcpListener,
     address: SocketAddr,
-    tls: Option<Arc<rustls::ServerConfig>>,
+    tls: Option<ServerTls>,
     kind: ListenerKind,
     cluster_id: String,
 }
@@ -168,8 +175,7 @@ impl Drop for Incoming {
 }
 
 async fn accept(listener: Listener, ready: mpsc::Sender<Connection>) {
-    let Listener { tcp, address, tls, kind, cluster_id } = listener;
-    let acceptor = tls.map(TlsAcceptor::from);
+    let Listener { tcp, address, tls: acceptor, kind, cluster_id } = listener;
     let cluster_id: Arc<str> = cluster_id.into();
     let mut handshakes = JoinSet::new();
     let mut reminder = interval(REMINDER_EVERY);
@@ -207,17 +213,22 @@ async fn accept(listener: Listener, ready: mpsc::Sender<Connection>) {
 async fn handshake(
     stream: TcpStream,
     caller: SocketAddr,
-    acceptor: Option<TlsAcceptor>,
+    acceptor: Option<ServerTls>,
     (kind, cluster_id): (ListenerKind, &str),
 ) -> io::Result<Connection> {
     stream.set_nodelay(true)?;
-    let Some(acceptor) = acceptor else { return Ok(Connection::plain(stream, caller)) };
-    let stream = acceptor.accept(stream).await?;
+    let Some(ServerTls { initial, credentials }) = acceptor else { return Ok(Connection::plain(stream, caller)) };
+    let retirement = credentials.cas.watch();
+    let config = match credentials.cas.installed().filter(|_| kind != ListenerKind::Http) {
+        Some(ca_pem) => tls::server_config(&ca_pem, &credentials, kind).map_err(io::Error::other)?,
+        None => initial,
+    };
+    let stream = TlsAcceptor::from(config).accept(stream).await?;
     let proof = match stream.get_ref().1.peer_certificates().and_then(|chain| chain.first()) {
         None => Proof::NoCertificate,
         Some(certificate) => proof_of(certificate, kind, cluster_id).map_err(io::Error::other)?,
     };
-    Ok(Connection::tls(TlsStream::Server(stream), ConnectionPeer::new(caller, proof)))
+    Ok(Connection::tls(TlsStream::Server(stream), ConnectionPeer::new(caller, proof), retirement))
 }
 
 /// Identifies the node or operator in a verified client certificate, and checks that this kind of listener accepts it.

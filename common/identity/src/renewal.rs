@@ -3,6 +3,8 @@
 //! Renewal starts after two thirds of the lifetime, with jitter, uses a new key and retries until it succeeds. The new certificate is saved
 //! atomically before it is used. If the old one expires first, the log explains how to recover.
 
+mod ca_rotation;
+
 use std::{
     future::Future,
     path::{Path, PathBuf},
@@ -10,11 +12,12 @@ use std::{
 };
 
 use sluice_proto::admin::{RenewReply, RenewRequest};
+use tokio::sync::Mutex;
 use tonic::Status;
 use tracing::{error, info, warn};
 
 use crate::{
-    Credentials, Identity, IdentityError, NodeRole, Peer, Secret, certificate_request, secret::random_bytes,
+    Credentials, Identity, IdentityError, NodeRole, Peer, Secret, Trust, certificate_request, secret::random_bytes,
     status_text, tls,
 };
 
@@ -51,15 +54,17 @@ pub struct Renewal {
     cluster_id: String,
     role: NodeRole,
     credentials: Credentials,
+    /// The CA bundle at startup.
+    ca_pem: String,
     directory: PathBuf,
 }
 
 impl Renewal {
     /// Creates the task for the identity stored in `directory`. Returns `None` if the node does not use TLS.
     pub fn of(identity: &Identity, directory: &Path) -> Option<Self> {
-        let Identity { node_id, cluster_id, role, .. } = identity.clone();
-        let credentials = identity.credentials()?.clone();
-        Some(Self { node_id, cluster_id, role, credentials, directory: directory.to_owned() })
+        let Identity { node_id, cluster_id, role, trust, .. } = identity.clone();
+        let Trust::Tls { ca_pem, credentials } = trust else { return None };
+        Some(Self { node_id, cluster_id, role, credentials, ca_pem, directory: directory.to_owned() })
     }
 
     /// Returns the node's current certificate and key.
@@ -67,12 +72,20 @@ impl Renewal {
         &self.credentials
     }
 
-    /// Renews each certificate after about two thirds of its lifetime. Never returns, and can be cancelled at any time.
+    /// Renews each certificate after about two thirds of its lifetime, and follows rotations of the CA. Never returns, and can be
+    /// cancelled at any time.
     pub async fn run(self, renewer: impl Renewer) {
+        // Without the lock, a slow renewal could replace a certificate of the new CA with one of the old.
+        let lock = Mutex::new(());
+        tokio::join!(Box::pin(self.renew_when_due(&renewer, &lock)), Box::pin(self.follow_ca(&renewer, &lock)));
+    }
+
+    async fn renew_when_due(&self, renewer: &impl Renewer, lock: &Mutex<()>) {
         let mut jitter = random_fraction();
         loop {
             wait_until(self.credentials.validity().renew_at(jitter)).await;
-            let tried = match self.attempt(&renewer).await {
+            let guard = lock.lock().await;
+            let tried = match self.attempt(renewer).await {
                 Ok(()) => {
                     jitter = random_fraction();
                     RenewalOutcome::Renewed
@@ -82,6 +95,7 @@ impl Renewal {
                     RenewalOutcome::Failed
                 }
             };
+            drop(guard);
             renewer.tried(tried);
             // If the clock is far ahead, even a new certificate is due. Avoid a busy loop.
             if tried == RenewalOutcome::Failed || self.credentials.validity().renew_at(jitter) <= SystemTime::now() {
@@ -93,7 +107,7 @@ impl Renewal {
     async fn attempt(&self, renewer: &impl Renewer) -> Result<(), String> {
         let (key_pem, csr_pem) = certificate_request().map_err(|failure| failure.to_string())?;
         let asked = Instant::now();
-        let reply = renewer.ask(RenewRequest { csr_pem }).await.map_err(|status| status_text(&status))?;
+        let reply = renewer.ask(RenewRequest { csr_pem, ..RenewRequest::default() }).await.map_err(|status| status_text(&status))?;
         let elapsed_ms = asked.elapsed().as_millis();
         let this = self.clone();
         // Saving syncs files, so it runs on a blocking thread.
@@ -137,10 +151,16 @@ impl Renewal {
     pub fn advice(&self) -> String {
         let Self { node_id, role, .. } = self;
         let expired = self.credentials.validity().until_text();
-        let noun = if *role == NodeRole::Control { "cluster" } else { "node" };
+        if *role == NodeRole::Data {
+            return format!(
+                "the certificate of this node expired on {expired}, and other nodes reject it: create a token with \
+                 `sluice cluster token create --role data`, and restart the node with --join-token-file and the same \
+                 --data-dir"
+            );
+        }
         format!(
             "the certificate of this node expired on {expired}, and other nodes reject it: stop the node, remove it \
-             with `sluice {noun} remove {node_id}`, create a token with `sluice cluster token create --role {role}`, \
+             with `sluice cluster remove {node_id}`, create a token with `sluice cluster token create --role {role}`, \
              and start it again with an empty --data-dir, --join and --join-token-file"
         )
     }

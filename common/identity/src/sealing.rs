@@ -153,6 +153,11 @@ impl Sealer {
     pub fn open(&self, location: &str, sealed: &str) -> Result<Secret<Vec<u8>>, IdentityError> {
         self.ring.open(location, sealed)
     }
+
+    /// Re-encrypts a value with this sealer's key. An empty value stays empty.
+    pub(crate) fn reseal(&self, location: &str, sealed: &str) -> Result<String, IdentityError> {
+        if sealed.is_empty() { Ok(String::new()) } else { self.seal(location, self.open(location, sealed)?.expose()) }
+    }
 }
 
 impl Keyring {

@@ -13,7 +13,7 @@ use rustls::{
     version::TLS13,
 };
 use rustls_pki_types::{
-    CertificateDer, PrivateKeyDer, ServerName,
+    CertificateDer, PrivateKeyDer, ServerName, UnixTime,
     pem::{self, PemObject as _},
 };
 use x509_parser::{extensions::GeneralName, prelude::FromDer as _};
@@ -99,6 +99,15 @@ pub(crate) fn server_config(
         ListenerKind::Admin | ListenerKind::Peer => vec![b"h2".to_vec()],
     };
     Ok(Arc::new(config))
+}
+
+/// Checks that a CA in `ca_pem` has signed the certificate of a node or operator, and that it is valid at `time`.
+pub(crate) fn verify(ca_pem: &str, certificate: &CertificateDer<'_>, time: UnixTime) -> Result<(), IdentityError> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(ca_pem)?), provider())
+        .build()
+        .map_err(|error| IdentityError::certificate("the cluster CA's certificate", error))?;
+    let verified = verifier.verify_client_cert(certificate, &[], time);
+    verified.map(drop).map_err(|error| IdentityError::certificate("the certificate", error))
 }
 
 /// Returns the identity of the node in a verified certificate.
@@ -188,7 +197,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-fn roots(ca_pem: &str) -> Result<RootCertStore, IdentityError> {
+pub(crate) fn roots(ca_pem: &str) -> Result<RootCertStore, IdentityError> {
     const WHAT: &str = "the cluster CA's certificate";
     let mut roots = RootCertStore::empty();
     for certificate in certificates(ca_pem, WHAT)? {

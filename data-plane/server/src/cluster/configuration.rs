@@ -17,7 +17,7 @@ use sluice_follow::{
 use sluice_function::CodeSource;
 use sluice_identity::{
     Channel, Dialer, Identity, IdentityError, Join, JoinToken, NodeRole, Plaintext, Renewal, join, keep_removal,
-    read_secret,
+    read_secret, rejoin,
 };
 use sluice_pipeline::{Served, SnapshotSource};
 use sluice_proto::raft::Node;
@@ -39,6 +39,8 @@ use crate::{
 
 /// How long a joining node retries while no control node responds.
 const JOIN_WITHIN: Duration = Duration::from_secs(120);
+/// How long a rejoining node retries. It serves its saved configuration only afterwards.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a starting node waits for its configuration before it accepts connections. Clients wait in the listen backlog until then, and
 /// get error responses afterwards if the configuration is still missing.
 const CONFIGURED_WITHIN: Duration = Duration::from_secs(2);
@@ -134,10 +136,7 @@ impl Configuration {
         }
         let lock = DataDirLock::take(&settings.data_dir)?;
         let identity = match of_folder()? {
-            Some(identity) => {
-                identity.check_unused_token(&settings.data_dir, settings.join_token_file.as_deref())?;
-                identity
-            }
+            Some(identity) => resume(settings, &address, identity).await?,
             None => become_node(settings, &address).await?,
         };
         let dialer = Dialer::of_node(&identity, plaintext(settings))?;
@@ -269,9 +268,42 @@ async fn become_node(settings: &Settings, address: &str) -> Result<Identity, Con
         Some(path) => Some(JoinToken::parse(read_secret(path)?.expose())?),
         None => None,
     };
-    let request = Join {
+    let joined = join(join_request(settings, address, control, token.as_ref()), |_| Ok(())).await?;
+    keep_control(folder, &joined.control_addresses)?;
+    Ok(joined.identity)
+}
+
+/// Returns the identity of a member. If the cluster no longer accepts its certificate, first rejoins with the join token.
+async fn resume(settings: &Settings, address: &str, identity: Identity) -> Result<Identity, ConfigurationFailure> {
+    let (directory, token_file) = (settings.data_dir.as_path(), settings.join_token_file.as_deref());
+    let token = token_file.and_then(|path| JoinToken::parse(read_secret(path).ok()?.expose()).ok());
+    let Some(token) = token.filter(|token| identity.should_rejoin(directory, token)) else {
+        identity.check_unused_token(directory, token_file)?;
+        return Ok(identity);
+    };
+    let control = control_addresses(settings);
+    let request = Join { patience: REJOIN_TIMEOUT, ..join_request(settings, address, &control, Some(&token)) };
+    match rejoin(request, &identity).await {
+        Ok(joined) => {
+            keep_control(directory, &joined.control_addresses)?;
+            Ok(joined.identity)
+        }
+        Err(error) => {
+            tracing::error!(%error, "cannot rejoin the cluster; serving the saved configuration");
+            Ok(identity)
+        }
+    }
+}
+
+fn join_request<'a>(
+    settings: &'a Settings,
+    address: &str,
+    control: &'a [String],
+    token: Option<&'a JoinToken>,
+) -> Join<'a> {
+    Join {
         control,
-        token: token.as_ref(),
+        token,
         role: NodeRole::Data,
         node: Node {
             role: NodeRole::Data.as_str().to_owned(),
@@ -280,13 +312,10 @@ async fn become_node(settings: &Settings, address: &str) -> Result<Identity, Con
             level: sluice_model::LEVEL,
             ..Node::default()
         },
-        folder,
+        folder: &settings.data_dir,
         plaintext: plaintext(settings),
         patience: JOIN_WITHIN,
-    };
-    let joined = join(request, |_| Ok(())).await?;
-    keep_control(folder, &joined.control_addresses)?;
-    Ok(joined.identity)
+    }
 }
 
 fn keep_control(folder: &Path, addresses: &[String]) -> Result<(), ConfigurationFailure> {
