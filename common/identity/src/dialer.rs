@@ -127,7 +127,12 @@ impl Dialer {
             return Ok(Self { tls: None, stated: headers(&stated)?, proof: Arc::default(), plaintext, revoked });
         };
         let config = tls::client_config(ca_pem, Some(credentials))?;
-        let tls = Some(Tls { config, cas: credentials.cas.clone(), own: Some(credentials.clone()), cluster_id: identity.cluster_id.as_str().into() });
+        let tls = Some(Tls {
+            config,
+            cas: credentials.cas.clone(),
+            own: Some(credentials.clone()),
+            cluster_id: identity.cluster_id.as_str().into(),
+        });
         Ok(Self { tls, stated: Arc::default(), proof: Arc::default(), plaintext, revoked: RevocationList::default() })
     }
 

@@ -24,7 +24,8 @@ use uuid::Uuid;
 
 use crate::{
     Channel, ClusterKey, Credentials, Dialer, Identity, IdentityError, JoinToken, Keyring, NodeRole, Plaintext,
-    Purpose, Secret, Trust, ca_bundle, certificate_request, files, status_text, unused_token::TOKEN_ID_FILE, write_secret,
+    Purpose, Secret, Trust, ca_bundle, certificate_request, files, status_text, unused_token::TOKEN_ID_FILE,
+    write_secret,
 };
 
 /// The timeout of one call to a control node.

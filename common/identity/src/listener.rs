@@ -97,7 +97,10 @@ impl Port {
                 self.allows_plaintext(plaintext)?;
                 None
             }
-            Trust::Tls { ca_pem, credentials } => Some(ServerTls { initial: tls::server_config(ca_pem, credentials, kind)?, credentials: credentials.clone() }),
+            Trust::Tls { ca_pem, credentials } => Some(ServerTls {
+                initial: tls::server_config(ca_pem, credentials, kind)?,
+                credentials: credentials.clone(),
+            }),
         };
         let Self { tcp, address } = self;
         Ok(Listener { tcp, address, tls, kind, cluster_id: identity.cluster_id.clone() })

@@ -24,7 +24,9 @@ impl Identity {
     /// Returns whether the data node in `data_dir` should rejoin with `token`: its certificate is outside its validity period, it has
     /// missed a rotation of the CA, or an earlier attempt was interrupted.
     pub fn should_rejoin(&self, data_dir: &Path, token: &JoinToken) -> bool {
-        let (Trust::Tls { ca_pem, credentials }, Some(current_cas)) = (&self.trust, &token.ca_pem) else { return false };
+        let (Trust::Tls { ca_pem, credentials }, Some(current_cas)) = (&self.trust, &token.ca_pem) else {
+            return false;
+        };
         if self.role != NodeRole::Data || token.cluster_id != self.cluster_id {
             return false;
         }
@@ -58,7 +60,8 @@ pub(crate) fn sign(request: &mut JoinRequest, previous: &Credentials) -> Result<
 /// `Certificate` if the certificate was never valid for a data node of this cluster, or the signature does not match it.
 pub fn verify_rejoin(request: &JoinRequest, cluster_id: &str, ca_pem: &str) -> Result<String, IdentityError> {
     let certificate = CertificateDer::from(request.previous_certificate.as_slice());
-    let (_, parsed) = X509Certificate::from_der(&certificate).map_err(|error| IdentityError::certificate(WHAT, error))?;
+    let (_, parsed) =
+        X509Certificate::from_der(&certificate).map_err(|error| IdentityError::certificate(WHAT, error))?;
     let issued = Duration::from_secs(u64::try_from(parsed.validity().not_before.timestamp()).unwrap_or(0));
     tls::verify(ca_pem, &certificate, UnixTime::since_unix_epoch(issued))?;
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &*parsed.public_key().subject_public_key.data)

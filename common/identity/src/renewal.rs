@@ -107,7 +107,10 @@ impl Renewal {
     async fn attempt(&self, renewer: &impl Renewer) -> Result<(), String> {
         let (key_pem, csr_pem) = certificate_request().map_err(|failure| failure.to_string())?;
         let asked = Instant::now();
-        let reply = renewer.ask(RenewRequest { csr_pem, ..RenewRequest::default() }).await.map_err(|status| status_text(&status))?;
+        let reply = renewer
+            .ask(RenewRequest { csr_pem, ..RenewRequest::default() })
+            .await
+            .map_err(|status| status_text(&status))?;
         let elapsed_ms = asked.elapsed().as_millis();
         let this = self.clone();
         // Saving syncs files, so it runs on a blocking thread.

@@ -95,7 +95,8 @@ impl RetirementWatch {
             return true;
         }
         let next = self.cas.watch();
-        let is_trusted = self.cas.installed().is_some_and(|pem| tls::verify(&pem, certificate, UnixTime::now()).is_ok());
+        let is_trusted =
+            self.cas.installed().is_some_and(|pem| tls::verify(&pem, certificate, UnixTime::now()).is_ok());
         if is_trusted {
             *self = next;
         }

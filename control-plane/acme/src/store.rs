@@ -44,10 +44,9 @@ impl Store {
 
     /// Returns the key that encrypts the secrets in `view`.
     pub(crate) fn credentials<T: Tables>(&self, view: &View<T>) -> Result<CredentialKey, AcmeError> {
-        let lookup_key = self.keys.open_lookup_key(&view.cluster().unwrap_or_default().sealed_lookup_key);
-        let lookup_key = lookup_key.map_err(|error| AcmeError::Other(error.to_string()))?;
         let row = view.get(Table::Setting, &[credential::KEY_ROW]);
-        Ok(CredentialKey::of(&lookup_key, row.as_ref().map(|row| &*row.bytes)))
+        let key = self.keys.credential_key(&view.cluster().unwrap_or_default(), row.as_ref().map(|row| &*row.bytes));
+        key.map_err(|error| AcmeError::Other(error.to_string()))
     }
 
     /// Commits a row in place of `current`. Returns false if the row has changed since it was read.

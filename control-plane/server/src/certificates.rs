@@ -20,6 +20,25 @@ use crate::membership::Announced;
 
 /// The timeout of one renewal attempt.
 const TRY: Duration = Duration::from_secs(10);
+/// How often the replicated state is checked for a new CA bundle.
+const CA_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Renews this node's certificate and follows rotations of the CA, until the future is dropped.
+pub(crate) async fn run(raft: Raft, renewal: Renewal, renewer: ByLeader) {
+    tokio::join!(renewal.clone().run(renewer), offer_ca_bundles(&raft, &renewal));
+}
+
+async fn offer_ca_bundles(raft: &Raft, renewal: &Renewal) {
+    let mut offered = String::new();
+    loop {
+        let bundle = raft.view().cluster().unwrap_or_default().ca_certificate_pem;
+        if bundle != offered {
+            renewal.offer_ca_bundle(&bundle);
+            offered = bundle;
+        }
+        tokio::time::sleep(CA_POLL_INTERVAL).await;
+    }
+}
 
 /// Requests certificate renewals from the leader, which may be this node.
 pub(crate) struct ByLeader {

@@ -80,8 +80,8 @@ async fn announce(raft: &Raft, this: &Node) -> Announced {
 
 /// Merges the node's own description, `this`, with the cluster-assigned fields of its stored row, `kept`.
 fn as_kept(this: &Node, kept: Node) -> Node {
-    let Node { joined_ms, joined_by, held, certificate_serial, certificate_expires_ms, .. } = kept;
-    let row = Node { joined_ms, joined_by, held, ..this.clone() };
+    let Node { joined_ms, joined_by, held, ca_version, certificate_serial, certificate_expires_ms, .. } = kept;
+    let row = Node { joined_ms, joined_by, held, ca_version, ..this.clone() };
     // The stored certificate details are the most recent, unless the node issued its own certificate at startup.
     if certificate_expires_ms < this.certificate_expires_ms {
         return row;

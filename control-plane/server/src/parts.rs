@@ -19,7 +19,7 @@ use tracing::{Instrument as _, Span};
 
 use crate::{
     calls::CallsLayer,
-    certificates::ByLeader,
+    certificates::{self, ByLeader},
     drain,
     grpc_health::GrpcHealth,
     housekeeping,
@@ -284,7 +284,11 @@ impl Wiring {
 
     /// Spawns the task that renews this node's certificate.
     pub(crate) fn keep_certificate(&mut self, renewal: Renewal, by: ByLeader) {
-        let keeping = self.stops.all_but_peers.clone().run_until_cancelled_owned(renewal.run(by));
+        let keeping = self.stops.all_but_peers.clone().run_until_cancelled_owned(certificates::run(
+            self.raft.clone(),
+            renewal,
+            by,
+        ));
         self.start("certificate renewal", async {
             keeping.await;
             Ok(())

@@ -1,6 +1,6 @@
 //! Decides which commands are allowed while disk space is low.
 
-use sluice_proto::raft::{Command, command::Kind, row_change};
+use sluice_proto::raft::{Command, command::Kind, row_change, update_keys::Step};
 
 /// Returns whether `command` is allowed while disk space is low: it deletes data, or is small and needed for repairs.
 ///
@@ -11,6 +11,7 @@ pub fn passes_full_disk(command: &Command) -> bool {
             !change.rows.is_empty()
                 && change.rows.iter().all(|row| matches!(row.kind, Some(row_change::Kind::Delete(_))))
         }
+        Some(Kind::UpdateKeys(update)) => !matches!(update.step, Some(Step::ResealDocuments(_))),
         // Usage reports arrive continuously, so they would exhaust the disk reserve.
         Some(
             Kind::UploadContent(_) | Kind::Reseal(_) | Kind::StageRestore(_) | Kind::Restore(_) | Kind::SettleUsage(_),

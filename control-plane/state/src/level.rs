@@ -46,7 +46,7 @@ pub fn level_of(command: &Command) -> u32 {
             | Kind::SettleUsage(_)
             | Kind::GrantUsage(_),
         ) => level::FIRST,
-        Some(Kind::ResetTime(_)) => level::THIRD,
+        Some(Kind::ResetTime(_) | Kind::UpdateKeys(_)) => level::THIRD,
         Some(Kind::Probe(_)) => level::NEXT,
         None => LEVEL + 1,
     }

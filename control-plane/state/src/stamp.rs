@@ -17,6 +17,7 @@ pub fn stamp_mut(command: &mut Command) -> Option<&mut Stamp> {
         Kind::UseJoinToken(command) => command.stamp.as_mut(),
         Kind::RenewCertificate(command) => command.stamp.as_mut(),
         Kind::RotateKey(command) => command.stamp.as_mut(),
+        Kind::UpdateKeys(command) => command.stamp.as_mut(),
         Kind::Reseal(command) => command.stamp.as_mut(),
         Kind::CreateOperator(command) => command.stamp.as_mut(),
         Kind::ChangeOperator(command) => command.stamp.as_mut(),

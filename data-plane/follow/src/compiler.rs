@@ -23,6 +23,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::{
     cell::{Publisher, ServedConfig, SnapshotCell},
+    credential_keys::RowsWithKeys,
     disk::{Disk, RETRY_AFTER, Start},
     fail_point::PoisonedRows,
     holding::{Holding, UpdateError},
@@ -42,7 +43,7 @@ pub(crate) enum Work {
     /// Requests the node's configuration status when a new control node stream opens. Also discards any partly received snapshot.
     Hold(oneshot::Sender<ConfigStatus>),
     /// Updates the cluster metadata from a control node's welcome message.
-    Welcome { lookup_key: [u8; 32], control_addresses: Vec<String> },
+    Welcome { lookup_key: [u8; 32], credential_keys: Vec<u8>, control_addresses: Vec<String> },
     /// Applies a complete delta.
     Delta(Box<Delta>, mpsc::Sender<Outcome>),
     /// Starts receiving a configuration snapshot. The list holds the IDs of the tables to replace; an empty list means all tables.
@@ -213,7 +214,9 @@ impl Compiler {
                 // The requesting stream may have ended.
                 let _ = reply.send(self.held.borrow().clone());
             }
-            Work::Welcome { lookup_key, control_addresses } => self.welcome(lookup_key, control_addresses),
+            Work::Welcome { lookup_key, credential_keys, control_addresses } => {
+                self.welcome(lookup_key, credential_keys, control_addresses)
+            }
             Work::Delta(delta, reply) => {
                 let outcome = self.delta(*delta);
                 send_outcome(&reply, outcome);
@@ -237,11 +240,16 @@ impl Compiler {
     }
 
     /// Updates the cluster metadata. A new secret for API key lookup is published immediately.
-    fn welcome(&mut self, lookup_key: [u8; 32], mut control_addresses: Vec<String>) {
+    fn welcome(&mut self, lookup_key: [u8; 32], credential_keys: Vec<u8>, mut control_addresses: Vec<String>) {
         // Control nodes may list the addresses in any order.
         control_addresses.sort();
         control_addresses.dedup();
-        let facts = ClusterMetadata { cluster_id: self.cluster_id.clone(), lookup_key, control_addresses };
+        // Keys are only ever added, so a shorter list is from a control node that is behind.
+        let known_keys = self.credential_keys().to_vec();
+        let has_new_key = credential_keys.len() > known_keys.len();
+        let credential_keys = if has_new_key { credential_keys } else { known_keys };
+        let facts =
+            ClusterMetadata { cluster_id: self.cluster_id.clone(), lookup_key, credential_keys, control_addresses };
         let before = self.facts.replace(facts);
         let Some(facts) = self.facts.clone() else { return };
         if before.as_ref() == Some(&facts) {
@@ -253,8 +261,15 @@ impl Compiler {
             if before.is_none_or(|before| before.lookup_key != lookup_key) {
                 self.publisher.publish(ServedConfig { snapshot, lookup_key });
             }
+            if has_new_key {
+                self.swap(Changed::All);
+            }
             self.persist(None);
         }
+    }
+
+    fn credential_keys(&self) -> &[u8] {
+        self.facts.as_ref().map(|facts| facts.credential_keys.as_slice()).unwrap_or_default()
     }
 
     fn delta(&mut self, delta: Delta) -> Outcome {
@@ -316,7 +331,7 @@ impl Compiler {
     ) -> Result<(Snapshot, Vec<Broken>), String> {
         // If the previous change failed to compile, the snapshot lacks more than this change.
         let changed = if self.held.borrow().not_compiled.is_empty() { changed } else { Changed::All };
-        let rows = self.holding.rows();
+        let rows = &RowsWithKeys::new(self.holding.rows(), lookup_key, self.credential_keys());
         let (revision, previous) = (revision.clone(), self.snapshot.as_ref());
         let compile = |rows: &dyn Rows| caught(|| compile(rows, lookup_key, revision, changed, previous));
         match &self.poison {

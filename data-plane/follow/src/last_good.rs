@@ -30,7 +30,7 @@ use crate::{
 const BASE_FILE: &str = "last-good.base";
 const DELTA_FILE: &str = "last-good.delta";
 const KEY_FILE: &str = "last-good.key";
-/// The associated data for encrypting the API key lookup secret.
+/// The associated data for encrypting the API key lookup secret and the credential keys that follow it.
 const LOOKUP_KEY_PLACE: &str = "last-good/lookup-key";
 /// The target size of one chunk of rows in the saved configuration file.
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -49,6 +49,8 @@ pub(crate) struct LastGood {
 pub(crate) struct ClusterMetadata {
     pub(crate) cluster_id: String,
     pub(crate) lookup_key: [u8; 32],
+    /// The keys from rotations of the credential key, newest first.
+    pub(crate) credential_keys: Vec<u8>,
     pub(crate) control_addresses: Vec<String>,
 }
 
@@ -137,7 +139,8 @@ impl LastGood {
     }
 
     fn write_base_to(&self, out: &mut impl Write, base: &BaseCopy) -> io::Result<u64> {
-        let sealed = self.sealer.seal(LOOKUP_KEY_PLACE, &base.facts.lookup_key).map_err(io::Error::other)?;
+        let keys = [base.facts.lookup_key.as_slice(), base.facts.credential_keys.as_slice()].concat();
+        let sealed = self.sealer.seal(LOOKUP_KEY_PLACE, &keys).map_err(io::Error::other)?;
         let welcome = Welcome {
             cluster_id: base.facts.cluster_id.clone(),
             generation: base.revision.generation.to_string(),
@@ -207,9 +210,11 @@ impl LastGood {
     fn facts(&self, welcome: Welcome) -> Option<ClusterMetadata> {
         let sealed = String::from_utf8(welcome.lookup_key.to_vec()).ok()?;
         let opened = self.sealer.open(LOOKUP_KEY_PLACE, &sealed).ok()?;
+        let (lookup_key, credential_keys) = opened.expose().split_first_chunk::<32>()?;
         Some(ClusterMetadata {
             cluster_id: welcome.cluster_id,
-            lookup_key: opened.expose().as_slice().try_into().ok()?,
+            lookup_key: *lookup_key,
+            credential_keys: credential_keys.to_vec(),
             control_addresses: welcome.control_addresses,
         })
     }

@@ -25,6 +25,7 @@ mod certificate;
 mod compat;
 mod compiler;
 mod control_nodes;
+mod credential_keys;
 mod disk;
 mod drain;
 mod error;

@@ -91,6 +91,7 @@ pub(crate) struct SessionContext<'a> {
 /// The state of one configuration stream.
 pub(crate) struct Session<'a> {
     wires: SessionContext<'a>,
+    offer_ca_bundle: &'a (dyn Fn(&str) + Sync),
     outgoing: mpsc::Sender<FromData>,
     outcomes: mpsc::Sender<Outcome>,
     /// The chunks received so far of an incomplete delta.
@@ -130,7 +131,9 @@ pub(crate) async fn follow<W: SyncTransport>(
     let (outcomes, mut results) = mpsc::channel(OUTCOMES_MAX);
     let standing = wires.standing.borrow_and_update().to_message(*wires.order.borrow());
     let hello = Hello { runs_tests: !wires.tests.is_closed(), ..hello(wires.own, &holds, standing) };
-    let mut session = Session { wires, outgoing, outcomes, delta: None, resync: ResyncState::No };
+    let offer_ca_bundle = |pem: &str| wire.offer_ca_bundle(pem);
+    let mut session =
+        Session { wires, offer_ca_bundle: &offer_ca_bundle, outgoing, outcomes, delta: None, resync: ResyncState::No };
     let run = async {
         session.send_message(from_data::Kind::Hello(hello))?;
         let answer = timeout(WELCOME_TIMEOUT, wire.follow(connection, ReceiverStream::new(queue))).await;
@@ -197,7 +200,10 @@ impl Session<'_> {
             [&welcome.control_addresses[..], &welcome.internal_addresses[..]].concat(),
         );
         self.wires.own.revoked.extend(welcome.revoked_control_nodes, REVOKED_MAX);
-        self.queue_work(Work::Welcome { lookup_key, control_addresses: welcome.control_addresses }).await
+        (self.offer_ca_bundle)(&welcome.ca_bundle_pem);
+        let credential_keys = welcome.credential_keys.to_vec();
+        self.queue_work(Work::Welcome { lookup_key, credential_keys, control_addresses: welcome.control_addresses })
+            .await
     }
 
     async fn run(

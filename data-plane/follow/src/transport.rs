@@ -25,6 +25,9 @@ pub trait SyncTransport: Send + Sync + 'static {
     /// Returns the removed control nodes, to which this node must not connect.
     fn revoked(&self) -> &RevocationList;
 
+    /// Receives the CA certificates that the cluster trusts. A transport without TLS ignores them.
+    fn offer_ca_bundle(&self, _pem: &str) {}
+
     /// Opens a stream that sends `outgoing`, and returns once the control node has accepted it. Dropping the future cancels the attempt.
     ///
     /// # Errors
@@ -46,6 +49,10 @@ impl SyncTransport for Dialer {
 
     fn revoked(&self) -> &RevocationList {
         Dialer::revoked(self)
+    }
+
+    fn offer_ca_bundle(&self, pem: &str) {
+        Dialer::offer_ca_bundle(self, pem);
     }
 
     async fn follow(&self, channel: Channel, outgoing: ReceiverStream<FromData>) -> Result<Self::Incoming, Status> {

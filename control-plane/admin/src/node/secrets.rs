@@ -49,11 +49,22 @@ impl ClusterSecrets {
         &self.keys
     }
 
-    /// Decrypts the cluster's CA.
+    /// Decrypts the cluster's newest CA. During a rotation, operators can thus replace their certificates before the old CA is retired.
+    ///
+    /// # Errors
+    /// As [`ClusterSecrets::node_authority`].
+    pub(crate) fn authority(&self, cluster: &ClusterRow) -> Result<Authority, AdminError> {
+        match cluster.ca_rotation.as_ref().filter(|rotation| !rotation.sealed_new_ca_key.is_empty()) {
+            Some(new) => Authority::unseal(&self.keys, &new.new_ca_pem, &new.sealed_new_ca_key).map_err(unavailable),
+            None => self.node_authority(cluster),
+        }
+    }
+
+    /// Decrypts the CA that signs the certificates of nodes.
     ///
     /// # Errors
     /// `Unavailable` if this node lacks the matching cluster key.
-    pub(crate) fn authority(&self, cluster: &ClusterRow) -> Result<Authority, AdminError> {
+    pub(crate) fn node_authority(&self, cluster: &ClusterRow) -> Result<Authority, AdminError> {
         Authority::unseal(&self.keys, &cluster.ca_certificate_pem, &cluster.sealed_ca_key).map_err(unavailable)
     }
 
@@ -62,7 +73,13 @@ impl ClusterSecrets {
     /// # Errors
     /// As [`ClusterSecrets::credentials`].
     pub(crate) fn grant_key(&self, view: &StateView) -> Result<CredentialKey, AdminError> {
-        Ok(CredentialKey::of(self.lookup_key_in(view)?, None))
+        self.credential_key(view, None)
+    }
+
+    fn credential_key(&self, view: &StateView, row: Option<&[u8]>) -> Result<CredentialKey, AdminError> {
+        let sealed = view.cluster().unwrap_or_default().sealed_credential_keys;
+        let rotated = self.keys.open_credential_keys(&sealed).map_err(unavailable)?;
+        Ok(CredentialKey::with_rotations(self.lookup_key_in(view)?, rotated.expose(), row))
     }
 
     /// Hashes a request to detect reuse of its ID. The hash is stored in the log and the state, so it is keyed with the cluster's lookup
@@ -121,7 +138,7 @@ impl Secrets for ClusterSecrets {
 
     fn credentials(&self, view: &StateView) -> Result<CredentialKey, AdminError> {
         let row = view.get(Table::Setting, &[credential::KEY_ROW]);
-        Ok(CredentialKey::of(self.lookup_key_in(view)?, row.as_ref().map(|row| &*row.bytes)))
+        Ok(self.credential_key(view, row.as_ref().map(|row| &*row.bytes))?.for_team(view.team()))
     }
 
     fn generate_client_certificate(&self, common_name: &str, now: i64) -> Result<KeyPairPem, PemError> {
@@ -133,7 +150,7 @@ fn sealing_context(id: &str) -> String {
     format!("api-key/{id}")
 }
 
-fn unavailable(failure: IdentityError) -> AdminError {
+pub(crate) fn unavailable(failure: IdentityError) -> AdminError {
     AdminError::new(Reason::Unavailable, failure.to_string())
 }
 

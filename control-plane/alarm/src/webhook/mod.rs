@@ -5,6 +5,7 @@
 
 mod post;
 mod signature;
+mod subscriptions;
 mod test_notification;
 mod unsent;
 
@@ -14,7 +15,7 @@ use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use metrics::Counter;
 use sluice_http_client::egress;
 use sluice_identity::Keyring;
-use sluice_model::{CredentialKey, check::alarm::signing_key, credential::KEY_ROW};
+use sluice_model::{check::alarm::signing_key, credential::KEY_ROW};
 use sluice_proto::{
     model::Alarm,
     raft::{AlarmAction, AlarmTransition, Stamp, Table, alarm_action::Outcome, outcome},
@@ -159,9 +160,8 @@ impl Webhooks {
     /// Returns the decrypted key that signs an alarm's webhooks.
     fn signing_key<T: Tables>(&self, view: &View<T>, alarm: &str) -> Option<Vec<u8>> {
         let alarm: Alarm = decode(&view.get(Table::Alarm, &[alarm])?)?;
-        let lookup_key = self.keys.open_lookup_key(&view.cluster()?.sealed_lookup_key).ok()?;
         let row = view.get(Table::Setting, &[KEY_ROW]);
-        let key = CredentialKey::of(&lookup_key, row.as_ref().map(|row| &*row.bytes));
+        let key = self.keys.credential_key(&view.cluster()?, row.as_ref().map(|row| &*row.bytes)).ok()?;
         signing_key(&key.signing_secret_of(&alarm)?)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     io::{IsTerminal as _, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     rc::Rc,
     time::{Duration, SystemTime},
 };
@@ -42,6 +42,9 @@ pub(crate) struct Session {
     pub(crate) freshness: Freshness,
     /// Request IDs for the changes of this command.
     pub(crate) requests: Rc<RequestIds>,
+    pub(crate) dialer: Dialer,
+    /// The CA file from the flags or the context.
+    pub(crate) ca_file: Option<PathBuf>,
 }
 
 impl Session {
@@ -62,8 +65,9 @@ impl Session {
             urls.push(DEFAULT_CONTROL.to_owned());
         }
         let plaintext = if global.insecure { Plaintext::Anywhere } else { Plaintext::LoopbackOnly };
-        let trust = match global.ca_file.clone().or(cluster.ca_file) {
-            Some(path) => trusted(&path)?,
+        let ca_file = global.ca_file.clone().or(cluster.ca_file);
+        let trust = match &ca_file {
+            Some(path) => trusted(path)?,
             None => ServerTrust::None,
         };
         let proof =
@@ -72,7 +76,7 @@ impl Session {
             .map_err(|failure| CliError::usage(failure.to_string()))?;
         let client = Rc::new(Client::new(&dialer, &urls)?);
         let requests = Rc::new(RequestIds::new(global.request_id));
-        Ok(Self { client, output, timeout: global.timeout, freshness: Freshness::default(), requests })
+        Ok(Self { client, output, timeout: global.timeout, freshness: Freshness::default(), requests, dialer, ca_file })
     }
 
     /// Creates a plaintext session with control nodes on this machine.
@@ -105,7 +109,15 @@ impl Session {
     fn with_dialer(dialer: &Dialer, urls: &[String], output: Output, timeout: Duration) -> Result<Self, CliError> {
         let client = Rc::new(Client::new(dialer, urls)?);
         let requests = Rc::new(RequestIds::new(None));
-        Ok(Self { client, output, timeout, freshness: Freshness::default(), requests })
+        Ok(Self {
+            client,
+            output,
+            timeout,
+            freshness: Freshness::default(),
+            requests,
+            dialer: dialer.clone(),
+            ca_file: None,
+        })
     }
 
     /// Returns a copy of this session that allows stale reads if `freshness` does.

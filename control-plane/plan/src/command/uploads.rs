@@ -16,6 +16,11 @@ pub struct Uploads {
 }
 
 impl Uploads {
+    /// Creates an upload of encoded objects and parts.
+    pub fn new(contents: Vec<Bytes>, parts: Vec<Bytes>) -> Self {
+        Self { contents, parts }
+    }
+
     /// Splits the upload in two: first the encoded objects, then the lists that refer to them.
     pub fn split(self) -> [Self; 2] {
         [Self { contents: self.contents, parts: Vec::new() }, Self { contents: Vec::new(), parts: self.parts }]

@@ -122,16 +122,21 @@ impl Planner<'_> {
         self.leveled(&mut key)?;
         let mut made = None;
         if key.secret_access_key.is_none() && !is_management_only {
-            key.secret_access_key = before.and_then(|before| before.secret_access_key).or_else(|| {
+            key.secret_access_key = before.as_ref().and_then(|before| before.secret_access_key.clone()).or_else(|| {
                 made = Some(self.tools.secrets.generate_value());
                 made.clone()
             });
         }
         let warnings = checked(&key)?;
         let user = self.user_of(&key)?;
-        let unopened = self.tools.secrets.credentials(self.view)?.seal_access_key(&mut key);
+        let credentials = self.tools.secrets.credentials(self.view)?;
+        let unopened = credentials.seal_access_key(&mut key);
         if unopened.has_errors() {
             return Err(AdminError::faults(unopened.into_messages()));
+        }
+        // A management grant is bound to the ciphertext, which a rotation of the credential key would otherwise change.
+        if let Some(before) = before.filter(|before| credentials.secret_of(before) == credentials.secret_of(&key)) {
+            key.secret_access_key = before.secret_access_key;
         }
         let rows = vec![self.row(&key, vec![user], expected)?];
         let secret_access_key = made.or_else(|| key.secret_access_key.clone());

@@ -13,6 +13,7 @@ mod deploy;
 mod entry;
 mod history;
 mod key;
+mod key_update;
 mod node;
 mod operator;
 mod refcount;
@@ -178,6 +179,7 @@ fn stamp_of(command: &Command) -> StepResult<&Stamp> {
         Some(Kind::UseJoinToken(command)) => &command.stamp,
         Some(Kind::RenewCertificate(command)) => &command.stamp,
         Some(Kind::RotateKey(command)) => &command.stamp,
+        Some(Kind::UpdateKeys(command)) => &command.stamp,
         Some(Kind::Reseal(command)) => &command.stamp,
         Some(Kind::CreateOperator(command)) => &command.stamp,
         Some(Kind::ChangeOperator(command)) => &command.stamp,
@@ -229,6 +231,7 @@ fn execute<T: Tables + ?Sized>(run: &mut Transaction<'_, '_, T>, command: &Comma
         Some(Kind::PutNode(command)) => run.put_node(command.node.as_ref()),
         Some(Kind::RenewCertificate(command)) => run.renew_certificate(command),
         Some(Kind::RotateKey(command)) => run.rotate_key(command),
+        Some(Kind::UpdateKeys(command)) => run.update_keys(command),
         Some(Kind::Reseal(command)) => run.reseal(command),
         Some(Kind::PutJoinToken(command)) => run.put_join_token(command.token.as_ref()),
         Some(Kind::DeleteJoinToken(command)) => run.delete_join_token(&command.id),

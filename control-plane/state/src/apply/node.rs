@@ -25,7 +25,8 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
             return invalid(format!("expected a node of at most {NODE_BYTES_MAX} bytes"));
         }
         self.expect_not_removed(node)?;
-        let node = &Node { held: self.node(&id).is_some_and(|kept| kept.held), ..node.clone() };
+        let Node { held, ca_version, .. } = self.node(&id).unwrap_or_default();
+        let node = &Node { held, ca_version, ..node.clone() };
         // A node may announce stale certificate data. The stored expiry must cover every certificate issued to it.
         match self.stored(&id).map(|current| rows::decode::<Node>(current.document)) {
             Some(current) if current.certificate_expires_ms > node.certificate_expires_ms => {
@@ -36,7 +37,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         }
     }
 
-    fn write_node(&mut self, id: &RowId, node: &Node) -> StepResult {
+    pub(super) fn write_node(&mut self, id: &RowId, node: &Node) -> StepResult {
         // Two control nodes with one Raft id would vote as one.
         let unique = match node.raft_id {
             0 => Vec::new(),
@@ -78,8 +79,8 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         Ok(())
     }
 
-    /// Consumes a join token and registers the new node.
-    pub(super) fn use_join_token(&mut self, used: &UseJoinToken) -> StepResult {
+    /// Checks a presented join token, and returns its row.
+    fn valid_join_token(&self, used: &UseJoinToken) -> StepResult<(RowId, StoredRow)> {
         let id = named(Table::JoinToken, &used.id)?;
         let Some(current) = self.stored(&id) else { return not_found(&id) };
         let token: JoinToken = rows::decode(current.document.clone());
@@ -92,6 +93,22 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if used.node.as_ref().is_some_and(|node| node.role != token.role) {
             return reject_row(Code::Invalid, &id, "expected a node of the join token's role, found another");
         }
+        Ok((id, current))
+    }
+
+    /// Consumes a join token for an existing node. The proposer has verified that the caller holds that node's key.
+    pub(super) fn rejoin(&mut self, used: &UseJoinToken) -> StepResult {
+        let (id, current) = self.valid_join_token(used)?;
+        let node_id = used.node.as_ref().map_or("", |node| node.id.as_str());
+        self.expect_row(&named(Table::Node, node_id)?, None)?;
+        self.put_node(used.node.as_ref())?;
+        self.remove_row(&id, current);
+        Ok(())
+    }
+
+    /// Consumes a join token and registers the new node.
+    pub(super) fn use_join_token(&mut self, used: &UseJoinToken) -> StepResult {
+        let (id, current) = self.valid_join_token(used)?;
         // A token may only create a node, never take over an existing node's identity.
         if let Some(node) = &used.node {
             let node_id = named(Table::Node, &node.id)?;

@@ -76,6 +76,11 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if !reseal.sealed_lookup_key.is_empty() {
             cluster.sealed_lookup_key.clone_from(&reseal.sealed_lookup_key);
             cluster.sealed_ca_key.clone_from(&reseal.sealed_ca_key);
+            // These secrets cannot change while the cluster key is rotated, and are empty below feature level 3.
+            cluster.sealed_credential_keys.clone_from(&reseal.sealed_credential_keys);
+            if let Some(rotation) = &mut cluster.ca_rotation {
+                rotation.sealed_new_ca_key.clone_from(&reseal.sealed_new_ca_key);
+            }
             self.draft.put(keys::CLUSTER.to_vec(), cluster.encode_to_vec());
         }
         for row in &reseal.rows {

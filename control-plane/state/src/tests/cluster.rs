@@ -147,6 +147,7 @@ pub(super) fn stamped(mut kind: command::Kind, time_ms: u64, request: Option<Req
         command::Kind::Change(command) => command.stamp = stamp,
         command::Kind::UploadContent(command) => command.stamp = stamp,
         command::Kind::RaiseLevel(command) => command.stamp = stamp,
+        command::Kind::UpdateKeys(command) => command.stamp = stamp,
         command::Kind::ResetTime(command) => command.stamp = stamp,
         command::Kind::Trim(command) => command.stamp = stamp,
         command::Kind::FoundCluster(command) => command.stamp = stamp,

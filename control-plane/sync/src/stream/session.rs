@@ -4,13 +4,13 @@
 //! stream sends a digest and checks whether the data node was removed or the control nodes have changed. If this node loses the leader, it
 //! redirects a data node that already has a configuration.
 
+mod welcome;
+
 use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc};
 
 use prost::Message;
 use sluice_model::Revision;
-use sluice_proto::sync::{
-    Applied, Beat, Behind, Drain, FromControl, FromData, Test, Tested, Welcome, from_control, from_data,
-};
+use sluice_proto::sync::{Applied, Beat, Behind, Drain, FromControl, FromData, Test, Tested, from_control, from_data};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::{Instant, Interval, MissedTickBehavior, interval, sleep_until, timeout},
@@ -121,6 +121,7 @@ where
         beats,
         held,
         control_nodes: Arc::default(),
+        key_versions: welcome::KeyVersions::default(),
         in_flight: None,
         may_need_update: true,
         heard: now,
@@ -158,6 +159,7 @@ struct Session<'a, S: Source, I> {
     held: Option<Revision>,
     /// The list of control nodes that was last sent to the data node.
     control_nodes: Arc<ControlNodes>,
+    key_versions: welcome::KeyVersions,
     /// The revision that was sent but not yet acknowledged.
     in_flight: Option<Revision>,
     /// Whether the data node may need an update.
@@ -192,32 +194,6 @@ where
         loop {
             self.step().await?;
         }
-    }
-
-    async fn welcome(&mut self) -> Result<(), EndReason> {
-        let shared = self.shared;
-        let cluster = shared.fleet.inner.source.view().cluster();
-        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is not initialized yet"))?;
-        let open = async || shared.keys.open_lookup_key(&cluster.sealed_lookup_key);
-        let lookup_key = shared.lookup_key.get_or_try_init(open).await;
-        let lookup_key = lookup_key.map_err(|failure| Status::internal(failure.to_string()))?;
-        self.control_nodes = self.control_nodes_now();
-        let welcome = Welcome {
-            cluster_id: cluster.cluster_id,
-            generation: cluster.generation,
-            level: cluster.level,
-            lookup_key: lookup_key.to_vec().into(),
-            control_addresses: self.control_nodes.addresses.clone(),
-            internal_addresses: self.control_nodes.internal_addresses.clone(),
-            session_id: self.registered.session_id().to_owned(),
-            revoked_control_nodes: self.control_nodes.revoked.clone(),
-        };
-        self.send_message(from_control::Kind::Welcome(welcome)).await
-    }
-
-    fn control_nodes_now(&self) -> Arc<ControlNodes> {
-        let inner = &self.shared.fleet.inner;
-        self.shared.control_nodes.get(&inner.source, inner.timing.beat_every)
     }
 
     /// Sends any pending update, and then handles the next event.
@@ -265,6 +241,7 @@ where
                 Ok(())
             }
             NextUpdate::Delta(delta) => {
+                self.send_new_keys().await?;
                 for message in &delta.messages {
                     self.send(message.clone()).await?;
                 }
@@ -290,6 +267,7 @@ where
         let permit = self.with_heartbeats(shared.snapshots.acquire()).await?;
         let permit = permit.map_err(|_| Status::unavailable("this control node is shutting down; try another"))?;
         let mut reading = snapshot::read(&shared.fleet.inner.source, self.copy.take()).await;
+        self.send_new_keys().await?;
         let sent = timeout(shared.fleet.inner.timing.snapshot_max, self.send_all(&mut reading.messages)).await;
         drop(permit);
         let bytes = sent.unwrap_or_else(|_| {
@@ -355,12 +333,13 @@ where
     }
 
     /// Sends a test invocation to the data node.
-    async fn test(&mut self, test: Test, reply: oneshot::Sender<Tested>) -> Result<(), EndReason> {
+    async fn test(&mut self, mut test: Test, reply: oneshot::Sender<Tested>) -> Result<(), EndReason> {
         // Discard cancelled tests, so that no backend is called after the caller has given up.
         self.asked.retain(|_, reply| !reply.is_closed());
         if reply.is_closed() {
             return Ok(());
         }
+        self.add_keys_to(&mut test)?;
         self.tests_sent += 1;
         let number = self.tests_sent;
         self.asked.insert(number, reply);
@@ -427,10 +406,7 @@ where
             let digest = view.digest().to_bytes().to_vec().into();
             Beat { revision: Some(view.revision().into()), digest, ..Beat::default() }
         };
-        // Without updates, the data node would be stranded once all control nodes on its list were replaced.
-        if self.control_nodes_now() != self.control_nodes {
-            self.welcome().await?;
-        }
+        self.refresh_welcome().await?;
         self.send_message(from_control::Kind::Beat(beat)).await
     }
 

@@ -18,7 +18,12 @@ struct Node {
 
 impl Node {
     fn base(&self) -> BaseCopy {
-        let facts = ClusterMetadata { cluster_id: "cluster".into(), lookup_key: [1; 32], control_addresses: vec![] };
+        let facts = ClusterMetadata {
+            cluster_id: "cluster".into(),
+            lookup_key: [1; 32],
+            credential_keys: vec![],
+            control_addresses: vec![],
+        };
         BaseCopy::of(facts, Revision::new("g", self.number), &self.rows)
     }
 

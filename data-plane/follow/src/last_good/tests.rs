@@ -13,6 +13,7 @@ fn facts() -> ClusterMetadata {
     ClusterMetadata {
         cluster_id: CLUSTER.into(),
         lookup_key: [9; 32],
+        credential_keys: vec![7; 64],
         control_addresses: vec!["127.0.0.1:7100".into()],
     }
 }

@@ -80,7 +80,7 @@ impl Port {
 
     /// Registers a node as joined.
     fn join(&self, id: &str, role: &str, raft_id: u64) {
-        let node = Node { id: id.into(), role: role.into(), raft_id, ..Node::default() };
+        let node = Node { id: id.into(), role: role.into(), raft_id, level: sluice_model::LEVEL, ..Node::default() };
         let stamp = Stamp { actor: "test".into(), ..Stamp::default() };
         let put = PutNode { stamp: Some(stamp), node: Some(node) };
         self.admin.replica.apply(&Command { kind: Some(command::Kind::PutNode(put)) });

@@ -83,6 +83,7 @@ pub(super) fn header_of(view: &StateView, time_ms: u64) -> Result<BackupHeader, 
         level: cluster.level,
         time_ms,
         sealed_lookup_key: cluster.sealed_lookup_key,
+        sealed_credential_keys: cluster.sealed_credential_keys,
         version: env!("CARGO_PKG_VERSION").to_owned(),
     })
 }

@@ -1,10 +1,10 @@
 //! Re-encrypts the secrets of restored rows with this cluster's key.
 //!
 //! Every value is decrypted before anything changes. A row that already matches the current cluster key and lookup key is
-//! left byte for byte. Backend credentials are never re-encrypted, because a backup includes their key.
+//! left byte for byte. Backend credentials are not re-encrypted here, because a backup includes their keys.
 
 use prost::Message as _;
-use sluice_identity::{Keyring, sealing_key};
+use sluice_identity::{Keyring, Secret, sealing_key};
 use sluice_model::{CredentialKey, credential};
 use sluice_plan::{
     error::{AdminError, Reason},
@@ -15,7 +15,7 @@ use sluice_proto::{
     raft::{BackupHeader, BackupRow, ClusterRow, KeyFields, StoredRow, Table},
 };
 
-use crate::node::secrets::ClusterSecrets;
+use crate::node::secrets::{ClusterSecrets, unavailable};
 
 /// Error hint for a missing cluster key.
 const HINT: &str = "pass the matching encryption key with --cluster-key-file: the file cluster.key in the --data-dir \
@@ -39,8 +39,9 @@ pub(super) struct Resealer {
 struct Foreign {
     credentials: CredentialKey,
     lookup_key: [u8; 32],
-    /// The lookup key of the cluster being restored into.
-    own_lookup_key: [u8; 32],
+    rotated: Secret<Vec<u8>>,
+    /// The key of the cluster being restored into.
+    target: CredentialKey,
 }
 
 impl Resealer {
@@ -65,15 +66,19 @@ impl Resealer {
         };
         let given = given.map(|keys| ClusterSecrets::new(Keyring::of(keys)));
         let sealed = &header.sealed_lookup_key;
-        let lookup_key_by = |secrets: &ClusterSecrets| secrets.keys().open_lookup_key(sealed).ok();
-        let Some(found) = lookup_key_by(ours).or_else(|| given.as_ref().and_then(lookup_key_by)) else {
+        let open_keys = |secrets: &ClusterSecrets| {
+            let rotated = secrets.keys().open_credential_keys(&header.sealed_credential_keys).ok()?;
+            Some((secrets.keys().open_lookup_key(sealed).ok()?, rotated))
+        };
+        let Some((found, rotated)) = open_keys(ours).or_else(|| given.as_ref().and_then(open_keys)) else {
             let whose = whose(header, ours, cluster);
             let problem =
                 if given.is_none() { "which this cluster does not have" } else { "and the given key does not match" };
             return Err(refusal(format!("{whose}, {problem}")));
         };
-        let credentials = CredentialKey::of(&found, None);
-        let foreign = (found != own).then_some(Foreign { credentials, lookup_key: found, own_lookup_key: own });
+        let credentials = CredentialKey::with_rotations(&found, rotated.expose(), None);
+        let target = ours.keys().credential_key(cluster, None).map_err(unavailable)?;
+        let foreign = (found != own).then_some(Foreign { credentials, lookup_key: found, rotated, target });
         Ok(Self { ours: ours.clone(), given, lookup_key, sealing, foreign, resealed: 0 })
     }
 
@@ -86,7 +91,11 @@ impl Resealer {
             (Table::ApiKey, _) => self.api_key(row).map(Some),
             (Table::Setting, Some(foreign)) if row.key == credential::KEY_ROW => {
                 let stored = StoredRow::decode(row.row).unwrap_or_default();
-                foreign.credentials = CredentialKey::of(&foreign.lookup_key, Some(&stored.document));
+                foreign.credentials = CredentialKey::with_rotations(
+                    &foreign.lookup_key,
+                    foreign.rotated.expose(),
+                    Some(&stored.document),
+                );
                 Ok(None)
             }
             _ => Ok(Some(row)),
@@ -95,8 +104,8 @@ impl Resealer {
 
     /// Returns the final row for another cluster's backup, which lets this cluster decrypt its credentials.
     pub(super) fn last(&self) -> Option<BackupRow> {
-        let Foreign { credentials, own_lookup_key, .. } = self.foreign.as_ref()?;
-        let stored = StoredRow { document: credentials.to_row(own_lookup_key).into(), ..StoredRow::default() };
+        let Foreign { credentials, target, .. } = self.foreign.as_ref()?;
+        let stored = StoredRow { document: credentials.to_row_under(target).into(), ..StoredRow::default() };
         let key = credential::KEY_ROW.as_bytes().into();
         Some(BackupRow { table: Table::Setting.into(), key, row: stored.encode_to_vec().into() })
     }

@@ -3,6 +3,7 @@
 //! A token admits one node. A retry with the same request ID, token and key returns the same node with a new certificate,
 //! at any later time. Nothing is signed for an invalid token. Raft promotes a control node when it has caught up.
 
+mod rejoin;
 #[cfg(test)]
 mod tests;
 
@@ -45,7 +46,7 @@ pub(super) async fn join<R: Replica>(
         .clone()
         .ok_or_else(|| AdminError::invalid("node", "the join request does not describe the joining node", ""))?;
     // A node that chose its own ID could impersonate another.
-    if !wanted.id.is_empty() {
+    if !wanted.id.is_empty() && message.previous_certificate.is_empty() {
         let text = format!("a joining node must not have an ID, found `{}`", wanted.id);
         return Err(AdminError::invalid("node.id", text, "omit the ID; the cluster assigns it"));
     }
@@ -62,6 +63,9 @@ pub(super) async fn join<R: Replica>(
             cluster.level, wanted.level
         );
         return Err(AdminError::new(Reason::Level, message));
+    }
+    if !message.previous_certificate.is_empty() {
+        return Box::pin(rejoin::rejoin(admin, call, cluster, &message, wanted)).await;
     }
     for _ in 0..RAFT_ID_TRIES {
         let mut node = new_node(admin, &wanted, role, &request_id);

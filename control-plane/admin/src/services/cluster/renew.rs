@@ -17,7 +17,7 @@ use crate::{
     access::call::Call,
     node::replica::Replica,
     proposal::{propose::here, view::barrier},
-    services::{admin::Admin, cluster::advertised},
+    services::{admin::Admin, cluster::advertised, key_rotation::authority},
 };
 
 /// Renews the calling node's certificate.
@@ -40,6 +40,10 @@ pub(super) async fn renew<R: Replica>(
     if cluster.plaintext {
         return Err(AdminError::invalid("csrPem", "this cluster does not use certificates (it runs without TLS)", ""));
     }
+    if message.confirmed_ca_version > 0 {
+        authority::confirm(admin, &cluster, &node, message.confirmed_ca_version, call.deadline).await?;
+        return Ok(RenewReply::default());
+    }
     let signed = sign(admin, &cluster, &message.csr_pem, &node)?;
     note(admin, call, node_id, &signed).await?;
     info!(node_id, serial = signed.serial, "certificate signed");
@@ -58,7 +62,7 @@ pub(super) fn sign<R: Replica>(
         .ok_or_else(|| AdminError::invalid("node.role", "the node role must be control or data", ""))?;
     let hosts = advertised::hosts(node, role)?;
     let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
-    let authority = admin.secrets.authority(cluster)?;
+    let authority = admin.secrets.node_authority(cluster)?;
     let names = NodeNames { role, node_id: &node.id, hosts: &hosts };
     let [from, now] =
         [admin.replica.settled_ms(), admin.replica.clock_ms()].map(|ms| UNIX_EPOCH + Duration::from_millis(ms));
@@ -101,7 +105,7 @@ mod tests {
         let mut request = Request::new(());
         request.extensions_mut().insert(Peer::node("c1", NodeRole::Data, "d1"));
         let csr_pem = certificate_request().unwrap().1;
-        renew(admin, &Call::from_request(&request), RenewRequest { csr_pem }).await
+        renew(admin, &Call::from_request(&request), RenewRequest { csr_pem, ..RenewRequest::default() }).await
     }
 
     #[tokio::test]

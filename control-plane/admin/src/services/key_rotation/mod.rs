@@ -1,4 +1,4 @@
-//! Rotates the cluster key.
+//! Rotates the cluster key. `credentials` rotates the credential key, and `authority` the CA.
 //!
 //! The leader generates a key and has a majority of the voters store it, over the peer port. A command then makes it the
 //! sealing key. Other control nodes fetch it (`keyring`), and the leader re-encrypts the secrets in batches (`steps`).
@@ -7,7 +7,12 @@
 //! A majority can decrypt every secret at all times. Any leader completes a rotation that has started. A retry of one
 //! that has not started uses the same key. The CA's key and the lookup key are re-encrypted, not replaced.
 
+pub(crate) mod authority;
+mod credentials;
 mod keyring;
+mod reseal;
+mod secret_list;
+mod service;
 mod steps;
 
 use std::{
@@ -24,7 +29,7 @@ use sluice_proto::{
 use sluice_raft::ProposeError;
 use tracing::{info, warn};
 
-pub(crate) use self::keyring::keep;
+pub(crate) use self::{keyring::keep, service::update_keys};
 use sluice_plan::error::{AdminError, Reason};
 
 use crate::{
@@ -63,6 +68,11 @@ impl Progress {
 
 /// Syncs this node's keyring and, on the leader, advances rotations. Runs until dropped.
 pub(crate) async fn run<R: Replica>(admin: Admin<R>) {
+    let (credentials, authority) = (Box::pin(credentials::run(admin.clone())), Box::pin(authority::run(admin.clone())));
+    tokio::join!(Box::pin(maintain_cluster_key(admin)), credentials, authority);
+}
+
+async fn maintain_cluster_key<R: Replica>(admin: Admin<R>) {
     let mut rotating = steps::Rotating::default();
     loop {
         let turn = async {

@@ -7,12 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use prost::Message as _;
-use sluice_identity::{reseal_cluster, sealing_key};
-use sluice_plan::{
-    StateView,
-    error::{AdminError, Reason},
-    secrets::Secrets as _,
-};
+use sluice_identity::sealing_key;
+use sluice_plan::{StateView, error::AdminError, secrets::Secrets as _};
 use sluice_proto::{
     model::ApiKey,
     raft::{ClusterRow, Command, Reseal, ResealedRow, Stamp, Table, command, rotate_key::Step},
@@ -24,7 +20,7 @@ use crate::{
     node::{
         blocking::run_blocking,
         replica::{Leader, Replica},
-        secrets::ClusterSecrets,
+        secrets::{ClusterSecrets, unavailable},
     },
     proposal::{propose::here, view::barrier},
     services::admin::Admin,
@@ -35,7 +31,7 @@ const ROWS: usize = 1_000;
 /// Document bytes at which a batch ends: half the size limit of a log entry.
 const BYTES: usize = sluice_model::limits::ENTRY_BYTES_MAX / 2;
 /// Timeout for one rotation step.
-const TURN: Duration = Duration::from_secs(30);
+pub(super) const TURN: Duration = Duration::from_secs(30);
 
 /// The outcome of a rotation step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -195,10 +191,7 @@ async fn reseal_own_row<R: Replica>(admin: &Admin<R>, sealing: &str, deadline: I
     if sealing_key(&cluster.sealed_lookup_key) == sealing {
         return Ok(());
     }
-    let resealed = reseal_cluster(admin.secrets.keys(), sealing, &cluster.sealed_ca_key, &cluster.sealed_lookup_key);
-    let (sealed_ca_key, sealed_lookup_key) =
-        resealed.map_err(|failure| AdminError::new(Reason::Unavailable, failure.to_string()))?;
-    let reseal = Reseal { key_id: sealing.to_owned(), sealed_ca_key, sealed_lookup_key, ..Reseal::default() };
+    let reseal = admin.secrets.keys().reseal_cluster_row(sealing, &cluster).map_err(unavailable)?;
     put(admin, reseal, deadline).await
 }
 
@@ -209,7 +202,7 @@ async fn put<R: Replica>(admin: &Admin<R>, reseal: Reseal, deadline: Instant) ->
 }
 
 /// Returns the actor and timestamp for a background command from this node.
-fn stamp<R: Replica>(admin: &Admin<R>) -> Stamp {
+pub(super) fn stamp<R: Replica>(admin: &Admin<R>) -> Stamp {
     let actor = format!("node:{}", admin.about.node_id);
     Stamp { actor, time_ms: admin.replica.now_ms(), ..Stamp::default() }
 }

@@ -5,6 +5,8 @@ mod backup_schedule;
 mod problems;
 mod reset_time;
 mod restore;
+mod rotate_ca;
+mod rotate_credentials;
 mod rotate_key;
 
 use std::time::Duration;
@@ -62,16 +64,25 @@ pub(crate) enum Command {
     /// List what is wrong in the cluster now, with a remedy for each problem. Exits with status 1 if there is any
     #[command(after_help = "Example:\n  sluice cluster problems")]
     Problems,
-    /// Replace the cluster key, which encrypts stored secrets
+    /// Replace the cluster key, which encrypts stored secrets, or the credential key
     ///
     /// All secrets are re-encrypted; the values of API keys do not change. Once started, a rotation continues in the
-    /// background, even if another control node becomes the leader. Run the command again to wait for it to finish.
-    #[command(after_help = "Example:\n  sluice cluster rotate-key")]
+    /// background, even if another control node becomes the leader. Run the command again to wait for a rotation of the
+    /// cluster key.
+    #[command(after_help = "Example:\n  sluice cluster rotate-key\n  sluice cluster rotate-key --credentials")]
     RotateKey {
+        /// Replace the credential key, which data nodes also hold, and list the secrets that the old key could decrypt.
+        /// Remove a stolen node first. Sessions of IAM roles end
+        #[arg(long)]
+        credentials: bool,
         /// How long to wait for the rotation to finish
         #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "TIME")]
         wait_timeout: Duration,
     },
+    RotateCa(rotate_ca::RotateCa),
+    /// Print the CA certificates that clients of the cluster should trust. With -o json, also show the progress of a rotation
+    #[command(after_help = "Example:\n  sluice cluster ca > new-ca.pem")]
+    Ca,
     /// Let a control node vote in leader elections and on changes again, after `sluice cluster demote`
     #[command(after_help = "Example:\n  sluice cluster promote 10.0.0.3:7101")]
     Promote {
@@ -147,7 +158,10 @@ impl Command {
         let result = match self {
             Self::Problems => return problems::run(session).await,
             Self::Status { freshness, digest } => status(&session.reading(freshness), digest).await,
-            Self::RotateKey { wait_timeout } => rotate_key::run(session, wait_timeout).await,
+            Self::RotateCa(rotate) => rotate.run(session).await,
+            Self::Ca => rotate_ca::show(session).await,
+            Self::RotateKey { credentials: true, wait_timeout } => rotate_credentials::run(session, wait_timeout).await,
+            Self::RotateKey { credentials: false, wait_timeout } => rotate_key::run(session, wait_timeout).await,
             Self::ResetTime { consent } => reset_time::run(session, consent).await,
             Self::Backup(backup) => backup.run(session).await,
             Self::BackupSchedule(schedule) => schedule.run(session).await,

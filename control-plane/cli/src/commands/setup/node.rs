@@ -121,10 +121,19 @@ impl<'a> Node<'a> {
         let drop_in = self.create_functions_drop_in(output)?;
         output.note(&format!("waiting for {} to become ready", self.service.name));
         let started = SystemTime::now();
-        let result = match self.start_service(if self.identity.is_some() { Admission::Member } else { admission }) {
+        let rejoins = |identity: &Identity| matches!(admission, Admission::Token(token) if identity.should_rejoin(&self.data_directory, token));
+        let is_member = self.identity.as_ref().is_some_and(|identity| !rejoins(identity));
+        let result = match self.start_service(if is_member { Admission::Member } else { admission }) {
             Ok(()) => self.wait_until_ready(started).await,
             Err(error) => Err(error),
         };
+        // A data node that cannot rejoin is still ready, because it serves its saved configuration.
+        if self.identity.is_some() && result.is_ok() && self.read_identity()?.as_ref().is_some_and(rejoins) {
+            return Err(CliError::failed(format!(
+                "the data node could not rejoin; see `journalctl -u {}`",
+                self.service.name
+            )));
+        }
         if result.is_err() && matches!(self.read_identity(), Ok(None)) {
             // The first error is the one to report.
             drop(self.service.systemctl(&["disable", "--now"]));

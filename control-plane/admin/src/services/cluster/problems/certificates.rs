@@ -19,7 +19,7 @@ const RENEWAL_OVERDUE_SECONDS: i64 = 3_600;
 
 pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
     let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()).unwrap_or(i64::MAX);
-    let mut problems = Vec::new();
+    let mut problems = crate::services::key_rotation::authority::problems(view);
     let mut report = |table: Table, id: &str, found: Vec<Diagnostic>| {
         for mut problem in found {
             // An unused object makes no request fail.

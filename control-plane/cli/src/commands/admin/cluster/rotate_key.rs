@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// How often the rotation's progress is polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(session: &Session, wait: Duration) -> Result<(), CliError> {
     let give_up = Instant::now() + wait;
