@@ -8,6 +8,7 @@ use std::{collections::HashMap, time::Duration};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use serde_json::json;
+use sluice_http_client::egress;
 use sluice_model::{CredentialKey, check::alarm::signing_key, credential::KEY_ROW, ids::id_from_name, level::leveled};
 use sluice_proto::{
     model::{Portal, PortalSubscription, UsagePlan},
@@ -64,7 +65,10 @@ impl Webhooks {
     /// Returns `key` and the earliest time of its next delivery. The backoff equals the event's age, so it doubles.
     async fn send_oldest_event<R: Replica>(&self, replica: &R, key: Key, stamp: &impl Fn() -> Stamp) -> (Key, Instant) {
         let now_ms = stamp().time_ms;
-        let delivery = self.delivery(&replica.view(), &key, now_ms);
+        let (delivery, network) = {
+            let view = replica.view();
+            (self.delivery(&view, &key, now_ms), view.network_policy(Table::Portal, &key[0]))
+        };
         let Some(Delivery { url, signed, event_ms }) = delivery else { return (key, Instant::now()) };
         let age_ms = now_ms.saturating_sub(event_ms);
         let result = match &signed {
@@ -72,7 +76,7 @@ impl Webhooks {
                 warn!(portal = key[0], subscription = key[1], "portal webhook dropped after a day");
                 Ok(())
             }
-            Some(signed) => self.client.post(&url, signed).await,
+            Some(signed) => egress::restrict(network, self.client.post(&url, signed)).await,
             None => Err("cannot decrypt the portal's signing secret; set it again".to_owned()),
         };
         if let Err(error) = result {

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use std::sync::Arc;
+
 use prost::Message as _;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use sluice_http_client::egress;
 use sluice_identity::Sealer;
+use sluice_model::network::NetworkPolicy;
 use sluice_model::portal::{BaseUrl, SESSION_MINUTES_DEFAULT, visibility::audience};
 use sluice_oidc::{Attempt, Client, Identity, OidcError};
 use sluice_plan::{
@@ -16,6 +20,7 @@ use sluice_plan::{
 use sluice_proto::{
     model::{Portal, PortalSignIn},
     portal::{BeginSignInReply, BeginSignInRequest, FinishSignInReply, FinishSignInRequest},
+    raft::Table,
 };
 use tracing::{info, warn};
 
@@ -47,12 +52,15 @@ struct Session {
 pub(super) struct SignInPortal {
     pub(super) portal: Portal,
     settings: PortalSignIn,
+    network: Option<Arc<NetworkPolicy>>,
 }
 
 impl SignInPortal {
     pub(super) fn read(view: &StateView, name: &str) -> Result<Self, AdminError> {
         let found = read::by_id::<Portal>(view, name);
-        let found = found.and_then(|portal| Some(Self { settings: portal.sign_in.clone()?, portal }));
+        let found = found.and_then(|portal| {
+            Some(Self { settings: portal.sign_in.clone()?, portal, network: view.network_policy(Table::Portal, name) })
+        });
         found.ok_or_else(|| AdminError::new(Reason::Denied, "this portal has no sign-in"))
     }
 
@@ -136,7 +144,8 @@ pub(super) async fn begin<R: Replica>(
         return Err(AdminError::new(Reason::Denied, format!("sign in at https://{}", site.portal.domain_name)));
     }
     let (client, redirect_uri) = (site.client(admin)?, format!("{origin}/auth/callback"));
-    let begun = admin.portals.relying_party().begin(&client, &redirect_uri).await;
+    let begun =
+        egress::restrict(site.network.clone(), admin.portals.relying_party().begin(&client, &redirect_uri)).await;
     let (authorization_url, attempt) = begun.map_err(|error| site.failed(&error))?;
     let sealed_attempt = site.seal(admin, ATTEMPT, &PendingSignIn { attempt, return_path: request.return_path })?;
     Ok(BeginSignInReply { authorization_url, sealed_attempt })
@@ -150,7 +159,8 @@ pub(super) async fn finish<R: Replica>(
     let pending = site.open::<PendingSignIn>(&admin.secrets, ATTEMPT, &request.sealed_attempt);
     let pending = pending.ok_or_else(|| AdminError::new(Reason::Denied, OidcError::Attempt.to_string()))?;
     let client = site.client(admin)?;
-    let identity = admin.portals.relying_party().finish_with_profile(&client, &pending.attempt, &request.query).await;
+    let identity = admin.portals.relying_party().finish_with_profile(&client, &pending.attempt, &request.query);
+    let identity = egress::restrict(site.network.clone(), identity).await;
     let identity = identity.map_err(|error| site.failed(&error))?;
     let is_admitted = site.admits(&identity);
     let shortened = |claim: Option<String>| claim.map(|text| printable(&text, CLAIM_CHARS_MAX));
