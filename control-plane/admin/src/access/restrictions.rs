@@ -11,8 +11,8 @@ use sluice_proto::{model::Team, raft};
 
 /// The role of an operator that can only create backups. It is not an [`OperatorRole`], because those form a hierarchy.
 pub(crate) const BACKUP_ROLE: &str = "backup";
-/// The only method that the `backup` role may call.
-pub(crate) const BACKUP_METHOD: &str = "/sluice.admin.v1.Backups/Create";
+/// The methods that the `backup` role may call. Every client needs the public CA certificates during a rotation.
+pub(crate) const BACKUP_METHODS: [&str; 2] = ["/sluice.admin.v1.Backups/Create", "/sluice.admin.v1.Rotations/GetCa"];
 
 /// The admin methods that team members may call, by service. Each must limit what it reads and writes to the caller's team.
 const MEMBER_METHODS: &[(&str, &[&str])] = &[
@@ -33,6 +33,7 @@ const MEMBER_METHODS: &[(&str, &[&str])] = &[
     ("Metrics", &["Get"]),
     ("Operators", &["List"]),
     ("Problems", &["List"]),
+    ("Rotations", &["GetCa"]),
     ("Stacks", &["Delete", "FindOwner", "Get", "List", "ListEvents"]),
     ("Stages", &["GenerateSdk", "Review"]),
     ("Teams", &["ListObjects"]),

@@ -34,7 +34,7 @@ use crate::{
         iam::{IamPrincipal, unauthenticated},
         operators::restrict,
         principal::Principal,
-        restrictions::{BACKUP_METHOD, BACKUP_ROLE, Restriction, is_open_to_members, require_team},
+        restrictions::{BACKUP_METHODS, BACKUP_ROLE, Restriction, is_open_to_members, require_team},
     },
     node::replica::Replica,
     services::admin::Admin,
@@ -176,7 +176,7 @@ pub(super) fn allow_method(view: &StateView, principal: &Principal, path: &str) 
     }
     match principal {
         Principal::Peer(_) if principal.is_backup_only() => {
-            roles::find(path).filter(|_| path == BACKUP_METHOD).ok_or_else(|| {
+            roles::find(path).filter(|_| BACKUP_METHODS.contains(&path)).ok_or_else(|| {
                 Status::permission_denied(format!(
                     "the caller has the role {BACKUP_ROLE}, which allows only `sluice cluster backup`"
                 ))
