@@ -37,8 +37,9 @@ pub(crate) fn request_for(principal: &Principal) -> ForwardRequest {
     let request = ForwardRequest { actor, role, team, ..ForwardRequest::default() };
     match principal {
         Principal::Peer(peer) => {
-// The leader derives the `backup` role from the stored operator.
-with_credential(ForwardRequest { role: peer.role.as_str().to_owned(), ..request }, &peer.shown) },
+            // The leader derives the `backup` role from the stored operator.
+            with_credential(ForwardRequest { role: peer.role.as_str().to_owned(), ..request }, &peer.shown)
+        }
         Principal::Iam(principal) => ForwardRequest { iam_caller: Some(principal.caller.clone()), ..request },
     }
 }
