@@ -40,7 +40,7 @@ use crate::{
     access::call::Call,
     node::{blocking::run_blocking, replica::Replica},
     proposal::{
-        commit::{Done, How, Intent, Place, Weight, commit},
+        commit::{Done, How, Intent, Place, Weight, commit_documents},
         view::{barrier, fresh_view},
     },
     services::{
@@ -156,7 +156,7 @@ pub(super) async fn import<R: Replica>(
         // Drop the progress message if the channel is full; the next one supersedes it.
         move |done: usize, total: usize| drop(replies.try_send(Ok(progress("uploaded", done as u64, total as u64))))
     };
-    let done = commit(&admin.replica, call, request, how, plan, &uploaded).await?;
+    let done = commit_documents(&admin.replica, Some(admin.tools.clone()), call, request, how, plan, &uploaded).await?;
     let result = match done {
         Done::Committed(Told { result }, committed) => {
             ImportResult { revision: Some(admin.revision(committed.number)), ..result }
@@ -166,7 +166,7 @@ pub(super) async fn import<R: Replica>(
         }
         Done::Replayed(committed) => {
             barrier(&admin.replica, call.deadline).await?;
-            let contents = Contents::load(&admin.replica.view(), &parsed.api_id).unwrap_or_default();
+            let contents = Contents::load(&admin.replica.team_view(call.team()), &parsed.api_id).unwrap_or_default();
             let revision = Some(admin.revision(committed.number));
             ImportResult { revision, ..result_of(&contents, parsed.warnings.clone()) }
         }
