@@ -6,7 +6,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { build } from "esbuild";
 
-const LICENSES = `Preact (MIT)\n\n${readFileSync("node_modules/preact/LICENSE", "utf8")}
+const LICENSE_FILES = ["preact/LICENSE", "markdown-it/LICENSE", "entities/LICENSE", "linkify-it/LICENSE", "mdurl/LICENSE", "punycode.js/LICENSE-MIT.txt", "uc.micro/LICENSE.txt"];
+const LICENSES = `${LICENSE_FILES.map((file) => `${path.dirname(file)}\n\n${readFileSync(`node_modules/${file}`, "utf8")}`).join("\n")}
 Protobuf-ES (Apache-2.0 AND BSD-3-Clause), Copyright Buf Technologies, Inc. and Google Inc.
 https://github.com/bufbuild/protobuf-es/blob/main/LICENSE\n`;
 

@@ -1,13 +1,17 @@
 import { render } from "preact";
-import { useCallback, useState } from "preact/hooks";
+import { useCallback, useLayoutEffect, useState } from "preact/hooks";
 import type { Catalog } from "@gen/portal/v1/portal_pb";
 import "../../../../common/web/design/tokens.css";
 import "./style.css";
+import "./reference.css";
+import { applyBranding, Logo } from "./branding";
 import { getAccount, getCatalog, messageOf, signInUrl, signOut } from "./client";
+import { Prose } from "./markdown";
 import { ApiView } from "./reference/api";
-import { apiPath, Link, useLocation } from "./router";
+import { apiPath, guidePath, Link, useLocation } from "./router";
 import { PortalContext, useLoaded, usePortal } from "./state";
 import { AccountView } from "./views/account";
+import { GuideView } from "./views/guide";
 import { HomeView, NotFoundView, SignInFailedView } from "./views/home";
 import { PlansView } from "./views/plans";
 import { Loading, Problem } from "./widgets";
@@ -22,6 +26,7 @@ function App() {
 
 function Portal({ catalog }: { catalog: Catalog }) {
   const url = useLocation();
+  useLayoutEffect(() => applyBranding(catalog), [catalog]);
   const account = useLoaded(useCallback(async () => (catalog.hasSignIn ? getAccount() : null), [catalog]));
   return (
     <PortalContext.Provider value={{ catalog, account, keyValues }}>
@@ -30,6 +35,7 @@ function Portal({ catalog }: { catalog: Catalog }) {
       </a>
       <Header path={url.pathname} />
       <View url={url} />
+      {catalog.footer && <footer><Prose text={catalog.footer} /></footer>}
     </PortalContext.Provider>
   );
 }
@@ -40,12 +46,18 @@ function Header({ path }: { path: string }) {
   return (
     <header class="top">
       <Link to="/" class="brand">
+        <Logo catalog={catalog} />
         {catalog.title}
       </Link>
       <nav aria-label="Portal">
         <Link to="/" current={path === "/" || path.startsWith("/apis/")}>
           APIs
         </Link>
+        {catalog.guides[0] && (
+          <Link to={guidePath(catalog.guides[0])} current={path.startsWith("/guides/")}>
+            Guides
+          </Link>
+        )}
         {catalog.plans.length > 0 && (
           <Link to="/plans" current={path === "/plans"}>
             Plans
@@ -56,6 +68,7 @@ function Header({ path }: { path: string }) {
             My keys
           </Link>
         )}
+        {catalog.links.map((link) => <a href={link.url}>{link.label}</a>)}
       </nav>
       <div class="user">
         <Problem message={error} />
@@ -75,7 +88,9 @@ function View({ url }: { url: URL }) {
   const { catalog } = usePortal();
   const path = url.pathname.replace("%24", "$");
   const api = catalog.apis.find((candidate) => apiPath(candidate) === path);
-  if (api) return <ApiView key={path} api={api} operationKey={url.searchParams.get("operation")} />;
+  if (api) return <ApiView key={path} api={api} query={url.searchParams} />;
+  const guide = catalog.guides.find((candidate) => guidePath(candidate) === path);
+  if (guide) return <GuideView key={path} guide={guide} />;
   const views = new Map([
     ["/", HomeView],
     ["/plans", PlansView],

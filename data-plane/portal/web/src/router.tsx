@@ -1,7 +1,7 @@
 // Navigation without page loads. Every view has a URL.
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { CatalogApi } from "@gen/portal/v1/portal_pb";
+import type { CatalogApi, CatalogGuide } from "@gen/portal/v1/portal_pb";
 
 export function navigate(url: string) {
   history.pushState(null, "", url);
@@ -21,6 +21,10 @@ export function useLocation(): URL {
 
 export function apiPath(api: CatalogApi): string {
   return `/apis/${api.apiId}/${api.stage}`;
+}
+
+export function guidePath(guide: CatalogGuide): string {
+  return `/guides/${guide.slug}`;
 }
 
 export function Link(props: { to: string; class?: string; current?: boolean; children: ComponentChildren }) {

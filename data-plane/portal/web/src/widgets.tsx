@@ -18,10 +18,33 @@ export function Heading({ children }: { children: string }) {
   );
 }
 
-/** A description, with its line breaks and `code spans`. */
-export function Prose({ text }: { text: string | undefined }) {
-  if (typeof text !== "string" || !text) return null;
-  return <p class="prose">{text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 ? <code>{part}</code> : part))}</p>;
+/** Navigation beside the content. On a phone it is a drawer, which closes when a link is chosen. */
+export function Sidebar({ label, children }: { label: string; children: ComponentChildren }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <div class={`sidebar ${isOpen ? "open" : ""}`} onKeyDown={(event) => event.key === "Escape" && setOpen(false)}>
+      <button class="drawer-toggle" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>{label}</button>
+      <nav aria-label={label} onClick={(event) => (event.target as Element).closest("a") && setOpen(false)}>{children}</nav>
+    </div>
+  );
+}
+
+export function Choice({ label, options, value, onChange }: { label: string; options: string[]; value: string; onChange: (value: string) => void }) {
+  return (
+    <div class="choice" role="group" aria-label={label}>
+      {options.map((option) => <button key={option} type="button" aria-pressed={option === value} onClick={() => onChange(option)}>{option}</button>)}
+    </div>
+  );
+}
+
+/** Links only to web addresses, because documentation may contain any URL. */
+export function ExternalLink({ url, label }: { url: string | undefined; label?: string }) {
+  return url && /^https?:\/\//i.test(url) ? <a href={url}>{label ?? url}</a> : <>{label ?? url}</>;
+}
+
+/** A path that wraps at its slashes. */
+export function PathText({ path }: { path: string }) {
+  return <>{path.split(/(?=\/)/).map((segment) => <span class="segment">{segment}</span>)}</>;
 }
 
 export type Tone = "neutral" | "success" | "warning" | "danger";
@@ -79,16 +102,23 @@ export function CopyField({ text, label }: { text: string; label: string }) {
   );
 }
 
-export function CodeBlock({ text, label }: { text: string; label: string }) {
-  return (
-    <pre class="code" tabIndex={0} role="group" aria-label={label}>
-      {text}
-    </pre>
-  );
+const LITERAL = /("(?:[^"\\\n]|\\.)*":?|'[^'\n]*'|(?<![\w./-])(?:-?\d+(?:\.\d+)?|true|false|null)(?=,|$))/m;
+const HIGHLIGHTED_CHARS_MAX = 50_000;
+
+/** Colours the keys, strings and other literals that JSON and most languages share. */
+function highlight(text: string): ComponentChildren {
+  if (text.length > HIGHLIGHTED_CHARS_MAX) return text;
+  const kind = (part: string) => (part.endsWith(":") ? "token-key" : /^["']/.test(part) ? "token-string" : "token-literal");
+  return text.split(LITERAL).map((part, index) => (index % 2 ? <span class={kind(part)}>{part}</span> : part));
+}
+
+export function CodeBlock({ text, label, copyable }: { text: string; label: string; copyable?: boolean }) {
+  const block = <pre class="code" tabIndex={0} role="group" aria-label={label}>{highlight(text)}</pre>;
+  return copyable ? <div class="copyable">{block}<CopyButton text={text} label="the code" /></div> : block;
 }
 
 /** A collapsible section that renders its content only while it is open. A change of `open` overrides the user's choice. */
-export function Disclosure({ label, open = false, children }: { label: string; open?: boolean; children: () => ComponentChildren }) {
+export function Disclosure({ label, open = false, children }: { label: ComponentChildren; open?: boolean; children: () => ComponentChildren }) {
   const [isOpen, setOpen] = useState(open);
   useLayoutEffect(() => setOpen(open), [open]);
   return (

@@ -1,17 +1,19 @@
-// The reference of one stage: a list of operations beside the overview or one operation.
-import { useCallback, useMemo, useState } from "preact/hooks";
+// The reference of one stage: a list of operations beside the overview, a group or one operation.
+import { useCallback, useEffect, useMemo, useState } from "preact/hooks";
 import type { CatalogApi } from "@gen/portal/v1/portal_pb";
 import { request } from "../client";
 import { apiPath, Link } from "../router";
 import { useLoaded, usePortal } from "../state";
-import { Badge, CopyField, Disclosure, Heading, Loading, Method, Problem, Prose } from "../widgets";
-import { operationsOf, type OpenApi, type Operation } from "./openapi";
+import { excerpt, Prose } from "../markdown";
+import { Badge, CopyField, counted, Disclosure, ExternalLink, Heading, Loading, Method, PathText, Problem, Sidebar } from "../widgets";
+import { distinct, operationsOf, type OpenApi, type Operation } from "./openapi";
 import { Credentials, OperationView } from "./operation";
 
 /** A longer list is shown as collapsed groups. */
 const EXPANDED_MAX = 40;
 
-export function ApiView({ api, operationKey }: { api: CatalogApi; operationKey: string | null }) {
+export function ApiView({ api, query }: { api: CatalogApi; query: URLSearchParams }) {
+  const operationKey = query.get("operation");
   const path = api.downloads[0]?.path;
   const file = useLoaded(
     useCallback(async () => {
@@ -21,15 +23,17 @@ export function ApiView({ api, operationKey }: { api: CatalogApi; operationKey: 
   );
   const operations = useMemo(() => (file.value ? operationsOf(file.value) : []), [file.value]);
   const operation = operations.find((candidate) => candidate.key === operationKey);
+  const group = groupsOf(operations, file.value).find(({ name }) => name === query.get("group"));
   return (
     <div class="reference">
-      <Sidebar api={api} operations={operations} current={operation} />
+      <Navigation api={api} operations={operations} current={operation} group={operation?.group ?? group?.name} />
       <main id="content">
         <Problem message={file.error} retry={path ? file.reload : undefined} />
         {!file.value && !file.error && <Loading />}
         {file.value && operationKey && !operation && <Problem message="This API has no such operation." />}
         {file.value && operation && <OperationView key={operation.key} api={api} file={file.value} operation={operation} />}
-        {!operation && (file.value || file.error) && <Overview api={api} file={file.value} operations={operations} />}
+        {!operation && group && <div class="document"><Heading>{group.name}</Heading><GroupView api={api} group={group} /></div>}
+        {!operation && !group && (file.value || file.error) && <Overview api={api} file={file.value} operations={operations} />}
       </main>
     </div>
   );
@@ -39,45 +43,90 @@ function operationUrl(api: CatalogApi, operation: Operation): string {
   return `${apiPath(api)}?${new URLSearchParams({ operation: operation.key })}`;
 }
 
-function Sidebar({ api, operations, current }: { api: CatalogApi; operations: Operation[]; current: Operation | undefined }) {
+interface Group {
+  name: string;
+  description?: string;
+  members: Operation[];
+}
+
+function groupsOf(operations: Operation[], file?: OpenApi): Group[] {
+  const groups = new Map<string, Group>();
+  for (const operation of operations) {
+    const name = operation.group;
+    if (!groups.has(name)) groups.set(name, { name, description: file?.tags?.find((tag) => tag.name === name)?.description, members: [] });
+    groups.get(name)?.members.push(operation);
+  }
+  return [...groups.values()];
+}
+
+function Navigation({ api, operations, current, group }: { api: CatalogApi; operations: Operation[]; current?: Operation; group?: string }) {
   const [search, setSearch] = useState("");
   const words = search.toLowerCase().split(/\s+/);
   const found = operations.filter((operation) => {
     const text = `${operation.key} ${operation.summary ?? ""} ${operation.operationId ?? ""}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
-  const groups = new Map<string, Operation[]>();
-  for (const operation of found) groups.set(operation.group, [...(groups.get(operation.group) ?? []), operation]);
+  const groups = groupsOf(found);
+  useEffect(() => {
+    const link = document.querySelector<HTMLElement>(".sidebar [aria-current]");
+    const list = link?.closest("nav");
+    if (link && list && link.getBoundingClientRect().bottom > innerHeight) list.scrollTop = link.offsetTop - innerHeight / 3;
+  }, [current]);
   return (
-    <nav class="sidebar" aria-label="Operations">
-      <Link to={apiPath(api)} class="overview" current={!current}>
+    <Sidebar label="Operations">
+      <Link to={apiPath(api)} class="overview" current={!group}>
         {api.title}
       </Link>
       <input type="search" aria-label="Search operations" placeholder="Search operations" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
       {search && found.length === 0 && <p class="muted">No operation matches.</p>}
-      {[...groups].map(([name, members]) => (
-        <Disclosure key={name} label={name} open={found.length <= EXPANDED_MAX || groups.size === 1 || name === current?.group}>
+      {groups.map(({ name, members }) => (
+        <Disclosure key={name} label={name} open={found.length <= EXPANDED_MAX || groups.length === 1 || name === group}>
           {() =>
             members.map((operation) => (
               <Link key={operation.key} to={operationUrl(api, operation)} current={operation === current}>
-                <Method name={operation.method} /> <span>{operation.path}</span>
+                <Method name={operation.method} /> <span class={operation.deprecated ? "deprecated" : undefined}>{operation.summary || <PathText path={operation.path} />}</span>
               </Link>
             ))
           }
         </Disclosure>
       ))}
-    </nav>
+    </Sidebar>
   );
 }
 
-/** Links only to web addresses, because documentation may contain any URL. */
-function ExternalLink({ url, label }: { url: string | undefined; label: string | undefined }) {
-  return url && /^https?:\/\//i.test(url) ? <a href={url}>{label ?? url}</a> : <>{label ?? url}</>;
+function GroupView({ api, group }: { api: CatalogApi; group: Group }) {
+  return (
+    <>
+      <Prose text={group.description} />
+      <ul class="entries">
+        {group.members.map((operation) => (
+          <li key={operation.key} class="endpoint">
+            <Method name={operation.method} />
+            <div class="row">
+              <Link to={operationUrl(api, operation)}>{operation.summary || operation.path}</Link>
+              {operation.summary && <code class="muted"><PathText path={operation.path} /></code>}
+            </div>
+          </li>
+        ))}
+      </ul>
+    </>
+  );
+}
+
+function GroupCard({ api, group }: { api: CatalogApi; group: Group }) {
+  return (
+    <li class="card linked">
+      <h3><Link to={`${apiPath(api)}?${new URLSearchParams({ group: group.name })}`}>{group.name}</Link></h3>
+      {group.description && <p class="excerpt">{excerpt(group.description)}</p>}
+      <span class="muted bottom">{counted(group.members.length, "operation")}</span>
+    </li>
+  );
 }
 
 function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | undefined; operations: Operation[] }) {
   const plans = usePortal().catalog.plans.filter((plan) => plan.stages.includes(`${api.apiId}/${api.stage}`));
-  const credentials = new Map(operations.flatMap((operation) => operation.credentials).map((one) => [one.label, { ...one, scopes: [] }]));
+  const credentials = distinct(operations.flatMap((operation) => operation.credentials)).map((one) => ({ ...one, scopes: [] }));
+  const groups = groupsOf(operations, file);
   const { contact, license, termsOfService } = file?.info ?? {};
   return (
     <div class="document">
@@ -86,10 +135,11 @@ function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | 
         {api.stage !== "$default" && <Badge>{api.stage}</Badge>}
         {api.version && <Badge>Version {api.version}</Badge>}
       </div>
-      <Prose text={file?.info.description ?? api.description} />
+      <Prose text={file?.info.description ?? api.description} title={api.title} />
+      {file?.externalDocs && <p><ExternalLink url={file.externalDocs.url} label={file.externalDocs.description} /></p>}
       <h2>Base URL</h2>
       <CopyField text={api.url} label="the base URL" />
-      {credentials.size > 0 && <Credentials credentials={[...credentials.values()]} />}
+      {credentials.length > 0 && <Credentials alternatives={[credentials]} />}
       {plans.length > 0 && (
         <p>
           Included in these <Link to="/plans">plans</Link>: {plans.map((plan) => plan.name).join(", ")}.
@@ -103,27 +153,15 @@ function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | 
           </a>
         ))}
       </div>
-      {operations.length > 0 && operations.length <= EXPANDED_MAX && (
-        <>
-          <h2>Operations</h2>
-          <ul class="entries">
-            {operations.map((operation) => (
-              <li key={operation.key} class="row">
-                <Method name={operation.method} />
-                <Link to={operationUrl(api, operation)} class="mono">
-                  {operation.path}
-                </Link>
-                <span class="muted">{operation.summary}</span>
-              </li>
-            ))}
-          </ul>
-        </>
-      )}
+      {operations.length > 0 && <h2>Operations</h2>}
+      {operations.length <= EXPANDED_MAX
+        ? groups.map((group) => <><h3>{group.name}</h3><GroupView api={api} group={group} /></>)
+        : <ul class="cards compact">{groups.map((group) => <GroupCard key={group.name} api={api} group={group} />)}</ul>}
       {(contact || license || termsOfService) && <h2>About</h2>}
       <div class="row spaced">
         {contact && <span>Contact: <ExternalLink url={contact.url} label={contact.name} /> {contact.email}</span>}
         {license && <span>License: <ExternalLink url={license.url} label={license.name} /></span>}
-        {termsOfService && <span>Terms: <ExternalLink url={termsOfService} label={undefined} /></span>}
+        {termsOfService && <span>Terms: <ExternalLink url={termsOfService} /></span>}
       </div>
     </div>
   );

@@ -3,6 +3,7 @@
 export interface Schema {
   $ref?: string;
   type?: string | string[];
+  title?: string;
   format?: string;
   description?: string;
   example?: unknown;
@@ -11,6 +12,10 @@ export interface Schema {
   const?: unknown;
   enum?: unknown[];
   readOnly?: boolean;
+  writeOnly?: boolean;
+  nullable?: boolean;
+  deprecated?: boolean;
+  additionalProperties?: Schema | boolean;
   required?: string[];
   properties?: Record<string, Schema>;
   items?: Schema;
@@ -26,19 +31,36 @@ export interface Schema {
   pattern?: string;
 }
 
-export interface Parameter {
+/** The type and examples of a parameter, header or media type. */
+export interface Media {
+  schema?: Schema;
+  example?: unknown;
+  examples?: Record<string, { summary?: string; value: unknown }>;
+}
+
+export type Direction = "request" | "response";
+
+export interface ExternalDocs {
+  url?: string;
+  description?: string;
+}
+
+export interface Parameter extends Media {
   name: string;
   in: "path" | "query" | "header";
   required?: boolean;
   description?: string;
+  deprecated?: boolean;
+  style?: string;
+  explode?: boolean;
   "x-sluice-greedy"?: boolean;
 }
 
 /** A request body or a response. */
 export interface Message {
   description?: string;
-  headers?: Record<string, { description?: string }>;
-  content?: Record<string, { schema: Schema }>;
+  headers?: Record<string, Media & { description?: string }>;
+  content?: Record<string, Media>;
 }
 
 interface OperationObject {
@@ -47,6 +69,7 @@ interface OperationObject {
   description?: string;
   deprecated?: boolean;
   tags?: string[];
+  externalDocs?: ExternalDocs;
   parameters?: Parameter[];
   requestBody?: Message;
   responses: Record<string, Message>;
@@ -56,7 +79,11 @@ interface OperationObject {
 interface SecurityScheme {
   type: string;
   name?: string;
-  in?: "header" | "query";
+  in?: Credential["in"];
+  scheme?: string;
+  description?: string;
+  flows?: Record<string, { authorizationUrl?: string; tokenUrl?: string }>;
+  openIdConnectUrl?: string;
   "x-amazon-apigateway-authtype"?: string;
 }
 
@@ -67,16 +94,19 @@ export interface OpenApi {
     contact?: { name?: string; url?: string; email?: string };
     license?: { name?: string; url?: string };
   };
+  externalDocs?: ExternalDocs;
+  tags?: { name: string; description?: string }[];
   paths: Record<string, Record<string, OperationObject>>;
   components: { securitySchemes?: Record<string, SecurityScheme> };
 }
 
 export interface Credential {
-  kind: "key" | "bearer" | "sigv4" | "custom";
+  kind: "key" | "bearer" | "basic" | "sigv4" | "custom";
   label: string;
   name: string;
-  in: "header" | "query";
+  in: "header" | "query" | "cookie";
   scopes: string[];
+  scheme?: SecurityScheme;
 }
 
 export interface Operation extends OperationObject {
@@ -85,28 +115,60 @@ export interface Operation extends OperationObject {
   method: string;
   path: string;
   group: string;
+  /** The sets of credentials of which a request needs one. */
+  alternatives: Credential[][];
+  /** The credentials of all alternatives. */
   credentials: Credential[];
 }
 
 function credential(scheme: SecurityScheme | undefined, scopes: string[]): Credential {
-  const header = { name: "Authorization", in: "header", scopes } as const;
-  if (scheme?.type === "http") return { ...header, kind: "bearer", label: "Bearer token" };
-  if (scheme?.["x-amazon-apigateway-authtype"]) return { ...header, kind: "sigv4", label: "AWS Signature Version 4" };
-  const location = { name: scheme?.name ?? "", in: scheme?.in ?? "header", scopes };
-  return location.name === "x-api-key" ? { ...location, kind: "key", label: "API key" } : { ...location, kind: "custom", label: location.name };
+  const common = { name: scheme?.name ?? "Authorization", in: scheme?.in ?? "header", scopes, scheme };
+  if (scheme?.scheme === "basic") return { ...common, kind: "basic", label: "User name and password" };
+  if (scheme?.scheme === "bearer") return { ...common, kind: "bearer", label: "Bearer token" };
+  if (scheme?.type === "oauth2" || scheme?.type === "openIdConnect") return { ...common, kind: "bearer", label: "OAuth 2.0 access token" };
+  if (scheme?.["x-amazon-apigateway-authtype"]) return { ...common, kind: "sigv4", label: "AWS Signature Version 4" };
+  return common.name === "x-api-key" ? { ...common, kind: "key", label: "API key" } : { ...common, kind: "custom", label: common.name };
 }
 
+export function distinct(credentials: Credential[]): Credential[] {
+  return [...new Map(credentials.map((one) => [`${one.in} ${one.label}`, one])).values()];
+}
+
+/** Lists the operations in the order of the file's tags. */
 export function operationsOf(file: OpenApi): Operation[] {
-  return Object.entries(file.paths).flatMap(([path, item]) =>
-    Object.entries(item).map(([method, operation]) => ({
-      ...operation,
-      key: `${method} ${path}`,
-      method,
-      path,
-      group: operation.tags?.[0] ?? (path.split("/")[1] || "/"),
-      credentials: Object.entries(operation.security?.[0] ?? {}).map(([name, scopes]) => credential(file.components.securitySchemes?.[name], scopes)),
-    })),
+  const ranks = new Map(file.tags?.map((tag, index) => [tag.name, index]));
+  const operations = Object.entries(file.paths).flatMap(([path, item]) =>
+    Object.entries(item).map(([method, operation]) => {
+      const alternatives = listOf(operation.security).map((all) => Object.entries(all).map(([name, scopes]) => credential(file.components.securitySchemes?.[name], scopes)));
+      const group = operation.tags?.[0] ?? (path.split("/")[1] || "/");
+      return { ...operation, key: `${method} ${path}`, method, path, group, alternatives, credentials: distinct(alternatives.flat()) };
+    }),
   );
+  return operations.sort((left, right) => (ranks.get(left.group) ?? ranks.size) - (ranks.get(right.group) ?? ranks.size));
+}
+
+export const isJson = (mediaType: string) => /json\s*(;|$)/.test(mediaType);
+export const isSentIn = (direction: Direction, schema: Schema) => !(direction === "request" ? schema.readOnly : schema.writeOnly);
+export const toText = (value: unknown) => (typeof value === "string" ? value : (JSON.stringify(value) ?? ""));
+
+/** Returns the media types of a body, JSON first. */
+export function mediaTypesOf(message: Message | undefined): string[] {
+  return Object.keys(message?.content ?? {}).sort((left, right) => Number(isJson(right)) - Number(isJson(left)));
+}
+
+/** Returns the first example that the file gives for a parameter. */
+export function givenExample(file: OpenApi, media: Media): unknown {
+  const schema = resolve(file, media.schema);
+  return media.example ?? Object.values(media.examples ?? {})[0]?.value ?? schema.example ?? listOf(schema.examples)[0];
+}
+
+/** Returns the names and texts of a body's examples. A JSON body without one gets one from its schema. */
+export function examplesOf(file: OpenApi, message: Message | undefined, mediaType: string, direction: Direction): [name: string, text: string][] {
+  const media = message?.content?.[mediaType];
+  const format = (value: unknown) => (typeof value === "string" && (!isJson(mediaType) || /^\s*[[{]/.test(value)) ? value : JSON.stringify(value, null, 2));
+  if (media?.examples) return Object.entries(media.examples).map(([name, { summary, value }]) => [summary ?? name, format(value)]);
+  if (media?.example !== undefined) return [["Example", format(media.example)]];
+  return media && isJson(mediaType) ? [["Example", format(exampleOf(file, media.schema, direction))]] : [];
 }
 
 /** A model's author may have put any JSON where a list belongs. */
@@ -122,7 +184,8 @@ function lookUp(file: OpenApi, reference: string): Schema {
 /** Follows references and merges `allOf`. Each reference is followed once, so cycles end. */
 export function resolve(file: OpenApi, schema: Schema | undefined, seen = new Set<string>()): Schema {
   if (typeof schema !== "object" || schema === null) return {};
-  if (schema.$ref) return seen.has(schema.$ref) ? {} : resolve(file, lookUp(file, schema.$ref), seen.add(schema.$ref));
+  const { $ref, ...siblings } = schema;
+  if ($ref) return seen.has($ref) ? {} : { ...resolve(file, lookUp(file, $ref), seen.add($ref)), ...siblings };
   return listOf(schema.allOf).reduce<Schema>((merged, item) => {
     const part = resolve(file, item, seen);
     const required = [...listOf(merged.required), ...listOf(part.required)];
@@ -139,7 +202,7 @@ const PLACEHOLDERS = new Map([
 ]);
 
 /** Returns the schema's own example, or a value with placeholders. A request omits read-only properties. */
-export function exampleOf(file: OpenApi, root: Schema, direction: "request" | "response"): unknown {
+function exampleOf(file: OpenApi, root: Schema | undefined, direction: Direction): unknown {
   let budget = 300;
   function build(source: Schema | undefined, open: string[]): unknown {
     if (budget-- <= 0 || (source?.$ref && open.includes(source.$ref))) return undefined;
@@ -162,7 +225,7 @@ export function exampleOf(file: OpenApi, root: Schema, direction: "request" | "r
       case "array":
         return [build(schema.items, inner)].filter((item) => item !== undefined);
       default: {
-        const properties = Object.entries(schema.properties ?? {}).filter(([, property]) => direction === "response" || !property.readOnly);
+        const properties = Object.entries(schema.properties ?? {}).filter(([, property]) => isSentIn(direction, property));
         return Object.fromEntries(properties.map(([name, property]) => [name, build(property, inner)]));
       }
     }

@@ -1,7 +1,11 @@
 // A JSON schema as a tree. Nested schemas render when they are opened, so recursive models stay finite.
-import { CodeBlock, Disclosure, Prose } from "../widgets";
-import { exampleOf, listOf, resolve, type OpenApi, type Schema } from "./openapi";
+import { useState } from "preact/hooks";
+import { Prose } from "../markdown";
+import { Badge, Disclosure } from "../widgets";
+import { givenExample, isSentIn, listOf, mediaTypesOf, resolve, toText, type Direction, type Media, type Message, type OpenApi, type Schema } from "./openapi";
 
+/** A longer list of values is collapsed. */
+const VALUES_MAX = 20;
 const CONSTRAINTS = [
   ["minimum", "Minimum"],
   ["maximum", "Maximum"],
@@ -10,76 +14,99 @@ const CONSTRAINTS = [
   ["minItems", "Minimum items"],
   ["maxItems", "Maximum items"],
   ["pattern", "Pattern"],
+  ["const", "Value"],
   ["default", "Default"],
 ] as const;
 
-export function SchemaView(props: { file: OpenApi; mediaType: string; schema: Schema; direction: "request" | "response" }) {
-  const { file, mediaType, schema } = props;
+interface Context {
+  file: OpenApi;
+  direction: Direction;
+}
+
+/** A property, parameter, header or alternative. */
+interface Member extends Media {
+  name: string;
+  description?: string;
+  required?: boolean;
+  deprecated?: boolean;
+}
+
+export function BodyView({ message, ...context }: Context & { message: Message }) {
+  const mediaTypes = mediaTypesOf(message);
+  const [mediaType, setMediaType] = useState(mediaTypes[0]);
+  if (!mediaType) return null;
+  const schema = message.content?.[mediaType]?.schema;
   return (
     <div class="schema">
       <div class="row caption">
-        <span class="grow">{typeName(file, schema)}</span>
-        <code class="muted">{mediaType}</code>
+        <span class="grow">{typeName(context.file, schema)}</span>
+        {mediaTypes.length === 1 ? <code class="muted">{mediaType}</code> : (
+          <select aria-label="Media type" value={mediaType} onChange={(event) => setMediaType(event.currentTarget.value)}>{mediaTypes.map((one) => <option>{one}</option>)}</select>
+        )}
       </div>
-      <Prose text={resolve(file, schema).description} />
-      <Members file={file} members={membersOf(file, schema)} />
-      {mediaType.endsWith("json") && (
-        <Disclosure label="Example">{() => <CodeBlock label="Example" text={JSON.stringify(exampleOf(file, schema, props.direction), null, 2)} />}</Disclosure>
-      )}
+      <Prose text={resolve(context.file, schema).description} />
+      <Members {...context} members={membersOf(context, schema)} />
     </div>
   );
 }
 
-function typeName(file: OpenApi, source: Schema | undefined, depth = 0): string {
+export function typeName(file: OpenApi, source: Schema | undefined, depth = 0): string {
   const schema = resolve(file, source);
-  if (schema.type === "array" && depth < 3) return `array of ${typeName(file, schema.items, depth + 1)}`;
-  const model = schema.properties && source?.$ref?.split("/").at(-1);
-  const type = [schema.type ?? (schema.properties ? "object" : "any")].flat().join(" or ");
-  return model ?? (schema.format ? `${type} (${schema.format})` : type);
-}
-
-interface Member {
-  name: string;
-  schema: Schema;
-  required: boolean;
+  const alternatives = listOf(schema.oneOf ?? schema.anyOf);
+  const inner = (one: Schema | undefined) => typeName(file, one, depth + 1);
+  if (Object.keys(schema.properties ?? {}).length > 0) {
+    // The gateway names an inline schema after its operation.
+    const model = source?.$ref?.split("/").at(-1)?.replace(/^.*Response\d{3,}$/, "");
+    return toText(schema.title) || model || "object";
+  }
+  if (alternatives.length > 0 && alternatives.length <= 4 && depth < 3) return [...new Set(alternatives.map(inner))].join(" or ");
+  if (alternatives.length > 0) return `one of ${alternatives.length} types`;
+  const name = (type: string) => (type === "array" && depth < 3 ? `array of ${inner(schema.items)}` : schema.format && type !== "null" ? `${type} (${schema.format})` : type);
+  const sample = schema.const ?? listOf(schema.enum)[0];
+  return [schema.type ?? (sample === undefined ? "any" : typeof sample)].flat().map(name).join(" or ");
 }
 
 /** Returns the properties and alternatives of a schema, or of its items. */
-function membersOf(file: OpenApi, source: Schema): Member[] {
+function membersOf({ file, direction }: Context, source: Schema | undefined): Member[] {
   const outer = resolve(file, source);
-  const schema = outer.type === "array" ? resolve(file, outer.items) : outer;
+  const schema = outer.items ? resolve(file, outer.items) : outer;
   const properties = Object.entries(schema.properties ?? {}).map(([name, property]) => ({ name, schema: property, required: listOf(schema.required).includes(name) }));
-  const alternatives = listOf(schema.oneOf ?? schema.anyOf).map((one, index) => ({ name: `Alternative ${index + 1}`, schema: one, required: false }));
-  return [...properties, ...alternatives];
+  const others = typeof schema.additionalProperties === "object" ? [{ name: "Any other name", schema: schema.additionalProperties }] : [];
+  const alternatives = listOf(schema.oneOf ?? schema.anyOf).map((one, index) => ({ name: `Option ${index + 1}`, schema: one }));
+  const areBareTypes = alternatives.length <= 4 && alternatives.every((one) => Object.keys(one.schema).join() === "type");
+  return [...properties.filter((one) => isSentIn(direction, one.schema)), ...others, ...(areBareTypes ? [] : alternatives)];
 }
 
-function Members({ file, members }: { file: OpenApi; members: Member[] }) {
+export function Members({ members, ...context }: Context & { members: Member[] }) {
   if (members.length === 0) return null;
-  return (
-    <ul class="entries">
-      {members.map((member) => (
-        <MemberView key={member.name} file={file} member={member} />
-      ))}
-    </ul>
-  );
+  return <ul class="entries">{members.map((member) => <MemberView key={member.name} {...context} member={member} />)}</ul>;
 }
 
-function MemberView({ file, member }: { file: OpenApi; member: Member }) {
+function Values({ label, values }: { label: string; values: unknown[] }) {
+  const list = () => values.map((value) => <>{" "}<code>{toText(value) || '""'}</code></>);
+  if (values.length > VALUES_MAX) return <Disclosure label={`${label} ${values.length} values`}>{list}</Disclosure>;
+  return values[0] === undefined ? null : <span>{label}:{list()}</span>;
+}
+
+function MemberView({ member, ...context }: Context & { member: Member }) {
+  const { file } = context;
   const schema = resolve(file, member.schema);
-  const members = membersOf(file, member.schema);
-  const constraints = CONSTRAINTS.filter(([keyword]) => schema[keyword] !== undefined).map(([keyword, label]) => `${label}: ${JSON.stringify(schema[keyword])}`);
-  if (schema.enum) constraints.unshift(`One of: ${listOf(schema.enum).map((value) => JSON.stringify(value)).join(", ")}`);
+  const members = membersOf(context, member.schema);
   return (
     <li>
       <div class="row">
         <code class="name">{member.name}</code>
-        <span class="muted">{typeName(file, member.schema)}</span>
+        <span class="muted">{typeName(file, member.schema)}{schema.nullable && " or null"}</span>
         {member.required && <span class="required">required</span>}
-        {schema.readOnly && <span class="muted">read-only</span>}
+        {(member.deprecated || schema.deprecated) && <Badge tone="warning">Deprecated</Badge>}
       </div>
-      <Prose text={schema.description} />
-      {constraints.length > 0 && <p class="muted constraints">{constraints.join(" · ")}</p>}
-      {members.length > 0 && <Disclosure label="Properties">{() => <Members file={file} members={members} />}</Disclosure>}
+      <Prose text={member.description ?? schema.description} />
+      <div class="row muted constraints">
+        <Values label="One of" values={listOf(schema.enum ?? resolve(file, schema.items).enum)} />
+        {CONSTRAINTS.map(([keyword, label]) => <Values label={label} values={[schema[keyword]]} />)}
+        {members.length === 0 && <Values label="Example" values={[givenExample(file, member)]} />}
+      </div>
+      {members.length > 0 && <Disclosure label={members[0]?.name === "Option 1" ? "Options" : "Properties"}>{() => <Members {...context} members={members} />}</Disclosure>}
     </li>
   );
 }

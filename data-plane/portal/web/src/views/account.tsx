@@ -4,7 +4,8 @@ import { Action_Type, type CatalogPlan, type Key, type Subscription } from "@gen
 import { signInUrl } from "../client";
 import { Link } from "../router";
 import { useAction, usePortal } from "../state";
-import { Badge, CopyField, Dialog, Heading, Loading, Problem, Prose } from "../widgets";
+import { Prose } from "../markdown";
+import { Badge, CopyField, Dialog, Heading, Loading, Problem } from "../widgets";
 import { quotaText, SubscriptionStatus } from "./plans";
 import { Usage } from "./usage";
 

@@ -1,19 +1,20 @@
 // The list of APIs, and the error pages.
 import { sentence, signInUrl } from "../client";
-import { apiPath, Link } from "../router";
+import { apiPath, guidePath, Link } from "../router";
 import { usePortal } from "../state";
-import { Badge, Heading, Problem, Prose } from "../widgets";
+import { excerpt, Prose } from "../markdown";
+import { Badge, Heading, Problem } from "../widgets";
 
 export function HomeView() {
-  const { catalog } = usePortal();
+  const { catalog, account } = usePortal();
   return (
     <>
       <div class="intro">
         <Heading>{catalog.title}</Heading>
-        <Prose text={catalog.description} />
+        <Prose text={catalog.description} title={catalog.title} />
       </div>
       <h2>APIs</h2>
-      {catalog.apis.length === 0 && <p class="empty">No APIs are published yet.</p>}
+      {catalog.apis.length === 0 && <p class="empty">{catalog.hasSignIn && !account.value ? "Sign in to see the APIs that are available to you." : "No APIs are published yet."}</p>}
       <ul class="cards">
         {catalog.apis.map((api) => (
           <li key={apiPath(api)} class="card linked">
@@ -24,11 +25,19 @@ export function HomeView() {
               {api.stage !== "$default" && <Badge>{api.stage}</Badge>}
               {api.version && <Badge>Version {api.version}</Badge>}
             </div>
-            <Prose text={api.description} />
+            {api.description && <p class="excerpt">{excerpt(api.description)}</p>}
             <code class="muted bottom">{api.url}</code>
           </li>
         ))}
       </ul>
+      {catalog.guides.length > 0 && (
+        <>
+          <h2>Guides</h2>
+          <ul class="cards">
+            {catalog.guides.map((guide) => <li key={guide.slug} class="card linked"><h3><Link to={guidePath(guide)}>{guide.title}</Link></h3></li>)}
+          </ul>
+        </>
+      )}
       {catalog.hasSignIn && catalog.plans.length > 0 && <GettingStarted />}
     </>
   );
@@ -63,12 +72,15 @@ function GettingStarted() {
 }
 
 export function NotFoundView() {
+  const { catalog, account } = usePortal();
   return (
     <>
       <Heading>Page not found</Heading>
       <p>
         This page does not exist, or its API is not published. <Link to="/">See all APIs</Link>
       </p>
+      {catalog.hasSignIn && account.value === null && <p>Some APIs may be visible only after you <a href={signInUrl()}>sign in</a>.</p>}
+      <Problem message={account.error} />
     </>
   );
 }

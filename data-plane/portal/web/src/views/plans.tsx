@@ -4,7 +4,8 @@ import { Action_Type, type CatalogPlan } from "@gen/portal/v1/portal_pb";
 import { signInUrl } from "../client";
 import { apiPath, Link, navigate } from "../router";
 import { useAction, usePortal } from "../state";
-import { Badge, counted, Dialog, formatCount, Heading, Problem, Prose, type Tone } from "../widgets";
+import { Prose } from "../markdown";
+import { Badge, counted, Dialog, formatCount, Heading, Problem, type Tone } from "../widgets";
 
 const STATUSES: Record<string, [string, Tone]> = {
   APPROVED: ["Subscribed", "success"],
