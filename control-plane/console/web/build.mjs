@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { build } from "esbuild";
+import { writeManual } from "./manual.mjs";
 
 function generate() {
   const plugin = { local: ["node", "node_modules/@bufbuild/protoc-gen-es/bin/protoc-gen-es"], out: "gen", opt: "target=ts" };
@@ -59,6 +60,7 @@ async function bundle(output) {
   ];
   writeFileSync(path.join(output, "index.html"), readFileSync("index.html", "utf8").replace("</head>", `${head.join("\n")}\n</head>`));
   writeFileSync(path.join(output, "licenses.txt"), licences(metafile));
+  writeManual(output, { stylesheet: url(cssBundle), icon: url(icon) });
 }
 
 const [argument = "dist"] = process.argv.slice(2);
