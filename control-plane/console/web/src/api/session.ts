@@ -21,6 +21,11 @@ export function isAdmin(): boolean {
   return caller.value?.role === "admin";
 }
 
+/** Whether the caller is limited to one team. */
+export function isMember(): boolean {
+  return Boolean(caller.value?.team);
+}
+
 async function identify(): Promise<void> {
   caller.set(await call(Console.method.getCaller, {}));
   isSignedOut.set(false);

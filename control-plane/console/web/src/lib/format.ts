@@ -4,8 +4,30 @@ type Numeric = number | bigint;
 export const NONE = "–";
 
 const numbers = new Intl.NumberFormat(undefined, { maximumFractionDigits: 2 });
-const dates = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
-const timestamps = new Intl.DateTimeFormat(undefined, { dateStyle: "short", timeStyle: "medium", hourCycle: "h23" });
+const zones = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
+
+const PHASES: Record<string, string> = {
+  gateway: "Request parsing",
+  resolve: "Stage lookup",
+  inspect: "Web ACL",
+  route: "Routing",
+  guard: "Shared rate limits",
+  authorize: "Authorization",
+  admit: "Usage plan limits",
+  validate: "Request validation",
+  map_request: "Integration request",
+  integrate: "Backend call",
+  map_response: "Integration response",
+};
+
+/** Returns the display name of a phase of the request pipeline. */
+export function phaseName(phase: string): string {
+  return PHASES[phase] ?? capitalize(phase);
+}
+
+export function isRequestId(text: string): boolean {
+  return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(text);
+}
 
 export function count(value: Numeric | undefined): string {
   return value === undefined ? NONE : numbers.format(value);
@@ -27,12 +49,22 @@ export function microseconds(value: bigint | undefined): string {
   return milliseconds(value === undefined ? undefined : Number(value) / 1000);
 }
 
+/** Formats a time as `2026-12-27 00:15:46`, in the browser's time zone. */
+export function localDateTime(unixMs: number): string {
+  return new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000).toISOString().replace(/T(.*)\..*/, " $1");
+}
+
+export function timeZone(unixMs: number): string {
+  return zones.formatToParts(unixMs).find((part) => part.type === "timeZoneName")?.value ?? "";
+}
+
+/** Like `timestamp`, without the seconds. */
 export function date(unixSeconds: Numeric | undefined): string {
-  return unixSeconds ? dates.format(Number(unixSeconds) * 1000) : NONE;
+  return timestamp(Number(unixSeconds ?? 0) * 1000).replace(/:\d\d /, " ");
 }
 
 export function timestamp(unixMs: Numeric | undefined): string {
-  return unixMs ? timestamps.format(Number(unixMs)) : NONE;
+  return unixMs ? `${localDateTime(Number(unixMs))} ${timeZone(Number(unixMs))}` : NONE;
 }
 
 export function capitalize(text: string): string {

@@ -1,11 +1,15 @@
+import { CircleQuestionMark } from "lucide";
 import { createContext, type ComponentChildren } from "preact";
-import { useContext, useEffect } from "preact/hooks";
-import type { Parent } from "./basics";
+import { useContext, useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import { Icon, type Parent } from "./basics";
 
 export type Link = readonly [label: string, href: string];
 
 /** The title of the enclosing page, if a page is shown inside another. */
 const OuterTitle = createContext("");
+
+/** The page of the manual that describes the current view. */
+export const ManualPage = createContext("console");
 
 interface PageProps extends Parent {
   title: string;
@@ -17,6 +21,7 @@ interface PageProps extends Parent {
 
 export function Page({ title, badges, description, parents = [], actions, children }: PageProps) {
   const outer = useContext(OuterTitle);
+  const manual = `manual/${useContext(ManualPage)}.html`;
   const Heading = outer ? "h2" : "h1";
   useEffect(() => {
     if (!outer) document.title = `${title} · Sluice`;
@@ -28,7 +33,10 @@ export function Page({ title, badges, description, parents = [], actions, childr
           {parents.length > 0 && (
             <nav class="breadcrumbs" aria-label={`Parents of ${title}`}>{parents.map(([label, href]) => <a href={href}>{label}</a>)}</nav>
           )}
-          <div class="row"><Heading>{title}</Heading>{badges}</div>
+          <div class="row">
+            <Heading>{title}</Heading>{badges}
+            {!outer && <a class="button quiet square" href={manual} target="_blank" aria-label="Open the manual" title="Open the manual"><Icon shape={CircleQuestionMark} /></a>}
+          </div>
           {description && <p class="muted">{description}</p>}
         </div>
         {actions && <div class="row">{actions}</div>}
@@ -40,8 +48,15 @@ export function Page({ title, badges, description, parents = [], actions, childr
 
 /** Links to the sections of a page. `current` is the `href` of the one that is shown. */
 export function Tabs({ label, links, current }: { label: string; links: Link[]; current: string }) {
+  const element = useRef<HTMLElement>(null);
+  // Centres the current tab. `scrollIntoView` would also scroll the page.
+  useLayoutEffect(() => {
+    const bar = element.current?.getBoundingClientRect();
+    const tab = element.current?.querySelector("[aria-current]")?.getBoundingClientRect();
+    if (bar && tab) element.current?.scrollBy(tab.left - bar.left - (bar.width - tab.width) / 2, 0);
+  }, [current]);
   return (
-    <nav class="tabs" aria-label={label}>
+    <nav ref={element} class="tabs" aria-label={label}>
       {links.map(([text, href]) => <a key={href} href={href} aria-current={href === current ? "page" : undefined}>{text}</a>)}
     </nav>
   );

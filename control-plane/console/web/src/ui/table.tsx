@@ -7,22 +7,37 @@ import { useQuery } from "../lib/query";
 import { Button } from "./basics";
 import { Loaded } from "./states";
 
-export type Column<T> = readonly [header: string, cell: (row: T) => ComponentChildren, style?: "number" | "nowrap" | "actions" | "wide"];
+/** In a card, a `main` column has a line of its own and an `optional` one is hidden. */
+export type Column<T> = readonly [header: string, cell: (row: T) => ComponentChildren, style?: "number" | "nowrap" | "actions" | "wide" | "main" | "optional"];
 
 interface TableProps<T> {
   label: string;
   columns: readonly Column<T>[];
   /** Identifies a row, so that it retains the focus when rows are inserted before it. */
   rowKey?: (row: T) => string;
+  /** The target of a click anywhere in a row. The keyboard needs a link in a cell. */
+  rowHref?: (row: T) => string;
+  /** Shows each row as a card on a phone. */
+  cards?: boolean;
   /** Shown instead of a table without rows. */
   empty: ComponentChildren;
 }
 
-export function Table<T>({ label, columns, rows, rowKey, empty }: TableProps<T> & { rows: readonly T[] }) {
+export function Table<T>({ label, columns, rows, rowKey, rowHref, cards, empty }: TableProps<T> & { rows: readonly T[] }) {
   if (rows.length === 0) return <>{empty}</>;
-  const content = (value: ComponentChildren) => (value === undefined || value === "" ? NONE : value);
+  const tableRow = (row: T) => {
+    const target = rowHref?.(row);
+    const open = (event: MouseEvent) => {
+      if (target && !(event.target as Element).closest("a, button, details") && !getSelection()?.toString()) location.assign(target);
+    };
+    const cells = columns.map(([, cell, style = ""]) => {
+      const value = cell(row);
+      return value === undefined || value === "" ? <td class={`${style} blank`}>{NONE}</td> : <td class={style}>{value}</td>;
+    });
+    return <tr key={rowKey?.(row)} class={target && "linked"} onClick={open}>{cells}</tr>;
+  };
   return (
-    <div class="table" tabIndex={0} role="group" aria-label={label}>
+    <div class={`table ${cards ? "cards" : ""}`} tabIndex={0} role="group" aria-label={label}>
       <table>
         <thead>
           <tr>
@@ -31,7 +46,7 @@ export function Table<T>({ label, columns, rows, rowKey, empty }: TableProps<T> 
             ))}
           </tr>
         </thead>
-        <tbody>{rows.map((row) => <tr key={rowKey?.(row)}>{columns.map(([, cell, style]) => <td class={style}>{content(cell(row))}</td>)}</tr>)}</tbody>
+        <tbody>{rows.map(tableRow)}</tbody>
       </table>
     </div>
   );

@@ -1,6 +1,6 @@
 // The frame around every view: session, navigation and theme.
-import { LogOut, Menu, Waves } from "lucide";
-import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
+import { LogOut, Menu, Search, Waves } from "lucide";
+import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { isSignedOut } from "../api/rpc";
 import { caller, resume, signOut, type SignInMethods } from "../api/session";
 import { toError, useQuery } from "../lib/query";
@@ -9,13 +9,38 @@ import { useStore } from "../lib/store";
 import { theme } from "../lib/theme";
 import { Badge, Button, Dropdown, Icon } from "../ui/basics";
 import { Dialog } from "../ui/dialog";
+import { ManualPage } from "../ui/page";
 import { ErrorNotice, Loading, NotFound } from "../ui/states";
 import { Toasts } from "../ui/toasts";
-import { NAVIGATION, VIEWS } from "./routes";
+import { VIEWS, manualPage, navigation } from "./routes";
+import { SearchDialog } from "./search";
 import { SignIn } from "./sign-in";
 
 function Brand() {
   return <span class="brand"><Icon shape={Waves} />Sluice</span>;
+}
+
+function SearchButton({ onClose }: { onClose: () => void }) {
+  const [isOpen, setOpen] = useState(false);
+  useLayoutEffect(() => {
+    const onKeyDown = (event: KeyboardEvent) => {
+      if (event.key !== "k" || !(event.ctrlKey || event.metaKey) || event.defaultPrevented) return;
+      event.preventDefault();
+      if (!document.querySelector("dialog[open]")) setOpen(true);
+    };
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
+  }, []);
+  const close = () => {
+    setOpen(false);
+    onClose();
+  };
+  return (
+    <>
+      <button class="button search-button" aria-keyshortcuts="Control+K Meta+K" onClick={() => setOpen(true)}><Icon shape={Search} />Search<kbd>Ctrl K</kbd></button>
+      {isOpen && <SearchDialog onClose={close} />}
+    </>
+  );
 }
 
 function Sidebar({ section, canSignOut }: { section: string; canSignOut: boolean }) {
@@ -28,8 +53,9 @@ function Sidebar({ section, canSignOut }: { section: string; canSignOut: boolean
         <a href="#/"><Brand /></a>
         <span class="menu-button"><Button variant="quiet" icon={Menu} label="Menu" onClick={() => setOpen(!isOpen)} /></span>
       </div>
+      <SearchButton onClose={() => setOpen(false)} />
       <nav aria-label="Main">
-        {NAVIGATION.map(([group, entries]) => (
+        {navigation().map(([group, entries]) => (
           <>
             {group && <p>{group}</p>}
             {entries.map(([label, icon, path, ...related]) => (
@@ -39,7 +65,7 @@ function Sidebar({ section, canSignOut }: { section: string; canSignOut: boolean
         ))}
       </nav>
       <footer>
-        <div class="row spread"><span class="user" title={user?.name}>{user?.name}</span><Badge>{user?.role}</Badge></div>
+        <div class="row spread"><span class="user" title={user?.name}>{user?.name}{user?.team && ` · ${user.team}`}</span><Badge>{user?.role}</Badge></div>
         <div class="row spread">
           <Dropdown aria-label="Theme" options={[["system", "System theme"], ["light", "Light theme"], ["dark", "Dark theme"]]} value={useStore(theme)} onChange={(value) => theme.set(value)} />
           {canSignOut && <Button icon={LogOut} label="Sign out" onClick={() => confirmDiscard() && void signOut()} />}
@@ -53,7 +79,7 @@ function Content({ section, rest }: { section: string; rest: string[] }) {
   const [error] = useErrorBoundary() as [unknown, unknown];
   if (error) return <ErrorNotice error={toError(error)} retry={() => location.reload()} />;
   const View = Object.hasOwn(VIEWS, section) ? VIEWS[section] : undefined;
-  return View ? <View path={rest} /> : <NotFound />;
+  return View ? <ManualPage.Provider value={manualPage([section, ...rest])}><View path={rest} /></ManualPage.Provider> : <NotFound />;
 }
 
 function Shell({ methods }: { methods: SignInMethods }) {
@@ -85,7 +111,7 @@ export function App({ signInError }: { signInError?: string }) {
   const [methods, setMethods] = useState<SignInMethods>();
   const session = useQuery([], async () => methods ?? setMethods(await resume()));
   const user = useStore(caller);
-  if (user && methods) return <Shell key={`${user.name} ${user.role}`} methods={methods} />;
+  if (user && methods) return <Shell key={`${user.name} ${user.role} ${user.team}`} methods={methods} />;
   if (!methods && !session.error) return <Loading />;
   return (
     <main class="centered">

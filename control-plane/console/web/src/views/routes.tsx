@@ -1,6 +1,10 @@
 // The top-level views, by the first segment of their URL. All but the overview are loaded on demand.
-import { Bell, BookOpen, Boxes, ClipboardList, Gauge, Globe, KeyRound, LayoutDashboard, Network, ScrollText, Settings, ShieldCheck, SquareFunction, Stamp, Users, Webhook, type IconNode } from "lucide";
+import {
+  Bell, BookOpen, Boxes, Building2, CircleAlert, ClipboardList, DatabaseBackup, Gauge, Globe, KeyRound, LayoutDashboard, Network, ScrollText,
+  Settings, ShieldCheck, SquareFunction, Stamp, UserCog, Users, Webhook, type IconNode,
+} from "lucide";
 import type { ComponentType } from "preact";
+import { isMember } from "../api/session";
 import { lazy } from "../ui/states";
 import { Overview } from "./monitor/overview";
 
@@ -40,17 +44,22 @@ export const VIEWS: Record<string, View> = {
   "rule-groups": from(firewall, "RuleGroups"),
   "ip-sets": from(firewall, "IpSets"),
   "regex-pattern-sets": from(firewall, "RegexPatternSets"),
+  errors: from(() => import("./monitor/errors"), "Errors"),
   logs: from(logs, "Logs"),
   "log-groups": from(logs, "LogGroups"),
   requests: from(() => import("./monitor/request"), "Request"),
   alarms: from(() => import("./monitor/alarms"), "Alarms"),
   audit: from(() => import("./monitor/audit"), "AuditTrail"),
+  teams: from(() => import("./cluster/teams"), "Teams"),
+  operators: from(() => import("./cluster/operators"), "Operators"),
+  backups: from(() => import("./cluster/backups"), "Backups"),
   settings: from(() => import("./settings"), "Settings"),
 };
 
 type Entry = readonly [label: string, icon: IconNode, path: string, ...related: string[]];
+type Group = readonly [title: string, entries: Entry[]];
 
-export const NAVIGATION: readonly (readonly [group: string, entries: Entry[]])[] = [
+const GROUPS: Group[] = [
   ["", [["Overview", LayoutDashboard, ""]]],
   ["Build", [
     ["APIs", Webhook, "apis"],
@@ -70,9 +79,46 @@ export const NAVIGATION: readonly (readonly [group: string, entries: Entry[]])[]
     ["Web ACLs", ShieldCheck, "web-acls", "rule-groups", "ip-sets", "regex-pattern-sets"],
   ]],
   ["Operate", [
+    ["Errors", CircleAlert, "errors"],
     ["Logs", ScrollText, "logs", "requests", "log-groups"],
     ["Alarms", Bell, "alarms"],
     ["Audit trail", ClipboardList, "audit"],
-    ["Settings", Settings, "settings"],
   ]],
 ];
+const CLUSTER: Group = ["Cluster", [["Teams", Building2, "teams"], ["Operators", UserCog, "operators"], ["Backups", DatabaseBackup, "backups"], ["Settings", Settings, "settings"]]];
+const TEAM: Group = ["Team", [["Your team", Building2, "teams"]]];
+
+export function navigation(): Group[] {
+  return [...GROUPS, isMember() ? TEAM : CLUSTER];
+}
+
+/** The pages of the manual, each with the sections of the console or of an API that it describes. */
+const MANUAL: Record<string, string[]> = {
+  "access-logs": ["logs", "log-groups"],
+  alarms: ["alarms"],
+  "api-keys": ["keys", "plans"],
+  authorization: ["authorizers", "iam-users", "iam-access-keys", "iam-roles", "iam-policies"],
+  "aws-services": ["credentials"],
+  backends: ["vpc-links", "integrations"],
+  backup: ["backups"],
+  certificates: ["certificates"],
+  domains: ["domains"],
+  errors: ["errors", "requests", "gateway-responses"],
+  "function-layers": ["layers"],
+  functions: ["functions"],
+  "http-apis": ["routes"],
+  metrics: ["metrics"],
+  "mutual-tls": ["trust-stores", "client-certificates"],
+  operators: ["operators", "audit"],
+  portal: ["portals"],
+  routing: ["resources"],
+  stacks: ["stacks"],
+  stages: ["stages", "deploy"],
+  teams: ["teams"],
+  validation: ["models", "validators"],
+  waf: ["web-acls", "rule-groups", "ip-sets", "regex-pattern-sets"],
+};
+
+export function manualPage([section = "", , apiSection = ""]: string[]): string {
+  return Object.keys(MANUAL).find((page) => MANUAL[page]?.includes(section === "apis" ? apiSection : section)) ?? "console";
+}

@@ -1,36 +1,97 @@
-import { Alarms as AlarmService } from "@gen/admin/v1/alarm_pb";
+import type { JsonObject } from "@bufbuild/protobuf";
+import { Alarms as AlarmService, AlarmWebhooks, type AlarmActionLine } from "@gen/admin/v1/alarm_pb";
+import { Metrics } from "@gen/admin/v1/metrics_pb";
 import type { Alarm } from "@gen/model/v1/alarm_pb";
-import type { Item } from "../../api/documents";
-import { call } from "../../api/rpc";
-import { Pairs, Tags } from "../../forms/composites";
-import { Checkbox, Lines, Numeric, Select, Text } from "../../forms/controls";
-import { Section } from "../../forms/form";
-import { capitalize, timestamp } from "../../lib/format";
-import { Card, Facts } from "../../ui/basics";
-import { Empty } from "../../ui/states";
+import { Variant } from "@gen/telemetry/v1/telemetry_pb";
+import { Send } from "lucide";
+import { useAll, useNames, type Item } from "../../api/documents";
+import { call, collect } from "../../api/rpc";
+import { ActionButton } from "../../forms/action-button";
+import { capitalize, plural, timestamp } from "../../lib/format";
+import { useQuery } from "../../lib/query";
+import { href, useRoute } from "../../lib/router";
+import { Badge, Card, Facts } from "../../ui/basics";
+import { Chart } from "../../ui/on-demand";
+import { Empty, Loaded } from "../../ui/states";
 import { PagedTable } from "../../ui/table";
+import { notify } from "../../ui/toasts";
 import { Collection } from "../collection";
+import { AlarmFields } from "./alarm-form";
+import { COMPARISONS, findMetric, statisticField } from "./alarm-metrics";
+import { useDeploymentMarks } from "./dashboard";
 import { AlarmState, useAlarms } from "./overview";
-import { REFRESH_MS } from "./traffic";
+import { useRange } from "./range";
+import { REFRESH_MS, errorsHref, timeline } from "./traffic";
 
-const METRICS = ["Count", "4XXError", "5XXError", "Latency", "IntegrationLatency", "CacheHitCount", "CacheMissCount", "Throttled", "HungUp", "HealthyPercent"];
-const COMPARISONS = [["GreaterThanThreshold", ">"], ["GreaterThanOrEqualToThreshold", "≥"], ["LessThanThreshold", "<"], ["LessThanOrEqualToThreshold", "≤"]] as const;
+const CHART_PERIODS = 60;
+/** The cluster retains metrics by the minute for 15 days. */
+const CHART_SECONDS_MAX = 14 * 86_400;
+
+const statisticOf = (alarm: Alarm) => alarm.extendedStatistic ?? alarm.statistic ?? "";
+const measure = (alarm: Alarm) => `${findMetric(alarm.metricName).label} (${statisticOf(alarm)})`;
 
 function condition(alarm: Alarm): string {
   const sign = COMPARISONS.find(([name]) => name === alarm.comparisonOperator)?.[1];
-  return `${alarm.extendedStatistic ?? alarm.statistic} of ${alarm.metricName} ${sign} ${alarm.threshold} for ${alarm.evaluationPeriods} × ${alarm.period} s`;
+  return `${measure(alarm)} ${sign} ${alarm.threshold} in ${alarm.datapointsToAlarm ? `${alarm.datapointsToAlarm} of ` : ""}${plural(alarm.evaluationPeriods, "period")} of ${alarm.period} s`;
+}
+
+function Target({ alarm, apiName }: { alarm: Alarm; apiName: (id: string) => string }) {
+  const { ApiId, ApiName, Stage, Method = "", Resource = "", ...others } = alarm.dimensions;
+  const parts = [ApiId ? apiName(ApiId) : ApiName, Stage, `${Method} ${Resource}`.trim(), ...Object.entries(others).map((pair) => pair.join(" "))];
+  const text = parts.filter(Boolean).join(" · ") || "The whole cluster";
+  return ApiId ? <a href={href(["apis", ApiId, "metrics"], { stage: Stage })}>{text}</a> : <>{text}</>;
+}
+
+function AlarmChart({ alarm, apiId }: { alarm: Alarm; apiId?: string }) {
+  const { dimensions, period } = alarm;
+  const [{ by, value }, statistic] = [findMetric(alarm.metricName), statisticOf(alarm)];
+  const [stage, canarySuffix] = (dimensions.Stage ?? "").split("/");
+  const variant = canarySuffix || dimensions.Canary === "true" ? Variant.CANARY : dimensions.Canary ? Variant.MAIN : Variant.UNSPECIFIED;
+  const filter = { apiId, stage, variant, by, resource: dimensions.Route ?? dimensions.Resource, method: dimensions.Method, nodeId: dimensions.NodeId };
+  const spanSeconds = period * Math.min(CHART_PERIODS, Math.floor(CHART_SECONDS_MAX / period));
+  const request = { ...filter, periodS: period, percentiles: alarm.extendedStatistic ? [Number(statistic.slice(1))] : [] };
+  const query = useQuery([request], (signal) => collect((pageToken) => call(Metrics.method.get, { ...request, spanMs: BigInt(spanSeconds * 1000), pageToken }, signal)), REFRESH_MS);
+  const marks = useDeploymentMarks(apiId ? [{ id: apiId }] : []);
+  const errors = errorsHref(filter, useRange());
+  return (
+    <Card title={measure(alarm)} actions={<a href={errors}>Show errors</a>}>
+      <Loaded query={query}>
+        {({ items }) => {
+          const { times } = timeline({ spanSeconds, periodSeconds: period });
+          const points = items.filter(({ vpcLinkId, target }) => (dimensions.VpcLinkId ?? vpcLinkId) === vpcLinkId && (dimensions.Target ?? target) === target).flatMap((item) => item.points);
+          const values = times.map((time) => value?.(points.filter((point) => Number(point.fromMs) === time * 1000), statistic, period) ?? null);
+          const threshold = { label: "Threshold", tone: "chart-red", dashed: true, values: times.map(() => alarm.threshold ?? 0) } as const;
+          return <Chart label={condition(alarm)} times={times} marks={marks} href={errors} series={[{ label: measure(alarm), tone: "accent", values }, threshold]} />;
+        }}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Delivery({ outcome, error }: AlarmActionLine) {
+  const badge = outcome === "DELIVERED" ? <Badge tone="success">Delivered</Badge> : outcome === "PENDING" ? <Badge tone="warning">Pending</Badge> : <Badge tone="danger">Failed</Badge>;
+  return <p>{badge} {error}</p>;
 }
 
 function History({ item: { value: alarm } }: { item: Item<"alarm"> }) {
-  const { alarmName } = alarm;
+  const { alarmName, dimensions: { ApiId, ApiName }, namespace = "AWS/ApiGateway" } = alarm;
   const line = useAlarms().data?.find((one) => one.alarm?.alarmName === alarmName);
+  const named = useAll("restApi").data?.filter((api) => api.name === ApiName) ?? [];
+  const hasChart = findMetric(alarm.metricName).value && namespace === "AWS/ApiGateway" && (!ApiName || named.length === 1);
+  const facts = {
+    State: line && <AlarmState state={line.stateValue} />,
+    Watches: <Target alarm={alarm} apiName={useNames("restApi")} />,
+    Condition: condition(alarm),
+    Reason: line && capitalize(line.stateReason),
+    "Evaluation is delayed": line?.waitsFor,
+  };
   return (
     <>
-      <Card>
-        <Facts entries={{ State: line && <AlarmState state={line.stateValue} />, Condition: condition(alarm), Reason: line && capitalize(line.stateReason), "Evaluation is delayed": line?.waitsFor }} />
-      </Card>
+      <Card><Facts entries={facts} /></Card>
+      {hasChart && <AlarmChart alarm={alarm} apiId={named[0]?.id ?? ApiId} />}
       <Card flush title="State changes">
         <PagedTable
+          cards
           label="State changes"
           source={[alarmName]}
           refreshMs={REFRESH_MS}
@@ -40,7 +101,7 @@ function History({ item: { value: alarm } }: { item: Item<"alarm"> }) {
             ["Time", (change) => timestamp(change.timeMs), "nowrap"],
             ["New state", (change) => <AlarmState state={change.newStateValue} />],
             ["Reason", (change) => change.reason],
-            ["Webhooks", (change) => change.actions.map((action) => `${action.outcome} ${action.error}`.trim()).join(", ")],
+            ["Webhooks", (change) => change.actions.map((action) => <Delivery {...action} />)],
           ]}
         />
       </Card>
@@ -48,37 +109,29 @@ function History({ item: { value: alarm } }: { item: Item<"alarm"> }) {
   );
 }
 
-const fields = (
-  <>
-    <Section title="Metric">
-      <Text path="alarmName" label="Name" required fixed />
-      <Text path="alarmDescription" label="Description" />
-      <Text path="metricName" label="Metric" suggestions={METRICS} required />
-      <Select path="statistic" label="Statistic" none="A percentile" options={["Sum", "Average", "Minimum", "Maximum", "SampleCount"]} />
-      <Text path="extendedStatistic" label="Percentile" placeholder="p99" hint="For latencies, instead of a statistic." />
-      <Pairs path="dimensions" label="Dimensions" item="dimension" keyPlaceholder="ApiId, Stage, Resource or Method" hint="Without dimensions, the alarm covers all requests." />
-    </Section>
-    <Section title="Condition">
-      <Select path="comparisonOperator" label="Comparison" options={COMPARISONS.map(([name, sign]) => [name, `${sign} threshold`])} required />
-      <Numeric path="threshold" label="Threshold" decimal required />
-      <Numeric path="period" label="Period in seconds" required hint="10, 20, 30 or a multiple of 60." />
-      <Numeric path="evaluationPeriods" label="Evaluation periods" required />
-      <Numeric path="datapointsToAlarm" label="Periods that must breach" placeholder="All" />
-      <Select path="treatMissingData" label="Periods without data" fallback="missing" options={[["missing", "Are missing"], ["notBreaching", "Do not breach"], ["breaching", "Breach"], ["ignore", "Leave the state unchanged"]]} />
-    </Section>
-    <Section title="Webhooks">
-      <Checkbox path="actionsEnabled" label="Send webhooks" fallback wide />
-      <Lines path="alarmActions" label="URLs for the state ALARM" />
-      <Lines path="okActions" label="URLs for the state OK" />
-      <Lines path="insufficientDataActions" label="URLs for insufficient data" />
-      <Text path="signingSecret" label="Signing secret" secret placeholder="whsec_…" />
-      <Tags />
-    </Section>
-  </>
-);
+function SendTest({ item: { value: alarm } }: { item: Item<"alarm"> }) {
+  if (![...alarm.alarmActions, ...alarm.okActions, ...alarm.insufficientDataActions].some((action) => !action.startsWith("arn:"))) return null;
+  const run = async () => {
+    const { items } = await call(AlarmWebhooks.method.test, { alarmName: alarm.alarmName });
+    const errors = items.map((item) => item.error).filter(Boolean);
+    if (items.length === 0) throw new Error("Sluice does not evaluate this alarm's metric, so the alarm sends no webhooks.");
+    if (errors.length > 0) throw new Error(`${errors.length} of ${plural(items.length, "webhook")} failed: ${errors.join("; ")}`);
+    notify(`Delivered to ${plural(items.length, "webhook")}`);
+  };
+  return <ActionButton label="Send a test" icon={Send} description="Each webhook receives one signed notification with the alarm's current state." run={run} />;
+}
+
+/** A chart's link preselects its metric, API and stage. */
+function initialAlarm(query: URLSearchParams): JsonObject {
+  const { metric = "5XXError", statistic = "Sum", api, stage } = Object.fromEntries(query);
+  const dimensions = { ...(api && { ApiId: api }), ...(stage && { Stage: stage }) };
+  const threshold = metric.endsWith("Latency") ? 1000 : 0;
+  return { metricName: metric, [statisticField(statistic)]: statistic, dimensions, comparisonOperator: "GreaterThanThreshold", threshold, period: 60, evaluationPeriods: 1 };
+}
 
 export function Alarms({ path }: { path: string[] }) {
   const states = useAlarms().data;
+  const apiName = useNames("restApi");
   const state = ({ alarmName }: Alarm) => states?.find((line) => line.alarm?.alarmName === alarmName)?.stateValue;
   return (
     <Collection
@@ -89,10 +142,16 @@ export function Alarms({ path }: { path: string[] }) {
       noun="alarm"
       description="An alarm watches a metric and sends webhooks when its state changes."
       name={(alarm) => alarm.alarmName}
-      columns={[["State", (alarm) => states && <AlarmState state={state(alarm) ?? ""} />], ["Condition", condition], ["Description", (alarm) => alarm.alarmDescription]]}
-      initial={{ metricName: "5XXError", statistic: "Sum", comparisonOperator: "GreaterThanThreshold", threshold: 0, period: 60, evaluationPeriods: 1 }}
-      fields={fields}
+      columns={[
+        ["State", (alarm) => states && <AlarmState state={state(alarm) ?? ""} />],
+        ["Watches", (alarm) => <Target alarm={alarm} apiName={apiName} />, "nowrap"],
+        ["Condition", condition, "nowrap"],
+        ["Description", (alarm) => alarm.alarmDescription],
+      ]}
+      initial={initialAlarm(useRoute().query)}
+      fields={<AlarmFields />}
       tabs={[["history", "History", History]]}
+      Actions={SendTest}
     />
   );
 }

@@ -1,13 +1,50 @@
 import { Audit, type AuditLine } from "@gen/admin/v1/audit_pb";
-import { PAGE_SIZE } from "../../api/documents";
+import { PAGE_SIZE, useNames } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
-import { timestamp } from "../../lib/format";
+import { capitalize, timestamp } from "../../lib/format";
 import { useDebounced } from "../../lib/query";
 import { useParameter } from "../../lib/router";
 import { Badge, Card, Dropdown, SearchBox } from "../../ui/basics";
 import { Page } from "../../ui/page";
 import { Empty } from "../../ui/states";
 import { PagedTable } from "../../ui/table";
+
+const OPERATIONS: Record<string, string> = {
+  "Config/Change": "Change configuration",
+  "Config/Apply": "Apply files",
+  "Config/Get": "Read an object",
+  "Config/List": "List objects",
+  "Config/Export": "Export configuration",
+  "Apis/Import": "Import an API",
+  "Keys/ImportCsv": "Import API keys",
+  "Teams/Assign": "Assign to a team",
+  "Teams/Share": "Share with a team",
+  "Grants/Put": "Grant a role",
+  "Fleet/Drain": "Drain a node",
+  "Cluster/Promote": "Promote a node",
+  "Cluster/Demote": "Demote a node",
+  "Management/Authorize": "Call the AWS API",
+};
+const SERVICES = ["Operators", "Backups", "Cluster", "Functions", "Stacks", "Usage"].map((name) => [`${name}/`, `${name}: any operation`] as const);
+
+/** Names a gRPC method. By default, `Operators/Create` becomes "Create operator", and `Cluster/RotateKey` "Rotate key". */
+function operationName(path: string): string {
+  const name = path.split(".").at(-1) ?? "";
+  const [service = "", method = ""] = name.replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase().split("/");
+  return OPERATIONS[name] ?? capitalize(method.includes(" ") ? method : `${method} ${service.replace(/s$/, "")}`);
+}
+
+/** Rewords the stored description of a changed row. */
+function useRowText(): (row: string) => string {
+  const [apiName, planName] = [useNames("restApi"), useNames("usagePlan")];
+  return (row) =>
+    capitalize(row
+      .replace(/^put key of a usage plan (\S+) of /, "add API key $1 to usage plan ")
+      .replace(/^delete key of a usage plan (\S+) of /, "remove API key $1 from usage plan ")
+      .replace(/^put /, "save ")
+      .replace(/^(\w+) api /, "$1 API ")
+      .replace(/(?<= (?:of|plan|api) )\w+$/i, (id) => planName(apiName(id))));
+}
 
 function Outcome({ line: { outcome, count } }: { line: AuditLine }) {
   return <Badge tone={outcome === "done" ? "success" : outcome === "denied" ? "danger" : "warning"}>{outcome}{count > 1n && ` × ${count}`}</Badge>;
@@ -17,27 +54,30 @@ export function AuditTrail() {
   const [actor, setActor] = useParameter("actor");
   const [method, setMethod] = useParameter("method");
   const [outcome, setOutcome] = useParameter("outcome");
-  const filter = { actor: useDebounced(actor.trim()) || undefined, method: useDebounced(method.trim()) || undefined, outcome: outcome || undefined };
+  const rowText = useRowText();
+  const filter = { actor: useDebounced(actor.trim()) || undefined, method: method || undefined, outcome: outcome || undefined };
   return (
     <Page title="Audit trail" description="Changes, reads of secrets and rejected calls, newest first.">
       <Card flush>
         <div class="toolbar">
           <SearchBox label="Exact name of the caller" value={actor} onInput={setActor} />
-          <SearchBox label="Operation" value={method} onInput={setMethod} />
+          <Dropdown aria-label="Operation" options={[["", "Any operation"], ...Object.entries(OPERATIONS), ...SERVICES]} value={method} onChange={setMethod} />
           <Dropdown aria-label="Outcome" options={[["", "Any outcome"], "done", "denied", "invalid", "version-changed"]} value={outcome} onChange={setOutcome} />
         </div>
         <PagedTable
+          cards
           label="Audit entries"
           source={[filter]}
           load={(start, signal) => collect((pageToken) => call(Audit.method.list, { ...filter, pageSize: PAGE_SIZE, pageToken }, signal), 1, start)}
           empty={<Empty title="No entries match" />}
           columns={[
             ["Time", (line) => timestamp(line.timeMs), "nowrap"],
-            ["Caller", (line) => <>{line.actor}<p class="hint">{line.role} from {line.address}</p></>],
-            ["Operation", (line) => line.method.split(".").at(-1), "nowrap"],
-            ["Objects", (line) => <>{line.rows.map((row) => <p>{row}</p>)}{line.moreRows > 0 && <p class="hint">and {line.moreRows} more</p>}</>],
+            ["Caller", (line) => <>{line.actor} <span class="hint">{line.role}{line.team && ` of ${line.team}`}</span></>],
+            ["Address", (line) => line.address, "optional"],
+            ["Operation", (line) => <span title={line.method}>{operationName(line.method)}</span>, "nowrap"],
+            ["Objects", (line) => <>{line.rows.map((row) => <p title={row}>{rowText(row)}</p>)}{line.moreRows > 0 && <p class="hint">and {line.moreRows} more</p>}</>, "main"],
             ["Outcome", (line) => <Outcome line={line} />],
-            ["Revision", (line) => (line.number ? String(line.number) : ""), "number"],
+            ["Revision", (line) => (line.number ? String(line.number) : ""), "optional"],
           ]}
         />
       </Card>

@@ -9,44 +9,62 @@ import { Tags } from "../../forms/composites";
 import { Numeric, Text } from "../../forms/controls";
 import { Section } from "../../forms/form";
 import { byName } from "../../forms/references";
-import { count, date, timestamp } from "../../lib/format";
+import { capitalize, count, date, isRequestId, milliseconds, timestamp } from "../../lib/format";
 import { isObject } from "../../lib/json";
 import { useDebounced } from "../../lib/query";
 import { href, setParameters, useParameter } from "../../lib/router";
-import { Button, Card, Dropdown, Notice, SearchBox, StatusBadge } from "../../ui/basics";
+import { Button, Card, Dropdown, MethodBadge, Notice, SearchBox, StatusBadge } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
 import { Empty, Loaded } from "../../ui/states";
-import { PagedTable } from "../../ui/table";
+import { PagedTable, type Column } from "../../ui/table";
 import { Collection } from "../collection";
-import { MissingNodes, RangePicker, useRange } from "./traffic";
+import { RangePicker, bounds, useRange } from "./range";
+import { MissingNodes } from "./traffic";
 
 const SIBLINGS: Link[] = [["Request logs", "#/logs"], ["Log groups", "#/log-groups"]];
 const LIVE_MS = 2000;
 const PAGE_LINES = 100;
-const REQUEST_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 export function lineText({ lost, killed, text }: LogLine): string {
   return lost ? `(${count(lost)} lines were lost)` : killed ? "(The data node was killed; its last lines may be missing)" : text;
 }
 
-/** Returns the method, path and latency of a JSON access log line, if it has at least the first two. */
-function summarize(text: string): string | undefined {
+/** Returns the first of the named fields that a JSON access log line has. */
+function field({ text }: LogLine, ...names: string[]): string | undefined {
   try {
     const fields: unknown = JSON.parse(text);
-    if (!isObject(fields)) return undefined;
-    const [method, path, latency] = [fields.method ?? fields.httpMethod, fields.path ?? fields.resourcePath, Number(fields.latency ?? fields.responseLatency)];
-    if (typeof method !== "string" || typeof path !== "string" || method === "-") return undefined;
-    return `${method} ${path}${Number.isNaN(latency) ? "" : ` · ${count(latency)} ms`}`;
+    return isObject(fields) ? names.map((name) => String(fields[name] ?? "")).find((value) => value && value !== "-") : undefined;
   } catch {
     return undefined;
   }
 }
 
-function Line({ line }: { line: LogLine }) {
-  const summary = summarize(line.text);
-  const text = <code class="line">{lineText(line)}</code>;
-  return summary ? <details><summary>{summary}</summary>{text}</details> : text;
+const rawLine = (line: LogLine) => <code class="line">{lineText(line)}</code>;
+const requestHref = ({ requestId, apiId }: LogLine) => requestId && href(["requests", requestId], { api: apiId });
+
+function requestCell(line: LogLine) {
+  const [method, path] = [field(line, "method", "httpMethod", "eventType"), field(line, "path", "resourcePath", "routeKey")];
+  return method && path ? <><MethodBadge method={method} /> {path}</> : rawLine(line);
 }
+
+function latencyCell(line: LogLine) {
+  const latency = Number(field(line, "latency", "responseLatency"));
+  return Number.isNaN(latency) ? undefined : milliseconds(latency);
+}
+
+const COMMON_COLUMNS: Column<LogLine>[] = [
+  ["Time", (line) => (line.requestId ? <a href={requestHref(line)} title="Show this request">{timestamp(line.timeMs)}</a> : timestamp(line.timeMs)), "nowrap"],
+  ["Stage", (line) => line.stage, "nowrap"],
+  ["Status", (line) => <StatusBadge status={line.status} />],
+];
+const EXECUTION_COLUMNS: Column<LogLine>[] = [...COMMON_COLUMNS, ["Line", rawLine, "wide"]];
+const ACCESS_COLUMNS: Column<LogLine>[] = [
+  ...COMMON_COLUMNS,
+  ["Request", requestCell, "main"],
+  ["Latency", latencyCell, "number"],
+  ["Client", (line) => field(line, "ip", "sourceIp"), "optional"],
+  ["Reason", (line) => capitalize(field(line, "reason", "integrationError", "integrationErrorMessage", "error", "errorMessage") ?? ""), "main"],
+];
 
 function writesLog(stage: Stage, log: string): boolean {
   if (log !== "execution") return Boolean(stage.accessLogSettings?.format);
@@ -57,7 +75,7 @@ function DisabledLogs({ stages, log }: { stages: Stage[]; log: string }) {
   const disabled = stages.filter((stage) => !writesLog(stage, log));
   if (disabled.length === 0) return null;
   const links = disabled.map(({ apiId, stageName }, index) => <>{index > 0 && ", "}<a href={href(["apis", apiId, "stages", stageName, "settings"])}>{stageName}</a></>);
-  return <div class="card-body"><Notice>The {log} log is off for {links}. Turn it on in the stage's settings.</Notice></div>;
+  return <div class="card-body"><Notice>The {log} log is off for {links}. Turn it on in the stage's settings. <a href={href(["apis", disabled[0]?.apiId ?? "", "errors"])}>Recent errors</a> are listed without it.</Notice></div>;
 }
 
 /** The newest lines of an API's logs. The first page follows new lines unless it is paused. */
@@ -75,14 +93,14 @@ export function LogViewer({ apiId }: { apiId: string }) {
     apiId,
     stage,
     log: log === "execution" ? Log.EXECUTION : Log.ACCESS,
-    ...(REQUEST_ID.test(text) ? { requestId: text } : { contains: text ? [text] : [] }),
+    ...(isRequestId(text) ? { requestId: text } : { contains: text ? [text] : [] }),
     ...(status ? { statusMin: Number(status) * 100, statusMax: Number(status) * 100 + 99 } : {}),
   };
   // Later pages must repeat the time range of the first, so it is carried in the page token.
   const load = (pageToken: string | undefined, signal: AbortSignal) =>
-    collect(async (position = `${Date.now() - range.spanSeconds * 1000} `) => {
+    collect(async (position = `${bounds(range).fromMs} `) => {
       const [from = "0", token] = position.split(" ");
-      const request = { ...filter, fromMs: BigInt(from), newestFirst: true, pageSize: PAGE_LINES, pageToken: token || undefined };
+      const request = { ...filter, fromMs: BigInt(from), toMs: bounds(range).toMs, newestFirst: true, pageSize: PAGE_LINES, pageToken: token || undefined };
       const reply = await call(LogService.method.query, request, signal);
       setUnreachable(reply.unreachable);
       return { items: reply.items, nextPageToken: reply.more ? `${from} ${reply.nextPageToken}` : "" };
@@ -106,14 +124,11 @@ export function LogViewer({ apiId }: { apiId: string }) {
         load={load}
         refreshMs={isLive ? LIVE_MS : 0}
         rowKey={(line) => `${line.timeMs} ${line.requestId} ${line.text}`}
-        columns={[
-          ["Time", (line) => (line.requestId ? <a href={href(["requests", line.requestId], { api: apiId })} title="Show this request">{timestamp(line.timeMs)}</a> : timestamp(line.timeMs)), "nowrap"],
-          ["Stage", (line) => line.stage, "nowrap"],
-          ["Status", (line) => <StatusBadge status={line.status} />],
-          ["Line", (line) => <Line line={line} />, "wide"],
-        ]}
+        cards
+        rowHref={requestHref}
+        columns={log === "execution" ? EXECUTION_COLUMNS : ACCESS_COLUMNS}
         empty={
-          <Empty icon={ScrollText} title="No log lines match" action={REQUEST_ID.test(text) && <Button href={href(["requests", text])}>Look up this request</Button>}>
+          <Empty icon={ScrollText} title="No log lines match" action={isRequestId(text) && <Button href={href(["requests", text])}>Look up this request</Button>}>
             A stage writes logs only if they are enabled in its <a href={settings}>settings</a>.
           </Empty>
         }
@@ -127,7 +142,7 @@ export function Logs() {
   const [apiId] = useParameter("api", apis.data?.[0]?.id);
   const picker = apis.data?.length ? <Dropdown aria-label="API" options={apis.data.map(byName)} value={apiId} onChange={(api) => setParameters({ api, stage: "" })} /> : null;
   return (
-    <Page title="Logs" description="Access and execution logs from all data nodes, newest first. Select a time to see everything about that request." actions={picker}>
+    <Page title="Logs" description="Access and execution logs from all data nodes, newest first. Select a row to see everything about that request." actions={picker}>
       <Tabs label="Related lists" links={SIBLINGS} current="#/logs" />
       <Loaded query={apis}>
         {() => (apiId ? <LogViewer apiId={apiId} /> : <Card><Empty icon={ScrollText} title="No APIs yet">Logs appear here when a deployed <a href="#/apis">API</a> receives requests.</Empty></Card>)}

@@ -1,22 +1,29 @@
 import { Alarms, type AlarmLine } from "@gen/admin/v1/alarm_pb";
 import { Cluster } from "@gen/admin/v1/cluster_pb";
 import { Fleet, type NodeLine } from "@gen/admin/v1/fleet_pb";
+import { Problems } from "@gen/admin/v1/problem_pb";
 import { By } from "@gen/telemetry/v1/telemetry_pb";
 import { BellOff, Plus, Upload, Webhook } from "lucide";
 import { useAll } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
-import { canWrite } from "../../api/session";
+import { caller, canWrite, isMember } from "../../api/session";
 import { plural, timestamp } from "../../lib/format";
 import { useQuery, type Query } from "../../lib/query";
 import { NEW, href } from "../../lib/router";
 import { Badge, Button, Card, Notice, type Tone } from "../../ui/basics";
 import { Page } from "../../ui/page";
-import { DiagnosticList, Empty, Loaded } from "../../ui/states";
+import { DiagnosticList, Empty, ErrorNotice, Loaded } from "../../ui/states";
 import { Table } from "../../ui/table";
-import { REFRESH_MS, RangePicker, STATISTIC_COLUMNS, Traffic, useMetrics } from "./traffic";
+import { Breakdown } from "./breakdown";
+import { Dashboard, useDeploymentMarks } from "./dashboard";
+import { TopErrors } from "./errors";
+import { RangePicker } from "./range";
+import { REFRESH_MS, useMetrics } from "./traffic";
 
 const NODE_TONES: Record<string, Tone> = { leader: "accent", voter: "success", serving: "success", down: "danger", broken: "danger", gone: "danger", draining: "warning" };
 const ALARMS_SHOWN = 8;
+const PROBLEMS_SHOWN = 3;
+const PROBLEMS_REFRESH_MS = 30_000;
 
 export function AlarmState({ state }: { state: string }) {
   return state === "ALARM" ? <Badge tone="danger">In alarm</Badge> : state === "OK" ? <Badge tone="success">OK</Badge> : <Badge>Insufficient data</Badge>;
@@ -68,9 +75,9 @@ function Nodes() {
               empty={<Empty title="No nodes" />}
               columns={[
                 ["Node", (node) => <code>{node.id}</code>],
-                ["Role", (node) => (node.edgeLocation ? `edge (${node.edgeLocation})` : node.role)],
+                ["Role", (node) => (node.edgeLocation ? `edge (${node.edgeLocation})` : node.role), "nowrap"],
                 ["State", (node) => <><Badge tone={NODE_TONES[node.state]}>{node.state}</Badge>{problems(node).map((text) => <p class="field-error">{text}</p>)}</>],
-                ["Address", (node) => node.address],
+                ["Address", (node) => node.address, "nowrap"],
                 ["Version", (node) => node.version],
                 ["Revision", (node) => <>{node.role === "data" && node.appliedNumber < current && <Badge tone="warning">{plural(Number(current - node.appliedNumber), "revision")} behind</Badge>} {String(node.appliedNumber)}</>, "number"],
               ]}
@@ -82,26 +89,42 @@ function Nodes() {
   );
 }
 
+function ProblemSummary() {
+  const { data, error, reload } = useQuery([], (signal) => call(Problems.method.list, {}, signal), PROBLEMS_REFRESH_MS);
+  if (!data?.items.length) return <ErrorNotice error={error} retry={reload} />;
+  const rows = data.items.map((problem) => (
+    <div class="problem">
+      {problem.severity === "warning" ? <Badge tone="warning">Warning</Badge> : <Badge tone="danger">Error</Badge>}
+      <DiagnosticList diagnostics={[problem]} />
+    </div>
+  ));
+  return (
+    <Card title={plural(rows.length + Number(data.omitted), "problem")}>
+      {rows.slice(0, PROBLEMS_SHOWN)}
+      {rows.length > PROBLEMS_SHOWN && <details><summary>Show {rows.length - PROBLEMS_SHOWN} more</summary><div class="stack">{rows.slice(PROBLEMS_SHOWN)}</div></details>}
+    </Card>
+  );
+}
+
 export function Overview() {
   const apis = useAll("restApi").data;
   const alarms = useAlarms();
   const firing = alarms.data?.filter((line) => line.stateValue === "ALARM").length ?? 0;
   const busiest = useMetrics({ by: By.API, pageSize: 8 }).data?.items.filter((metric) => metric.apiId) ?? [];
+  const marks = useDeploymentMarks(apis?.filter((api) => busiest.some((metric) => metric.apiId === api.id)) ?? []);
   const start = canWrite() && <><Button variant="primary" icon={Plus} href={href(["apis", NEW])}>Create API</Button><Button icon={Upload} href="#/apis/~import">Import OpenAPI</Button></>;
   return (
-    <Page title="Overview" actions={<RangePicker />}>
+    <Page title="Overview" badges={isMember() && <Badge tone="accent">Team {caller.value?.team}</Badge>} actions={<RangePicker />}>
       {firing > 0 && <Notice tone="warning"><a href="#/alarms">{plural(firing, "alarm")}</a> {firing === 1 ? "is" : "are"} in the state ALARM.</Notice>}
+      <ProblemSummary />
       {apis?.length === 0 ? (
-        <Card><Empty icon={Webhook} title="This cluster has no APIs yet" action={start}>Create a REST, HTTP or WebSocket API, connect its routes to a backend or a function, and deploy it to a stage.</Empty></Card>
+        <Card><Empty icon={Webhook} title={`This ${isMember() ? "team" : "cluster"} has no APIs yet`} action={start}>Create a REST, HTTP or WebSocket API, connect its routes to a backend or a function, and deploy it to a stage.</Empty></Card>
       ) : (
-        <Traffic filter={{}} />
+        <Dashboard filter={{}} marks={marks} />
       )}
-      {busiest.length > 0 && (
-        <Card flush title="Busiest APIs">
-          <Table label="Busiest APIs" rows={busiest} empty={null} columns={[["API", ({ apiId }) => <a href={href(["apis", apiId, "metrics"])}>{apis?.find((api) => api.id === apiId)?.name ?? apiId}</a>], ...STATISTIC_COLUMNS]} />
-        </Card>
-      )}
-      <Nodes />
+      <TopErrors />
+      {busiest.length > 0 && <Breakdown filter={{}} groupings={["api", "key", "node", "target"]} />}
+      {!isMember() && <Nodes />}
       <AlarmSummary query={alarms} />
     </Page>
   );

@@ -4,7 +4,7 @@ import { Logs } from "@gen/admin/v1/logs_pb";
 import { Log } from "@gen/telemetry/v1/telemetry_pb";
 import { useNames } from "../../api/documents";
 import { call, collect, hasCode } from "../../api/rpc";
-import { capitalize, indented, microseconds, timestamp } from "../../lib/format";
+import { capitalize, indented, microseconds, phaseName, timestamp } from "../../lib/format";
 import { useQuery } from "../../lib/query";
 import { href, useParameter } from "../../lib/router";
 import { Card, Facts, Notice, Pre, StatusBadge } from "../../ui/basics";
@@ -46,7 +46,7 @@ export function Request({ path: [requestId = ""] }: { path: string[] }) {
           const [apiId, stage] = [record?.apiId ?? line?.apiId ?? "", record?.stageName ?? line?.stage ?? ""];
           return (
             <>
-              {record?.reason && <Notice tone="warning"><strong>Failed in the phase {record.phase}.</strong> {capitalize(record.reason)}</Notice>}
+              {record?.reason && <Notice tone="warning"><strong>{phaseName(record.phase)}:</strong> {capitalize(record.reason)}</Notice>}
               <Card>
                 <Facts
                   entries={{
@@ -65,7 +65,7 @@ export function Request({ path: [requestId = ""] }: { path: string[] }) {
               </Card>
               {access && <Card title="Access log"><Pre>{indented(access.text)}</Pre></Card>}
               <Card title="Execution log">
-                {execution.length > 0 ? <Pre>{execution.map((one) => lineText(one).replaceAll(`(${requestId}) `, "")).join("\n")}</Pre> : <p class="muted">Set the stage's log level to INFO to record each decision.</p>}
+                {execution.length > 0 ? <Pre>{execution.map((one) => lineText(one).replaceAll(`(${requestId}) `, "")).join("\n")}</Pre> : <p class="muted">To record each decision, set the log level to INFO in {stage ? <a href={href(["apis", apiId, "stages", stage, "settings"])}>the stage's settings</a> : "the stage's settings"}.</p>}
               </Card>
               {output.length > 0 && <Card title="Function output"><Pre>{output.map((event) => event.message).join("\n")}</Pre></Card>}
             </>

@@ -1,56 +1,45 @@
-// Request metrics as totals and charts.
+// Queries and formats request metrics.
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { Metrics, type GetMetricsRequestSchema, type Point } from "@gen/admin/v1/metrics_pb";
 import { ChartLine } from "lucide";
+import type { ComponentChildren } from "preact";
 import { call } from "../../api/rpc";
 import { count, milliseconds, percent } from "../../lib/format";
 import { useQuery } from "../../lib/query";
-import { useParameter } from "../../lib/router";
-import { Card, Notice, Segmented } from "../../ui/basics";
-import type { Series } from "../../ui/chart";
-import { Chart } from "../../ui/on-demand";
-import { Empty, Loaded } from "../../ui/states";
+import { href } from "../../lib/router";
+import { MethodBadge, Notice } from "../../ui/basics";
+import { Empty } from "../../ui/states";
 import type { Column } from "../../ui/table";
+import { bounds, useRange, type Range } from "./range";
+
+export { RangePicker, useRange } from "./range";
 
 export type MetricsFilter = Omit<MessageInitShape<typeof GetMetricsRequestSchema>, "$typeName">;
 
-export interface Range {
-  label: string;
-  spanSeconds: number;
-  periodSeconds: number;
-  periodName: string;
-}
-
-const HOUR: Range = { label: "1h", spanSeconds: 3600, periodSeconds: 60, periodName: "minute" };
-const RANGES: Range[] = [
-  { label: "15m", spanSeconds: 900, periodSeconds: 10, periodName: "10 seconds" },
-  HOUR,
-  { label: "24h", spanSeconds: 86_400, periodSeconds: 900, periodName: "15 minutes" },
-  { label: "7d", spanSeconds: 604_800, periodSeconds: 7200, periodName: "2 hours" },
-];
 export const REFRESH_MS = 5000;
+/** The share of errors from which a figure is highlighted. */
+const NOTABLE_SHARE = { clientErrors: 0.05, serverErrors: 0.01 };
 
-export function useRange(): Range {
-  const [label] = useParameter("range");
-  return RANGES.find((range) => range.label === label) ?? HOUR;
+/** Returns the URL of the errors among the filtered requests. */
+export function errorsHref({ apiId, stage, resource, method }: Pick<MetricsFilter, "apiId" | "stage" | "resource" | "method">, range: Range, status?: string): string {
+  return href(apiId ? ["apis", apiId, "errors"] : ["errors"], { stage, resource, method, status, ...range.parameters });
 }
 
-export function RangePicker() {
-  const [, setLabel] = useParameter("range");
-  return <Segmented label="Time range" options={RANGES.map((range) => range.label)} value={useRange().label} onChange={setLabel} />;
+export function RouteName({ method, resource }: { method: string; resource: string }) {
+  return <>{method && <MethodBadge method={method} />} {resource || "No matching route"}</>;
 }
 
 /** Queries the selected range as one point per item or, with `"series"`, as one per period. */
 export function useMetrics(filter: MetricsFilter, shape: "total" | "series" = "total") {
   const range = useRange();
-  const request = { ...filter, spanMs: BigInt(range.spanSeconds * 1000), periodS: shape === "series" ? range.periodSeconds : 0, percentiles: [50, 99] };
+  const request = { ...filter, toMs: bounds(range).toMs, spanMs: BigInt(range.spanSeconds * 1000), periodS: shape === "series" ? range.periodSeconds : 0, percentiles: [50, 99] };
   return useQuery([filter, shape, range], (signal) => call(Metrics.method.get, request, signal), REFRESH_MS);
 }
 
 /** Returns the start of each period in the range, and a function that aligns points with them. */
-export function timeline({ spanSeconds, periodSeconds }: Range) {
-  const last = Math.floor(Date.now() / 1000 / periodSeconds) * periodSeconds;
-  const length = spanSeconds / periodSeconds + 1;
+export function timeline({ spanSeconds, periodSeconds, end = Date.now() / 1000 }: Pick<Range, "spanSeconds" | "periodSeconds" | "end">) {
+  const last = (Math.ceil(end / periodSeconds) - 1) * periodSeconds;
+  const length = Math.max(2, last / periodSeconds - Math.floor((end - spanSeconds) / periodSeconds) + 1);
   const times = Array.from({ length }, (_, index) => last - (length - 1 - index) * periodSeconds);
   const align = (points: Point[], value: (point?: Point) => number | null) => {
     const byTime = new Map(points.map((point) => [Number(point.fromMs) / 1000, point]));
@@ -59,14 +48,20 @@ export function timeline({ spanSeconds, periodSeconds }: Range) {
   return { times, align };
 }
 
-export const counter = (field: "count" | "clientErrors" | "serverErrors") => (point?: Point) => Number(point?.[field] ?? 0);
-export const latency = (index: 0 | 1) => (point?: Point) => point?.latency?.percentilesMs[index] ?? null;
+export const counter = (field: "count" | "clientErrors" | "serverErrors" | "cacheHits" | "cacheMisses") => (point?: Point) => Number(point?.[field] ?? 0);
+export const latency = (index: 0 | 1, field: "latency" | "integrationLatency" = "latency") => (point?: Point) => point?.[field]?.percentilesMs[index] ?? null;
+export const throttled = (point?: Point) => Number(point?.throttled.reduce((total, value) => total + value, 0n) ?? 0);
+
+const errorRate = (field: keyof typeof NOTABLE_SHARE, tone: string) => (point?: Point) => {
+  const text = percent(point?.[field], point?.count);
+  return Number(point?.[field]) / Number(point?.count) >= NOTABLE_SHARE[field] ? <span class={`error-rate ${tone}`}>{text}</span> : text;
+};
 
 /** The statistics of a range, for tiles and tables. */
-const STATISTICS: [string, (point?: Point) => string][] = [
+export const STATISTICS: [label: string, value: (point?: Point) => ComponentChildren, status?: string][] = [
   ["Requests", (point) => count(point?.count ?? 0)],
-  ["4xx errors", (point) => percent(point?.clientErrors, point?.count)],
-  ["5xx errors", (point) => percent(point?.serverErrors, point?.count)],
+  ["4xx errors", errorRate("clientErrors", "warning"), "4xx"],
+  ["5xx errors", errorRate("serverErrors", "danger"), "5xx"],
   ["Median latency", (point) => milliseconds(point?.latency?.percentilesMs[0])],
   ["p99 latency", (point) => milliseconds(point?.latency?.percentilesMs[1])],
 ];
@@ -79,35 +74,4 @@ export function NoTraffic() {
 
 export function MissingNodes({ unreachable }: { unreachable: string[] }) {
   return unreachable.length === 0 ? null : <Notice tone="warning">Some data may be missing, because these control nodes did not respond: {unreachable.join(", ")}</Notice>;
-}
-
-function Charts({ points }: { points: Point[] }) {
-  const range = useRange();
-  const { times, align } = timeline(range);
-  const charts: [string, Series[]][] = [
-    [`Requests per ${range.periodName}`, [{ label: "Requests", tone: "accent", values: align(points, counter("count")) }]],
-    [`Errors per ${range.periodName}`, [
-      { label: "4xx", tone: "warning", values: align(points, counter("clientErrors")) },
-      { label: "5xx", tone: "danger", values: align(points, counter("serverErrors")) },
-    ]],
-    ["Latency in ms", [
-      { label: "Median", tone: "accent", values: align(points, latency(0)) },
-      { label: "p99", tone: "violet", values: align(points, latency(1)) },
-    ]],
-  ];
-  return <div class="columns">{charts.map(([title, series]) => <Card title={title}><Chart label={title} times={times} series={series} /></Card>)}</div>;
-}
-
-export function Traffic({ filter }: { filter: MetricsFilter }) {
-  const total = useMetrics(filter).data;
-  return (
-    <>
-      <div class="tiles">
-        {STATISTICS.map(([label, value]) => <div class="card"><span class="muted">{label}</span><strong>{total ? value(total.items[0]?.points[0]) : "…"}</strong></div>)}
-      </div>
-      <Loaded query={useMetrics(filter, "series")}>
-        {({ items: [metric], unreachable }) => <><MissingNodes unreachable={unreachable} />{metric?.points.length ? <Charts points={metric.points} /> : <Card><NoTraffic /></Card>}</>}
-      </Loaded>
-    </>
-  );
 }
