@@ -70,6 +70,14 @@ fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<
     }
 }
 
+/// Returns the keys in a resource's `Tags`, which is a map or a list.
+fn tag_keys(properties: &Value) -> Vec<String> {
+    match &properties["Tags"] {
+        Value::Object(tags) => tags.keys().cloned().collect(),
+        tags => items(tags).map(|tag| text(&tag["Key"])).collect(),
+    }
+}
+
 impl Step<'_> {
     /// Applies the properties to a document that another resource has created.
     pub(super) async fn merge_into(&self, key: &[&str], physical: &mut Physical) -> Result<()> {
@@ -125,7 +133,7 @@ impl Step<'_> {
     /// Checks the rights for the operations whose effect a merge can have, and returns the client of the first. A merge that completes a
     /// creation needs none.
     fn authorize_update(&self) -> Result<Option<AdminClient>> {
-        let (Update::Merge(operations), Some(_)) = (&self.row.update, &self.old) else { return Ok(None) };
+        let (Update::Merge(operations), Some(old)) = (&self.row.update, &self.old) else { return Ok(None) };
         let (mut first, mut arn) = (None, None);
         for name in operations.split(' ') {
             let mut request = self.request(name);
@@ -134,6 +142,9 @@ impl Step<'_> {
                     continue;
                 }
                 request.labels.splice(..0, arn.clone());
+                let current = tag_keys(&self.properties);
+                let removed = tag_keys(old).into_iter().filter(|key| !current.contains(key));
+                request.query.extend(removed.map(|key| ("tagKeys".to_owned(), key)));
             } else if self.row.service() == "apigateway" {
                 // API Gateway tags a resource by an ARN that contains its path.
                 let pattern = find_operation(self.row, name)?.1.route.as_ref().map_or("", |route| route.pattern);
