@@ -76,7 +76,7 @@ class Pod:
     def __init__(self, kubelet, release, manifest):
         self.kubelet, self.release, self.spec = kubelet, release, manifest["spec"]
         self.name, self.uid = manifest["metadata"]["name"], manifest["metadata"]["uid"]
-        self.host = f"{self.name}.{self.spec.get('subdomain', 'job')}.{release.namespace}.svc"
+        self.host = f"{self.name}.{self.spec['subdomain']}.{release.namespace}.svc"
         self.network, self.log = kubelet.pod_network(self.host), kubelet.directory / f"{self.host}.log"
         [self.container] = self.spec["containers"]
         self.is_ready, self.failures = False, 0
@@ -88,9 +88,6 @@ class Pod:
         if "deletionTimestamp" in manifest["metadata"]:
             return self._stop()
         if self._process and self._process.poll() is not None:
-            if self._process.returncode == 0 and self.spec["restartPolicy"] == "OnFailure":
-                status = {"status": {"phase": "Succeeded"}}
-                return self.release.kubernetes.call("PATCH", self.release.path(f"pods/{self.name}/status"), status)
             if self._process.returncode == 0 and len(self._pending) > 1:
                 self._pending.pop(0)
             else:
@@ -99,7 +96,7 @@ class Pod:
             self._process = None
         if not self._process and time.monotonic() >= self._start_at:
             self._start(self._pending[0])
-        is_ready = "readinessProbe" in self.container and all(self._probe(self.container[f"{kind}Probe"]) for kind in ("startup", "liveness", "readiness"))
+        is_ready = all(self._probe(self.container[f"{kind}Probe"]) for kind in ("startup", "liveness", "readiness"))
         if is_ready != self.is_ready:
             self.is_ready, address = is_ready, self.network.address
             conditions = [{"type": "Ready", "status": str(is_ready)}]

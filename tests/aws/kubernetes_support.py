@@ -16,7 +16,7 @@ from secure_cluster import free_addresses
 from tls_support import Identity
 
 CHART = Path(__file__).parents[2] / "deploy/helm/sluice"
-CONTROLLERS = "statefulset,deployment,replicaset,job,serviceaccount,endpointslice,garbagecollector"
+CONTROLLERS = "statefulset,deployment,replicaset,serviceaccount,endpointslice,garbagecollector"
 API_GROUPS = {
     "statefulsets": "apps",
     "deployments": "apps",

@@ -4,7 +4,9 @@ import contextlib
 import json
 import os
 import re
+import shutil
 import ssl
+import subprocess
 import threading
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -12,8 +14,10 @@ from pathlib import Path
 
 import boto3
 import pytest
+import yaml
 from daemons import Node
 from harness import archive, eventually, request, start_cluster
+from kubernetes_support import CHART
 from secure_cluster import start_control_nodes
 from stack_support import Stack, mock_api
 
@@ -93,6 +97,26 @@ def test_a_rejected_schedule_leaves_the_current_one(nodes, tmp_path):
     for role in ("deployer", "backup"):
         assert "denied" in rejection(nodes, "--directory", tmp_path, operator=nodes.create_operator(role, role))
     assert nodes.cli(*COMMAND)["last"]["location"] == before
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
+def test_the_charts_job_sets_and_ends_the_schedule(nodes, tmp_path):
+    def render(**backup):
+        command = ["helm", "template", "sluice", CHART, "-f", "-"]
+        return subprocess.run(command, input=json.dumps({"control": {"backup": backup}}), capture_output=True, text=True, check=False)
+
+    def run_job(**backup):
+        objects = {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(render(**backup).stdout)}
+        [(name, pod)] = [(name, one["spec"]["template"]) for (kind, name), one in objects.items() if kind == "Job"]
+        assert str(pod["metadata"]["labels"]) in str(objects["NetworkPolicy", "sluice-control"])
+        return name, nodes.cli(*pod["spec"]["containers"][0]["command"][1:])
+
+    first, status = run_job(every="2h", directory=str(tmp_path / "a b"))
+    assert (status["everySeconds"], status["keep"], status["destination"]) == (7200, 24, str(tmp_path / "a b"))
+    second, ended = run_job(every="never")
+    assert ended == {"changed": True} and first != second
+    assert "`s3` and `credential`" in render(every="1h", s3="s3://backups").stderr
+    assert "needs `every`" in render(directory="/backups").stderr
 
 
 class S3Proxy(BaseHTTPRequestHandler):

@@ -207,8 +207,6 @@ def test_management_and_private_ports_are_exposed_only_as_configured(release):
     ({"control": {"ingress": {"enabled": True}}}, "needs control.ingress.host"),
     ({"control": {"external": ["https://a.test:7100"], "ingress": {"enabled": True, "host": "a.test"}}}, "has no control nodes"),
     ({"data": {"edgeLocation": "sydney", "private": {"enabled": True}}}, "edge nodes do not serve private APIs"),
-    ({"control": {"backup": {"every": "1h", "s3": "s3://backups"}}}, "`s3` and `credential`"),
-    ({"control": {"backup": {"directory": "/backups"}}}, "needs `every`"),
     # Only the API server can reject this one, which shows that field validation is strict.
     ({"data": {"tolerations": [{"kye": "gateway"}]}}, "kye: field not declared in schema"),
 ])
@@ -371,27 +369,6 @@ def test_a_running_release_serves_every_port(kubelet, release, tmp_path):
         with pytest.raises(ConnectionClosed) as closed:
             client.recv(30)
     assert closed.value.rcvd.code == 1001
-
-
-def test_the_chart_sets_and_ends_the_backup_schedule(kubelet, release):
-    volume = {"extraVolumes": [{"name": "backups", "emptyDir": {}}], "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}]}
-    sluice = Installation(kubelet, release, CHART, {"control": {"replicas": 1, **volume}, "data": {**SHORT_DRAIN, "replicas": 1}})
-
-    def upgrade(values):
-        earlier = release.list("pods")
-        release.helm("upgrade", CHART, "--reuse-values", "--set", values)
-
-        def job_has_succeeded():
-            assert [pod["status"]["phase"] for name, pod in release.list("pods").items() if name not in earlier] == ["Succeeded"]
-
-        kubelet.wait_until(job_has_succeeded)
-        return json.loads(sluice.cli("cluster", "backup-schedule"))
-
-    schedule = upgrade("control.backup.every=1h,control.backup.keep=3,control.backup.directory=/backups")
-    assert (schedule["everySeconds"], schedule["keep"]) == (3600, 3)
-    assert (kubelet.pod(release, "sluice-control-0").volume("backups") / Path(schedule["last"]["location"]).name).exists()
-    assert "backup-schedule" in str(sources(release, "sluice-control", 7100))
-    assert upgrade("control.backup.every=never") == {"scheduled": False}
 
 
 def test_a_running_cluster_is_upgraded_from_the_released_chart(kubelet, release, released_chart):
