@@ -210,6 +210,10 @@ async fn keep_members(port: &Port, path: &str) {
             port.done("Cluster/Demote", &[DemoteRequest { node: node() }]).await;
             port.done(path, &[RotateKeyRequest::default()]).await
         }
+        "Rotations/RotateCredentialKey" => {
+            port.done(path, &[sluice_proto::admin::RotateCredentialKeyRequest::default()]).await
+        }
+        "Rotations/RotateCa" => port.done(path, &[sluice_proto::admin::RotateCaRequest::default()]).await,
         "ClusterTime/Reset" => {
             let client_time_ms = crate::node::clock::now_ms(0);
             port.done(path, &[sluice_proto::admin::ResetTimeRequest { client_time_ms }]).await
@@ -246,7 +250,11 @@ async fn admit(port: &Port, path: &str) -> Bytes {
                 ..Node::default()
             });
             let token_secret = secret.expose().clone();
-            port.done(path, &[JoinRequest { request_id, token_id, token_secret, csr_pem, node }]).await
+            port.done(
+                path,
+                &[JoinRequest { request_id, token_id, token_secret, csr_pem, node, ..JoinRequest::default() }],
+            )
+            .await
         }
     }
 }
