@@ -176,7 +176,7 @@ async function mockApi(ui) {
   await ui.see("override /hello/{name}/POST");
   await ui.submit("Save", { "Write an access log": true }, "Saved");
   await ui.open("logs");
-  const line = ui.page.getByRole("row").getByText(/^POST \S*\/hello\/Ada · \d+ ms$/);
+  const line = ui.page.getByRole("row", { name: /POST \S*\/hello\/Ada \d+ ms/ });
   // Requests are logged once the data node has the change.
   for (let attempt = 0; (await line.count()) === 0; attempt++) {
     assert.ok(attempt < 10, await ui.scope.innerText());
@@ -454,7 +454,7 @@ async function viewer(ui) {
   await ui.press("Sign in with the token");
   await ui.see(markup);
   const formsFromFiles = Object.entries(FORMS).filter(([name]) => !["log-group", "documentation-version"].includes(name)).map(([, [route]]) => route);
-  const harmless = /^(Form|JSON|Export|Download|Send|Pause|Fields|OpenAPI|\d+[mhd]|Copy .*|(Next|Previous) page)$/;
+  const harmless = /^(Form|JSON|Export|Download|Send|Pause|Custom|Fields|OpenAPI|\d+[mhd]|Copy .*|(Next|Previous) page)$/;
   for (const route of [...Object.values(VIEWS), ...formsFromFiles]) {
     await ui.open(...route);
     assert.deepEqual(await ui.page.getByRole("alert").allInnerTexts(), [], route[0]);

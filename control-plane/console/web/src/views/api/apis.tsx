@@ -9,6 +9,7 @@ import { Button } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
 import { Loaded, NotFound } from "../../ui/states";
 import { CollectionList } from "../collection";
+import { ErrorViewer } from "../monitor/errors";
 import { LogViewer } from "../monitor/logs";
 import { Authorizers } from "./authorizers";
 import { ProtocolBadge, protocolOf, type ApiProps, type Protocol } from "./common";
@@ -39,6 +40,7 @@ const SECTIONS: Section[] = [
   ["test", "Test", Test],
   ["stages", "Stages", Stages],
   ["metrics", "Metrics", ApiMetrics],
+  ["errors", "Errors", ({ api }) => <ErrorViewer apiId={api.id} />],
   ["logs", "Logs", ({ api }) => <LogViewer apiId={api.id} />],
   ["settings", "Settings", ApiSettings],
   ["deploy", "", Deploy],
