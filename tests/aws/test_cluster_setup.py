@@ -242,3 +242,24 @@ def test_man_pages_cover_all_programs_and_subcommands(machines):
     assert {"sluice.1", "sluice-init.1", "sluice-cluster-token-create.1", "sluice-control.1"} <= set(pages)
     assert "[OPTIONS] --address <HOST>" in (machine.root / "man1/sluice-init.1").read_text().replace("\\", "")
     assert "SLUICE_FOLLOW" in (machine.root / "man1/sluice-data.1").read_text()
+
+
+@pytest.mark.slow
+def test_a_join_command_lets_a_data_node_rejoin_after_it_missed_a_new_ca(machines, flags):
+    first, second = machines[:2]
+
+    def join():
+        (added,) = first.json(f"sluice join-command --data-machine {second.address} {flags}")["joinCommands"]
+        return second.json(added["command"])["nodes"][0]["nodeId"]
+
+    first.run(f"sluice init --address {first.address} {flags}")
+    node = join()
+    second.power_off()
+    first.run(f"sluice cluster rotate-ca --overlap 0s --skip-node {node}")
+    second.reboot()
+    assert join() == node
+
+    def is_serving():
+        assert first.json(f"sluice node get {node}")["state"] == "serving"
+
+    eventually(is_serving)

@@ -9,8 +9,9 @@ from harness import SLUICE
 
 
 @pytest.mark.slow
-def test_killed_nodes_lose_no_write_and_fail_no_request():
+@pytest.mark.parametrize("flags", [[], ["--rotate"]], ids=["steady", "rotating"])
+def test_killed_nodes_lose_no_write_and_fail_no_request(flags):
     script = Path(__file__).parents[1] / "soak/soak.py"
-    command = [sys.executable, "-B", script, SLUICE, "--seconds=120", "--kill-interval=15", "--rate=10"]
+    command = [sys.executable, "-B", script, SLUICE, "--seconds=120", "--kill-interval=15", "--rate=10", *flags]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

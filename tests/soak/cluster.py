@@ -60,6 +60,9 @@ class SoakNode(Node):
         def is_ready():
             if self.process.poll() is not None:
                 raise RuntimeError(f"{self.name} exited with status {self.process.returncode}")
+            if self.role == "control":
+                # A rotation replaces this file.
+                self.tls = ssl.create_default_context(cafile=self.directory / "identity/ca.pem")
             connection = self.connect("http", tls=True) if self.role == "control" else self.connect("operations", tls=False)
             try:
                 with contextlib.closing(connection):
@@ -123,7 +126,6 @@ class Cluster:
             assert "control node listening" in node.directory.with_suffix(".log").read_text(), f"{node.name} did not start"
 
         eventually(has_ca)
-        node.tls = ssl.create_default_context(cafile=self.ca_file)
         self.control.append(node.wait_until_ready())
 
     def _add_data_node(self):

@@ -29,6 +29,8 @@ KILLED_ROLES = ("leader", "follower", "data node", "data node")
 # Writers do not pause for this long before a kill, so that it interrupts writes.
 BURST_SECONDS = 0.3
 KEY_PERIOD, DEPLOYMENT_PERIOD, SAMPLE_PERIOD = 2, 6, 3
+# Longer than the time after which the connections of a retired CA are closed.
+ROTATION_PERIOD = 22
 # A run in which one of these counters is zero has not tested what it claims.
 REQUIRED_COUNTS = (
     *(f"kills: {role}" for role in KILLED_ROLES[:3]),
@@ -88,6 +90,8 @@ class Soak:
                 threads.append(self.repeat(WebSocketClient(self, node, churns=variant).step, WEBSOCKET_PERIOD))
         for writer in self.writers:
             threads.append(self.repeat(writer.step, KEY_PERIOD if isinstance(writer, KeyWriter) else DEPLOYMENT_PERIOD, self.kill_is_near))
+        if self.options.rotate:
+            threads.append(self.repeat(self.rotate, ROTATION_PERIOD))
         try:
             self.kill_nodes()
             self.sleep_until(self.options.seconds)
@@ -105,6 +109,11 @@ class Soak:
         for name in REQUIRED_COUNTS:
             if not self.report.counts[name]:
                 self.report.fail(f"the counter `{name}` is zero")
+
+    def rotate(self):
+        self.cluster.cli("cluster", "rotate-key", "--credentials")
+        self.cluster.cli("cluster", "rotate-ca", "--overlap", "0s")
+        self.report.count("rotations of the credential key and the CA")
 
     def sleep_until(self, seconds):
         time.sleep(max(0, self.start + seconds - time.monotonic()))

@@ -205,10 +205,10 @@ async fn control_nodes_whose_certificates_expired_while_all_were_off_start_and_a
     cluster.states("voter", 3).await;
     assert!(cluster.logged("control-1").contains("the node's certificate had expired"));
     cluster.restart_data(0);
-    let words = format!("sluice node remove {id}");
+    let words = "--join-token-file and the same --data-dir";
     eventually("the data node says what to do", || async {
         let log = cluster.logged("data-1");
-        if log.contains(&words) && log.contains("--role data") { Ok(()) } else { Err(log) }
+        if log.contains(words) && log.contains(&id) && log.contains("--role data") { Ok(()) } else { Err(log) }
     })
     .await;
 }
