@@ -1,7 +1,9 @@
+import { Stages, type ReviewReply } from "@gen/admin/v1/api_pb";
 import type { ChangeReply } from "@gen/admin/v1/config_pb";
 import { Fleet } from "@gen/admin/v1/fleet_pb";
 import { create } from "@bufbuild/protobuf";
 import { DiagnosticSchema, type Diagnostic } from "@gen/model/v1/document_pb";
+import { useQuery, type Query } from "../lib/query";
 import { call } from "./rpc";
 
 const WAIT_MS = 10_000n;
@@ -16,4 +18,11 @@ export async function waitUntilServed(apiId: string, { revision, diagnostics }: 
     (error: Error) => [`The change is saved, but the data nodes have not confirmed it: ${error.message}`],
   );
   return [...problems.map((message) => create(DiagnosticSchema, { message })), ...diagnostics];
+}
+
+/** Loads the changes and problems that a deployment to a stage would have. It has no data while `stageName` is empty. */
+export function useReview(apiId: string, stageName: string, detail: "count" | "changes"): Query<ReviewReply> {
+  const request = { apiId, stageName, countOnly: detail === "count" };
+  const query = useQuery([request], async (signal) => (stageName ? call(Stages.method.review, request, signal) : undefined));
+  return { ...query, data: query.data };
 }

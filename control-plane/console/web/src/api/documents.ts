@@ -89,15 +89,17 @@ export async function listAll<K extends KindName>(kind: K, parent: string[] = []
   return (await collect((pageToken) => listPage(kind, parent, { pageToken, pageSize: PAGE_SIZE_MAX }, signal))).items;
 }
 
+export async function listValues<K extends KindName>(kind: K, parent: string[] = [], signal?: AbortSignal): Promise<DocumentOf<K>[]> {
+  return (await listAll(kind, parent, signal)).map((item) => item.value);
+}
+
 export function useItem<K extends KindName>(kind: K, ids: string[]): Query<Item<K>> {
   return useQuery([kind, ids], (signal) => getItem(kind, ids, signal));
 }
 
 /** Loads every document of a kind. There are no documents under an empty parent ID. */
 export function useAll<K extends KindName>(kind: K, parent: string[] = []): Query<DocumentOf<K>[]> {
-  return useQuery([kind, parent], async (signal) =>
-    parent.includes("") ? [] : (await listAll(kind, parent, signal)).map((item) => item.value),
-  );
+  return useQuery([kind, parent], async (signal) => (parent.includes("") ? [] : listValues(kind, parent, signal)));
 }
 
 /** Returns a function that gives the name of an API or usage plan, or else its ID. */
@@ -112,6 +114,11 @@ export function put(kind: KindName, draft: JsonObject, version: bigint | "any" =
   const document = create(DocumentSchema);
   document.kind = { case: kind, value: fromDraft(kind, draft) } as Document["kind"];
   return { kind: { case: "put", value: { document, expectedVersion } } };
+}
+
+/** Returns the operation that replaces one field, given by its path as in `/a/b`. */
+export function patch(kind: KindName, ids: string[], path: string, value: string): Operation {
+  return { kind: { case: "patch", value: { target: { kind: kindNumber(kind), ids }, operations: [{ op: "replace", path, value }] } } };
 }
 
 export function deletion(kind: KindName, ids: string[], expectedVersion?: bigint): Operation {

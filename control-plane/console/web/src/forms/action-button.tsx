@@ -15,6 +15,8 @@ interface ActionProps extends Parent {
   label: string;
   /** The title of the dialog. Default: the label. */
   title?: string;
+  /** The text of the button that opens the dialog. Default: the label. */
+  caption?: string;
   description?: ComponentChildren;
   icon?: IconNode;
   variant?: "primary" | "danger";
@@ -50,7 +52,7 @@ export function ActionButton(props: ActionProps) {
   if (!canWrite() && !props.forViewers) return null;
   return (
     <>
-      <Button icon={props.icon} variant={props.variant} onClick={() => setOpen(true)}>{props.label}</Button>
+      <Button icon={props.icon} variant={props.variant} label={props.caption && props.label} onClick={() => setOpen(true)}>{props.caption ?? props.label}</Button>
       {isOpen && <ActionDialog {...props} onClose={() => setOpen(false)} />}
     </>
   );

@@ -1,13 +1,15 @@
 // Controls for maps, lists of objects and optional objects.
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+import type { Diagnostic } from "@gen/model/v1/document_pb";
 import { Plus, Trash2 } from "lucide";
 import type { ComponentChildren } from "preact";
 import { useId, useState } from "preact/hooks";
 import { isEqual, isObject } from "../lib/json";
 import { Button, Dropdown, type Parent } from "../ui/basics";
+import { Expression, SealedValue, emptyExpression, isSealed, type Location } from "./expression";
 import { Field, Messages, Scope, useDraft, useErrors, useForm, type FieldProps } from "./form";
 
-function Group({ label, hint, errors, children }: Parent & Omit<FieldProps, "path"> & { errors: string[] }) {
+function Group({ label, hint, errors, children }: Parent & Omit<FieldProps, "path"> & { errors: Diagnostic[] }) {
   return (
     <fieldset class="group wide">
       <legend>{label}</legend>
@@ -29,10 +31,13 @@ interface PairsProps extends FieldProps {
   valuePlaceholder?: string;
   /** Makes the values booleans, with this label. */
   flag?: string;
+  /** Make the keys or the values expressions with these locations. */
+  keys?: readonly Location[];
+  values?: readonly Location[];
 }
 
 /** A map of strings or booleans. */
-export function Pairs({ path, item, keyPlaceholder = "Name", valuePlaceholder = "Value", flag, ...group }: PairsProps) {
+export function Pairs({ path, item, keyPlaceholder = "Name", valuePlaceholder = "Value", flag, keys, values, ...group }: PairsProps) {
   const { get, set } = useDraft();
   const { readOnly } = useForm();
   const stored = get(path) ?? {};
@@ -45,29 +50,51 @@ export function Pairs({ path, item, keyPlaceholder = "Name", valuePlaceholder = 
     set(path, pairs.some(([key]) => key) ? toMap(pairs) : undefined);
   };
   const errors = useErrors(path, "below");
+  const keyControl = ([key, value]: Pair, index: number) => {
+    const [name, onChange] = [`${item} ${index + 1}`, (text: string) => commit(rows.with(index, [text, value]))];
+    const problem = key ? (rows.findIndex(([other]) => other === key) < index ? "This name is used twice." : "") : value ? "Enter a name." : "";
+    if (keys) return <Expression locations={keys} labels={[`Location of ${name}`, `Name of ${name}`]} problem={problem} invalid={errors.length > 0} value={key} onChange={onChange} />;
+    return <input ref={validity(problem)} aria-label={`Name of ${name}`} aria-invalid={errors.length > 0} placeholder={keyPlaceholder} spellcheck={false} value={key} onInput={(event) => onChange(event.currentTarget.value)} />;
+  };
+  const valueControl = ([key, value]: Pair, index: number) => {
+    const [name, onChange] = [`${item} ${index + 1}`, (next: JsonValue) => commit(rows.with(index, [key, next]))];
+    if (flag) return <label class="row"><input type="checkbox" checked={value === true} onChange={(event) => onChange(event.currentTarget.checked)} />{flag}</label>;
+    if (isSealed(value)) return <SealedValue onReplace={() => onChange(emptyExpression(values?.filter(({ suffix }) => suffix)))} />;
+    // An <input> would drop line breaks.
+    if (values && !/[\r\n]/.test(String(value))) return <Expression locations={values} labels={[`Source of ${name}`, `Value of ${name}`]} value={String(value)} onChange={onChange} />;
+    return <textarea rows={1} aria-label={`Value of ${name}`} placeholder={valuePlaceholder} spellcheck={false} value={String(value)} onInput={(event) => onChange(event.currentTarget.value)} />;
+  };
   return (
     <Group {...group} errors={errors}>
-      {rows.map(([key, value], index) => (
+      {rows.map((pair, index) => (
         <div class="pair">
-          <input
-            ref={validity(key && rows.findIndex(([other]) => other === key) < index ? "This name is used twice." : "")}
-            aria-label={`Name of ${item} ${index + 1}`}
-            aria-invalid={errors.length > 0}
-            placeholder={keyPlaceholder}
-            spellcheck={false}
-            required={Boolean(value)}
-            value={key}
-            onInput={(event) => commit(rows.with(index, [event.currentTarget.value, value]))}
-          />
-          {flag ? (
-            <label class="row"><input type="checkbox" checked={value === true} onChange={(event) => commit(rows.with(index, [key, event.currentTarget.checked]))} />{flag}</label>
-          ) : (
-            <textarea rows={1} aria-label={`Value of ${item} ${index + 1}`} placeholder={valuePlaceholder} spellcheck={false} value={String(value)} onInput={(event) => commit(rows.with(index, [key, event.currentTarget.value]))} />
-          )}
+          {keyControl(pair, index)}
+          {valueControl(pair, index)}
           {!readOnly && <Button variant="quiet" icon={Trash2} label={`Remove ${item} ${index + 1}`} onClick={() => commit(rows.toSpliced(index, 1))} />}
         </div>
       ))}
-      {readOnly ? rows.length === 0 && <p class="muted">None</p> : <div><Button icon={Plus} onClick={() => setTyped([...rows, ["", flag ? false : ""]])}>Add {item}</Button></div>}
+      {readOnly ? rows.length === 0 && <p class="muted">None</p> : <div><Button icon={Plus} onClick={() => commit([...rows, [emptyExpression(keys), flag ? false : emptyExpression(values)]])}>Add {item}</Button></div>}
+    </Group>
+  );
+}
+
+/** A list of expressions. `joined` stores it as one comma-separated text. */
+export function Expressions({ path, item, locations, joined, ...group }: FieldProps & { item: string; locations: readonly Location[]; joined?: boolean }) {
+  const { get, set } = useDraft();
+  const { readOnly } = useForm();
+  const stored = get(path) ?? [];
+  const rows = Array.isArray(stored) ? stored.map(String) : String(stored).split(/,\s*/);
+  const commit = (next: string[]) => set(path, next.length === 0 ? undefined : joined ? next.join(",") : next);
+  const errors = useErrors(path, "below");
+  return (
+    <Group {...group} errors={errors}>
+      {rows.map((value, index) => (
+        <div class="pair single">
+          <Expression locations={locations} labels={[`Location of ${item} ${index + 1}`, `Name of ${item} ${index + 1}`]} invalid={errors.length > 0} value={value} onChange={(text) => commit(rows.with(index, text))} />
+          {!readOnly && <Button variant="quiet" icon={Trash2} label={`Remove ${item} ${index + 1}`} onClick={() => commit(rows.toSpliced(index, 1))} />}
+        </div>
+      ))}
+      {readOnly ? rows.length === 0 && <p class="muted">None</p> : <div><Button icon={Plus} onClick={() => commit([...rows, emptyExpression(locations)])}>Add {item}</Button></div>}
     </Group>
   );
 }
@@ -122,6 +149,8 @@ interface EntriesProps extends FieldProps {
   /** The key that is proposed for a new entry. */
   defaultKey?: string;
   keyPlaceholder?: string;
+  /** The keys that can be added, with their labels. Without it, the user types a key. */
+  choices?: (readonly [key: string, label: string])[];
   initial?: (key: string) => JsonValue;
   /** Keys that the form edits elsewhere. */
   omit?: string[];
@@ -131,7 +160,7 @@ interface EntriesProps extends FieldProps {
 }
 
 /** A map of objects or texts. `children` are the fields of one value. */
-export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder, initial, omit = [], notation = { display: String, store: String }, children, ...group }: EntriesProps) {
+export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder, choices, initial, omit = [], notation = { display: String, store: String }, children, ...group }: EntriesProps) {
   const { get, set } = useDraft();
   const stored = get(path);
   const map = isObject(stored) ? stored : {};
@@ -143,6 +172,7 @@ export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder,
     if (canAdd) set(path, { ...map, [notation.store(key)]: initial?.(key) ?? {} });
     setTyped(undefined);
   };
+  const labelOf = (name: string) => choices?.find(([choice]) => choice === name)?.[1] ?? name;
   const removeKey = (removed: string) => {
     const rest = Object.entries(map).filter(([other]) => other !== removed);
     set(path, rest.length > 0 ? Object.fromEntries(rest) : undefined);
@@ -155,11 +185,13 @@ export function Entries({ path, item, keyLabel, defaultKey = "", keyPlaceholder,
   return (
     <Group {...group} errors={useErrors(path, "exact")}>
       <Scope path={path}>
-        {keys.map((name) => <Entry key={name} name={name} title={`${item} ${notation.display(name)}`} onRemove={() => removeKey(name)}>{children}</Entry>)}
+        {keys.map((name) => <Entry key={name} name={name} title={`${item} ${labelOf(notation.display(name))}`} onRemove={() => removeKey(name)}>{children}</Entry>)}
       </Scope>
       {useForm().readOnly ? keys.length === 0 && <p class="muted">None</p> : (
         <div class="row">
-          <input class="short" aria-label={`${keyLabel} of a new ${item}`} placeholder={keyPlaceholder ?? keyLabel} value={key} onInput={(event) => setTyped(event.currentTarget.value)} onKeyDown={onKeyDown} />
+          {choices ? <Dropdown aria-label={`${keyLabel} of a new ${item}`} options={choices} value={key} onChange={setTyped} /> : (
+            <input class="short" aria-label={`${keyLabel} of a new ${item}`} placeholder={keyPlaceholder ?? keyLabel} value={key} onInput={(event) => setTyped(event.currentTarget.value)} onKeyDown={onKeyDown} />
+          )}
           <Button icon={Plus} disabled={!canAdd} onClick={add}>Add {item}</Button>
         </div>
       )}

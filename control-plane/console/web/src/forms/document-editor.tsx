@@ -5,15 +5,18 @@ import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { ConflictError, change, fromDraft, put, replace, toDraft, toItem, type Item, type KindName } from "../api/documents";
 import { canWrite } from "../api/session";
-import { isEqual, isObject, merge, pretty } from "../lib/json";
+import { isEqual, isObject, merge, pretty, setAt } from "../lib/json";
 import { toError, useAction } from "../lib/query";
 import { useUnsavedWarning } from "../lib/router";
 import { Button, Notice, Segmented, type Parent } from "../ui/basics";
 import { CodeEditor, TextDiff } from "../ui/on-demand";
 import { ErrorNotice } from "../ui/states";
 import { notify } from "../ui/toasts";
-import { Form } from "./form";
+import { Form, RemainingError } from "./form";
 import { StackOwner } from "./stack-owner";
+
+/** The path of a creation form's fields that are not part of the document, such as the plan of a new key. */
+export const RELATED = "~related";
 
 interface EditorProps<K extends KindName> extends Parent {
   kind: K;
@@ -21,8 +24,10 @@ interface EditorProps<K extends KindName> extends Parent {
   item?: Item<K>;
   initial?: JsonObject;
   /** Replaces the plain creation, for example to add related documents. The first result must be the new document. */
-  create?: (draft: JsonObject) => Promise<ChangeReply>;
-  onCreated?: (item: Item<K>) => void;
+  create?: (draft: JsonObject, related: JsonObject) => Promise<ChangeReply>;
+  /** Throws to reject a document that the control node would store, but not deploy. */
+  validate?: (draft: JsonObject, original: JsonObject) => void;
+  onCreated?: (item: Item<K>, reply: ChangeReply) => void;
   submitLabel?: string;
   /** Shown beside the switch between form and JSON. */
   header?: ComponentChildren;
@@ -31,7 +36,7 @@ interface EditorProps<K extends KindName> extends Parent {
 /** Returns the canonical JSON of a draft, or why it is not a valid document. */
 function normalize(kind: KindName, draft: JsonObject | string): JsonObject | Error {
   try {
-    const value: unknown = typeof draft === "string" ? JSON.parse(draft) : draft;
+    const value: unknown = typeof draft === "string" ? JSON.parse(draft) : setAt(draft, [RELATED], undefined);
     return isObject(value) ? toDraft(kind, fromDraft(kind, value)) : new Error("The document must be a JSON object");
   } catch (thrown) {
     return toError(thrown);
@@ -53,7 +58,7 @@ function Conflict({ before, after, onMerge, onDiscard }: { before: JsonObject; a
   );
 }
 
-export function DocumentEditor<K extends KindName>({ kind, item, initial = {}, create, onCreated, submitLabel, header, children }: EditorProps<K>) {
+export function DocumentEditor<K extends KindName>({ kind, item, initial = {}, create, validate, onCreated, submitLabel, header, children }: EditorProps<K>) {
   // The version that the draft is based on. It follows `item` only while there are no unsaved changes.
   const [base, setBase] = useState(item);
   const original = useMemo(() => (base ? toDraft(kind, base.value) : initial), [base]);
@@ -83,17 +88,19 @@ export function DocumentEditor<K extends KindName>({ kind, item, initial = {}, c
   const save = async () => {
     if (edited instanceof Error) throw edited;
     if (base && !isDirty) return notify("No changes to save");
-    const reply = await (base ? replace(base, edited) : (create?.(edited) ?? change(put(kind, edited))));
+    validate?.(edited, original);
+    const related = text === undefined && isObject(draft[RELATED]) ? draft[RELATED] : {};
+    const reply = await (base ? replace(base, edited) : (create?.(edited, related) ?? change(put(kind, edited))));
     const saved = toItem(kind, reply.results[0]);
     notify(base ? "Saved" : "Created", reply.diagnostics);
     setReviewing(false);
     if (base) load(saved);
-    else onCreated?.(saved);
+    else onCreated?.(saved, reply);
   };
   const switchTo = (mode: string) =>
     action.run(async () => {
       if (edited instanceof Error) throw edited;
-      setDraft(edited);
+      setDraft(setAt(edited, [RELATED], draft[RELATED]) as JsonObject);
       setText(mode === "JSON" ? pretty(edited) : undefined);
     });
 
@@ -118,7 +125,7 @@ export function DocumentEditor<K extends KindName>({ kind, item, initial = {}, c
           {base && isDirty && isReviewing && !theirs && (
             edited instanceof Error ? <Notice tone="warning">{edited.message}</Notice> : <TextDiff label="Your changes" before={pretty(original)} after={pretty(edited)} />
           )}
-          {theirs ? <Conflict before={original} after={theirs} onMerge={mergeChanges} onDiscard={() => discard(current)} /> : <ErrorNotice error={action.error} />}
+          {theirs ? <Conflict before={original} after={theirs} onMerge={mergeChanges} onDiscard={() => discard(current)} /> : <RemainingError error={action.error} />}
           <div class="row">
             <Button submit variant="primary" busy={action.busy}>{submitLabel ?? (base ? "Save" : "Create")}</Button>
             {base && isDirty && (

@@ -1,13 +1,14 @@
 // A form edits a JSON draft. A control writes only its own path, and only when the user changes it, so a document's other
 // fields always survive.
 import { create, type JsonObject } from "@bufbuild/protobuf";
-import { DiagnosticSchema } from "@gen/model/v1/document_pb";
+import { DiagnosticSchema, type Diagnostic } from "@gen/model/v1/document_pb";
 import { createContext, type ComponentChildren } from "preact";
-import { useContext, useEffect, useId, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { RpcError } from "../api/rpc";
-import { getAt, parsePath, setAt, type Path, type Value } from "../lib/json";
+import { getAt, isEqual, parsePath, setAt, type Path, type Value } from "../lib/json";
 import type { Parent } from "../ui/basics";
-import { ErrorNotice, describe, fieldOf } from "../ui/states";
+import { DiagnosticText, fieldOf } from "../ui/diagnostics";
+import { ErrorNotice } from "../ui/states";
 
 export type DraftUpdate = (update: (draft: JsonObject) => JsonObject) => void;
 
@@ -21,6 +22,8 @@ interface FormState {
 }
 
 const FormContext = createContext<FormState>({ draft: {}, setDraft: () => {} });
+/** The draft that caused the form's error. */
+const RejectedDraft = createContext<JsonObject>({});
 const ScopeContext = createContext<Path>([]);
 
 export const useForm = () => useContext(FormContext);
@@ -33,8 +36,11 @@ const segments = (path: FieldPath): Path => (typeof path === "string" ? path.spl
 export function Form({ onSubmit, children, ...state }: Parent & FormState & { onSubmit: () => void }) {
   const element = useRef<HTMLFormElement>(null);
   useEffect(() => {
-    if (state.error) element.current?.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus();
+    if (!state.error) return;
+    element.current?.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus();
+    element.current?.querySelector(".field-error")?.scrollIntoView({ block: "nearest" });
   }, [state.error]);
+  const rejected = useMemo(() => state.draft, [state.error]);
   const submit = (event: Event) => {
     event.preventDefault();
     event.stopPropagation();
@@ -43,7 +49,7 @@ export function Form({ onSubmit, children, ...state }: Parent & FormState & { on
   return (
     <form ref={element} class="stack" autocomplete="off" onSubmit={submit}>
       <FormContext.Provider value={state}>
-        <ScopeContext.Provider value={[]}>{children}</ScopeContext.Provider>
+        <RejectedDraft.Provider value={rejected}><ScopeContext.Provider value={[]}>{children}</ScopeContext.Provider></RejectedDraft.Provider>
       </FormContext.Provider>
     </form>
   );
@@ -67,13 +73,22 @@ export function useDraft() {
   };
 }
 
-/** Returns the messages of the errors at `path` and, with `"below"`, also of those inside its value. */
-export function useErrors(path: FieldPath, extent: "exact" | "below"): string[] {
-  const { error } = useForm();
+const errorsOf = (error?: Error) => (error instanceof RpcError ? error.diagnostics.filter((one) => one.severity !== "warning") : []);
+
+/** Returns the errors whose fields the user has not edited since. */
+function useUncorrected(error?: Error): Diagnostic[] {
+  const [{ draft }, rejected] = [useForm(), useContext(RejectedDraft)];
+  return errorsOf(error).filter((one) => {
+    const path = parsePath(fieldOf(one));
+    return isEqual(getAt(draft, path), getAt(rejected, path));
+  });
+}
+
+/** Returns the errors at `path` and, with `"below"`, also those inside its value. */
+export function useErrors(path: FieldPath, extent: "exact" | "below"): Diagnostic[] {
   const own = [...useContext(ScopeContext), ...segments(path)];
-  const diagnostics = error instanceof RpcError ? error.diagnostics : [];
   const applies = (at: Path) => own.every((segment, index) => at[index] === segment) && (extent === "below" || at.length === own.length);
-  return diagnostics.filter((one) => one.severity !== "warning" && applies(parsePath(fieldOf(one)))).map(describe);
+  return useUncorrected(useForm().error).filter((one) => applies(parsePath(fieldOf(one))));
 }
 
 /** Throws an error that the form shows at its fields, unless no field has a message. */
@@ -82,15 +97,16 @@ export function rejectFields(messages: Record<string, string | false | undefined
   if (diagnostics.length > 0) throw new RpcError("Some fields are invalid", "", diagnostics);
 }
 
-/** Shows an error unless the fields show all of its messages. */
+/** Shows the parts of an error that no field shows. */
 export function RemainingError({ error }: { error?: Error }) {
-  const [remaining, setRemaining] = useState<Error>();
-  useEffect(() => {
-    const shown = Array.from(document.querySelectorAll(".field-error"), (element) => element.textContent);
-    const messages = error instanceof RpcError ? error.diagnostics.filter((one) => one.severity !== "warning").map(describe) : [];
-    setRemaining(messages.length > 0 && messages.every((message) => shown.includes(message)) ? undefined : error);
-  }, [error]);
-  return <ErrorNotice error={remaining === error ? error : undefined} />;
+  const [shown, setShown] = useState<string[]>([]);
+  useLayoutEffect(() => {
+    const paths = Array.from(document.querySelectorAll<HTMLElement>(".field-error"), (element) => element.dataset.at ?? "");
+    if (!isEqual(paths, shown)) setShown(paths);
+  });
+  const remaining = useUncorrected(error).filter(({ at }) => !shown.includes(at));
+  if (errorsOf(error).length === 0) return <ErrorNotice error={error} />;
+  return remaining.length > 0 ? <ErrorNotice error={new RpcError("", "", remaining)} /> : null;
 }
 
 export interface FieldProps {
@@ -107,10 +123,10 @@ export interface ControlAttributes {
   "aria-describedby": string;
 }
 
-export function Messages({ id, errors, hint }: { id?: string; errors: string[]; hint?: ComponentChildren }) {
+export function Messages({ id, errors, hint }: { id?: string; errors: Diagnostic[]; hint?: ComponentChildren }) {
   return (
     <div id={id} class="messages">
-      {errors.map((message) => <p class="field-error">{message}</p>)}
+      {errors.map((error) => <div class="field-error" data-at={error.at}><DiagnosticText problem={error} atField /></div>)}
       {hint && <p class="hint">{hint}</p>}
     </div>
   );

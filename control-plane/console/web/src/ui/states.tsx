@@ -1,5 +1,4 @@
 // Loading, empty and error states.
-import type { Diagnostic } from "@gen/model/v1/document_pb";
 import { FileQuestionMark, Inbox, type IconNode } from "lucide";
 import type { ComponentChildren, ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
@@ -7,6 +6,9 @@ import { RpcError, hasCode } from "../api/rpc";
 import { capitalize } from "../lib/format";
 import type { Query } from "../lib/query";
 import { Button, Icon, Notice, type Parent } from "./basics";
+import { DiagnosticList } from "./diagnostics";
+
+export { DiagnosticList };
 
 export function Loading() {
   return <div class="loading" role="status"><span class="spinner" />Loading…</div>;
@@ -27,26 +29,13 @@ export function NotFound({ message = "The console has no page at this address." 
   return <Empty icon={FileQuestionMark} title="Not found" action={<Button href="#/">Go to the overview</Button>}>{capitalize(message)}</Empty>;
 }
 
-export function describe({ message, hint }: Diagnostic): string {
-  return capitalize(message) + (hint && `. ${capitalize(hint)}`);
-}
-
-/** Returns the path of a diagnostic within its document. */
-export function fieldOf({ at }: Diagnostic): string {
-  return at.replace(/^operations\[\d+\]\.?/, "");
-}
-
-export function DiagnosticList({ diagnostics }: { diagnostics: Diagnostic[] }) {
-  return <ul class="diagnostics">{diagnostics.map((one) => <li>{fieldOf(one) && <code>{fieldOf(one)}</code>} {describe(one)}</li>)}</ul>;
-}
-
 export function ErrorNotice({ error, retry }: { error?: Error; retry?: () => void }) {
   if (!error) return null;
   const diagnostics = error instanceof RpcError ? error.diagnostics.filter((one) => one.severity !== "warning") : [];
   return (
     <Notice tone="danger">
       <div class="row spread">
-        {diagnostics.length > 0 ? <DiagnosticList diagnostics={diagnostics} /> : <span>{capitalize(error.message)}</span>}
+        <DiagnosticList diagnostics={diagnostics.length > 0 ? diagnostics : [{ code: "", at: "", message: error.message, hint: "" }]} />
         {retry && <Button onClick={retry}>Try again</Button>}
       </div>
     </Notice>

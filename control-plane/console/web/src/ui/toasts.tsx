@@ -2,7 +2,7 @@ import type { Diagnostic } from "@gen/model/v1/document_pb";
 import { X } from "lucide";
 import { Store, useStore } from "../lib/store";
 import { Button, Notice } from "./basics";
-import { DiagnosticList } from "./states";
+import { DiagnosticList } from "./diagnostics";
 
 interface Toast {
   message: string;

@@ -11,6 +11,7 @@ import { Empty, Loaded } from "../ui/states";
 import { Table } from "../ui/table";
 import { Collection } from "./collection";
 import { REFRESH_MS } from "./monitor/traffic";
+import { VpcLinkUses } from "./used-by";
 
 const SIBLINGS: Link[] = [["VPC links", "#/vpc-links"], ["Credentials", "#/credentials"]];
 
@@ -49,7 +50,7 @@ export function VpcLinks({ path }: { path: string[] }) {
       siblings={SIBLINGS}
       name={(link) => link.name}
       columns={[["ID", (link) => <code>{link.id}</code>], ["Targets", (link) => link.targetArns.join(", ")]]}
-      tabs={[["health", "Target health", Health]]}
+      tabs={[["health", "Target health", Health], ["used-by", "Used by", VpcLinkUses]]}
       fields={
         <Section title="VPC link">
           <Text path="name" label="Name" required />

@@ -41,7 +41,8 @@ export interface CollectionProps<K extends KindName> {
   /** The form. */
   fields?: ComponentChildren;
   initial?: JsonObject;
-  create?: (draft: JsonObject) => Promise<ChangeReply>;
+  create?: (draft: JsonObject, related: JsonObject) => Promise<ChangeReply>;
+  validate?: (draft: JsonObject, original: JsonObject) => void;
   /** Receives the creation's result, which may have a secret that is not returned again. */
   onCreated?: (item: Item<K>) => void;
   /** Sections of the detail page, which come before its settings. */
@@ -52,6 +53,9 @@ export interface CollectionProps<K extends KindName> {
   /** The effect of a deletion. */
   consequence?: string;
 }
+
+/** The field of a new document that the URL's parameter `name` fills. */
+const NAME_FIELDS: Partial<Record<KindName, string>> = { function: "functionName", credential: "name", domainName: "domainName", gatewayResponse: "responseType" };
 
 const itemPath = (base: string[], { ids }: { ids: string[] }) => [...base, ids.at(-1) ?? ""];
 
@@ -106,7 +110,7 @@ function Detail<K extends KindName>(props: CollectionProps<K>) {
           <Page title={name} parents={[[props.title, href(base)]]} actions={actions}>
             {Summary && <Summary item={item} />}
             {tabs.length > 0 && <Tabs label={`Sections of ${name}`} links={links} current={href([...base, id, segment])} />}
-            {View ? <><StackOwner kind={kind} ids={item.ids} /><View item={item} /></> : segment === "settings" ? <DocumentEditor kind={kind} item={item}>{props.fields}</DocumentEditor> : <NotFound />}
+            {View ? <><StackOwner kind={kind} ids={item.ids} /><View item={item} /></> : segment === "settings" ? <DocumentEditor kind={kind} item={item} validate={props.validate}>{props.fields}</DocumentEditor> : <NotFound />}
           </Page>
         );
       }}
@@ -115,7 +119,9 @@ function Detail<K extends KindName>(props: CollectionProps<K>) {
 }
 
 export function Collection<K extends KindName>(props: CollectionProps<K>) {
-  const { kind, base, path, title, noun, initial, create } = props;
+  const { kind, base, path, title, noun, create, validate } = props;
+  const [[name], nameField] = [useParameter("name"), NAME_FIELDS[kind]];
+  const initial = name && nameField ? { ...props.initial, [nameField]: name } : props.initial;
   if (path.length === 0) return <CollectionList {...props} />;
   if (path[0] !== NEW) return <Detail key={path[0]} {...props} />;
   const onCreated = (item: Item<K>) => {
@@ -124,7 +130,7 @@ export function Collection<K extends KindName>(props: CollectionProps<K>) {
   };
   return (
     <Page title={`Create ${noun}`} parents={[[title, href(base)]]}>
-      <DocumentEditor kind={kind} initial={initial} create={create} onCreated={onCreated}>{props.fields}</DocumentEditor>
+      <DocumentEditor kind={kind} initial={initial} create={create} validate={validate} onCreated={onCreated}>{props.fields}</DocumentEditor>
     </Page>
   );
 }

@@ -2,14 +2,15 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { Functions as FunctionService, type InvokeReply } from "@gen/admin/v1/function_pb";
 import { Play, ScrollText } from "lucide";
 import { useState } from "preact/hooks";
-import { change, put, type Item } from "../api/documents";
+import { change, useAll, type Item } from "../api/documents";
+import { DEFAULT_RUNTIME, STARTER_RUNTIMES, isCompiled, newFunction, starter } from "../api/function-starters";
 import { call } from "../api/rpc";
 import { canWrite } from "../api/session";
 import { Entries, Pairs, Tags } from "../forms/composites";
 import { Code, Lines, Numeric, Select, Text } from "../forms/controls";
 import { FileInput } from "../forms/file";
 import { Form, Section, useDraft, useForm } from "../forms/form";
-import { Reference } from "../forms/references";
+import { CredentialReference, Reference } from "../forms/references";
 import { indented, microseconds, timestamp } from "../lib/format";
 import { pretty } from "../lib/json";
 import { useAction, useQuery } from "../lib/query";
@@ -18,49 +19,26 @@ import type { Link } from "../ui/page";
 import { Empty, ErrorNotice, Loaded, lazy } from "../ui/states";
 import { Table } from "../ui/table";
 import { Collection } from "./collection";
+import { Versions } from "./function/versions";
 import { REFRESH_MS } from "./monitor/traffic";
+import { FunctionUses } from "./used-by";
 
 type FunctionProps = { item: Item<"function"> };
 
 export const SIBLINGS: Link[] = [["Functions", "#/functions"], ["Layers", "#/layers"]];
-const RUNTIMES = ["nodejs22.x", "nodejs20.x", "python3.13", "python3.12", "java21", "java17", "provided.al2023"];
-const NODE_STARTER = `export const handler = async (event) => {
-  return { statusCode: 200, body: JSON.stringify({ message: "Hello from Sluice" }) };
-};
-`;
-const PYTHON_STARTER = `import json
-
-
-def handler(event, context):
-    return {"statusCode": 200, "body": json.dumps({"message": "Hello from Sluice"})}
-`;
-const CUSTOM_STARTER = `#!/bin/sh
-echo "Replace this file with a client of the Lambda Runtime API" >&2
-exit 1
-`;
-
-const isCompiled = (runtime: unknown) => String(runtime).startsWith("java");
-
-/** Gives a function without code or an endpoint a first file, or `archive` if its runtime needs compiled code. */
-async function create(draft: JsonObject, archive?: File) {
-  if (draft.code || draft.endpoint) return change(put("function", draft));
-  const { pack, uploadCode } = await import("../api/function-code");
-  const runtime = String(draft.runtime);
-  const file: [string, string] = runtime.startsWith("nodejs") ? ["index.mjs", NODE_STARTER] : runtime.startsWith("python") ? ["index.py", PYTHON_STARTER] : ["bootstrap", CUSTOM_STARTER];
-  const { sha256 } = await uploadCode(archive && isCompiled(runtime) ? archive : await pack([], new Map([file])));
-  return change(put("function", { handler: "index.handler", ...draft, code: { sha256 } }));
-}
+const RUNTIMES = [...STARTER_RUNTIMES, "java21", "java17", "provided.al2023"];
 
 function FunctionFields({ onArchive }: { onArchive: (archive?: File) => void }) {
-  const { get } = useDraft();
+  const { get, text } = useDraft();
   const { isNew } = useForm();
+  const roles = useAll("iamRole").data?.map(({ roleName }) => roleName);
   const isLocal = Boolean(get("runtime") ?? get("code"));
   return (
     <>
       <Section title="Function">
         <Text path="functionName" label="Name" required fixed />
         <Text path="description" label="Description" />
-        <Select path="runtime" label="Runtime" options={RUNTIMES} none={get("code") ? undefined : "None: an external server hosts it"} hint={isLocal && "Data nodes use the interpreter that is installed on them."} />
+        <Select path="runtime" label="Runtime" options={RUNTIMES} none={get("code") ? undefined : "None: an external server hosts it"} hint={isLocal && `Data nodes use their installed interpreter.${isNew && STARTER_RUNTIMES.includes(text("runtime")) ? ` The handler is ${starter(text("runtime")).handler}.` : ""}`} />
         {isNew && isCompiled(get("runtime")) && (
           <>
             <Text path="handler" label="Handler" required placeholder="shop.App::handleRequest" />
@@ -76,7 +54,7 @@ function FunctionFields({ onArchive }: { onArchive: (archive?: File) => void }) 
             <Numeric path="memorySize" label="Memory in MiB" placeholder="128" />
             <Numeric path="reservedConcurrentExecutions" label="Processes per data node, at most" placeholder="10" />
             <Numeric path="provisionedConcurrentExecutions" label="Processes started in advance" placeholder="0" />
-            <Text path="lambdaSettings.role" label="Role ARN" hint="Selects the credential with the role's name, or else the default credential." />
+            <CredentialReference path="lambdaSettings.role" label="Role" roles={roles} none="None" hint="A role without a credential of its name uses the default credential." />
             <Text path="region" label="AWS region" placeholder="The account's region" />
             <Lines path="layers" member="arn" label="Layers" placeholder="NAME:VERSION or ARN" hint="Later layers override earlier ones." wide />
             <Pairs path="environment.variables" label="Environment variables" item="variable" />
@@ -143,7 +121,11 @@ function Output({ item: { value: { functionName, code } } }: FunctionProps) {
   );
 }
 
-const CodeTab = lazy(async () => (await import("./function-code")).CodeTab);
+const CodeTab = lazy(async () => (await import("./function/code")).CodeTab);
+
+function CodeAndTest({ item }: FunctionProps) {
+  return <div class="halves wide-first"><CodeTab item={item} /><div class="stack"><Invoke item={item} /></div></div>;
+}
 
 export function Functions({ path }: { path: string[] }) {
   const [archive, setArchive] = useState<File>();
@@ -158,10 +140,10 @@ export function Functions({ path }: { path: string[] }) {
       siblings={SIBLINGS}
       name={(one) => one.functionName}
       columns={[["Runtime", (one) => one.runtime || "External"], ["Description", (one) => one.description], ["Timeout", (one) => `${one.timeout ?? 3} s`, "number"]]}
-      initial={{ runtime: "nodejs22.x" }}
-      create={(draft) => create(draft, archive)}
+      initial={{ runtime: DEFAULT_RUNTIME }}
+      create={async (draft) => change(await newFunction(draft, archive))}
       fields={<FunctionFields onArchive={setArchive} />}
-      tabs={[["code", "Code", CodeTab], ["test", "Test", Invoke], ["output", "Output", Output]]}
+      tabs={[["code", "Code and test", CodeAndTest], ["output", "Output", Output], ["versions", "Versions", Versions], ["used-by", "Used by", FunctionUses]]}
     />
   );
 }

@@ -4,12 +4,13 @@ import { Keys as KeyService } from "@gen/admin/v1/key_pb";
 import { Kind } from "@gen/model/v1/document_pb";
 import { Eye, Plus, Upload } from "lucide";
 import { useRef } from "preact/hooks";
-import { change, put, toItem, type Item } from "../api/documents";
+import { change, newId, put, toItem, type Item } from "../api/documents";
 import { call, chunks, stream } from "../api/rpc";
 import { isAdmin } from "../api/session";
 import { ActionButton } from "../forms/action-button";
 import { Tags } from "../forms/composites";
 import { Checkbox, Text } from "../forms/controls";
+import { RELATED } from "../forms/document-editor";
 import { FileInput } from "../forms/file";
 import { Section, useForm } from "../forms/form";
 import { Reference, byName } from "../forms/references";
@@ -93,13 +94,20 @@ function ImportButton() {
   );
 }
 
+function createKey(key: JsonObject, { planId }: JsonObject) {
+  const keyId = key.id ?? newId(10);
+  return planId ? change(put("apiKey", { ...key, id: keyId }), put("usagePlanKey", { planId, keyId })) : change(put("apiKey", key));
+}
+
 function KeyFields() {
+  const { isNew } = useForm();
   return (
     <Section title="API key">
       <Text path="name" label="Name" />
       <Text path="description" label="Description" />
       <Text path="customerId" label="Customer ID" />
-      {useForm().isNew && <Text path="value" label="Value" secret hint="Leave it empty to generate one." />}
+      {isNew && <Reference kind="usagePlan" path={[RELATED, "planId"]} label="Usage plan" option={byName} none="None" hint="A key grants access only to the stages of its plans." />}
+      {isNew && <Text path="value" label="Value" secret hint="Leave it empty to generate one." />}
       <Checkbox path="enabled" label="Enabled" fallback wide />
       <Tags />
     </Section>
@@ -119,6 +127,7 @@ export function Keys({ path }: { path: string[] }) {
       columns={[["ID", (key) => <code>{key.id}</code>], ["State", (key) => <State enabled={key.enabled} />], ["Description", (key) => key.description], ["Created", (key) => date(key.createdDate), "nowrap"]]}
       listActions={<ImportButton />}
       fields={<KeyFields />}
+      create={createKey}
       onCreated={({ value: key }) => reveal(key.id, key.value)}
       Summary={Summary}
       Actions={Actions}

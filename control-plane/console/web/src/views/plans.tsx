@@ -1,14 +1,15 @@
 import { Usage } from "@gen/admin/v1/usage_pb";
 import type { UsagePlan } from "@gen/model/v1/usage_plan_pb";
 import { Plus } from "lucide";
-import { change, deletion, findItem, listPage, put, type Item } from "../api/documents";
+import { change, deletion, findItem, listPage, put, useNames, type Item } from "../api/documents";
+import { useRouteChoices } from "../api/routes";
 import { call } from "../api/rpc";
 import { ActionButton } from "../forms/action-button";
 import { Entries, Items, Optional, Tags } from "../forms/composites";
 import { Numeric, Select, Text } from "../forms/controls";
 import { Section, useDraft } from "../forms/form";
 import { StageReference } from "../forms/references";
-import { count, plural } from "../lib/format";
+import { count } from "../lib/format";
 import { reloadQueries, useDebounced, useQuery } from "../lib/query";
 import { href, useParameter } from "../lib/router";
 import { Card, Facts, SearchBox } from "../ui/basics";
@@ -89,24 +90,34 @@ export const throttleFields = (
   </>
 );
 
+export const planLimitFields = (
+  <>
+    <Optional path="throttle" label="Limit the rate of each key" initial={{ rateLimit: 100, burstLimit: 200 }}>{throttleFields}</Optional>
+    <Optional path="quota" label="Give each key a quota" initial={{ limit: 10_000, period: "MONTH" }}>
+      <Numeric path="limit" label="Requests" required />
+      <Select path="period" label="Period" options={[["DAY", "Day"], ["WEEK", "Week"], ["MONTH", "Month"]]} required />
+    </Optional>
+  </>
+);
+
+function MethodLimits() {
+  return <Entries path="throttle" label="Limits of single methods" item="method limit" keyLabel="Method" choices={useRouteChoices(useDraft().text("apiId"))}>{throttleFields}</Entries>;
+}
+
 const fields = (
   <>
     <Section title="Usage plan">
       <Text path="name" label="Name" required />
       <Text path="description" label="Description" />
-      <Optional path="throttle" label="Limit the rate of each key" initial={{ rateLimit: 100, burstLimit: 200 }}>{throttleFields}</Optional>
-      <Optional path="quota" label="Give each key a quota" initial={{ limit: 10_000, period: "MONTH" }}>
-        <Numeric path="limit" label="Requests" required />
-        <Select path="period" label="Period" options={[["DAY", "Day"], ["WEEK", "Week"], ["MONTH", "Month"]]} required />
-      </Optional>
+      {planLimitFields}
       <Items path="apiStages" label="Stages" item="stage" hint="The plan's keys can call these stages.">
         <StageReference />
-        <Entries path="throttle" label="Limits of single methods" item="method limit" keyLabel="Path and method" keyPlaceholder="/pets/GET">{throttleFields}</Entries>
+        <MethodLimits />
       </Items>
     </Section>
     <Section title="Advanced">
-      <Select path="mode" label="When a data node has no rate token" fallback="exact" options={[["exact", "Wait for the leader"], ["no-wait", "Decide immediately"]]} />
-      <Select path="onIsolation" label="When a data node is isolated" fallback="share" options={[["share", "Enforce its share of the rate"], ["closed", "Reject requests"]]} />
+      <Select path="mode" label="Rate limiting across data nodes" fallback="exact" options={[["exact", "Exact: a request may wait briefly"], ["no-wait", "Approximate: never wait"]]} />
+      <Select path="onIsolation" label="When a data node cannot reach the leader" fallback="share" options={[["share", "Enforce its share of the rate"], ["closed", "Reject requests"]]} />
       <Select path="quotaOnUnavailable" label="When the quota cannot be checked" fallback="deny" options={[["deny", "Reject requests"], ["allow", "Allow requests"]]} />
       <Tags />
     </Section>
@@ -114,7 +125,9 @@ const fields = (
 );
 
 function Summary({ item: { value: plan } }: PlanProps) {
-  return <Card><Facts entries={{ ID: <code>{plan.id}</code>, Rate: rate(plan), Quota: quota(plan), Stages: plural(plan.apiStages.length, "stage") }} /></Card>;
+  const apiName = useNames("restApi");
+  const stages = plan.apiStages.map(({ apiId, stage }) => <p><a href={href(["apis", apiId, "stages", stage])}>{apiName(apiId)} › {stage}</a></p>);
+  return <Card><Facts entries={{ ID: <code>{plan.id}</code>, Rate: rate(plan), Quota: quota(plan), Stages: stages.length > 0 ? stages : "None" }} /></Card>;
 }
 
 const PlanUsage = ({ item }: PlanProps) => <UsageReport planId={item.value.id} />;

@@ -1,14 +1,15 @@
 // The daily usage of a plan or a key.
 import { Usage, type UsageLine } from "@gen/admin/v1/usage_pb";
-import { ChartColumn } from "lucide";
+import { ChartColumn, Download } from "lucide";
 import { PAGE_SIZE_MAX } from "../api/documents";
 import { call, collect } from "../api/rpc";
+import { download } from "../lib/download";
 import { count } from "../lib/format";
-import { useQuery } from "../lib/query";
+import { useAction, useQuery } from "../lib/query";
 import { href, useParameter } from "../lib/router";
-import { Card, Notice, Segmented } from "../ui/basics";
+import { Button, Card, Notice, Segmented } from "../ui/basics";
 import { Chart } from "../ui/on-demand";
-import { Empty, Loaded } from "../ui/states";
+import { Empty, ErrorNotice, Loaded } from "../ui/states";
 import { Table } from "../ui/table";
 
 const DAY_MS = 86_400_000;
@@ -27,6 +28,20 @@ function totals(lines: UsageLine[]): UsageLine[] {
   return [...sums.values()].sort((a, b) => Number(b.used - a.used));
 }
 
+const CSV_COLUMNS = ["day", "planId", "planName", "keyId", "keyName", "used", "lost", "left"] as const;
+
+/** Developers choose the names of their keys, so an apostrophe stops spreadsheets from evaluating a name as a formula. */
+function csvField(value: string | bigint = ""): string {
+  const text = String(value).replace(/^[=+\-@\t\r]/, "'$&");
+  return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+async function exportCsv(request: { planId?: string; keyId?: string; from: string }) {
+  const { items } = await collect((pageToken) => call(Usage.method.list, { ...request, pageToken }));
+  const rows = [CSV_COLUMNS, ...items.map((line) => CSV_COLUMNS.map((column) => csvField(line[column])))];
+  download(`usage-${request.planId ?? request.keyId}.csv`, rows.map((row) => `${row.join(",")}\r\n`));
+}
+
 export function UsageReport({ planId, keyId }: { planId?: string; keyId?: string }) {
   const [span, setSpan] = useParameter("days", "30d");
   const length = span === "7d" ? 7 : span === "90d" ? 90 : 30;
@@ -34,8 +49,16 @@ export function UsageReport({ planId, keyId }: { planId?: string; keyId?: string
   const days = Array.from({ length }, (_, index) => today - (length - 1 - index) * DAY_MS);
   const request = { planId, keyId, from: dayOf(days[0] ?? today), pageSize: PAGE_SIZE_MAX };
   const query = useQuery([request], (signal) => collect((pageToken) => call(Usage.method.list, { ...request, pageToken }, signal), LINES_MAX));
+  const action = useAction();
+  const actions = (
+    <>
+      <Button icon={Download} busy={action.busy} onClick={() => action.run(() => exportCsv(request))}>Export CSV</Button>
+      <Segmented label="Days" options={["7d", "30d", "90d"]} value={span} onChange={setSpan} />
+    </>
+  );
   return (
-    <Card flush title="Requests per day (UTC)" actions={<Segmented label="Days" options={["7d", "30d", "90d"]} value={span} onChange={setSpan} />}>
+    <Card flush title="Requests per day (UTC)" actions={actions}>
+      <ErrorNotice error={action.error} />
       <Loaded query={query}>
         {({ items, nextPageToken }) => {
           if (items.length === 0) return <Empty icon={ChartColumn} title="No usage in this time range">Requests count when they use a key of a plan that includes their stage.</Empty>;
@@ -45,7 +68,7 @@ export function UsageReport({ planId, keyId }: { planId?: string; keyId?: string
           const values = days.map(dayOf).map((day) => (day < lastComplete ? (used.get(day) ?? 0) : null));
           return (
             <>
-              {nextPageToken && <Notice tone="warning">There is too much data to show the days from {lastComplete} on. Choose a shorter range, or export it with <code>sluice usage</code>.</Notice>}
+              {nextPageToken && <Notice tone="warning">There is too much data to show the days from {lastComplete} on. Choose a shorter range, or export it as CSV.</Notice>}
               <div class="card-body"><Chart daily label="Requests per day" times={days.map((day) => day / 1000)} series={[{ label: "Requests", tone: "accent", values }]} /></div>
               <Table
                 label="Usage in this time range"

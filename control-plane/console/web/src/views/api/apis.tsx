@@ -1,9 +1,10 @@
 // The list of APIs, and the frame around the views of one API.
-import { Rocket, Upload } from "lucide";
+import { Rocket, TriangleAlert, Upload } from "lucide";
 import type { ComponentType } from "preact";
-import { useItem, type Item } from "../../api/documents";
+import { useReview } from "../../api/deployments";
+import { useAll, useItem, type Item } from "../../api/documents";
 import { canWrite } from "../../api/session";
-import { date } from "../../lib/format";
+import { date, plural } from "../../lib/format";
 import { NEW, href } from "../../lib/router";
 import { Button } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
@@ -12,17 +13,21 @@ import { CollectionList } from "../collection";
 import { ErrorViewer } from "../monitor/errors";
 import { LogViewer } from "../monitor/logs";
 import { Authorizers } from "./authorizers";
-import { ProtocolBadge, protocolOf, type ApiProps, type Protocol } from "./common";
-import { CreateApi, ImportApi } from "./create";
+import { FIRST_STAGE, ProtocolBadge, protocolOf, type ApiProps, type Protocol } from "./common";
+import { CreateApi } from "./create";
 import { Deploy } from "./deploy";
 import { ExportButton } from "./export";
+import { Find } from "./find";
+import { GatewayResponses } from "./gateway-responses";
 import { ApiMetrics } from "./metrics";
-import { DocumentationVersions, GatewayResponses, Models, Validators } from "./parts";
+import { DocumentationVersions, Models, Validators } from "./parts";
+import { Problems } from "./problems";
 import { Resources } from "./resources";
 import { Integrations, Routes } from "./routes";
 import { ApiSettings } from "./settings";
 import { Stages } from "./stages";
-import { Test } from "./test";
+import { Test } from "./test/request";
+import { ImportApi } from "./workflows/import";
 
 const IMPORT = "~import";
 
@@ -44,8 +49,25 @@ const SECTIONS: Section[] = [
   ["logs", "Logs", ({ api }) => <LogViewer apiId={api.id} />],
   ["settings", "Settings", ApiSettings],
   ["deploy", "", Deploy],
+  ["problems", "", Problems],
+  ["find", "", Find],
   ["documentation-versions", "", DocumentationVersions, ["REST"]],
 ];
+
+/** Links to the problems and the undeployed changes on the stage that is shown, or else on the first one. */
+function DeployActions({ api, path: [section, name] }: ApiProps) {
+  const stages = useAll("stage", [api.id]).data?.map(({ stageName }) => stageName);
+  const stage = stages?.find((one) => section === "stages" && one === name) ?? stages?.[0];
+  const review = useReview(api.id, stages ? (stage ?? FIRST_STAGE) : "", "count").data;
+  const problems = (review?.problems.length ?? 0) + api.warnings.length;
+  const count = stage && review?.total ? ` (${review.total})` : "";
+  return (
+    <>
+      {problems > 0 && <Button variant="danger" icon={TriangleAlert} href={href(["apis", api.id, "problems"], { stage })}>{plural(problems, "problem")}</Button>}
+      <Button variant="primary" icon={Rocket} href={href(["apis", api.id, "deploy"], { stage })}>{canWrite() ? `Deploy${count || "…"}` : `Undeployed changes${count}`}</Button>
+    </>
+  );
+}
 
 function Api({ item, path }: { item: Item<"restApi">; path: string[] }) {
   const api = item.value;
@@ -56,7 +78,7 @@ function Api({ item, path }: { item: Item<"restApi">; path: string[] }) {
   const actions = (
     <>
       {protocolOf(api) !== "WEBSOCKET" && <ExportButton api={api} />}
-      {segment !== "deploy" && <Button variant="primary" icon={Rocket} href={link("deploy")}>{canWrite() ? "Deploy…" : "Undeployed changes"}</Button>}
+      {segment !== "deploy" && <DeployActions api={api} path={path} />}
     </>
   );
   return (

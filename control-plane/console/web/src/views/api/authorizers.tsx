@@ -1,11 +1,17 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
-import { Items } from "../../forms/composites";
+import { Play } from "lucide";
+import { functionName } from "../../api/arns";
+import type { Item } from "../../api/documents";
+import { canWrite } from "../../api/session";
+import { Expressions, Items } from "../../forms/composites";
 import { Checkbox, Lines, Numeric, Select, Text } from "../../forms/controls";
 import { Section, useDraft } from "../../forms/form";
-import { FunctionReference, Reference, functionName } from "../../forms/references";
-import type { Option } from "../../ui/basics";
+import { FunctionReference, Reference } from "../../forms/references";
+import { href } from "../../lib/router";
+import { Button, type Option } from "../../ui/basics";
 import { Collection } from "../collection";
+import { IDENTITY_LOCATIONS } from "./backend/locations";
 import { protocolOf, type ApiProps, type Protocol } from "./common";
 
 const TYPES: Record<Protocol, Option[]> = {
@@ -36,7 +42,6 @@ function AuthorizerFields({ protocol }: { protocol: Protocol }) {
     <Section title="Authorizer">
       <Text path="name" label="Name" required />
       <Select path="type" label="Type" options={TYPES[protocol]} required onChange={onType} />
-      <Text path="identitySource" label="Identity source" hint="Where the request has the caller's credential. Separate several with commas." />
       {usesFunction(type) && <FunctionReference path="authorizerUri" />}
       {usesFunction(type) && protocol !== "WEBSOCKET" && <Numeric path="authorizerResultTtlInSeconds" label="Cache decisions for, in seconds" placeholder={protocol === "REST" ? "300" : ""} />}
       {type === "TOKEN" && <Text path="identityValidationExpression" label="Pattern that tokens must match" />}
@@ -46,6 +51,7 @@ function AuthorizerFields({ protocol }: { protocol: Protocol }) {
           <Checkbox path="enableSimpleResponses" label="The function returns isAuthorized instead of a policy" wide />
         </>
       )}
+      <Expressions path="identitySource" label="Identity sources" item="identity source" hint="Where the request has the caller's credential." locations={IDENTITY_LOCATIONS[protocol]} joined />
       {type === "COGNITO_USER_POOLS" && <Lines path="providerARNs" label="ARNs of the user pools" required wide />}
       {type === "JWT" && (
         <Items path="jwtConfiguration.issuers" label="Issuers" item="issuer">
@@ -81,6 +87,10 @@ export function AuthorizationFields({ api }: { api: RestApi }) {
   );
 }
 
+function TestLink({ item: { value } }: { item: Item<"authorizer"> }) {
+  return <Button icon={Play} href={href(["apis", value.apiId, "test"], { authorizer: value.id })}>Test authorizer</Button>;
+}
+
 export function Authorizers({ api, path }: ApiProps) {
   const protocol = protocolOf(api);
   const type: JsonObject = protocol === "HTTP" ? { type: "JWT", jwtConfiguration: NEW_JWT_CONFIGURATION } : { type: protocol === "REST" ? "TOKEN" : "REQUEST" };
@@ -100,6 +110,7 @@ export function Authorizers({ api, path }: ApiProps) {
         ["Identity source", (authorizer) => authorizer.identitySource && <code>{authorizer.identitySource}</code>],
       ]}
       initial={{ apiId: api.id, identitySource: IDENTITY_SOURCES[protocol], ...type }}
+      Actions={protocol === "REST" && canWrite() ? TestLink : undefined}
       fields={<AuthorizerFields protocol={protocol} />}
     />
   );

@@ -5,7 +5,7 @@ import { Kind } from "@gen/model/v1/document_pb";
 import type { Method } from "@gen/model/v1/method_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { useState } from "preact/hooks";
-import { PAGE_SIZE_MAX, change, listAll, toItem, type Operation } from "../../api/documents";
+import { PAGE_SIZE_MAX, change, listValues, patch, toItem, type Operation } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
 import { canWrite } from "../../api/session";
 import { Field, Section, useDraft, useForm } from "../../forms/form";
@@ -43,7 +43,7 @@ export function missingKey(method: Method, path: string, authorizers: Authorizer
   return [...pathKey(path), ...(hasIdentity ? [] : callerKey(method, authorizers))].filter((name) => !sources.map(normalize).includes(normalize(name)));
 }
 
-export const loadAuthorizers = async (apiId: string, signal?: AbortSignal) => (await listAll("authorizer", [apiId], signal)).map(({ value }) => value);
+export const loadAuthorizers = (apiId: string, signal?: AbortSignal) => listValues("authorizer", [apiId], signal);
 
 /** A checkbox for each parameter of the method in the draft. The scope is the method's integration. */
 export function CacheKeyFields({ path }: { path: string }) {
@@ -108,8 +108,7 @@ async function loadIncompleteKeys(stage: Stage, signal: AbortSignal): Promise<In
 /** Also removes the path parameters that were renamed. */
 function completion({ method: { apiId, resourceId, httpMethod, methodIntegration }, path, missing }: IncompleteKey): Operation {
   const valid = methodIntegration?.cacheKeyParameters.filter((name) => !name.startsWith(PATH_PREFIX) || pathKey(path).includes(name)) ?? [];
-  const operations = [{ op: "replace", path: "/methodIntegration/cacheKeyParameters", value: JSON.stringify([...valid, ...missing]) }];
-  return { kind: { case: "patch", value: { target: { kind: Kind.METHOD, ids: [apiId, resourceId, httpMethod] }, operations } } };
+  return patch("method", [apiId, resourceId, httpMethod], "/methodIntegration/cacheKeyParameters", JSON.stringify([...valid, ...missing]));
 }
 
 /** Lists the methods in the API's current definition whose cached responses different paths or callers would share. */

@@ -23,6 +23,17 @@ export async function changeStage(item: Item<"stage">, fields: Partial<DocumentO
   notify(message, await waitUntilServed(item.value.apiId, await update(item, fields)));
 }
 
+/** The two ways to end a canary. */
+export function EndCanary({ item, canary }: { item: Item<"stage">; canary: CanarySettings }) {
+  const promoted = { deploymentId: canary.deploymentId, variables: { ...item.value.variables, ...canary.stageVariableOverrides }, canarySettings: undefined };
+  return (
+    <>
+      <ActionButton label="Remove canary" icon={Undo2} description="All requests return to the baseline." run={() => changeStage(item, { canarySettings: undefined }, "Canary removed")} />
+      <ActionButton label="Promote" title="Promote the canary?" icon={ChevronsUp} variant="primary" description="The canary's deployment and variables will serve all requests." run={() => changeStage(item, promoted, "Canary promoted")} />
+    </>
+  );
+}
+
 export function Canary({ item, canary }: { item: Item<"stage">; canary: CanarySettings }) {
   const stage = item.value;
   const share = canary.percentTraffic ?? 0;
@@ -35,14 +46,12 @@ export function Canary({ item, canary }: { item: Item<"stage">; canary: CanarySe
   const { times, align } = timeline(useRange());
   const lines = (value: (point?: Point) => number | null): Series[] =>
     variants.map(({ variant, label, tone }) => ({ label, tone, values: align(series.find((metric) => metric.variant === variant)?.points ?? [], value) }));
-  const promoted = { deploymentId: canary.deploymentId, variables: { ...stage.variables, ...canary.stageVariableOverrides }, canarySettings: undefined };
   const actions = (
     <>
       <ActionButton label="Change share" icon={Percent} initial={{ canarySettings: { percentTraffic: share } }} run={(values) => changeStage(item, { canarySettings: { ...canary, percentTraffic: Number(getAt(values, ["canarySettings", "percentTraffic"])) } }, "Share changed")}>
         <Numeric path="canarySettings.percentTraffic" label="Percent of requests" decimal required wide />
       </ActionButton>
-      <ActionButton label="Remove canary" icon={Undo2} description="All requests return to the baseline." run={() => changeStage(item, { canarySettings: undefined }, "Canary removed")} />
-      <ActionButton label="Promote" title="Promote the canary?" icon={ChevronsUp} variant="primary" description="The canary's deployment and variables will serve all requests." run={() => changeStage(item, promoted, "Canary promoted")} />
+      <EndCanary item={item} canary={canary} />
     </>
   );
   return (

@@ -1,72 +1,98 @@
-// The differences between a deployment and an API's current definition.
-import { Apis } from "@gen/admin/v1/api_pb";
+// The differences between a stage's deployment and the API's current definition.
+import type { JsonObject } from "@bufbuild/protobuf";
+import { Apis, type ObjectChange, type ReviewReply } from "@gen/admin/v1/api_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { CircleCheck } from "lucide";
 import { useState } from "preact/hooks";
+import { useReview } from "../../api/deployments";
 import { call } from "../../api/rpc";
 import { indented, plural } from "../../lib/format";
-import { parsePath } from "../../lib/json";
-import { useQuery } from "../../lib/query";
+import { isObject } from "../../lib/json";
+import { useQuery, type Query } from "../../lib/query";
+import { objectHref } from "../../lib/remedies";
 import { href } from "../../lib/router";
 import { Badge, Card, Segmented } from "../../ui/basics";
 import { TextDiff } from "../../ui/on-demand";
 import { Empty, Loaded } from "../../ui/states";
+import { backendName, typeLabel } from "./integration";
 
-const ABSENT = "(none)";
-/** `PATH: OLD -> NEW`, where the path and the values may contain JSON strings. A truncated old value ends with an ellipsis. */
-const DIFFERENCE = /^((?:\[".*?"\]|[^:])*): (.*?…|(?:"(?:[^"\\]|\\.)*"|[^"])*?) -> (.*)$/s;
-
-function useChanges({ apiId, deploymentId }: Stage) {
-  return useQuery([apiId, deploymentId], (signal) => call(Apis.method.diff, { apiId, from: deploymentId }, signal));
-}
+const KINDS: Record<string, string> = { resource: "Resource", authorizer: "Authorizer", model: "Model", requestValidator: "Validator", gatewayResponse: "Gateway response", settings: "Settings and documentation" };
+const OPEN = "no authorization";
 
 /** Links to the undeployed changes of a stage that has a deployment. */
 export function DeploymentState({ stage }: { stage: Stage }) {
-  const { data, error } = useChanges(stage);
+  const { data, error } = useReview(stage.apiId, stage.stageName, "count");
   if (!data) return <span class="muted">{error ? "Unknown" : "…"}</span>;
-  const total = data.differences.length + data.more;
-  if (total === 0) return <Badge tone="success">Up to date</Badge>;
-  return <a href={href(["apis", stage.apiId, "deploy"], { stage: stage.stageName })}>{plural(total, "undeployed change")}</a>;
+  if (data.total === 0) return <Badge tone="success">Up to date</Badge>;
+  return <a href={href(["apis", stage.apiId, "deploy"], { stage: stage.stageName })}>{plural(data.total, "undeployed change")}</a>;
 }
 
-function Difference({ line }: { line: string }) {
-  const [, path, before, after] = DIFFERENCE.exec(line) ?? [];
-  if (path === undefined) return <div>{line}</div>;
+function backendOf({ methodIntegration, integration = methodIntegration }: JsonObject): string {
+  if (!isObject(integration)) return "No backend";
+  const [type = "", uri, subtype] = [integration.type ?? integration.integrationType, integration.uri ?? integration.integrationUri, integration.integrationSubtype].map((value) => value?.toString());
+  return `${typeLabel(type, uri, subtype)} ${subtype ?? backendName(uri)}`.trim();
+}
+
+function accessOf({ authorizationType, authorizer, authorizationScopes, apiKeyRequired }: JsonObject): string {
+  const scopes = Array.isArray(authorizationScopes) ? ` with scope ${authorizationScopes.join(" or ")}` : "";
+  const authorization = authorizationType === "AWS_IAM" ? "IAM" : authorizationType && authorizationType !== "NONE" && `authorizer ${String(authorizer ?? "(missing)")}${scopes}`;
+  return [authorization, apiKeyRequired && "API key"].filter(Boolean).join(" and ") || OPEN;
+}
+
+/** The backend and the authorization of a method or route, with their previous values if they change. */
+function Effect({ change: { name, beforeJson, afterJson }, isWebSocket }: { change: ObjectChange; isWebSocket: boolean }) {
+  const [before, after] = [JSON.parse(beforeJson || afterJson) as JsonObject, JSON.parse(afterJson || beforeJson) as JsonObject];
+  const describe = (read: typeof backendOf) => (
+    <>{read(after) === OPEN && afterJson ? <Badge tone="warning">{OPEN}</Badge> : read(after)}{read(before) !== read(after) && <strong> (was {read(before)})</strong>}</>
+  );
+  return <span class="hint"> → {describe(backendOf)} · {isWebSocket && name !== "$connect" ? "authorized on $connect" : describe(accessOf)}</span>;
+}
+
+function Change({ apiId, change, isWebSocket }: { apiId: string; change: ObjectChange; isWebSocket: boolean }) {
+  const { kind, name, beforeJson, afterJson } = change;
+  const [isOpen, setOpen] = useState(false);
+  const title = `${KINDS[kind] ?? ""} ${name}`.trim();
   return (
-    <>
-      <div class="hunk">{parsePath(path).join(" › ")}</div>
-      {before !== ABSENT && <div class="removed">- {before}</div>}
-      {after !== ABSENT && <div class="added">+ {after}</div>}
-    </>
+    <details class="change" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        {!beforeJson ? <Badge tone="success">Added</Badge> : afterJson ? <Badge tone="accent">Changed</Badge> : <Badge tone="danger">Removed</Badge>} <strong>{title}</strong>
+        {(kind === "method" || kind === "route") && <Effect change={change} isWebSocket={isWebSocket} />}
+      </summary>
+      {isOpen && (
+        <div class="stack">
+          <TextDiff label={`Changes of ${title}`} before={indented(beforeJson)} after={indented(afterJson)} />
+          {afterJson && <p><a href={objectHref(apiId, kind, name)}>Open {title}</a></p>}
+        </div>
+      )}
+    </details>
   );
 }
 
-/** Compares whole exports, in which long values such as templates are not truncated. */
 function ExportDiff({ stage: { apiId, stageName, deploymentId } }: { stage: Stage }) {
   const query = useQuery([apiId, deploymentId], (signal) => {
     const load = async (from?: string) => indented((await call(Apis.method.export, { apiId, stageName: from }, signal)).descriptionJson);
     return Promise.all([load(stageName), load()]);
   });
-  return <Loaded query={query}>{([before, after]) => <TextDiff label="Changes as OpenAPI" before={before} after={after} />}</Loaded>;
+  return <div class="card-body"><Loaded query={query}>{([before, after]) => <TextDiff label="Changes as OpenAPI" before={before} after={after} />}</Loaded></div>;
 }
 
-export function Changes({ stage, canExport }: { stage: Stage; canExport: boolean }) {
-  const [view, setView] = useState("Fields");
-  const query = useChanges(stage);
-  const views = canExport && query.data?.differences.length ? <Segmented label="View" options={["Fields", "OpenAPI"]} value={view} onChange={setView} /> : null;
+/** `deployed` is the stage if it has a deployment. */
+export function Changes({ apiId, deployed, review, isWebSocket }: { apiId: string; deployed?: Stage; review: Query<ReviewReply>; isWebSocket: boolean }) {
+  const [view, setView] = useState("Summary");
+  const views = deployed && !isWebSocket && review.data?.total ? <Segmented label="View" options={["Summary", "OpenAPI"]} value={view} onChange={setView} /> : null;
   return (
-    <Card title={`Changes since the deployment on ${stage.stageName}`} actions={views}>
-      <Loaded query={query}>
-        {({ differences, more }) =>
-          differences.length === 0 ? (
-            <Empty icon={CircleCheck} title="No undeployed changes">The stage serves the API's current definition.</Empty>
-          ) : view === "OpenAPI" ? (
-            <ExportDiff stage={stage} />
+    <Card flush title={deployed ? `Changes since the deployment on ${deployed.stageName}` : "Contents of the first deployment"} actions={views}>
+      <Loaded query={review}>
+        {({ changes, total }) =>
+          total === 0 ? (
+            deployed ? <Empty icon={CircleCheck} title="No undeployed changes">The stage serves the API's current definition.</Empty> : <Empty title="The API is empty" />
+          ) : deployed && view === "OpenAPI" ? (
+            <ExportDiff stage={deployed} />
           ) : (
-            <>
-              <div class="diff" role="group" aria-label="Undeployed changes" tabIndex={0}>{differences.map((line) => <Difference line={line} />)}</div>
-              {more > 0 && <p class="muted">{plural(more, "more change")} not shown.</p>}
-            </>
+            <div role="group" aria-label="Undeployed changes">
+              {changes.map((change) => <Change key={`${change.kind} ${change.name}`} apiId={apiId} change={change} isWebSocket={isWebSocket} />)}
+              {total > changes.length && <p class="change muted">{plural(total - changes.length, "more change")} not shown.</p>}
+            </div>
           )
         }
       </Loaded>

@@ -12,6 +12,9 @@ export type Protocol = "REST" | "HTTP" | "WEBSOCKET";
 
 export const HTTP_METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS", "ANY"];
 
+/** The name that is proposed for an API's first stage. */
+export const FIRST_STAGE = "prod";
+
 export function protocolOf(api: RestApi): Protocol {
   return api.protocolType === "HTTP" || api.protocolType === "WEBSOCKET" ? api.protocolType : "REST";
 }

@@ -3,45 +3,67 @@ import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { Rocket } from "lucide";
 import { useState } from "preact/hooks";
-import { waitUntilServed } from "../../api/deployments";
-import { change, useAll, type Operation } from "../../api/documents";
+import { useReview, waitUntilServed } from "../../api/deployments";
+import { change, listAll, patch, type Item, type Operation } from "../../api/documents";
+import { listRoutes } from "../../api/routes";
 import { canWrite } from "../../api/session";
 import { Optional, Pairs } from "../../forms/composites";
-import { Numeric, Text } from "../../forms/controls";
-import { Field, Form, Section } from "../../forms/form";
-import { useAction, useQuery } from "../../lib/query";
+import { Checkbox, Numeric, Text } from "../../forms/controls";
+import { Field, Form, RemainingError, Section, rejectFields } from "../../forms/form";
+import { useAction, useDebounced, useQuery } from "../../lib/query";
 import { NEW, href, navigate, useParameter } from "../../lib/router";
-import { Button, Card, Dropdown, Notice } from "../../ui/basics";
-import { Empty, ErrorNotice, Loaded } from "../../ui/states";
+import { Button, Dropdown, Notice } from "../../ui/basics";
+import { Loaded } from "../../ui/states";
 import { notify } from "../../ui/toasts";
+import { RevealedSecret } from "../secret";
 import { CacheKeyWarning } from "./cache-key";
+import { EndCanary } from "./canary";
 import { Changes } from "./changes";
-import { protocolOf, type ApiProps } from "./common";
-import { loadTree } from "./resources";
+import { FIRST_STAGE, protocolOf, type ApiProps } from "./common";
+import { ProblemGroups } from "./problems";
+import { accessLogFormat } from "./stage-settings";
 
 function operation(apiId: string, stageName: string, stage: Stage | undefined, draft: JsonObject): Operation {
   const target = { apiId, stageName, description: draft.description?.toString() };
   const canary = draft.canary as { percentTraffic: string; stageVariableOverrides?: Record<string, string> } | undefined;
   if (stage && canary) return { kind: { case: "deployCanary", value: { ...target, settings: { ...canary, percentTraffic: Number(canary.percentTraffic) } } } };
   // The deployment fails if someone else has deployed since the differences were shown.
-  return { kind: { case: "deploy", value: { ...target, expectedDeploymentId: stage?.deploymentId || undefined } } };
+  return { kind: { case: "deploy", value: { ...target, variables: draft.variables as Record<string, string> | undefined, expectedDeploymentId: stage?.deploymentId || undefined } } };
 }
 
 function NoMethodsWarning({ api }: { api: RestApi }) {
-  const { data } = useQuery([api.id], (signal) => loadTree(api.id, signal));
-  if (!data || data.some(({ methods }) => methods.length > 0)) return null;
+  const { data } = useQuery([api.id], (signal) => listRoutes(api.id, signal));
+  if (!data || data.length > 0) return null;
   return <div class="wide"><Notice tone="warning">This API has no methods, so its deployment rejects every request. <a href={href(["apis", api.id, "resources"])}>Create a method</a> first.</Notice></div>;
 }
 
-function DeployForm({ api, stages }: { api: RestApi; stages: Stage[] }) {
+function ActiveCanary({ item }: { item?: Item<"stage"> }) {
+  const canary = item?.value.canarySettings;
+  if (!canary) return null;
+  return (
+    <div class="wide">
+      <Notice tone="warning"><div class="stack"><p>This stage has a canary. End it before you deploy to all requests.</p><div class="row"><EndCanary item={item} canary={canary} /></div></div></Notice>
+    </div>
+  );
+}
+
+function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
+  const stages = items.map(({ value }) => value);
   const [selected, select] = useParameter("stage", stages[0]?.stageName ?? NEW);
   const stage = stages.find((one) => one.stageName === selected);
-  const [draft, setDraft] = useState<JsonObject>(stages.length === 0 ? { stageName: "prod" } : {});
+  const [draft, setDraft] = useState<JsonObject>({ stageName: stages.length === 0 ? FIRST_STAGE : "", accessLog: true });
+  const newName = useDebounced(String(draft.stageName || "new"), 500);
+  const review = useReview(api.id, stage?.stageName ?? newName, "changes");
+  // `CacheKeyWarning` shows these with a button that applies the fix.
+  const problems = review.data?.problems.filter(({ code }) => code !== "cache-key" || protocolOf(api) !== "REST") ?? [];
+  const offersLog = !stage?.deploymentId && !stage?.accessLogSettings;
   const action = useAction();
   const submit = async () => {
     const name = stage?.stageName ?? String(draft.stageName);
     if (!stage && stages.some((one) => one.stageName === name)) throw new Error(`The stage ${name} exists already. Select it to see what would change.`);
-    const warnings = await waitUntilServed(api.id, await change(operation(api.id, name, stage, draft)));
+    rejectFields({ canary: stage?.canarySettings && !draft.canary && "Promote or remove the current canary first, or select this to replace it." });
+    const logging = offersLog && draft.accessLog ? [patch("stage", [api.id, name], "/accessLogSettings/format", accessLogFormat(api))] : [];
+    const warnings = await waitUntilServed(api.id, await change(operation(api.id, name, stage, draft), ...logging));
     navigate(href(["apis", api.id, "stages", name]));
     notify(stage && draft.canary ? `Deployed a canary to ${name}` : `Deployed to ${name}`, warnings);
   };
@@ -59,26 +81,28 @@ function DeployForm({ api, stages }: { api: RestApi; stages: Stage[] }) {
             <>
               {!stage && <Text path="stageName" label="Name of the new stage" required wide />}
               <Text path="description" label="Description" placeholder="What changed" wide />
+              {offersLog && <Checkbox path="accessLog" label="Write an access log" hint="One line for each request, under Logs." wide />}
+              {!(stage && draft.canary) && <><Pairs path="variables" label="Stage variables to set" item="variable" /><ActiveCanary item={items.find(({ value }) => value === stage)} /></>}
               {stage && protocolOf(api) === "REST" && (
-                <Optional path="canary" label="Deploy as a canary" hint={stage.canarySettings ? "This stage has a canary. Replace it here, or end it on the stage's page." : "Only a share of the requests gets the new deployment."} initial={{ percentTraffic: 10 }}>
+                <Optional path="canary" label="Deploy as a canary" hint={stage.canarySettings ? "It replaces the current canary." : "Only a share of the requests gets the new deployment."} initial={{ percentTraffic: 10 }}>
                   <Numeric path="percentTraffic" label="Percent of requests" decimal required wide />
                   <Pairs path="stageVariableOverrides" label="Variables of the canary" item="variable" />
                 </Optional>
               )}
-              <div class="wide stack"><ErrorNotice error={action.error} /><div><Button submit variant="primary" icon={Rocket} busy={action.busy}>Deploy</Button></div></div>
+              <div class="wide stack"><RemainingError error={action.error} /><div><Button submit variant="primary" icon={Rocket} busy={action.busy}>Deploy</Button></div></div>
             </>
           )}
         </Section>
       </Form>
-      {stage?.deploymentId ? (
-        <Changes key={selected} stage={stage} canExport={protocolOf(api) !== "WEBSOCKET"} />
-      ) : (
-        <Card><Empty icon={Rocket} title="Nothing to compare with">The first deployment to a stage publishes the whole API.</Empty></Card>
-      )}
+      <div class="stack">
+        <RevealedSecret id={api.id} label="key's value" />
+        {!action.error && <ProblemGroups problems={problems} subject={{ apiId: api.id, stage: stage?.stageName ?? "" }} />}
+        <Changes key={selected} apiId={api.id} deployed={stage?.deploymentId ? stage : undefined} review={review} isWebSocket={protocolOf(api) === "WEBSOCKET"} />
+      </div>
     </div>
   );
 }
 
 export function Deploy({ api }: ApiProps) {
-  return <Loaded query={useAll("stage", [api.id])}>{(stages) => <DeployForm api={api} stages={stages} />}</Loaded>;
+  return <Loaded query={useQuery([api.id], (signal) => listAll("stage", [api.id], signal))}>{(items) => <DeployForm api={api} items={items} />}</Loaded>;
 }

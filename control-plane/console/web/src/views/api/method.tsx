@@ -4,7 +4,7 @@ import type { Authorizer } from "@gen/model/v1/authorizer_pb";
 import type { Resource } from "@gen/model/v1/resource_pb";
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import { Play } from "lucide";
-import { change, fromDraft, put, useItem } from "../../api/documents";
+import { change, fromDraft, put, useItem, type Item } from "../../api/documents";
 import { DeleteButton } from "../../forms/action-button";
 import { Entries, Optional, Pairs } from "../../forms/composites";
 import { Select, Text } from "../../forms/controls";
@@ -18,9 +18,12 @@ import { Button, Notice } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
 import { Loaded } from "../../ui/states";
 import { AuthorizationFields } from "./authorizers";
+import { INTEGRATION_PARAMETERS, REST_RESPONSE_SOURCES, REST_SOURCES, header, parameters, suggesting } from "./backend/locations";
 import { CacheKeyFields, loadAuthorizers, missingKey, pathKey } from "./cache-key";
 import { HTTP_METHODS, pathParameters } from "./common";
-import { BackendFields, CONTENT_HANDLING, PASSTHROUGH, TransportFields, hasMappings } from "./integration";
+import { BackendFields, CONTENT_HANDLING, PASSTHROUGH, TransportFields, backendKind, hasMappings, validateBackend } from "./integration";
+import { DescribeButton, summaryOf } from "./workflows/describe";
+import { ProtectButton } from "./workflows/protect";
 
 interface MethodProps {
   api: RestApi;
@@ -28,6 +31,9 @@ interface MethodProps {
 }
 
 const TABS = [["integration", "Integration"], ["request", "Method request"], ["mappings", "Integration responses"], ["responses", "Method responses"]] as const;
+const RESPONSE_HEADERS = [header("method.response.")];
+/** Without these, the default response would return a service's errors with status 200. */
+const SERVICE_ERRORS = { 400: { statusCode: "400", selectionPattern: "4\\d{2}" }, 500: { statusCode: "500", selectionPattern: "5\\d{2}" } };
 
 function ModelsByContentType({ api, path }: { api: RestApi; path: string }) {
   return (
@@ -37,27 +43,30 @@ function ModelsByContentType({ api, path }: { api: RestApi; path: string }) {
   );
 }
 
-function MethodRequest({ api }: { api: RestApi }) {
+function MethodRequest({ api, resource }: MethodProps) {
   return (
     <Section title="Method request" description="What the gateway requires of a client's request.">
       <AuthorizationFields api={api} />
       <Reference kind="requestValidator" parent={[api.id]} path="requestValidatorId" label="Validator" option={byName} none="None" />
       <Text path="operationName" label="Operation name" hint="The name of the method in SDKs." />
-      <Pairs path="requestParameters" label="Parameters" item="parameter" keyPlaceholder="method.request.querystring.NAME" flag="Required" />
+      <Pairs path="requestParameters" label="Parameters" item="parameter" keys={suggesting(parameters("method.request."), pathKey(resource.path))} flag="Required" />
       <ModelsByContentType api={api} path="requestModels" />
     </Section>
   );
 }
 
 function Integration({ path }: { path: string }) {
-  const type = useDraft().text("methodIntegration.type");
+  const { get, text } = useDraft();
+  const type = text("methodIntegration.type");
+  const targets = suggesting(INTEGRATION_PARAMETERS, pathParameters(text("methodIntegration.uri")).map((name) => `integration.request.path.${name}`));
+  const sources = suggesting(REST_SOURCES, [...new Set([...pathKey(path), ...Object.keys(get("requestParameters") ?? {})])]);
   if (!type) return <Section title="Integration"><Optional path="methodIntegration" label="Add an integration" hint="A method needs one before it can be deployed." initial={{ type: "AWS_PROXY", httpMethod: "POST", cacheKeyParameters: pathKey(path) }} /></Section>;
   return (
     <Scope path="methodIntegration">
       <Section title="Backend"><BackendFields protocol="REST" /></Section>
       {type !== "AWS_PROXY" && type !== "AGGREGATE" && (
         <Section title="Request mapping" description={type === "MOCK" ? "The template for the request's content type selects the mock's status. It is not the response body." : "How the client's request becomes the backend's request."}>
-          <Pairs path="requestParameters" label="Parameters" item="mapping" keyPlaceholder="integration.request.path.NAME" valuePlaceholder="method.request.path.NAME" />
+          <Pairs path="requestParameters" label="Parameters" item="mapping" keys={targets} values={sources} hint="Each row sets a parameter of the backend's request from a source." />
           {hasMappings(type) && (
             <>
               <Templates path="requestTemplates" label="Body templates" />
@@ -81,7 +90,7 @@ function IntegrationResponses() {
         <Entries path="integrationResponses" label="Responses by the client's status" item="response" keyLabel="Status" defaultKey="200" initial={(statusCode) => ({ statusCode })}>
           <Text path="selectionPattern" label="Selection pattern" placeholder="Default response" hint="Matches the backend's status, or a function's error message." />
           <Select path="contentHandling" label="Content handling" options={CONTENT_HANDLING} none="No conversion" />
-          <Pairs path="responseParameters" label="Headers" item="header" keyPlaceholder="method.response.header.NAME" valuePlaceholder="integration.response.header.NAME" />
+          <Pairs path="responseParameters" label="Headers" item="header" keys={RESPONSE_HEADERS} values={REST_RESPONSE_SOURCES} />
           <Templates path="responseTemplates" label="Body templates" />
         </Entries>
       </Scope>
@@ -93,7 +102,7 @@ function MethodResponses({ api }: { api: RestApi }) {
   return (
     <Section title="Method responses" description="The statuses, headers and bodies that clients can expect.">
       <Entries path="methodResponses" label="Responses by status" item="response" keyLabel="Status" defaultKey="200" initial={(statusCode) => ({ statusCode })}>
-        <Pairs path="responseParameters" label="Headers" item="header" keyPlaceholder="method.response.header.NAME" flag="Required" />
+        <Pairs path="responseParameters" label="Headers" item="header" keys={RESPONSE_HEADERS} flag="Required" />
         <ModelsByContentType api={api} path="responseModels" />
       </Entries>
     </Section>
@@ -107,12 +116,21 @@ export function MethodEditor({ api, resource, httpMethod }: MethodProps & { http
   const link = (id: string) => href([...base, httpMethod], { tab: id, q });
   const name = `${httpMethod} ${resource.path}`;
   const test = href(["apis", api.id, "test"], { method: httpMethod === "ANY" ? "GET" : httpMethod, path: resource.path });
+  const operation = { api, method: httpMethod, path: resource.path };
+  const actions = (item: Item<"method">) => (
+    <>
+      <Button icon={Play} href={test}>Test method</Button>
+      <ProtectButton api={api} item={item} />
+      <DescribeButton {...operation} />
+      <DeleteButton item={item} name={`method ${name}`} after={href(base)} />
+    </>
+  );
   return (
     <Loaded query={useItem("method", [api.id, resource.id, httpMethod])}>
       {(item) => (
-        <Page title={name} actions={<><Button icon={Play} href={test}>Test method</Button><DeleteButton item={item} name={`method ${name}`} after={href(base)} /></>}>
-          <DocumentEditor kind="method" item={item} header={<Tabs label="Parts of the method" links={TABS.map(([id, label]): Link => [label, link(id)])} current={link(tab)} />}>
-            {tab === "request" ? <MethodRequest api={api} /> : tab === "mappings" ? <IntegrationResponses /> : tab === "responses" ? <MethodResponses api={api} /> : <Integration path={resource.path} />}
+        <Page title={name} description={summaryOf(operation)} actions={actions(item)}>
+          <DocumentEditor kind="method" item={item} validate={validateBackend} header={<Tabs label="Parts of the method" links={TABS.map(([id, label]): Link => [label, link(id)])} current={link(tab)} />}>
+            {tab === "request" ? <MethodRequest api={api} resource={resource} /> : tab === "mappings" ? <IntegrationResponses /> : tab === "responses" ? <MethodResponses api={api} /> : <Integration path={resource.path} />}
           </DocumentEditor>
         </Page>
       )}
@@ -124,13 +142,17 @@ export function MethodEditor({ api, resource, httpMethod }: MethodProps & { http
 function withDefaults(draft: JsonObject, path: string, authorizers: Authorizer[]): JsonObject {
   const uri = String(getAt(draft, ["methodIntegration", "uri"]) ?? "");
   const names = pathParameters(path);
-  const statuses = Object.keys(getAt(draft, ["methodIntegration", "integrationResponses"]) ?? {});
+  const own = Object.keys(getAt(draft, ["methodIntegration", "integrationResponses"]) ?? {});
+  const isService = backendKind(String(getAt(draft, ["methodIntegration", "type"])), uri) === "SERVICE";
+  const integrationResponses: JsonObject = isService && own.join() === "200" ? SERVICE_ERRORS : {};
+  const statuses = [...own, ...Object.keys(integrationResponses)];
   const mapped = names.filter((name) => uri.includes(`{${name}}`));
   const defaults = {
     requestParameters: Object.fromEntries(names.map((name) => [`method.request.path.${name}`, true])),
     methodResponses: Object.fromEntries(statuses.map((statusCode) => [statusCode, { statusCode }])),
     methodIntegration: {
       requestParameters: Object.fromEntries(mapped.map((name) => [`integration.request.path.${name}`, `method.request.path.${name}`])),
+      integrationResponses,
       cacheKeyParameters: missingKey(fromDraft("method", draft), path, authorizers),
     },
   };
@@ -143,7 +165,7 @@ export function CreateMethod({ api, resource, existing }: MethodProps & { existi
   const create = async (draft: JsonObject) => change(put("method", withDefaults(draft, resource.path, await loadAuthorizers(api.id))));
   return (
     <Page title={`Create method on ${resource.path}`}>
-      <DocumentEditor kind="method" initial={initial} create={create} onCreated={({ value }) => navigate(href(["apis", api.id, "resources", resource.id, value.httpMethod]))}>
+      <DocumentEditor kind="method" initial={initial} create={create} validate={validateBackend} onCreated={({ value }) => navigate(href(["apis", api.id, "resources", resource.id, value.httpMethod]))}>
         <Section title="Method"><Select path="httpMethod" label="HTTP method" options={available} required /><AuthorizationFields api={api} /></Section>
         <Scope path="methodIntegration"><Section title="Backend"><BackendFields protocol="REST" /></Section></Scope>
       </DocumentEditor>

@@ -1,18 +1,11 @@
-// Models, validators, gateway responses and documentation versions.
-import { Entries, Pairs } from "../../forms/composites";
-import { Checkbox, Code, Select, Text } from "../../forms/controls";
+// Models, validators and documentation versions.
+import { Checkbox, Code, Text } from "../../forms/controls";
 import { Section } from "../../forms/form";
 import { date } from "../../lib/format";
 import { pretty } from "../../lib/json";
 import { Collection } from "../collection";
 import type { ApiProps } from "./common";
 
-const RESPONSE_TYPES = [
-  "DEFAULT_4XX", "DEFAULT_5XX", "ACCESS_DENIED", "API_CONFIGURATION_ERROR", "AUTHORIZER_CONFIGURATION_ERROR", "AUTHORIZER_FAILURE",
-  "BAD_REQUEST_BODY", "BAD_REQUEST_PARAMETERS", "EXPIRED_TOKEN", "INTEGRATION_FAILURE", "INTEGRATION_TIMEOUT", "INVALID_API_KEY",
-  "INVALID_SIGNATURE", "MISSING_AUTHENTICATION_TOKEN", "QUOTA_EXCEEDED", "REQUEST_TOO_LARGE", "RESOURCE_NOT_FOUND", "THROTTLED",
-  "UNAUTHORIZED", "UNSUPPORTED_MEDIA_TYPE", "WAF_FILTERED",
-];
 const NEW_SCHEMA = { type: "object", required: ["name"], properties: { name: { type: "string" } } };
 
 const yesOrNo = (flag?: boolean) => (flag ? "Yes" : "No");
@@ -60,35 +53,6 @@ export function Validators({ api, path }: ApiProps) {
           <Text path="name" label="Name" required />
           <Checkbox path="validateRequestBody" label="Validate the body against the method's model" wide />
           <Checkbox path="validateRequestParameters" label="Check that the required parameters are present" wide />
-        </Section>
-      }
-    />
-  );
-}
-
-export function GatewayResponses({ api, path }: ApiProps) {
-  return (
-    <Collection
-      kind="gatewayResponse"
-      base={["apis", api.id, "gateway-responses"]}
-      path={path}
-      parent={[api.id]}
-      title="Gateway responses"
-      noun="gateway response"
-      description="Replace the responses that the gateway itself generates, such as the one for a throttled request."
-      nameHeader="Type"
-      name={(response) => response.responseType}
-      columns={[["Status", (response) => response.statusCode ?? "Default"], ["Templates", (response) => Object.keys(response.responseTemplates).join(", ")]]}
-      initial={{ apiId: api.id }}
-      consequence="The default response applies again."
-      fields={
-        <Section title="Gateway response">
-          <Select path="responseType" label="Type" options={RESPONSE_TYPES} required fixed />
-          <Text path="statusCode" label="Status" placeholder="Default" />
-          <Pairs path="responseParameters" label="Headers" item="header" keyPlaceholder="gatewayresponse.header.NAME" valuePlaceholder="'value'" />
-          <Entries path="responseTemplates" label="Bodies" item="body" keyLabel="Content type" defaultKey="application/json" initial={() => '{"message": $context.error.messageString}'}>
-            <Code path={[]} label="Body" language="velocity" keepEmpty hint="Variables such as $context.error.messageString are replaced." />
-          </Entries>
         </Section>
       }
     />

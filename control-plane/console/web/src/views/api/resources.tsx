@@ -1,17 +1,17 @@
 // The resource tree of a REST API.
-import { Apis, type RouteLine } from "@gen/admin/v1/api_pb";
+import type { RouteLine } from "@gen/admin/v1/api_pb";
 import { Config, MethodDetail } from "@gen/admin/v1/config_pb";
 import { Kind } from "@gen/model/v1/document_pb";
 import type { Resource } from "@gen/model/v1/resource_pb";
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import { FolderPlus, Pencil, Plus } from "lucide";
 import { useMemo } from "preact/hooks";
-import { PAGE_SIZE_MAX, change, listAll, newId, put, toItem, update } from "../../api/documents";
-import { call, collect } from "../../api/rpc";
+import { change, listAll, newId, put, toItem, update } from "../../api/documents";
+import { listRoutes } from "../../api/routes";
+import { call } from "../../api/rpc";
 import { canWrite } from "../../api/session";
 import { ActionButton, DeleteButton } from "../../forms/action-button";
 import { Text } from "../../forms/controls";
-import { functionName } from "../../forms/references";
 import { plural } from "../../lib/format";
 import { useQuery } from "../../lib/query";
 import { NEW, href, navigate, useParameter } from "../../lib/router";
@@ -24,7 +24,7 @@ import { NoMatches } from "../collection";
 import { AccessBadge, describeAccess } from "./access";
 import { HTTP_METHODS, SplitView, comparePaths, matches, type ApiProps } from "./common";
 import { EnableCors } from "./cors";
-import { typeLabel } from "./integration";
+import { backendName, typeLabel } from "./integration";
 import { CreateMethod, MethodEditor } from "./method";
 
 interface Node {
@@ -32,12 +32,9 @@ interface Node {
   methods: RouteLine[];
 }
 
-export async function loadTree(apiId: string, signal: AbortSignal): Promise<Node[]> {
-  const [resources, routes] = await Promise.all([
-    listAll("resource", [apiId], signal),
-    collect((pageToken) => call(Apis.method.listRoutes, { apiId, pageSize: PAGE_SIZE_MAX, pageToken }, signal)),
-  ]);
-  const byKey = new Map(routes.items.map((route) => [`${route.resourceId} ${route.httpMethod}`, route]));
+async function loadTree(apiId: string, signal: AbortSignal): Promise<Node[]> {
+  const [resources, routes] = await Promise.all([listAll("resource", [apiId], signal), listRoutes(apiId, signal)]);
+  const byKey = new Map(routes.map((route) => [`${route.resourceId} ${route.httpMethod}`, route]));
   const nodes = resources.map(({ value }) => ({ resource: value, methods: HTTP_METHODS.flatMap((method) => byKey.get(`${value.id} ${method}`) ?? []) }));
   return nodes.sort((a, b) => comparePaths(a.resource.path, b.resource.path));
 }
@@ -116,8 +113,8 @@ function ResourceDetail({ api, id, path, nodes }: ApiProps & { id: string; nodes
                 empty={<Empty title="This resource has no methods">A method connects an HTTP method on this path to a backend or a function.</Empty>}
                 columns={[
                   ["Method", (method) => <a href={href([...base, id, method.httpMethod])}>{method.httpMethod}</a>, "nowrap"],
-                  ["Integration", ({ methodIntegration }) => methodIntegration && typeLabel(methodIntegration.type)],
-                  ["Backend", ({ methodIntegration }) => functionName(methodIntegration?.uri ?? "") || methodIntegration?.uri],
+                  ["Integration", ({ methodIntegration }) => methodIntegration && typeLabel(methodIntegration.type, methodIntegration.uri)],
+                  ["Backend", ({ methodIntegration }) => backendName(methodIntegration?.uri)],
                   ["Authorization", (method) => method.authorizationType ?? "NONE", "nowrap"],
                   ["API key", (method) => (method.apiKeyRequired ? "Required" : "No"), "nowrap"],
                 ]}

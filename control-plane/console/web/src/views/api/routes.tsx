@@ -11,27 +11,30 @@ import { DeleteButton } from "../../forms/action-button";
 import { Entries, Pairs } from "../../forms/composites";
 import { Select, Text } from "../../forms/controls";
 import { DocumentEditor } from "../../forms/document-editor";
-import { Form, Section, useDraft } from "../../forms/form";
-import { Reference, functionName } from "../../forms/references";
+import { Form, RemainingError, Section, useDraft } from "../../forms/form";
+import { Reference } from "../../forms/references";
 import { Templates } from "../../forms/templates";
 import { plural } from "../../lib/format";
 import { useAction, useQuery } from "../../lib/query";
 import { NEW, href, navigate, useParameter, useUnsavedWarning } from "../../lib/router";
 import { Button, Card, MethodBadge, Notice, SearchBox } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
-import { Empty, ErrorNotice, Loaded } from "../../ui/states";
+import { Empty, Loaded } from "../../ui/states";
 import { notify } from "../../ui/toasts";
 import { Tree } from "../../ui/tree";
 import { Collection, NoMatches } from "../collection";
 import { AccessBadge, describeAccess, isOpen, proposeAccess } from "./access";
 import { AuthorizationFields } from "./authorizers";
+import { HTTP_REQUEST_EDITS, HTTP_RESPONSE_EDITS, HTTP_RESPONSE_SOURCES, HTTP_SOURCES, INTEGRATION_PARAMETERS, WEBSOCKET_SOURCES } from "./backend/locations";
 import { HTTP_METHODS, SplitView, comparePaths, matches, protocolOf, type ApiProps, type Protocol } from "./common";
-import { BackendFields, PASSTHROUGH, TransportFields, hasMappings, typeLabel } from "./integration";
+import { BackendFields, PASSTHROUGH, TransportFields, backendName, hasMappings, typeLabel, validateBackend } from "./integration";
+import { DescribeButton, summaryOf } from "./workflows/describe";
+import { ProtectButton } from "./workflows/protect";
 
 const TARGET_PREFIX = "integrations/";
 
 const backendOf = ({ integrationUri = "", integrationSubtype, integrationType }: RouteIntegration) =>
-  integrationSubtype ?? (functionName(integrationUri) || integrationUri || typeLabel(integrationType));
+  integrationSubtype ?? (backendName(integrationUri) || typeLabel(integrationType));
 const newIntegration = (api: RestApi): JsonObject => ({
   apiId: api.id,
   integrationType: "AWS_PROXY",
@@ -64,20 +67,21 @@ function TwoWay() {
 }
 
 function IntegrationFields({ protocol }: { protocol: Protocol }) {
-  const type = useDraft().text("integrationType");
+  const { text } = useDraft();
+  const type = text("integrationType");
   return (
     <>
       <Section title="Backend"><BackendFields protocol={protocol} /><Text path="description" label="Description" /><TransportFields protocol={protocol} /></Section>
       {protocol === "HTTP" ? (
         <Section title="Parameter mappings">
-          <Pairs path="requestParameters" label="Request" item="request mapping" keyPlaceholder="overwrite:header.NAME" valuePlaceholder="$request.path.NAME" />
+          {!text("integrationSubtype") && <Pairs path="requestParameters" label="Request" item="request mapping" keys={HTTP_REQUEST_EDITS} values={HTTP_SOURCES} />}
           <Entries path="responseParameters" label="Responses by the backend's status" item="response" keyLabel="Status">
-            <Pairs path="mappings" label="Mappings" item="response mapping" keyPlaceholder="append:header.NAME" />
+            <Pairs path="mappings" label="Mappings" item="response mapping" keys={HTTP_RESPONSE_EDITS} values={HTTP_RESPONSE_SOURCES} />
           </Entries>
         </Section>
       ) : (
         <Section title="Mappings">
-          <Pairs path="requestParameters" label="Request parameters" item="mapping" keyPlaceholder="integration.request.header.NAME" valuePlaceholder="context.connectionId" />
+          <Pairs path="requestParameters" label="Request parameters" item="mapping" keys={INTEGRATION_PARAMETERS} values={WEBSOCKET_SOURCES} />
           {hasMappings(type) && (
             <>
               <Text path="templateSelectionExpression" label="Template selection expression" placeholder="\$default" />
@@ -108,6 +112,7 @@ function CreateRouteForm({ api, proposed, liveStages }: { api: RestApi; proposed
   const isPublic = access && isOpen({ authorizationType: String(authorizationType), apiKeyRequired: Boolean(apiKeyRequired) });
   const submit = async () => {
     const { routeKey = "", target, routeResponseSelectionExpression = null, routeResponses = null, ...integration } = others;
+    if (!target) validateBackend(integration);
     const id = newId();
     const route = put("route", { apiId: api.id, routeKey, target: target ?? TARGET_PREFIX + id, routeResponseSelectionExpression, routeResponses, ...access });
     const reply = await (target ? change(route) : change(put("routeIntegration", { ...integration, id }), route));
@@ -123,7 +128,7 @@ function CreateRouteForm({ api, proposed, liveStages }: { api: RestApi; proposed
         {liveStages.length > 0 && (
           <Notice tone={isPublic ? "warning" : "accent"}>Live as soon as you create it, on {liveStages.join(", ")}.{isPublic && " Anyone can call it."}</Notice>
         )}
-        {canWrite() && <div class="save-bar stack"><ErrorNotice error={action.error} /><div><Button submit variant="primary" busy={action.busy}>Create</Button></div></div>}
+        {canWrite() && <div class="save-bar stack"><RemainingError error={action.error} /><div><Button submit variant="primary" busy={action.busy}>Create</Button></div></div>}
       </Form>
     </Page>
   );
@@ -143,7 +148,7 @@ function RouteIntegrationEditor({ api, id, routes, header }: { api: RestApi; id:
   return (
     <Loaded query={useItem("routeIntegration", [api.id, id])}>
       {(item) => (
-        <DocumentEditor kind="routeIntegration" item={item} header={header}>
+        <DocumentEditor kind="routeIntegration" item={item} validate={validateBackend} header={header}>
           {users > 1 && <Notice>{users} routes share this integration.</Notice>}
           <IntegrationFields protocol={protocolOf(api)} />
         </DocumentEditor>
@@ -164,9 +169,17 @@ function RouteDetail({ api, id, tab = "", routes }: { api: RestApi; id: string; 
         const [method, path] = splitKey(routeKey);
         const links: Link[] = [["Route", link("")], ...(target ? [["Integration", link("integration")] as const] : [])];
         const tabs = <Tabs label="Parts of the route" links={links} current={link(tab)} />;
-        const test = method && <Button icon={Play} href={href(["apis", api.id, "test"], { method: method === "ANY" ? "GET" : method, path })}>Test route</Button>;
+        const operation = protocol === "HTTP" ? { api, method: method || "ANY", path: method ? path : `/${routeKey}` } : undefined;
+        const actions = (
+          <>
+            {method && <Button icon={Play} href={href(["apis", api.id, "test"], { method: method === "ANY" ? "GET" : method, path })}>Test route</Button>}
+            {(protocol === "HTTP" || routeKey === "$connect") && <ProtectButton api={api} item={item} />}
+            {operation && <DescribeButton {...operation} />}
+            <DeleteButton item={item} name={`route ${routeKey}`} after={href(base)} />
+          </>
+        );
         return (
-          <Page title={routeKey} actions={<>{test}<DeleteButton item={item} name={`route ${routeKey}`} after={href(base)} /></>}>
+          <Page title={routeKey} description={operation && summaryOf(operation)} actions={actions}>
             {tab && target ? (
               <RouteIntegrationEditor key={target} api={api} id={target.slice(TARGET_PREFIX.length)} routes={routes} header={tabs} />
             ) : (
@@ -250,7 +263,8 @@ export function Integrations({ api, path }: ApiProps) {
       nameHeader="Backend"
       searchLabel="Search by ID"
       name={backendOf}
-      columns={[["Type", (one) => typeLabel(one.integrationType)], ["ID", (one) => <code>{one.id}</code>], ["Description", (one) => one.description]]}
+      columns={[["Type", (one) => typeLabel(one.integrationType, one.integrationUri, one.integrationSubtype)], ["ID", (one) => <code>{one.id}</code>], ["Description", (one) => one.description]]}
+      validate={validateBackend}
       initial={newIntegration(api)}
       fields={<IntegrationFields protocol={protocolOf(api)} />}
     />

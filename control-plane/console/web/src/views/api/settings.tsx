@@ -1,7 +1,6 @@
 import { Upload } from "lucide";
 import type { Item } from "../../api/documents";
 import { canWrite } from "../../api/session";
-import { DeleteButton } from "../../forms/action-button";
 import { Optional, Tags } from "../../forms/composites";
 import { Checkbox, Code, Lines, Numeric, Select, Text } from "../../forms/controls";
 import { DocumentEditor } from "../../forms/document-editor";
@@ -9,6 +8,7 @@ import { Section } from "../../forms/form";
 import { href } from "../../lib/router";
 import { Button } from "../../ui/basics";
 import { protocolOf } from "./common";
+import { DeleteApi } from "./workflows/delete";
 
 const CORS = { allowOrigins: ["*"], allowMethods: ["*"], allowHeaders: ["content-type", "authorization"] };
 
@@ -19,7 +19,7 @@ export function ApiSettings({ item }: { item: Item<"restApi"> }) {
     <div class="row">
       {protocol !== "WEBSOCKET" && canWrite() && <Button icon={Upload} href={href(["apis", "~import"], { api: api.id })}>Import into this API</Button>}
       {protocol === "REST" && <Button href={href(["apis", api.id, "documentation-versions"])}>Documentation versions</Button>}
-      <DeleteButton item={item} name={`API ${api.name}`} after="#/apis" consequence="Its stages stop serving requests, and its deployments are deleted." />
+      <DeleteApi item={item} />
     </div>
   );
   return (

@@ -1,14 +1,22 @@
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
+import { useRouteChoices } from "../../api/routes";
 import { Entries, Optional, Pairs, Tags } from "../../forms/composites";
 import { Checkbox, Lines, Numeric, Select, Text, TextArea } from "../../forms/controls";
-import { Section, useDraft, useForm } from "../../forms/form";
+import { Field, Section, useDraft, useForm } from "../../forms/form";
 import { Reference, byName } from "../../forms/references";
+import { href } from "../../lib/router";
+import { Dropdown } from "../../ui/basics";
 import { protocolOf, type Protocol } from "./common";
 
 /** The key of the settings that apply to all methods or routes. */
 const ALL = "*/*";
 const LOGGED = { requestId: "requestId", ip: "identity.sourceIp", method: "httpMethod", path: "path", status: "status", latency: "responseLatency" };
-const LOG_FORMAT = JSON.stringify(Object.fromEntries(Object.entries(LOGGED).map(([name, variable]) => [name, `$context.${variable}`])));
+const LOGGED_FOR_WEBSOCKET = { requestId: "requestId", ip: "identity.sourceIp", connectionId: "connectionId", event: "eventType", route: "routeKey", status: "status" };
+
+export function accessLogFormat(api: RestApi): string {
+  const logged = Object.entries({ ...(protocolOf(api) === "WEBSOCKET" ? LOGGED_FOR_WEBSOCKET : LOGGED), error: "error.message", integrationError: "integrationErrorMessage" });
+  return JSON.stringify(Object.fromEntries(logged.map(([name, variable]) => [name, `$context.${variable}`])));
+}
 
 /** A stage stores `/pets/GET` as `~1pets/GET`. A stored path may also omit its leading slash. */
 const METHOD_KEYS = {
@@ -25,9 +33,10 @@ function MethodSetting({ protocol, at }: { protocol: Protocol; at: string[] }) {
       <Numeric path={[...at, "throttlingBurstLimit"]} label="Burst" placeholder={inherited} />
       <Select path={[...at, "loggingLevel"]} label="Execution log" none={inherited} fallback={inherited ? "" : "OFF"} options={[["OFF", "Off"], ["ERROR", "Failed requests"], ["INFO", "All requests"]]} />
       <Checkbox path={[...at, "dataTraceEnabled"]} label="Log headers and bodies too" wide />
+      {protocol !== "WEBSOCKET" && !inherited && <CacheMode />}
       {protocol !== "WEBSOCKET" && hasCache && (
         <>
-          <Checkbox path={[...at, "cachingEnabled"]} label="Cache responses" wide />
+          {inherited && <Checkbox path="cachingEnabled" label="Cache responses" wide />}
           <Numeric path={[...at, "cacheTtlInSeconds"]} label="Cache lifetime in seconds" placeholder={inherited ?? "300"} />
         </>
       )}
@@ -35,8 +44,25 @@ function MethodSetting({ protocol, at }: { protocol: Protocol; at: string[] }) {
   );
 }
 
+/** One choice for two settings: the stage's cache, and caching for all methods. */
+function CacheMode() {
+  const { get, set } = useDraft();
+  const forAll = ["methodSettings", ALL, "cachingEnabled"];
+  const choose = (mode: string) => {
+    set("cacheClusterEnabled", mode !== "off");
+    set(forAll, mode === "all" || undefined);
+  };
+  const mode = !get("cacheClusterEnabled") ? "off" : get(forAll) ? "all" : "some";
+  return (
+    <Field path="cacheClusterEnabled" label="Response cache">
+      {(attributes) => <Dropdown {...attributes} options={[["off", "Off"], ["all", "All GET requests"], ["some", "Only where an override enables it"]]} value={mode} onChange={choose} />}
+    </Field>
+  );
+}
+
 export function StageFields({ api }: { api: RestApi }) {
   const protocol = protocolOf(api);
+  const choices = useRouteChoices(api.id);
   const isAutomatic = Boolean(useDraft().get("autoDeploy"));
   return (
     <>
@@ -46,21 +72,23 @@ export function StageFields({ api }: { api: RestApi }) {
         {useForm().isNew && !isAutomatic && (
           <Reference kind="deployment" parent={[api.id]} path="deploymentId" label="Deployment" option={(one) => [one.id, `${one.id} ${one.description ?? ""}`]} required={protocol === "REST"} hint="To publish the current definition, deploy the API instead." />
         )}
+        {protocol === "REST" && (
+          <Reference kind="documentationVersion" parent={[api.id]} path="documentationVersion" label="Documentation version" option={({ version }) => version} none="That of the deployment" hint={<a href={href(["apis", api.id, "documentation-versions"])}>Manage the versions</a>} />
+        )}
         {protocol !== "REST" && <Checkbox path="autoDeploy" label="Deploy every change automatically" wide />}
         <Pairs path="variables" label="Stage variables" item="variable" />
         <Tags />
       </Section>
       <Section title={protocol === "REST" ? "Limits, logs and cache of all methods" : "Limits and logs of all routes"}>
-        {protocol !== "WEBSOCKET" && <Checkbox path="cacheClusterEnabled" label="Enable the response cache" wide />}
         <MethodSetting protocol={protocol} at={["methodSettings", ALL]} />
         {protocol === "REST" ? (
-          <Entries path="methodSettings" label="Overrides for single methods" notation={METHOD_KEYS} item="override" keyLabel="Path and method" keyPlaceholder="/pets/GET" omit={[ALL]}><MethodSetting protocol={protocol} at={[]} /></Entries>
+          <Entries path="methodSettings" label="Overrides for single methods" notation={METHOD_KEYS} item="override" keyLabel="Method" choices={choices} omit={[ALL]}><MethodSetting protocol={protocol} at={[]} /></Entries>
         ) : (
-          <Entries path="routeSettings" label="Overrides for single routes" item="override" keyLabel="Route key"><MethodSetting protocol={protocol} at={[]} /></Entries>
+          <Entries path="routeSettings" label="Overrides for single routes" item="override" keyLabel="Route" choices={choices}><MethodSetting protocol={protocol} at={[]} /></Entries>
         )}
       </Section>
       <Section title="Access log and tracing">
-        <Optional path="accessLogSettings" label="Write an access log" initial={{ format: LOG_FORMAT }}>
+        <Optional path="accessLogSettings" label="Write an access log" initial={{ format: accessLogFormat(api) }}>
           <TextArea path="format" label="Format" required rows={3} hint="One line, in which each $context variable is replaced. It must contain $context.requestId." />
         </Optional>
         <Checkbox path="tracingEnabled" label="Trace requests" wide />

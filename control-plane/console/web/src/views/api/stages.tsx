@@ -1,9 +1,8 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 import type { Deployment } from "@gen/model/v1/deployment_pb";
-import type { Stage } from "@gen/model/v1/stage_pb";
 import { Eraser, Rocket } from "lucide";
-import { change, listPage, useAll, useItem, type Item } from "../../api/documents";
-import { useLoopbackGateway } from "../../api/gateway";
+import { change, listPage, type Item } from "../../api/documents";
+import { useInvokeUrl } from "../../api/gateway";
 import { canWrite } from "../../api/session";
 import { ActionButton } from "../../forms/action-button";
 import { Checkbox } from "../../forms/controls";
@@ -14,24 +13,15 @@ import { Empty } from "../../ui/states";
 import { PagedTable } from "../../ui/table";
 import { notify } from "../../ui/toasts";
 import { Collection } from "../collection";
+import { UsedBy, useStageUses } from "../used-by";
 import { CacheKeyWarning } from "./cache-key";
 import { Canary, changeStage } from "./canary";
 import { DeploymentState } from "./changes";
 import { protocolOf, type ApiProps } from "./common";
+import { SdkButton } from "./export";
 import { StageFields } from "./stage-settings";
 
 type StageProps = { item: Item<"stage"> };
-
-/** Returns the URL of a stage, and a hint if the user must complete it. */
-function useInvokeUrl({ apiId, stageName }: Stage): [url: string, hint?: string] {
-  const publicUrl = useAll("account").data?.[0]?.executeApiUrl;
-  const address = useLoopbackGateway();
-  const isWebSocket = useItem("restApi", [apiId]).data?.value.protocolType === "WEBSOCKET";
-  const url = (base: string) => `${isWebSocket ? base.replace(/^http/, "ws") : base}${stageName === "$default" && !isWebSocket ? "" : `/${stageName}`}`;
-  if (publicUrl) return [url(publicUrl.replace("://", `://${apiId}.`).replace(/\/$/, ""))];
-  if (address) return [url(`http://${address}/_aws/execute-api/${apiId}`)];
-  return [url(`https://${apiId}.execute-api.DOMAIN`), "DOMAIN is any domain whose subdomains point to the data nodes. You can set it in the cluster's settings."];
-}
 
 function Switch({ item, deployment }: StageProps & { deployment: Deployment }) {
   const { variables, previousVariables, previousDeploymentId, canarySettings, stageName } = item.value;
@@ -95,12 +85,14 @@ function StageOverview({ item }: StageProps) {
         {stage.autoDeploy && <Notice>Every change is deployed automatically. {stage.lastDeploymentStatusMessage}</Notice>}
       </Card>
       {stage.canarySettings && <Canary item={item} canary={stage.canarySettings} />}
+      <UsedBy query={useStageUses(stage.apiId, stage.stageName)} none="No domain, usage plan or portal refers to this stage." />
       <Deployments item={item} />
     </>
   );
 }
 
-function Actions({ item: { value: { apiId, stageName, cacheClusterEnabled } } }: StageProps) {
+function Actions({ item: { value: stage } }: StageProps) {
+  const { apiId, stageName, cacheClusterEnabled } = stage;
   const flush = async () => {
     await change({ kind: { case: "flushStageCache", value: { apiId, stageName } } });
     notify("Cache flushed");
@@ -108,6 +100,7 @@ function Actions({ item: { value: { apiId, stageName, cacheClusterEnabled } } }:
   return (
     <>
       {canWrite() && <Button icon={Rocket} href={href(["apis", apiId, "deploy"], { stage: stageName })}>Deploy to this stage</Button>}
+      <SdkButton stage={stage} />
       {cacheClusterEnabled && <ActionButton label="Flush cache" icon={Eraser} description="All cached responses of this stage are discarded." run={flush} />}
     </>
   );

@@ -8,6 +8,7 @@ import { plural } from "../../lib/format";
 import { Badge } from "../../ui/basics";
 import { Collection } from "../collection";
 import { certificateName } from "./certificates";
+import { DomainAddresses } from "./domain-addresses";
 
 const ROUTING_MODES = [["API_MAPPING_ONLY", "Mappings only"], ["ROUTING_RULE_ONLY", "Routing rules only"], ["ROUTING_RULE_THEN_API_MAPPING", "Routing rules, then mappings"]] as const;
 
@@ -59,6 +60,7 @@ export function Domains({ path }: { path: string[] }) {
       name={(domain) => domain.domainName}
       columns={[["Routing", routing], ["Certificate", (domain) => domain.certificateId], ["Mutual TLS", (domain) => (domain.mutualTlsAuthentication ? <Badge tone="accent">Required</Badge> : "Off")]]}
       fields={fields}
+      Summary={DomainAddresses}
       consequence="Requests to this domain will be rejected."
     />
   );

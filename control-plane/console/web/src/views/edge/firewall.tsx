@@ -12,6 +12,7 @@ import { Table, type Column } from "../../ui/table";
 import { Collection } from "../collection";
 import { RangePicker, useMetrics } from "../monitor/traffic";
 import { ACTIONS, Rules } from "./firewall-rules";
+import { ProtectedStages } from "./protected-stages";
 
 const SIBLINGS: Link[] = [["Web ACLs", "#/web-acls"], ["Rule groups", "#/rule-groups"], ["IP sets", "#/ip-sets"], ["Regex pattern sets", "#/regex-pattern-sets"]];
 const SPECIAL_RULES: Record<string, string> = { ALL: "All requests", Default_Action: "Default action" };
@@ -30,7 +31,7 @@ function Matches({ item: { value: acl } }: { item: Item<"webAcl"> }) {
           <Table
             label="Requests by rule"
             rows={items.filter((metric) => metric.webAcl === metricName)}
-            empty={<Empty title="No requests in this time range">To protect a stage, choose this web ACL in the stage's settings.</Empty>}
+            empty={<Empty title="No requests in this time range">To protect a stage, attach this web ACL under Used by.</Empty>}
             columns={[
               ["Rule", ({ wafRule, wafGroupRule }) => (wafGroupRule ? `${wafRule} / ${wafGroupRule}` : Object.hasOwn(SPECIAL_RULES, wafRule) ? SPECIAL_RULES[wafRule] : wafRule)],
               total("Allowed", "wafAllowed"),
@@ -57,7 +58,7 @@ export function WebAcls({ path }: { path: string[] }) {
       name={name}
       columns={[["Default action", (acl) => (acl.defaultAction?.block ? <Badge tone="danger">Block</Badge> : <Badge tone="success">Allow</Badge>)], descriptionColumn, ["Rules", (acl) => acl.rules.length, "number"]]}
       initial={{ defaultAction: { Allow: {} } }}
-      tabs={[["traffic", "Traffic", Matches]]}
+      tabs={[["traffic", "Traffic", Matches], ["used-by", "Used by", ProtectedStages]]}
       fields={<Section title="Web ACL">{identity}<OneOf path="defaultAction" label="Default action" alternatives={ACTIONS.slice(0, 2)} /><Rules /><Tags /></Section>}
     />
   );

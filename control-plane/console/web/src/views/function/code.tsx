@@ -2,20 +2,20 @@
 import type { FunctionCode } from "@gen/model/v1/function_pb";
 import { Download, FileCode, FilePlus, Trash2, Upload } from "lucide";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { toItem, update, type Item } from "../api/documents";
-import { downloadCode, listEntries, pack, readText, uploadCode } from "../api/function-code";
-import { canWrite } from "../api/session";
-import { ActionButton } from "../forms/action-button";
-import { Text } from "../forms/controls";
-import { FileInput } from "../forms/file";
-import { download } from "../lib/download";
-import { plural } from "../lib/format";
-import { useAction, useQuery } from "../lib/query";
-import { useParameter, useUnsavedWarning } from "../lib/router";
-import { Button, Card, Dropdown } from "../ui/basics";
-import { CodeEditor } from "../ui/on-demand";
-import { Empty, ErrorNotice, Loaded } from "../ui/states";
-import { notify } from "../ui/toasts";
+import { toItem, update, type Item } from "../../api/documents";
+import { downloadCode, listEntries, pack, readText, uploadCode } from "../../api/function-code";
+import { canWrite } from "../../api/session";
+import { ActionButton } from "../../forms/action-button";
+import { Text } from "../../forms/controls";
+import { FileInput } from "../../forms/file";
+import { download } from "../../lib/download";
+import { plural } from "../../lib/format";
+import { useAction, useQuery } from "../../lib/query";
+import { useParameter, useUnsavedWarning } from "../../lib/router";
+import { Button, Card, Dropdown } from "../../ui/basics";
+import { CodeEditor } from "../../ui/on-demand";
+import { Empty, ErrorNotice, Loaded } from "../../ui/states";
+import { notify } from "../../ui/toasts";
 
 type FunctionProps = { item: Item<"function"> };
 
@@ -26,12 +26,14 @@ const languageOf = (file: string) => (/\.[cm]?js$/.test(file) ? "javascript" : f
 
 function Editor({ item, code }: FunctionProps & { code: FunctionCode }) {
   const [edits, setEdits] = useState(NO_EDITS);
+  const [handler, setHandler] = useState<string>();
+  const isDirty = edits.size > 0 || handler !== undefined;
   // The function as it was before the first edit. Saving fails if it has changed since.
   const [base, setBase] = useState({ item, code });
   useLayoutEffect(() => {
-    if (edits.size === 0 && item.version > base.item.version) setBase({ item, code });
-  }, [item, edits]);
-  useUnsavedWarning(edits.size > 0);
+    if (!isDirty && item.version > base.item.version) setBase({ item, code });
+  }, [item, isDirty]);
+  useUnsavedWarning(isDirty);
   const digest = base.code.sha256 || base.code.zipFile;
   const archive = useQuery([digest], async (signal) => listEntries(await downloadCode(base.code, signal)));
   const entries = archive.data ?? [];
@@ -45,13 +47,17 @@ function Editor({ item, code }: FunctionProps & { code: FunctionCode }) {
   const edit = (name: string, text: string | null) => setEdits((current) => new Map(current).set(name, text));
   const action = useAction();
 
+  const reset = () => {
+    setEdits(NO_EDITS);
+    setHandler(undefined);
+  };
   const save = async () => {
-    if (edits.size === 0) return notify("No changes to save");
-    const reply = await update(base.item, { code: await uploadCode(await pack(entries, edits)) });
+    if (!isDirty) return notify("No changes to save");
+    const reply = await update(base.item, { handler: handler ?? base.item.value.handler, code: edits.size > 0 ? await uploadCode(await pack(entries, edits)) : base.code });
     notify("Saved", reply.diagnostics);
     const saved = toItem("function", reply.results[0]);
     setBase({ item: saved, code: saved.value.code ?? code });
-    setEdits(NO_EDITS);
+    reset();
   };
   const addFile = async (name: string) => {
     if (files.includes(name)) throw new Error(`The file ${name} exists already`);
@@ -62,6 +68,10 @@ function Editor({ item, code }: FunctionProps & { code: FunctionCode }) {
     <Loaded query={archive}>
       {() => (
         <>
+          <label class="field">
+            <span class="label">Handler</span>
+            <input spellcheck={false} readOnly={!canWrite()} value={handler ?? base.item.value.handler} onInput={(event) => setHandler(event.currentTarget.value)} />
+          </label>
           <div class="row">
             <Dropdown aria-label="File" options={files} value={file} onChange={setFile} />
             <ActionButton label="Add file" icon={FilePlus} run={({ name }) => addFile(String(name))}><Text path="name" label="Path of the file" required wide /></ActionButton>
@@ -80,8 +90,8 @@ function Editor({ item, code }: FunctionProps & { code: FunctionCode }) {
           {canWrite() && (
             <div class="row">
               <Button variant="primary" busy={action.busy} onClick={() => action.run(save)}>Save</Button>
-              {edits.size > 0 && <Button variant="quiet" onClick={() => { setEdits(NO_EDITS); action.clear(); }}>Discard</Button>}
-              <span class="muted">{edits.size > 0 ? `Unsaved changes in ${plural(edits.size, "file")}` : "Saved code takes effect immediately, without a deployment."}</span>
+              {isDirty && <Button variant="quiet" onClick={() => { reset(); action.clear(); }}>Discard</Button>}
+              <span class="muted">{edits.size > 0 ? `Unsaved changes in ${plural(edits.size, "file")}` : isDirty ? "Unsaved handler" : "Saved code takes effect immediately, without a deployment."}</span>
             </div>
           )}
         </>
