@@ -2,7 +2,7 @@
 const assert = require("node:assert/strict");
 const http = require("node:http");
 const { checkView, run, settings } = require("./browser.cjs");
-const { ConsolePage } = require("./console_page.cjs");
+const { ConsolePage, DEPLOY } = require("./console_page.cjs");
 
 const { markup, ids: { pets, store, chat } = {} } = settings;
 
@@ -57,7 +57,7 @@ const LISTS = [
   "domains", "certificates", "trust-stores", "client-certificates", "web-acls", "rule-groups", "ip-sets", "regex-pattern-sets", "alarms",
   "log-groups",
 ];
-const API_SECTIONS = ["resources", "authorizers", "models", "validators", "gateway-responses", "documentation-versions", "test", "stages", "metrics", "logs", "deploy"];
+const API_SECTIONS = ["resources", "authorizers", "models", "validators", "gateway-responses", "documentation-versions", "test", "stages", "metrics", "logs", "deploy", "problems"];
 
 /** The views that are not forms. */
 const VIEWS = {
@@ -71,7 +71,10 @@ const VIEWS = {
   integrations: [`apis/${store}/integrations`],
   "websocket-test": [`apis/${chat}/test`],
   "function-code": ["functions/hello"],
-  "function-test": ["functions/hello/test"],
+  "function-versions": ["functions/hello/versions"],
+  "function-uses": ["functions/hello/used-by"],
+  "vpc-link-uses": ["vpc-links/link01/used-by"],
+  "web-acl-stages": ["web-acls", "firewall", "Used by"],
   "function-output": ["functions/hello/output"],
   "target-health": ["vpc-links/link01"],
   "key-usage": ["keys", markup],
@@ -109,8 +112,9 @@ async function firstApi(ui) {
   await ui.fill({ "Path and query string": "/hello/Grace" });
   await ui.press("Send");
   await ui.page.getByText("Hello, Grace", { exact: true }).waitFor();
+  assert.equal(await ui.page.locator(".phases pre", { hasText: '"pathParameters"' }).count(), 1);
   await ui.check("first-test");
-  await ui.follow("Deploy…");
+  await ui.follow(DEPLOY);
   await ui.submit("Deploy", {}, "Deployed to prod");
   return ui.field("Invoke URL").getByText("http://").innerText();
 }
@@ -147,7 +151,7 @@ async function corsDialog(ui) {
 async function mockApi(ui) {
   await ui.open("apis/~new");
   await ui.submit("Create", { Name: "mock" }, "Created");
-  await ui.follow("Deploy…");
+  await ui.follow(DEPLOY);
   await ui.see("This API has no methods");
   await ui.follow("Create a method");
   await ui.press("Create resource");
@@ -163,17 +167,17 @@ async function mockApi(ui) {
   await ui.follow("Test method");
   await ui.see("It skips authorization, API keys and limits");
   await expectFieldError(ui, "Send", "Path and query string", "/hello/{name}", "Replace {name} with a value");
-  await ui.follow("Deploy…");
+  await ui.follow(DEPLOY);
   assert.equal(await ui.page.getByText("This API has no methods").count(), 0);
-  await ui.submit("Deploy", {}, "Deployed to prod");
+  await ui.submit("Deploy", { "Write an access log": false }, "Deployed to prod");
   const url = await ui.field("Invoke URL").getByText("http://").innerText();
 
   await ui.open("logs");
   await ui.see("The access log is off for prod");
   await ui.follow("prod");
-  await ui.fill({ "Path and method of a new override": "/hello/{name}/POST" });
+  await ui.fill({ "Method of a new override": "POST /hello/{name}" });
   await ui.press("Add override");
-  await ui.see("override /hello/{name}/POST");
+  await ui.see("override POST /hello/{name}");
   await ui.submit("Save", { "Write an access log": true }, "Saved");
   await ui.open("logs");
   const line = ui.page.getByRole("row", { name: /POST \S*\/hello\/Ada \d+ ms/ });
@@ -225,11 +229,12 @@ async function inspect(ui) {
   await ui.open(`apis/${pets}/test?method=POST&path=/pets`);
   await ui.fill({ Body: "{}" });
   await ui.press("Send");
-  await ui.see("Rejected in the phase “Validate”");
+  await ui.see("Rejected in the phase “Request validation”");
   await ui.check("test-rejected");
   await ui.fill({ Body: '{"name": "Rex"}' });
   await ui.press("Send");
-  await ui.page.getByRole("listitem").filter({ hasText: "Map the request" }).getByText('"petName": "Rex"').first().waitFor();
+  await ui.page.getByText("Integration request").click();
+  await ui.page.getByRole("listitem").filter({ hasText: "Integration request" }).getByText('"petName": "Rex"').first().waitFor();
   await ui.check("test-phases");
 
   await ui.open(`apis/${pets}`);
@@ -324,7 +329,7 @@ async function release(ui) {
   await ui.open(`apis/${pets}`, "/pets");
   await ui.act("Enable CORS", { "Allowed origin": "https://shop.example" });
   await ui.confirmed("CORS is enabled");
-  await ui.follow("Deploy…");
+  await ui.follow(DEPLOY);
   await ui.field("Undeployed changes").getByText("OPTIONS").first().waitFor();
   await ui.fill({ Description: "Enable CORS", "Deploy as a canary": true, "Percent of requests": "50" });
   await ui.check("deploy-changes");
@@ -351,7 +356,6 @@ async function manage(ui) {
   await ui.act("Approve", { "Message to the developer": "Welcome" });
   await ui.open("functions/hello");
   await ui.submit("Save", { "Code of index.js": 'exports.handler = async () => ({ statusCode: 200, body: "edited" });' }, "Saved");
-  await ui.follow("Test");
   await ui.press("Invoke");
   await ui.see('"body": "edited"');
 
@@ -384,7 +388,7 @@ async function manage(ui) {
     await ui.submit("Create", { Name: type }, "Created");
     await ui.follow("Create route");
     await ui.submit("Create", { "Route key": routeKey, Function: "hello" }, "Created");
-    await ui.follow("Deploy…");
+    await ui.follow(DEPLOY);
     await ui.submit("Deploy", {}, "Deployed to prod");
     const url = await ui.field("Invoke URL").getByText("://127.0.0.1").innerText();
     if (type === "HTTP API") assert.equal(await (await fetch(`${url}/hi`)).text(), "edited");
@@ -454,7 +458,7 @@ async function viewer(ui) {
   await ui.press("Sign in with the token");
   await ui.see(markup);
   const formsFromFiles = Object.entries(FORMS).filter(([name]) => !["log-group", "documentation-version"].includes(name)).map(([, [route]]) => route);
-  const harmless = /^(Form|JSON|Export|Download|Send|Pause|Custom|Fields|OpenAPI|\d+[mhd]|Copy .*|(Next|Previous) page)$/;
+  const harmless = /^(Form|JSON|Export|Export CSV|Download|Download SDK|Send|Pause|Custom|Summary|OpenAPI|\d+[mhd]|Copy .*|(Next|Previous) page)$/;
   for (const route of [...Object.values(VIEWS), ...formsFromFiles]) {
     await ui.open(...route);
     assert.deepEqual(await ui.page.getByRole("alert").allInnerTexts(), [], route[0]);

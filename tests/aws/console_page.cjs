@@ -4,6 +4,9 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { checkView, settings } = require("./browser.cjs");
 
+/** The link to an API's Deploy page, which may show the number of changes. */
+const DEPLOY = /^Deploy(…| \(\d+\))$/;
+
 class ConsolePage {
   static async from(page) {
     // With CONSOLE_DIST set to the output of `npm run build`, a change to the front end needs no Rust build.
@@ -21,6 +24,8 @@ class ConsolePage {
   constructor(page) {
     this.page = page;
     this.changes = 0;
+    /** The clicks that a user would have needed: two to choose from a list, and one for any other control. */
+    this.clicks = 0;
     page.on("request", (request) => (this.changes += request.url().endsWith("Config/Change")));
   }
 
@@ -54,21 +59,34 @@ class ConsolePage {
     return this.scope.getByLabel(label, { exact: true }).first();
   }
 
+  async click(locator) {
+    this.clicks++;
+    await locator.click();
+  }
+
+  async navigate(name) {
+    await this.click(this.page.getByRole("navigation", { name: "Main" }).getByRole("link", { name }));
+    await this.page.getByRole("heading", { name, level: 1 }).waitFor();
+    await this.settle();
+  }
+
   async follow(name) {
     const options = { name, exact: true };
-    await this.scope.getByRole("link", options).or(this.scope.getByRole("treeitem", options)).last().click();
+    await this.click(this.scope.getByRole("link", options).or(this.scope.getByRole("treeitem", options)).last());
     await this.settle();
   }
 
   async press(name) {
-    await this.scope.getByRole("button", { name, exact: true }).first().click();
+    await this.click(this.scope.getByRole("button", { name, exact: true }).first());
   }
 
   async fill(values) {
     for (const [label, value] of Object.entries(values)) {
       const control = this.field(label);
+      const isList = await control.evaluate((element) => element.tagName === "SELECT");
+      this.clicks += isList ? 2 : 1;
       if (typeof value === "boolean") await control.setChecked(value);
-      else if (await control.evaluate((element) => element.tagName === "SELECT")) await control.selectOption({ label: value });
+      else if (isList) await control.selectOption({ label: value });
       else if (await control.evaluate((element) => element.isContentEditable)) await this.replaceCode(control, value);
       else await control.fill(value);
     }
@@ -86,7 +104,7 @@ class ConsolePage {
 
   /** Waits for a confirmation and dismisses it. */
   async confirmed(message) {
-    const error = this.page.getByRole("alert");
+    const error = this.page.locator("[role=alert], .field-error");
     await this.page.locator(".toasts").getByText(message).or(error).first().waitFor();
     assert.deepEqual(await error.allInnerTexts(), []);
     await this.page.getByRole("button", { name: "Dismiss" }).evaluateAll((buttons) => buttons.forEach((button) => button.click()));
@@ -106,7 +124,7 @@ class ConsolePage {
     await dialog.waitFor();
     await this.fill(values);
     await this.press(button);
-    await this.page.locator("body:not(:has(dialog)), dialog [role=alert]").first().waitFor();
+    await this.page.locator("body:not(:has(dialog)), dialog :is([role=alert], .field-error)").first().waitFor();
     assert.deepEqual(await dialog.allInnerTexts(), []);
     await this.settle();
   }
@@ -117,7 +135,17 @@ class ConsolePage {
     assert.deepEqual(await this.page.getByRole("alert").allInnerTexts(), [], name);
     assert.equal(await this.page.locator("body :is(img, script), :text-is('Not found')").count(), 0, name);
     await checkView(this.page, name);
+    if (settings.phone) await this.checkPhoneWidth(name);
+  }
+
+  async checkPhoneWidth(name) {
+    const size = this.page.viewportSize();
+    await this.page.setViewportSize({ width: 390, height: 844 });
+    await this.settle();
+    if (process.env.SCREENSHOT_DIR) await this.page.screenshot({ path: path.join(process.env.SCREENSHOT_DIR, `${name}-phone.png`), fullPage: true, caret: "initial" });
+    assert.ok(await this.page.evaluate("document.documentElement.scrollWidth <= innerWidth"), `${name} scrolls sideways on a phone`);
+    await this.page.setViewportSize(size);
   }
 }
 
-module.exports = { ConsolePage };
+module.exports = { ConsolePage, DEPLOY };
