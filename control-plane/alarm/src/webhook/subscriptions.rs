@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use serde_json::json;
 use sluice_http_client::egress;
-use sluice_model::{CredentialKey, check::alarm::signing_key, credential::KEY_ROW, ids::id_from_name, level::leveled};
+use sluice_model::{check::alarm::signing_key, credential::KEY_ROW, ids::id_from_name, level::leveled};
 use sluice_proto::{
     model::{Portal, PortalSubscription, UsagePlan},
     raft::{PutRow, Stamp, Table},
@@ -119,9 +119,8 @@ impl Webhooks {
     }
 
     fn portal_signing_key<T: Tables>(&self, view: &View<T>, portal: &Portal) -> Option<Vec<u8>> {
-        let lookup_key = self.keys.open_lookup_key(&view.cluster()?.sealed_lookup_key).ok()?;
         let row = view.get(Table::Setting, &[KEY_ROW]);
-        let key = CredentialKey::of(&lookup_key, row.as_ref().map(|row| &*row.bytes));
+        let key = self.keys.credential_key(&view.cluster()?, row.as_ref().map(|row| &*row.bytes)).ok()?;
         signing_key(&key.open_portal_signing_secret(portal)?)
     }
 }
