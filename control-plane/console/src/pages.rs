@@ -10,7 +10,7 @@ static ASSETS: sluice_web::Assets = include!(concat!(env!("OUT_DIR"), "/assets.r
 
 /// The `Content-Security-Policy` header. It allows only the console's own files, and forbids framing and building markup from strings.
 /// WebSocket connections may go to any host, because the live test calls stages at names that the control node does not know.
-const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
     connect-src 'self' ws: wss:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
 const SECURITY_HEADERS: [(&str, &str); 5] = [
