@@ -120,7 +120,14 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
                 self.draft.put(keys::row(id), row.encode_to_vec());
                 Ok(())
             }
-            _ => invalid(format!("rows of {} cannot be re-encrypted", id.table.as_str_name())),
+            ChangeRule::Rejected
+            | ChangeRule::PutOnly
+            | ChangeRule::ApiEntry
+            | ChangeRule::Stage
+            | ChangeRule::ApiKey
+            | ChangeRule::Plan
+            | ChangeRule::PlanKey
+            | ChangeRule::AlarmHistory => invalid(format!("rows of {} cannot be re-encrypted", id.table.as_str_name())),
         }
     }
 
