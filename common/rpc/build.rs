@@ -18,6 +18,7 @@ fn main() -> Result<()> {
         "admin/v1/cluster",
         "admin/v1/operator",
         "admin/v1/problem",
+        "admin/v1/rotation",
         "admin/v1/stack",
         "admin/v1/team",
         "admin/v1/audit",
