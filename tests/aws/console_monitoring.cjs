@@ -15,36 +15,22 @@ async function groupCounts(ui) {
   return (await ui.page.locator(".error-groups .total").allInnerTexts()).map(parseFloat);
 }
 
-async function checkOnPhone(ui, name) {
-  const size = ui.page.viewportSize();
-  await ui.page.setViewportSize(PHONE);
-  await ui.check(`${name}-phone`);
-  assert.ok((await ui.page.evaluate("document.documentElement.scrollWidth")) <= PHONE.width, `${name} scrolls sideways`);
-  await ui.page.setViewportSize(size);
-}
-
-async function checkBothWidths(ui, name) {
-  await ui.check(name);
-  await checkOnPhone(ui, name);
-}
-
 async function chartToCause(ui) {
   await ui.open(`${api}/metrics`);
-  await ui.page.evaluate("window.clickCount = 0; addEventListener('click', () => clickCount++, true)");
-  await errorChart(ui).click();
+  await ui.click(errorChart(ui));
   await ui.see("body is not a string");
-  const cause = await ui.page.evaluate("clickCount");
-  await ui.page.getByRole("link", { name: "body is not a string" }).click();
+  const cause = ui.clicks;
+  await ui.follow(/body is not a string/);
   await heading(ui, "Request");
   await ui.see("/prod/orders/7");
-  return { cause, request: await ui.page.evaluate("clickCount") };
+  return { cause, request: ui.clicks };
 }
 
 async function metrics(ui) {
   await ui.open("");
   await errorChart(ui).getByTitle(/^Deployment \w+ of shop/).waitFor();
   await ui.see("body is not a string");
-  await checkBothWidths(ui, "overview");
+  await ui.check("overview");
   for (const grouping of ["API key", "data node", "VPC link target"]) {
     await ui.fill({ "Group by": `By ${grouping}` });
     await heading(ui, `Busiest ${grouping}s`);
@@ -53,7 +39,7 @@ async function metrics(ui) {
   }
   await ui.open(`${api}/metrics?range=15m`);
   await ui.see("Integration latency in ms");
-  await checkBothWidths(ui, "metrics");
+  await ui.check("metrics");
   await ui.page.getByRole("link", { name: "5xx errors" }).click();
   assert.deepEqual(await groupCounts(ui), [12, 1]);
   await ui.page.goBack();
@@ -62,7 +48,7 @@ async function metrics(ui) {
   await ui.press("Remove the filter GET /gone");
   await ui.see("<img src=x onerror=alert(1)>");
   await ui.page.getByText("3 sample requests").first().click();
-  await checkBothWidths(ui, "errors");
+  await ui.check("errors");
 
   await ui.open(`${api}/metrics`);
   const { x, y } = await errorChart(ui).locator(".u-over").boundingBox();
@@ -95,7 +81,7 @@ async function alarm(ui) {
   await ui.open(`${api}/metrics`, "Create alarm for latency");
   await ui.fill({ Name: "slow", Statistic: "Average", Stage: "prod", Route: "GET /orders/{id}", Threshold: "1" });
   await ui.fill({ Statistic: "p95" });
-  await checkBothWidths(ui, "alarm-form");
+  await ui.check("alarm-form");
   await ui.press("Generate a secret");
   const secret = await ui.page.getByText(/^whsec_/).innerText();
   await ui.submit("Create", { "URLs for the state ALARM": `${settings.receiver}/hook` }, "Created");
@@ -103,7 +89,7 @@ async function alarm(ui) {
   await ui.page.getByRole("img", { name: "Latency (p95) > 1" }).getByText("Threshold").waitFor();
   await ui.act("Send a test");
   await ui.confirmed("Delivered to 1 webhook");
-  await checkBothWidths(ui, "alarm");
+  await ui.check("alarm");
   await ui.follow("Settings");
   await ui.submit("Save", { "URLs for the state OK": `${settings.receiver}/status/500` }, "Saved");
   await ui.press("Send a test");
@@ -122,7 +108,7 @@ async function search(ui) {
   await ui.open(api);
   await type(ui, "OR");
   await ui.page.getByRole("option", { name: "GET /orders/{id}" }).waitFor();
-  await checkBothWidths(ui, "search");
+  await ui.check("search");
   await ui.page.keyboard.press("ArrowDown");
   await ui.page.keyboard.press("Enter");
   await ui.page.waitForURL(/resources\/\w+\/GET$/);
@@ -153,13 +139,12 @@ async function phone(ui) {
   const row = ui.page.getByRole("row", { name: "/prod/ok" }).first();
   await ui.open("audit");
   await ui.page.getByRole("cell", { name: "Change configuration" }).first().waitFor();
-  await checkBothWidths(ui, "audit");
+  await ui.check("audit");
   await ui.open(`${api}/logs`);
   await ui.page.getByRole("cell", { name: "Missing Authentication Token" }).first().waitFor();
   await ui.check("logs");
   await ui.page.setViewportSize(PHONE);
   await ui.open(`${api}/logs`);
-  await checkOnPhone(ui, "logs");
   assert.ok((await row.boundingBox()).height < 70);
   const tab = await ui.scope.getByRole("link", { name: "Logs", exact: true }).boundingBox();
   assert.ok(tab.x >= 0 && tab.x + tab.width <= PHONE.width);
@@ -178,7 +163,7 @@ async function backups(ui) {
   await ui.act("Set schedule", { Destination: `${settings.directory}/backups` });
   await ui.confirmed("Saved the schedule");
   await ui.see("Last verified backup");
-  await checkBothWidths(ui, "backups");
+  await ui.check("backups");
   const download = ui.page.waitForEvent("download");
   await ui.act("Download a backup");
   await (await download).saveAs(`${settings.directory}/downloaded`);
@@ -191,7 +176,7 @@ async function cluster(ui) {
   await signIn(ui, settings.token);
   // The cluster has stages, but no data node.
   await ui.page.locator(".problem").getByText(/data node/).first().waitFor();
-  await checkBothWidths(ui, "problems");
+  await ui.check("problems");
   await backups(ui);
   await ui.open("teams", "Create team");
   await ui.check("team-form");
@@ -201,13 +186,13 @@ async function cluster(ui) {
   await ui.act("Assign an object", { Object: "cart (no team)" });
   await ui.act("Share an object", { Kind: "IP set", Object: "office (no team)" });
   await ui.confirmed("Shared 1 object");
-  await checkBothWidths(ui, "team");
+  await ui.check("team");
   await ui.follow("Members");
   await ui.act("Create operator", { Name: "sam", Role: "Deployer: changes and deploys" });
   await ui.act("Replace token");
   const token = await ui.page.locator(".copyable code").innerText();
   await ui.open("operators");
-  await checkBothWidths(ui, "operators");
+  await ui.check("operators");
 
   await ui.page.getByRole("button", { name: "Sign out" }).click();
   await signIn(ui, token);
@@ -219,7 +204,7 @@ async function cluster(ui) {
     assert.doesNotMatch(await ui.scope.innerText(), /payroll/, route);
   }
   await ui.see("office");
-  await checkBothWidths(ui, "member-team");
+  await ui.check("member-team");
   await ui.follow("cart");
   for (const tab of ["Metrics", "Errors", "Logs", "Stages"]) {
     await ui.follow(tab);

@@ -11,7 +11,7 @@ from harness import start_cluster
 from secure_cluster import start_control_nodes
 from websocket_support import start_backend
 
-THEMES = ["light", "dark"]
+LAYOUTS = {"themes": ["light", "dark"], "phone": True}
 
 
 @pytest.fixture(scope="module")
@@ -34,13 +34,13 @@ def test_a_red_chart_leads_to_the_cause_in_one_click_and_to_a_request_in_two(sho
 
 @pytest.mark.slow
 def test_tiles_and_rows_filter_errors_in_any_time_range(shop):
-    run("metrics", shop, themes=THEMES)
+    run("metrics", shop, **LAYOUTS)
 
 
 @pytest.mark.slow
 def test_an_alarm_is_created_from_a_chart_and_sends_a_signed_test(shop):
     with start_backend() as receiver:
-        secret = run("alarm", shop, receiver=receiver.url, themes=THEMES)
+        secret = run("alarm", shop, receiver=receiver.url, **LAYOUTS)
     alarm = shop.cli("alarm", "get", "slow")
     assert alarm["dimensions"] == {"ApiId": shop.api_id, "Stage": "prod", "Method": "GET", "Resource": "/orders/{id}"}
     assert (alarm["metricName"], alarm["extendedStatistic"], alarm.get("statistic")) == ("Latency", "p95", None)
@@ -57,7 +57,7 @@ def test_an_alarm_is_created_from_a_chart_and_sends_a_signed_test(shop):
 def test_search_finds_objects_and_requests_and_pages_link_to_the_manual(shop, tmp_path):
     apply(shop, tmp_path, *(("ApiKey", f"customer-{n}", {}) for n in range(150)))
     last = max(shop.cli("key", "list", "--all")["items"], key=lambda key: key["id"])
-    run("search", shop, requestId=shop.request_id, keyName=last["name"], themes=THEMES)
+    run("search", shop, requestId=shop.request_id, keyName=last["name"], **LAYOUTS)
 
 
 @pytest.mark.slow
@@ -67,7 +67,7 @@ def test_logs_and_the_audit_trail_are_readable_on_a_phone(shop):
     shop.cli("stage", "set", "shop", "prod", f"accessLogSettings/format={log_format}")
     for path in ["/prod/nowhere", "/prod/ok"] * 2:
         shop.invoke(shop.api_id, path)
-    run("phone", shop, themes=THEMES)
+    run("phone", shop, **LAYOUTS)
 
 
 @pytest.mark.slow
@@ -76,7 +76,7 @@ def test_an_admin_sets_up_backups_and_a_team_whose_member_sees_only_its_objects(
         apply(nodes, tmp_path, *(rest_api(name, {"/": mock("200")}) for name in ["cart", "payroll"]), ("IpSet", "office", {"addresses": []}))
         token = nodes.create_operator("ada", "admin").read_text()
         (tmp_path / "backups").mkdir()
-        settings = {"url": f"{nodes.endpoints[0]}/console/", "token": token, "directory": str(tmp_path), "themes": THEMES}
+        settings = {"url": f"{nodes.endpoints[0]}/console/", "token": token, "directory": str(tmp_path), **LAYOUTS}
         run_in_browser("console_monitoring.cjs", scenario="cluster", **settings)
         assert nodes.cli("team", "get", "shop")["maxObjects"] == 50
         for backup in [tmp_path / "downloaded", next((tmp_path / "backups").iterdir())]:

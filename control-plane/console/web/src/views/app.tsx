@@ -12,6 +12,7 @@ import { Dialog } from "../ui/dialog";
 import { ManualPage } from "../ui/page";
 import { ErrorNotice, Loading, NotFound } from "../ui/states";
 import { Toasts } from "../ui/toasts";
+import { PendingCount } from "./portal/pending";
 import { VIEWS, manualPage, navigation } from "./routes";
 import { SearchDialog } from "./search";
 import { SignIn } from "./sign-in";
@@ -59,7 +60,7 @@ function Sidebar({ section, canSignOut }: { section: string; canSignOut: boolean
           <>
             {group && <p>{group}</p>}
             {entries.map(([label, icon, path, ...related]) => (
-              <a href={href([path])} aria-current={path === section || related.includes(section) ? "page" : undefined}><Icon shape={icon} />{label}</a>
+              <a href={href([path])} aria-current={path === section || related.includes(section) ? "page" : undefined}><Icon shape={icon} />{label}{path === "portals" && <PendingCount />}</a>
             ))}
           </>
         ))}

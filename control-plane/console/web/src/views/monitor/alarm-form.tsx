@@ -42,7 +42,7 @@ function NodeScope() {
   return <Select path="dimensions.NodeId" label="Data node" none="All data nodes" options={nodes.filter((node) => node.role === "data").map((node) => [node.id, `${node.id} (${node.address})`])} />;
 }
 
-function SigningSecret() {
+export function SigningSecret() {
   const { text, set } = useDraft();
   const [generated, setGenerated] = useState<string>();
   const generate = () => {

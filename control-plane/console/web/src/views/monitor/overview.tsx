@@ -14,6 +14,7 @@ import { Badge, Button, Card, Notice, type Tone } from "../../ui/basics";
 import { Page } from "../../ui/page";
 import { DiagnosticList, Empty, ErrorNotice, Loaded } from "../../ui/states";
 import { Table } from "../../ui/table";
+import { PendingRequests } from "../portal/pending";
 import { Breakdown } from "./breakdown";
 import { Dashboard, useDeploymentMarks } from "./dashboard";
 import { TopErrors } from "./errors";
@@ -116,6 +117,7 @@ export function Overview() {
   return (
     <Page title="Overview" badges={isMember() && <Badge tone="accent">Team {caller.value?.team}</Badge>} actions={<RangePicker />}>
       {firing > 0 && <Notice tone="warning"><a href="#/alarms">{plural(firing, "alarm")}</a> {firing === 1 ? "is" : "are"} in the state ALARM.</Notice>}
+      <PendingRequests />
       <ProblemSummary />
       {apis?.length === 0 ? (
         <Card><Empty icon={Webhook} title={`This ${isMember() ? "team" : "cluster"} has no APIs yet`} action={start}>Create a REST, HTTP or WebSocket API, connect its routes to a backend or a function, and deploy it to a stage.</Empty></Card>
