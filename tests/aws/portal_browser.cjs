@@ -9,10 +9,11 @@ run(async (page) => {
   const heading = (name) => page.getByRole("heading", { name, exact: true, level: 1 }).waitFor();
   const optionalView = (name) => everyView && checkView(page, name);
   const status = page.locator(".try-it [role=status] .badge");
-  async function openOperation(summary, label) {
+  async function openOperation(summary, method) {
     await click("link", "APIs");
     await click("link", apiName);
-    await page.getByRole("navigation", { name: "Operations" }).getByRole("link", { name: label, exact: true }).click();
+    if (page.viewportSize().width < 760) await click("button", "Operations");
+    await page.getByRole("navigation", { name: "Operations" }).getByRole("link", { name: `${method} ${summary}`, exact: true }).click();
     await heading(summary);
   }
   async function send() {
@@ -37,7 +38,7 @@ run(async (page) => {
   await optionalView("new-key");
   await click("button", "Done");
 
-  await openOperation("List pets", "GET /pets");
+  await openOperation("List pets", "GET");
   await page.getByText(markup, { exact: true }).first().waitFor();
   assert.equal(await page.getByLabel("API key").inputValue(), key);
   await page.getByLabel("limit").fill("a&b");
@@ -54,7 +55,7 @@ run(async (page) => {
   return { statuses, origin: new URL(page.url()).origin };
 
   async function visitOtherViews() {
-    await openOperation("Add a pet", "POST /pets");
+    await openOperation("Add a pet", "POST");
     await page.getByText("Properties").first().click();
     assert.equal(await send(), 429);
     await checkView(page, "operation-with-body");
@@ -87,7 +88,7 @@ run(async (page) => {
     await checkView(page, "plans");
 
     await page.setViewportSize({ width: 390, height: 800 });
-    await openOperation("Get a pet", "GET /pets/{id}");
+    await openOperation("Get a pet", "GET");
     assert.ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"));
     await checkView(page, "phone");
     await page.setViewportSize({ width: 1366, height: 860 });

@@ -1,6 +1,8 @@
 """A portal with a pet store API, and a developer who uses it over plain HTTP."""
 
+import base64
 import contextlib
+import hmac
 import json
 import subprocess
 import threading
@@ -8,6 +10,7 @@ import urllib.parse
 from collections import defaultdict
 from http.cookies import SimpleCookie
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 from harness import SLUICE, eventually, request
 from lambda_support import unique
@@ -19,6 +22,7 @@ MARKUP = "<img src=x onerror=alert(1)> \"quoted\" 'text' </script>"
 # Part of every value that visitors must not see.
 PRIVATE = "do-not-publish"
 QUOTA = 3
+LIBRARY = Path(__file__).with_name("portal_library.yaml")
 
 
 class Backend(BaseHTTPRequestHandler):
@@ -41,8 +45,8 @@ class Backend(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def start_backend():
-    with ThreadingHTTPServer(("127.0.0.1", 0), Backend) as server:
+def start_backend(handler=Backend):
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         server.url = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
@@ -121,7 +125,6 @@ class Portal(Site):
         file.write_text(json.dumps(pet_store(self.api_name, backend.url)))
         secret.write_text(CLIENT_SECRET)
         cli("api", "import", file)
-        cli("api", "document", self.api_name, file)
         cli("api", "deploy", self.api_name, "--stage", "prod", "--variable", f"shard={PRIVATE}")
         self.api_id = cli("api", "get", self.api_name)["id"]
         cli("domain", "create", self.domain)
@@ -233,3 +236,58 @@ def run_cli(cluster, *arguments, stdin=None):
     """Runs a `sluice` command that may fail."""
     command = [SLUICE, "--control", cluster.ready["admin"][0], *arguments]
     return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120, check=False)
+
+
+def publish(cluster, api_id):
+    """Deploys an API and publishes it in a new portal without sign-in. Returns the portal's name, its site and its OpenAPI file."""
+    name = unique("docs").lower()
+    site = Site(f"{name}.localhost", cluster.ready["gateway"])
+    cluster.cli("api", "deploy", api_id, "--stage", "prod")
+    cluster.cli("domain", "create", site.domain)
+    cluster.cli("portal", "create", name, "--domain", site.domain)
+    cluster.cli("portal", "publish", name, api_id, "prod", "--url", f"{cluster.gateway}/_aws/execute-api/{api_id}/prod")
+
+    def download():
+        response = site.request(f"/downloads/{api_id}/prod/openapi.json")
+        assert response.status == 200
+        return response.json()
+
+    return name, site, eventually(download, timeout=120)
+
+
+def import_api(cluster, file, *flags, backend="http://127.0.0.1:9"):
+    name = unique("api")
+    cluster.cli("api", "import", file, "--name", name, "--backend", backend, *flags)
+    return cluster.cli("api", "get", name)["id"]
+
+
+class Receiver(Backend):
+    """Records webhooks, and responds with the server's `status`."""
+
+    def do_POST(self):
+        status = self.server.status
+        self.server.received.append((status, self.headers, self.rfile.read(int(self.headers["Content-Length"]))))
+        self.send_response(status)
+        self.end_headers()
+
+
+@contextlib.contextmanager
+def receive_webhooks(portal, directory):
+    """Sets the portal's webhook. The server's `events(status, count)` waits for requests with that response, and verifies them."""
+    key, file = b"0123456789abcdef01234567", directory / "signing.secret"
+    file.write_bytes(b"whsec_" + base64.b64encode(key))
+
+    def verified(status, count):
+        events = {}
+        for _, headers, body in [one for one in server.received if one[0] == status]:
+            signed = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode() + body
+            assert headers["webhook-signature"] == "v1," + base64.b64encode(hmac.digest(key, signed, "sha256")).decode()
+            events[headers["webhook-id"]] = json.loads(body)
+        assert len(events) == count
+        return events
+
+    with start_backend(Receiver) as server:
+        server.status, server.received = 503, []
+        server.events = lambda status, count: eventually(lambda: verified(status, count), timeout=120)
+        portal.cli("portal", "set", portal.name, "--webhook", server.url, "--signing-secret-file", file)
+        yield server

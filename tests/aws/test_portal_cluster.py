@@ -14,8 +14,10 @@ from portal_support import (
     CREATE_KEY,
     MARKER,
     ROTATE_KEY,
+    SUBSCRIBE,
     Developer,
     Portal,
+    receive_webhooks,
     start_backend,
 )
 
@@ -65,3 +67,22 @@ def test_portal_survives_key_rotation_an_outage_and_a_restore(tmp_path):
             assert "/pets" in eventually(portal.openapi)["paths"]
             assert list(Developer(portal, "ann").sign_in().keys()) == [key_id]
             portal.expect(key, 200)
+
+
+@pytest.mark.slow
+def test_a_new_leader_delivers_webhooks_and_an_outage_hides_restricted_stages(tmp_path):
+    with contextlib.ExitStack() as stack, start_provider() as provider, start_backend() as backend:
+        with start_control_nodes(tmp_path, count=3) as nodes:
+            data = join_data_node(stack, nodes, tmp_path / "data")
+            portal = Portal(nodes.cli, [data.urls["http"]], tmp_path, provider, backend)
+            nodes.cli("portal", "publish", portal.name, portal.api_id, "prod", "--visibility", "signed-in")
+            receiver = stack.enter_context(receive_webhooks(portal, tmp_path))
+            developer = Developer(portal, "ann").sign_in()
+            developer.act(SUBSCRIBE, portal.gold)
+            failed = receiver.events(503, 1)
+            nodes.cli("cluster", "transfer-leader")
+            receiver.status = 204
+            assert receiver.events(204, 1) == failed
+            download = f"/downloads/{portal.api_id}/prod/openapi.json"
+            assert developer.request(download).status == 200
+        assert [developer.request(path).status for path in ("/api/catalog", download)] == [200, 404]
