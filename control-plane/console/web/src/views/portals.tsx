@@ -1,16 +1,16 @@
 import { listPage, update, useItem, useNames, type Item } from "../api/documents";
 import { useLoopbackGateway } from "../api/gateway";
 import { ActionButton } from "../forms/action-button";
-import { Items, Optional, Pairs, Tags } from "../forms/composites";
-import { Checkbox, Lines, Numeric, Text, TextArea } from "../forms/controls";
-import { Section } from "../forms/form";
-import { Reference, StageReference, byName } from "../forms/references";
+import { Text } from "../forms/controls";
+import { DocumentEditor } from "../forms/document-editor";
 import { capitalize, date, plural } from "../lib/format";
 import { href, useParameter } from "../lib/router";
 import { Badge, Card, Dropdown, Facts, type Tone } from "../ui/basics";
 import { Empty } from "../ui/states";
 import { PagedTable } from "../ui/table";
 import { Collection } from "./collection";
+import { brandingFields, createPortal, guideFields, settingsFields } from "./portal/fields";
+import { requestsHref, usePending } from "./portal/pending";
 
 type PortalProps = { item: Item<"portal"> };
 type Subscription = Item<"portalSubscription">;
@@ -76,43 +76,12 @@ function Summary({ item: { value: portal } }: PortalProps) {
   return <Card><Facts entries={{ Address: <a href={url} target="_blank" rel="noreferrer">{url}</a>, ...entries }} /></Card>;
 }
 
-const fields = (
-  <>
-    <Section title="Portal">
-      <Text path="name" label="Name" required fixed hint="Lower-case letters, digits and hyphens." />
-      <Reference kind="domainName" path="domainName" label="Domain" option={(domain) => domain.domainName} required hint="A domain without mappings or routing rules." />
-      <Text path="title" label="Title" />
-      <Text path="url" label="Public URL" hint="Only needed if a proxy changes the scheme or the port." />
-      <TextArea path="description" label="Text of the home page" />
-      <Tags />
-    </Section>
-    <Section title="Content">
-      <Items path="stages" label="Published stages" item="stage">
-        <StageReference />
-        <Text path="url" label="Base URL" hint="Default: the stage's custom domain or default endpoint." />
-        <Checkbox path="tryIt" label="Visitors can send requests" fallback wide />
-      </Items>
-      <Items path="plans" label="Offered plans" item="plan">
-        <Reference kind="usagePlan" path="planId" label="Usage plan" option={byName} required />
-        <Numeric path="maxKeys" label="Keys per subscription" placeholder="1" />
-        <Checkbox path="approvalRequired" label="Subscriptions need approval" wide />
-      </Items>
-    </Section>
-    <Section title="Sign-in">
-      <Optional path="signIn" label="Developers sign in with OpenID Connect" hint="Without it, the portal shows only documentation.">
-        <Text path="issuer" label="Issuer URL" required />
-        <Text path="clientId" label="Client ID" required />
-        <Text path="clientSecret" label="Client secret" secret />
-        <Numeric path="sessionMinutes" label="Session lifetime in minutes" placeholder="480" />
-        <Lines path="scopes" label="Scopes" placeholder={"email\nprofile"} />
-        <Lines path="allowedEmailDomains" label="Allowed email domains" />
-        <Pairs path="requiredClaims" label="Required claims" item="claim" />
-      </Optional>
-    </Section>
-  </>
-);
+const Branding = ({ item }: PortalProps) => <DocumentEditor kind="portal" item={item}>{brandingFields}</DocumentEditor>;
+const Guides = ({ item }: PortalProps) => <DocumentEditor kind="portal" item={item}>{guideFields}</DocumentEditor>;
 
 export function Portals({ path }: { path: string[] }) {
+  const pending = usePending();
+  const requests = ({ name }: { name: string }) => pending.filter(({ portal }) => portal === name).map(({ count }) => <a href={requestsHref(name)}>{count} to review</a>);
   return (
     <Collection
       kind="portal"
@@ -122,10 +91,11 @@ export function Portals({ path }: { path: string[] }) {
       noun="portal"
       description="A developer portal publishes API references, and lets developers subscribe to plans and manage their own keys."
       name={(portal) => portal.name}
-      columns={[["Title", (portal) => portal.title], ["Domain", (portal) => portal.domainName], ["Stages", (portal) => portal.stages.length, "number"], ["Plans", (portal) => portal.plans.length, "number"]]}
-      fields={fields}
+      columns={[["Title", (portal) => portal.title], ["Domain", (portal) => portal.domainName], ["Requests", requests], ["Stages", (portal) => portal.stages.length, "number"], ["Plans", (portal) => portal.plans.length, "number"]]}
+      fields={settingsFields}
+      create={createPortal}
       Summary={Summary}
-      tabs={[["subscriptions", "Subscriptions", Subscriptions]]}
+      tabs={[["subscriptions", "Subscriptions", Subscriptions], ["branding", "Branding", Branding], ["guides", "Guides", Guides]]}
     />
   );
 }
