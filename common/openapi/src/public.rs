@@ -21,6 +21,9 @@ use crate::{Extensions, Format, ImportedApi, ImportedHttpApi, documentation::Doc
 /// Marks a path parameter that matches the rest of the path, slashes included. AWS writes it as `{name+}`.
 pub const GREEDY: &str = "x-sluice-greedy";
 
+/// The public fields of a tag. `x-displayName` is the title that documentation tools show.
+pub(crate) const TAG_FIELDS: [&str; 3] = ["name", "description", "x-displayName"];
+
 const ANY_METHOD: &str = "x-amazon-apigateway-any-method";
 /// The OpenAPI method names, each with a flag that is set if an `ANY` operation expands to that method.
 const METHODS: [(&str, bool); 7] = [
@@ -90,7 +93,7 @@ fn used_tags(tags: &Value, paths: &Map<String, Value>) -> Value {
     let names = paths.values().flat_map(members).flat_map(|(_, operation)| items(&operation["tags"]));
     let mut used: HashSet<&str> = names.filter_map(Value::as_str).collect();
     let tags = items(tags).filter(|tag| tag["name"].as_str().is_some_and(|name| used.remove(name)));
-    tags.map(|tag| Value::from(copy(tag, &["name", "description"]))).collect()
+    tags.map(|tag| Value::from(copy(tag, &TAG_FIELDS))).collect()
 }
 
 struct Describer<'a> {

@@ -10,7 +10,7 @@ use crate::{
     node::{REFERENCE_HOPS_MAX, percent_decoded},
     path::PathTemplate,
     paths::VERBS,
-    public::{copy, items, members, schemas::Schemas, security::backend_scheme, set},
+    public::{TAG_FIELDS, copy, items, members, schemas::Schemas, security::backend_scheme, set},
     rest_api::TAG_VALUE,
 };
 
@@ -40,7 +40,7 @@ pub(super) fn extract<'a>(file: &'a Value, protocol: Protocol, base: &PathTempla
     set(&mut details, "info", pick(&file["info"], &["description", "termsOfService", "contact", "license"]).into());
     set(&mut details, "externalDocs", copy(&file["externalDocs"], &["url", "description"]).into());
     let tags = items(&file["tags"]).filter(|tag| tag.get(TAG_VALUE).is_none());
-    set(&mut details, "tags", tags.map(|tag| Value::from(copy(tag, &["name", "description"]))).collect());
+    set(&mut details, "tags", tags.map(|tag| Value::from(copy(tag, &TAG_FIELDS))).collect());
     set(&mut details, "paths", paths.into());
     set(&mut details, "schemas", schemas.into());
     set(&mut details, "securitySchemes", extractor.schemes.into());

@@ -10,7 +10,7 @@ parser.linkify.set({ fuzzyLink: false });
 parser.validateLink = (url) => /^(https?:\/\/|mailto:|#|\/(?![/\\]))/i.test(url);
 
 /** The paths that the front end shows without a page load. */
-const VIEW = /^\/($|plans$|account$|guides\/|apis\/)/;
+const VIEW = /^\?|^\/($|plans$|account$|guides\/|apis\/)/;
 /** GitHub's marker at the start of a block quote. */
 const ALERT = /^\[!(NOTE|TIP|IMPORTANT|WARNING|CAUTION)\]\s*/;
 
@@ -55,8 +55,11 @@ function renderNode(node: TreeNode, headingShift: number, parent?: Token): Compo
     case "fence":
     case "code_block":
       return <CodeBlock text={token.content.trimEnd()} label="Code" copyable />;
-    case "link_open":
-      return VIEW.test(attribute("href")) ? <Link to={attribute("href")}>{children}</Link> : <a href={attribute("href")}>{children}</a>;
+    case "link_open": {
+      // Many descriptions link to operations and tags by Redoc's anchors.
+      const url = attribute("href").replace(/^#(tag\/[^/]+\/)?operation\//, "?operation=").replace(/^#tag\//, "?group=");
+      return VIEW.test(url) ? <Link to={url}>{children}</Link> : <a href={url}>{children}</a>;
+    }
     case "image":
       // The portal loads nothing from other sites.
       return parent?.type === "link_open" ? textOf(node) || "Image" : <a href={attribute("src")}>{textOf(node) || "Image"}</a>;

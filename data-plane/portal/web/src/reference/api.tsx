@@ -22,17 +22,17 @@ export function ApiView({ api, query }: { api: CatalogApi; query: URLSearchParam
     }, [path]),
   );
   const operations = useMemo(() => (file.value ? operationsOf(file.value) : []), [file.value]);
-  const operation = operations.find((candidate) => candidate.key === operationKey);
+  const operation = operations.find((candidate) => candidate.key === operationKey || candidate.operationId === operationKey);
   const group = groupsOf(operations, file.value).find(({ name }) => name === query.get("group"));
   return (
     <div class="reference">
-      <Navigation api={api} operations={operations} current={operation} group={operation?.group ?? group?.name} />
+      <Navigation api={api} file={file.value} operations={operations} current={operation} group={operation?.group ?? group?.name} />
       <main id="content">
         <Problem message={file.error} retry={path ? file.reload : undefined} />
         {!file.value && !file.error && <Loading />}
         {file.value && operationKey && !operation && <Problem message="This API has no such operation." />}
         {file.value && operation && <OperationView key={operation.key} api={api} file={file.value} operation={operation} />}
-        {!operation && group && <div class="document"><Heading>{group.name}</Heading><GroupView api={api} group={group} /></div>}
+        {!operation && group && <div class="document"><Heading>{group.title}</Heading><GroupView api={api} group={group} /></div>}
         {!operation && !group && (file.value || file.error) && <Overview api={api} file={file.value} operations={operations} />}
       </main>
     </div>
@@ -45,6 +45,7 @@ function operationUrl(api: CatalogApi, operation: Operation): string {
 
 interface Group {
   name: string;
+  title: string;
   description?: string;
   members: Operation[];
 }
@@ -53,20 +54,21 @@ function groupsOf(operations: Operation[], file?: OpenApi): Group[] {
   const groups = new Map<string, Group>();
   for (const operation of operations) {
     const name = operation.group;
-    if (!groups.has(name)) groups.set(name, { name, description: file?.tags?.find((tag) => tag.name === name)?.description, members: [] });
+    const tag = file?.tags?.find((candidate) => candidate.name === name);
+    if (!groups.has(name)) groups.set(name, { name, title: tag?.["x-displayName"] || name, description: tag?.description, members: [] });
     groups.get(name)?.members.push(operation);
   }
   return [...groups.values()];
 }
 
-function Navigation({ api, operations, current, group }: { api: CatalogApi; operations: Operation[]; current?: Operation; group?: string }) {
+function Navigation({ api, file, operations, current, group }: { api: CatalogApi; file?: OpenApi; operations: Operation[]; current?: Operation; group?: string }) {
   const [search, setSearch] = useState("");
   const words = search.toLowerCase().split(/\s+/);
   const found = operations.filter((operation) => {
     const text = `${operation.key} ${operation.summary ?? ""} ${operation.operationId ?? ""}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
-  const groups = groupsOf(found);
+  const groups = groupsOf(found, file);
   useEffect(() => {
     const link = document.querySelector<HTMLElement>(".sidebar [aria-current]");
     const list = link?.closest("nav");
@@ -79,8 +81,8 @@ function Navigation({ api, operations, current, group }: { api: CatalogApi; oper
       </Link>
       <input type="search" aria-label="Search operations" placeholder="Search operations" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
       {search && found.length === 0 && <p class="muted">No operation matches.</p>}
-      {groups.map(({ name, members }) => (
-        <Disclosure key={name} label={name} open={found.length <= EXPANDED_MAX || groups.length === 1 || name === group}>
+      {groups.map(({ name, title, members }) => (
+        <Disclosure key={name} label={title} open={found.length <= EXPANDED_MAX || groups.length === 1 || name === group}>
           {() =>
             members.map((operation) => (
               <Link key={operation.key} to={operationUrl(api, operation)} current={operation === current}>
@@ -116,7 +118,7 @@ function GroupView({ api, group }: { api: CatalogApi; group: Group }) {
 function GroupCard({ api, group }: { api: CatalogApi; group: Group }) {
   return (
     <li class="card linked">
-      <h3><Link to={`${apiPath(api)}?${new URLSearchParams({ group: group.name })}`}>{group.name}</Link></h3>
+      <h3><Link to={`${apiPath(api)}?${new URLSearchParams({ group: group.name })}`}>{group.title}</Link></h3>
       {group.description && <p class="excerpt">{excerpt(group.description)}</p>}
       <span class="muted bottom">{counted(group.members.length, "operation")}</span>
     </li>
@@ -155,7 +157,7 @@ function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | 
       </div>
       {operations.length > 0 && <h2>Operations</h2>}
       {operations.length <= EXPANDED_MAX
-        ? groups.map((group) => <><h3>{group.name}</h3><GroupView api={api} group={group} /></>)
+        ? groups.map((group) => <><h3>{group.title}</h3><GroupView api={api} group={group} /></>)
         : <ul class="cards compact">{groups.map((group) => <GroupCard key={group.name} api={api} group={group} />)}</ul>}
       {(contact || license || termsOfService) && <h2>About</h2>}
       <div class="row spaced">

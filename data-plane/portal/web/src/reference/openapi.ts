@@ -95,7 +95,7 @@ export interface OpenApi {
     license?: { name?: string; url?: string };
   };
   externalDocs?: ExternalDocs;
-  tags?: { name: string; description?: string }[];
+  tags?: { name: string; description?: string; "x-displayName"?: string }[];
   paths: Record<string, Record<string, OperationObject>>;
   components: { securitySchemes?: Record<string, SecurityScheme> };
 }
