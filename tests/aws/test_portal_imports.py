@@ -8,7 +8,7 @@ import yaml
 from lambda_support import unique
 
 pytest.importorskip("joserfc")
-from portal_support import LIBRARY, PRIVATE, import_api, publish, start_backend
+from portal_support import LIBRARY, PRIVATE, import_api, publish, run_cli, start_backend
 from sdk_support import build, run
 
 DATA = Path(__file__).parents[1] / "data"
@@ -42,6 +42,7 @@ def exported_and_imported(cluster, directory, kind):
     original = import_api(cluster, LIBRARY, "--kind", kind)
     copy = import_api(cluster, write(directory, cluster.cli("api", "export", original)))
     assert cluster.cli("api", "get", copy)["documentation"] == cluster.cli("api", "get", original)["documentation"]
+    assert "List books" not in run_cli(cluster, "api", "get", copy).stdout
     return copy
 
 

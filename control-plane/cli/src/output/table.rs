@@ -63,6 +63,8 @@ pub(crate) fn fields(value: &Value) -> String {
     flatten(String::new(), value, &mut rows);
     let mut table = plain();
     for (name, value) in rows {
+        // An API's documentation is one line of up to 512 KiB.
+        let value = if name == "documentation" { format!("{} bytes (shown with -o json)", value.len()) } else { value };
         table.add_row([name, value]);
     }
     text(table)
