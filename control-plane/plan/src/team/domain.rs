@@ -75,9 +75,9 @@ pub(super) fn merge(view: &StateView, team: &Team, change: &mut RowChange) -> Re
     checked(&domain)?;
     put.document = domain.encode_to_vec().into();
     let mut refs = view.refs_from(Table::DomainName, &row.key);
-    refs.retain(|to| {
-        matches!(to.table(), Table::RestApi | Table::Stage)
-            && view.owner_of(to.table(), &to.key).as_ref() != Some(&team.name)
+    refs.retain(|to| match to.table() {
+        Table::RestApi | Table::Stage => view.owner_of(to.table(), &to.key).as_ref() != Some(&team.name),
+        _ => !is_owner,
     });
     put.refs.extend(refs);
     Ok(())

@@ -90,16 +90,11 @@ impl Planner<'_> {
         Some(fault("conflict", at, message, "use another domain for the API"))
     }
 
-    /// A team that only shares a domain need not see its certificate and trust store, and cannot change them.
+    /// A team that only shares a domain need not see its certificate and trust store. `team::enforce` retains the stored ones.
     fn tls_refs(&self, domain: &DomainName, before: &DomainName) -> Vec<Reference> {
-        let name = &before.domain_name;
-        if self
-            .view
-            .team()
-            .is_some_and(|team| !name.is_empty() && self.view.ownership(Table::DomainName, name).team != team)
-        {
-            let stored = self.view.refs_from(Table::DomainName, &[name]).into_iter();
-            return stored.filter(|to| matches!(to.table(), Table::Certificate | Table::TrustStore)).map(Ok).collect();
+        let shared_with = self.view.ownership(Table::DomainName, &domain.domain_name).shared_with;
+        if shared_with.iter().any(|team| Some(team.as_str()) == self.view.team()) {
+            return Vec::new();
         }
         [self.certificate_ref(domain, before), self.trust_store_ref(domain)].into_iter().flatten().collect()
     }
