@@ -21,5 +21,5 @@ def deploy_iam_api(apigateway, *statements):
 
 def signed_status(data_node, api_id, key, name="any"):
     signed = AWSRequest("GET", f"{data_node.urls['http']}/prod/{name}", {"Host": f"{api_id}.execute-api.localhost"})
-    SigV4Auth(Credentials(key["accessKeyId"], key["secretAccessKey"]), "execute-api", REGION).add_auth(signed)
+    SigV4Auth(Credentials(key["accessKeyId"], key["secretAccessKey"], key.get("sessionToken")), "execute-api", REGION).add_auth(signed)
     return request(signed.url, headers=dict(signed.headers)).status

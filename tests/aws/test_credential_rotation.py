@@ -53,7 +53,8 @@ def other_secrets(directory):
         document("ClientCertificate", "client"),
         document("Function", "reader", environment={"variables": {"PASSWORD": "function-secret"}}, **function),
         document("Alarm", "busy", comparisonOperator="GreaterThanThreshold", signingSecret=SIGNING_SECRET, **alarm),
-        document("Portal", "docs", domainName="docs.example.test", signIn=sign_in),
+        document("DomainName", "api.example.test", certificateId="site"),
+        document("Portal", "docs", domainName="api.example.test", signIn=sign_in),
         document("Account", "account", acmeIssuer=issuer),
     ]
 
