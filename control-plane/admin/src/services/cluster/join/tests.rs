@@ -31,6 +31,7 @@ async fn asked(admin: &Admin<MemoryReplica>, role: &str) -> JoinRequest {
             level: sluice_model::LEVEL,
             ..Node::default()
         }),
+        ..JoinRequest::default()
     }
 }
 
