@@ -59,6 +59,8 @@ function methodTab([field, inner]: readonly string[]): string | undefined {
 
 /** Names the place of a field path, and links to its editor. */
 export function locate(at: string, { apiId, stage }: Subject): Pointer {
+  const [, stageName, inStage] = /^stages\["([^"]+)"\]\.(.+)$/s.exec(at) ?? [];
+  if (stageName && inStage) return locate(inStage, { apiId, stage: stageName });
   const path = parsePath(at);
   const [first = "", name = "", third, httpMethod] = path;
   // Places in an imported file, and descriptions such as `node abc`, remain as they are.
