@@ -95,7 +95,6 @@ function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
         </Section>
       </Form>
       <div class="stack">
-        <RevealedSecret id={api.id} label="key's value" />
         {!action.error && <ProblemGroups problems={problems} subject={{ apiId: api.id, stage: stage?.stageName ?? "" }} />}
         <Changes key={selected} apiId={api.id} deployed={stage?.deploymentId ? stage : undefined} review={review} isWebSocket={protocolOf(api) === "WEBSOCKET"} />
       </div>
@@ -104,5 +103,6 @@ function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
 }
 
 export function Deploy({ api }: ApiProps) {
-  return <Loaded query={useQuery([api.id], (signal) => listAll("stage", [api.id], signal))}>{(items) => <DeployForm api={api} items={items} />}</Loaded>;
+  const query = useQuery([api.id], (signal) => listAll("stage", [api.id], signal));
+  return <><RevealedSecret id={api.id} label="key's value" /><Loaded query={query}>{(items) => <DeployForm api={api} items={items} />}</Loaded></>;
 }

@@ -34,8 +34,10 @@ function PlanFields() {
 }
 
 export function ProtectButton({ api, item }: { api: RestApi; item: Item<"method"> | Item<"route"> }) {
-  const stages = useAll("stage", [api.id]).data?.map(({ stageName }) => stageName);
-  if (!stages) return null;
+  const { data } = useAll("stage", [api.id]);
+  if (!data) return null;
+  const stages = data.map(({ stageName }) => stageName);
+  const liveStages = data.flatMap(({ stageName, autoDeploy }) => (autoDeploy && !item.value.apiKeyRequired ? [stageName] : []));
   const run = async ({ keyName = "", stageName, planId: chosen, ...plan }: JsonObject) => {
     if (!confirmDiscard()) return;
     const [apiId, stage, planId, keyId] = [api.id, String(stageName), String(chosen ?? newId()), newId(10)];
@@ -61,6 +63,7 @@ export function ProtectButton({ api, item }: { api: RestApi; item: Item<"method"
         <div class="wide"><Notice tone="warning">A plan needs a stage, so this also deploys the whole API to {FIRST_STAGE}.</Notice></div>
       )}
       <PlanFields />
+      {liveStages.length > 0 && <div class="wide"><Notice tone="warning">On {liveStages.join(", ")}, requests without a key are rejected immediately.</Notice></div>}
     </ActionButton>
   );
 }
