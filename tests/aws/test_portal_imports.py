@@ -87,7 +87,7 @@ def test_later_changes_take_precedence_over_the_file(cluster, apigateway, tmp_pa
     api_id = import_api(cluster, LIBRARY, "--basepath", "prepend")
     preflight = {"responses": {"200": {"description": "", "headers": {"Access-Control-Allow-Origin": {"schema": {"type": "string"}}}}}}
     more = {"openapi": "3.0.1", "info": {"title": "more"}, "paths": {"/authors": {"get": {"summary": "List authors"}, "options": preflight}}}
-    cluster.cli("api", "import", write(tmp_path, more), "--api", api_id, "--mode", "merge", "--backend", "http://127.0.0.1:9")
+    cluster.cli("api", "import", write(tmp_path, more), "--update", api_id, "--mode", "merge", "--backend", "http://127.0.0.1:9")
     books = next(one["id"] for one in apigateway.get_resources(restApiId=api_id)["items"] if one["path"] == "/v1/books")
     changes = [{"op": "remove", "path": "/requestParameters/method.request.querystring.genre"}, {"op": "replace", "path": "/apiKeyRequired", "value": "true"}]
     apigateway.update_method(restApiId=api_id, resourceId=books, httpMethod="GET", patchOperations=changes)
