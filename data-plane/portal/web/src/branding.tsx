@@ -20,6 +20,7 @@ export function applyBranding({ accentColor, favicon }: Catalog) {
   const color = [1, 3, 5].map((start) => parseInt(accentColor.slice(start, start + 2), 16));
   const { style } = document.documentElement;
   style.setProperty("--brand", accentColor);
+  style.setProperty("--on-brand", luminance(color) > 0.18 ? "#000" : "#fff");
   // These limits give text a contrast of 4.5:1 on every surface of its theme.
   style.setProperty("--accent", `light-dark(${adjust(color, 0, (value) => value <= 0.145)}, ${adjust(color, 255, (value) => value >= 0.3)})`);
   style.setProperty("--accent-soft", "color-mix(in srgb, var(--accent) 8%, var(--surface))");

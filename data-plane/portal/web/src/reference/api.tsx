@@ -11,6 +11,8 @@ import { Credentials, OperationView } from "./operation";
 
 /** A longer list is shown as collapsed groups. */
 const EXPANDED_MAX = 40;
+/** A longer description follows the base URL and the downloads, so that they stay on the first screen. */
+const LEAD_CHARS_MAX = 1000;
 
 export function ApiView({ api, query }: { api: CatalogApi; query: URLSearchParams }) {
   const operationKey = query.get("operation");
@@ -130,6 +132,13 @@ function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | 
   const credentials = distinct(operations.flatMap((operation) => operation.credentials)).map((one) => ({ ...one, scopes: [] }));
   const groups = groupsOf(operations, file);
   const { contact, license, termsOfService } = file?.info ?? {};
+  const isLong = (file?.info.description?.length ?? 0) > LEAD_CHARS_MAX;
+  const description = (
+    <>
+      <Prose text={file?.info.description ?? api.description} title={api.title} />
+      {file?.externalDocs && <p><ExternalLink url={file.externalDocs.url} label={file.externalDocs.description} /></p>}
+    </>
+  );
   return (
     <div class="document">
       <div class="row">
@@ -137,8 +146,7 @@ function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | 
         {api.stage !== "$default" && <Badge>{api.stage}</Badge>}
         {api.version && <Badge>Version {api.version}</Badge>}
       </div>
-      <Prose text={file?.info.description ?? api.description} title={api.title} />
-      {file?.externalDocs && <p><ExternalLink url={file.externalDocs.url} label={file.externalDocs.description} /></p>}
+      {!isLong && description}
       <h2>Base URL</h2>
       <CopyField text={api.url} label="the base URL" />
       {credentials.length > 0 && <Credentials alternatives={[credentials]} />}
@@ -155,6 +163,7 @@ function Overview({ api, file, operations }: { api: CatalogApi; file: OpenApi | 
           </a>
         ))}
       </div>
+      {isLong && <><h2>Introduction</h2>{description}</>}
       {operations.length > 0 && <h2>Operations</h2>}
       {operations.length <= EXPANDED_MAX
         ? groups.map((group) => <><h3>{group.title}</h3><GroupView api={api} group={group} /></>)

@@ -71,7 +71,7 @@ function CredentialView({ credential: { kind, label, name, in: location, scopes,
         <strong>{kind === "custom" ? "Credential" : label}</strong> in the <code>{name}</code> {location === "query" ? "query parameter" : location}
         {scopes.length > 0 && `, with ${quantity}: ${scopes.join(", ")}`}
       </p>
-      <Prose text={scheme?.description} />
+      {scheme?.description && <Disclosure label="Details">{() => <Prose text={scheme.description} />}</Disclosure>}
       {[...urls].map(([url, purpose]) => url && <p class="muted">{purpose}: <code>{url}</code></p>)}
     </li>
   );

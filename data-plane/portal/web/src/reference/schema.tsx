@@ -73,7 +73,7 @@ function membersOf({ file, direction }: Context, source: Schema | undefined): Me
   const properties = Object.entries(schema.properties ?? {}).map(([name, property]) => ({ name, schema: property, required: listOf(schema.required).includes(name) }));
   const others = typeof schema.additionalProperties === "object" ? [{ name: "Any other name", schema: schema.additionalProperties }] : [];
   const alternatives = listOf(schema.oneOf ?? schema.anyOf).map((one, index) => ({ name: `Option ${index + 1}`, schema: one }));
-  const areBareTypes = alternatives.length <= 4 && alternatives.every((one) => Object.keys(one.schema).join() === "type");
+  const areBareTypes = alternatives.length <= 4 && alternatives.every((one) => Object.keys(one.schema.items ?? one.schema).join() === "type");
   return [...properties.filter((one) => isSentIn(direction, one.schema)), ...others, ...(areBareTypes ? [] : alternatives)];
 }
 
