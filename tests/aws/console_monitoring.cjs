@@ -138,7 +138,7 @@ function mainRoutes(ui) {
 async function phone(ui) {
   const row = ui.page.getByRole("row", { name: "/prod/ok" }).first();
   await ui.open("audit");
-  await ui.page.getByRole("cell", { name: "Change configuration" }).first().waitFor();
+  await ui.page.getByRole("cell", { name: "Save stage prod of shop" }).first().waitFor();
   await ui.check("audit");
   await ui.open(`${api}/logs`);
   await ui.page.getByRole("cell", { name: "Missing Authentication Token" }).first().waitFor();
@@ -174,8 +174,7 @@ async function backups(ui) {
 async function cluster(ui) {
   await ui.open("");
   await signIn(ui, settings.token);
-  // The cluster has stages, but no data node.
-  await ui.page.locator(".problem").getByText(/data node/).first().waitFor();
+  await ui.see("the retention is 365 days");
   await ui.check("problems");
   await backups(ui);
   await ui.open("teams", "Create team");

@@ -74,6 +74,9 @@ def test_logs_and_the_audit_trail_are_readable_on_a_phone(shop):
 def test_an_admin_sets_up_backups_and_a_team_whose_member_sees_only_its_objects(tmp_path):
     with start_control_nodes(tmp_path) as nodes:
         apply(nodes, tmp_path, *(rest_api(name, {"/": mock("200")}) for name in ["cart", "payroll"]), ("IpSet", "office", {"addresses": []}))
+        logs = nodes.client("logs", nodes.create_user("ci", "deployer"))
+        logs.create_log_group(logGroupName="payroll")
+        logs.put_retention_policy(logGroupName="payroll", retentionInDays=365)
         token = nodes.create_operator("ada", "admin").read_text()
         (tmp_path / "backups").mkdir()
         settings = {"url": f"{nodes.endpoints[0]}/console/", "token": token, "directory": str(tmp_path), **LAYOUTS}

@@ -51,9 +51,13 @@ export function Tabs({ label, links, current }: { label: string; links: Link[]; 
   const element = useRef<HTMLElement>(null);
   // Centres the current tab. `scrollIntoView` would also scroll the page.
   useLayoutEffect(() => {
-    const bar = element.current?.getBoundingClientRect();
-    const tab = element.current?.querySelector("[aria-current]")?.getBoundingClientRect();
-    if (bar && tab) element.current?.scrollBy(tab.left - bar.left - (bar.width - tab.width) / 2, 0);
+    const observer = new ResizeObserver(() => {
+      const bar = element.current?.getBoundingClientRect();
+      const tab = element.current?.querySelector("[aria-current]")?.getBoundingClientRect();
+      if (bar && tab) element.current?.scrollBy(tab.left - bar.left - (bar.width - tab.width) / 2, 0);
+    });
+    if (element.current) observer.observe(element.current);
+    return () => observer.disconnect();
   }, [current]);
   return (
     <nav ref={element} class="tabs" aria-label={label}>

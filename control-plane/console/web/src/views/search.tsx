@@ -76,7 +76,7 @@ function useResults(text: string) {
   const more = useQuery([settled, Boolean(first)], (signal) => load((settled && first?.incomplete) || [], settled, signal)).data;
   const pages = navigation().flatMap(([, entries]) => entries.map(([name, , path]): Result => ({ type: "Page", name, href: href([path]) })));
   const candidates = text ? [...(first?.items ?? []), ...(more?.items ?? []), ...pages] : pages;
-  const rank = ({ name, id = "" }: Result) => [name.toLowerCase() === text || id === text, name.toLowerCase().startsWith(text), `${name}\n${id}`.toLowerCase().includes(text)].indexOf(true);
+  const rank = ({ name, id = "" }: Result) => [name.toLowerCase() === text || id === text, name.toLowerCase().startsWith(text), name.toLowerCase().includes(text), id.toLowerCase().includes(text)].indexOf(true);
   const results = [...new Map(candidates.filter((one) => rank(one) >= 0).map((one) => [one.href, one])).values()].sort((a, b) => rank(a) - rank(b));
   if (isRequestId(text)) results.push({ type: "Request", name: text, href: href(["requests", text]) });
   return { results: results.slice(0, RESULTS_MAX), isLoading: !first || !more || settled !== text, error: first?.error ?? more?.error };

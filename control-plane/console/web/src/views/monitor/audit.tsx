@@ -34,13 +34,14 @@ function operationName(path: string): string {
   return OPERATIONS[name] ?? capitalize(method.includes(" ") ? method : `${method} ${service.replace(/s$/, "")}`);
 }
 
-/** Rewords the stored description of a changed row. */
+/** Rewords the stored description of a changed row, with names in place of IDs. */
 function useRowText(): (row: string) => string {
   const [apiName, planName] = [useNames("restApi"), useNames("usagePlan")];
   return (row) =>
     capitalize(row
       .replace(/^put key of a usage plan (\S+) of /, "add API key $1 to usage plan ")
       .replace(/^delete key of a usage plan (\S+) of /, "remove API key $1 from usage plan ")
+      .replace(/^((?:put|delete) [^(]*?) \S+( of \S+)? \((.+)\)$/, "$1 $3$2")
       .replace(/^put /, "save ")
       .replace(/^(\w+) api /, "$1 API ")
       .replace(/(?<= (?:of|plan|api) )\w+$/i, (id) => planName(apiName(id))));

@@ -65,10 +65,10 @@ function Charts({ points, filter, marks, detailed }: DashboardProps & { points: 
     const title = `${spec.title} ${isLatency ? "in ms" : `per ${range.periodName}`}`;
     const errors = errorsHref(filter, range, status);
     const alarm = href(["alarms", NEW], { metric, statistic, api: filter.apiId, stage: filter.stage });
-    const actions = <><a href={errors}>Show errors</a>{canWrite() && <Button variant="quiet" icon={BellPlus} label={`Create alarm for ${spec.title.toLowerCase()}`} href={alarm} />}</>;
+    const actions = <><a href={errors} aria-label="Show errors">Errors</a>{canWrite() && <Button variant="quiet" icon={BellPlus} label={`Create alarm for ${spec.title.toLowerCase()}`} href={alarm} />}</>;
     return <Card key={spec.title} title={title} actions={actions}><Chart label={title} times={times} series={series} stacked={!isLatency} marks={marks} href={errors} onZoom={zoom} /></Card>;
   };
-  return <div class="columns charts">{CHARTS.map(card)}</div>;
+  return <div class="charts">{CHARTS.map(card)}</div>;
 }
 
 export function Dashboard(props: DashboardProps) {
