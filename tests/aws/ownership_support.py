@@ -1,11 +1,13 @@
 """Members of teams, and small objects for the tests of ownership."""
 
 import base64
+import contextlib
 import functools
 import json
 import re
 
 import files_support
+from daemons import Node
 from files_support import document, rest_api
 from harness import ACCOUNT, REGION, archive
 from lambda_support import uri
@@ -38,7 +40,7 @@ class Caller:
         return self.nodes.client(service, self.key)
 
     def objects(self):
-        return sorted(f"{item['kind']}/{item['name'] or item['id']}" for item in self.cli("team", "objects")["items"])
+        return sorted(f"{item['kind']}/{item['name'] or item['id']}" for item in self.cli("team", "objects", "--all", "--page-size", "500")["items"])
 
     def api_id(self, name):
         return self.cli("api", "get", name)["id"]
@@ -51,9 +53,19 @@ class Caller:
         return re.search(r'sealed:[^"]+', json.dumps(self.export(kind, name)))[0]
 
 
+@contextlib.contextmanager
+def start_gateway(nodes):
+    """Starts a data node, and yields its URL."""
+    token = nodes.directory / "data.token"
+    token.write_text(nodes.cli("cluster", "token", "create", "--role", "data")["token"])
+    with contextlib.ExitStack() as stack:
+        data = Node(stack, nodes.directory / "data", "data", "--control", nodes.admin_url, "--join-token-file", token, "--limits-functions=4")
+        yield data.start().wait_until_ready().urls["http"]
+
+
 def function(name, **spec):
     code = {"zipFile": base64.b64encode(archive({"index.js": "exports.handler = async () => ({statusCode: 200})"})).decode()}
-    return document("Function", name, **{"runtime": "nodejs20.x", "handler": "index.handler", "code": code, **spec})
+    return document("Function", name, **{"runtime": "nodejs20.x", "handler": "index.handler", "timeout": 25, "code": code, **spec})
 
 
 def credential(name, secret="secret"):

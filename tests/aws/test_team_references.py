@@ -5,9 +5,9 @@ import random
 
 import pytest
 from files_support import default_credential, document, rest_api, write
-from harness import ACCOUNT, REGION, archive, error_of
+from harness import ACCOUNT, REGION, archive, error_of, eventually, request
 from lambda_support import definition
-from ownership_support import BACKEND, MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, function_arn, proxy, role_arn
+from ownership_support import BACKEND, MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, function_arn, proxy, role_arn, start_gateway
 from secure_cluster import start_control_nodes
 from tls_support import Identity
 
@@ -58,7 +58,7 @@ def bank(admin):
 
 def references(api):
     """Returns objects that use one of the bank's, each with a text that its rejection contains."""
-    stage = [{"api": api, "stage": "prod"}]
+    stage = [{"api": "ledger", "stage": "prod"}]
     authorized = rest_api("authorizer", MOCK)
     authorized["spec"]["authorizers"] = {"a": {"type": "TOKEN", "identitySource": "method.request.header.A", "authorizerUri": calls_function("pay")["uri"]}}
     authorized["spec"]["resources"]["/"]["methods"]["GET"] |= {"authorizationType": "CUSTOM", "authorizer": "a"}
@@ -82,9 +82,9 @@ def references(api):
         (function("layer", layers=[{"arn": "tools:1"}]), "tools"),
         (document("Function", "signed", endpoint=BACKEND, credential="vault"), "does not exist"),
         (document("VpcLink", "map", targetArns=["cloudmap://a/b"], cloudMap={"credential": "vault"}), "cannot use credential vault"),
-        (document("UsagePlan", "stage", apiStages=stage), api),
+        (document("UsagePlan", "stage", apiStages=stage), "no RestApi named"),
         (document("UsagePlan", "key", keys=["partner"]), "partner"),
-        (document("DomainName", "api.example.test", mappings=stage), api),
+        (document("DomainName", "api.example.test", mappings=stage), "no RestApi named"),
         (document("Portal", "docs", domainName="docs.example.test"), "does not exist"),
         (document("IamRole", "attached", attachedPolicies=["invoke"]), "no policy"),
         (document("IamAccessKey", "AKIAIOSFODNN7EXAMPLE", userName="clerk", secretAccessKey="s" * 40), "no user"),
@@ -103,13 +103,28 @@ def test_only_the_owner_can_refer_to_an_object(shop, bank):
     assert set(bank.apply(*(one for one, _ in cases))) == {"created"}
 
 
-def test_imports_stage_variables_and_canaries_are_checked(shop, bank):
-    shop.apply(function("own"), rest_api("switch", calls_function("${stageVariables.f}"), variables={"f": "own"}))
-    client, stage = shop.client("apigateway"), {"restApiId": shop.api_id("switch"), "stageName": "prod"}
-    passes_role = definition(function_arn("own"), credentials=role_arn("teller"))
+def test_imports_and_references_by_id_are_checked(shop, bank):
+    client, api = shop.client("apigateway"), bank.api_id("ledger")
+    passes_role = definition(function_arn("any"), credentials=role_arn("teller"))
     assert "cannot use role teller" in error_of(client.import_rest_api, body=json.dumps(passes_role))[2]
-    assert "pay" in error_of(client.update_stage, **stage, patchOperations=[{"op": "replace", "path": "/variables/f", "value": "pay"}])[2]
-    assert "pay" in error_of(client.create_deployment, **stage, canarySettings={"stageVariableOverrides": {"f": "pay"}})[2]
+    assert error_of(client.create_usage_plan, name="by-id", apiStages=[{"apiId": api, "stage": "prod"}])[0] in (400, 404)
+    assert f"API {api} does not exist" in shop.rejection(document("DomainName", "id.example.test", mappings=[{"apiId": api}]))
+
+
+def test_data_nodes_refuse_a_foreign_function_where_aws_allows_a_missing_one(admin, shop, bank):
+    shop.apply(function("own"), rest_api("switch", calls_function("${stageVariables.f}"), variables={"f": "own"}))
+    client, api = shop.client("apigateway"), shop.api_id("switch")
+    for stage in ["variable", "canary"]:
+        client.create_deployment(restApiId=api, stageName=stage, variables={"f": "own"})
+    client.update_stage(restApiId=api, stageName="variable", patchOperations=[{"op": "replace", "path": "/variables/f", "value": "pay"}])
+    client.create_deployment(restApiId=api, stageName="canary", canarySettings={"percentTraffic": 100, "stageVariableOverrides": {"f": "pay"}})
+    with start_gateway(admin.nodes) as gateway:
+
+        def only_the_own_function_responds():
+            responses = [request(f"{gateway}/{stage}/", headers={"Host": f"{api}.execute-api.localhost"}) for stage in ["prod", "variable", "canary"]]
+            assert [response.status for response in responses] == [200, 500, 500]
+
+        eventually(only_the_own_function_responds)
 
 
 def test_a_function_with_a_policy_can_be_deployed_and_still_deleted(shop, bank):
@@ -198,3 +213,10 @@ def test_the_default_credential_needs_a_grant(admin):
     admin.cli("team", "set", "granted", "--allow-default-credential")
     assert member.apply(api) == ["created"]
     assert member.objects() == ["api/fallback"]
+
+
+def test_a_later_operation_of_a_change_is_checked_too(admin, shop):
+    client = pytest.importorskip("admin_grpc").AdminClient(admin.nodes, admin.nodes.directory / "shop.token")
+    domain = {"domainName": "twice.example.test"}
+    operations = [{"put": {"document": {"domainName": one}}} for one in [domain, domain | {"certificateId": "server"}]]
+    assert "certificate server does not exist" in str(client.call("Config/Change", {"operations": operations}))

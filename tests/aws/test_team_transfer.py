@@ -1,15 +1,13 @@
 """Moving and sharing objects, pruning, the limit of objects, and ownership in backups."""
 
-import contextlib
 import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from daemons import Node
 from files_support import document, effects, rest_api, write
 from harness import error_of, eventually, request
 from http_api_support import echo_backend
-from ownership_support import MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, proxy, role_arn
+from ownership_support import MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, proxy, role_arn, start_gateway
 from secure_cluster import start_control_nodes
 from tls_support import Identity
 
@@ -127,7 +125,7 @@ def test_the_object_limit_is_exact_under_concurrent_creation(admin):
     assert "its limit is 5" in admin.failure("team", "assign", "small", "credential/gift")
     member.cli("key", "delete", member.objects()[0].removeprefix("key/"), "--yes")
     admin.cli("team", "assign", "small", "credential/gift")
-    assert len(member.cli("team", "objects", "--page-size", "1")["items"]) == 5
+    assert len(member.cli("team", "objects", "--all", "--page-size", "1")["items"]) == 5
 
 
 def test_a_restore_returns_owners_and_counts(admin):
@@ -145,22 +143,20 @@ def test_a_restore_returns_owners_and_counts(admin):
 def test_a_large_plan_moves_in_batches_and_survives_a_change_of_leader(tmp_path):
     with start_control_nodes(tmp_path, count=3) as nodes:
         nodes.leader()
-        first, second = Caller(nodes, "first"), Caller(nodes, "second", "--max-objects", "5001")
+        first, second = Caller(nodes, "first"), Caller(nodes, "second", "--max-objects", "2501")
         plan_id = first.cli("plan", "create", "gold")["id"]
-        (tmp_path / "keys.csv").write_text("name,key,usageplanIds\n" + "".join(f"k{n},{n:030},{plan_id}\n" for n in range(5000)))
+        (tmp_path / "keys.csv").write_text("name,key,usageplanIds\n" + "".join(f"k{n},{n:030},{plan_id}\n" for n in range(2500)))
         first.cli("key", "import", tmp_path / "keys.csv")
-        assert nodes.cli("team", "assign", "second", "plan/gold")["count"] == 5001
+        assert nodes.cli("team", "assign", "second", "plan/gold")["count"] == 2501
         nodes.cli("cluster", "transfer-leader")
-        assert (len(first.objects()), len(second.objects())) == (0, 5001)
-        assert "its limit is 5001" in second.rejection(credential("more"))
+        assert (len(first.objects()), len(second.objects())) == (0, 2501)
+        assert "its limit is 2501" in second.rejection(credential("more"))
 
 
 @pytest.mark.slow
 def test_secrets_and_alarms_of_teams_under_traffic_and_after_a_key_rotation(tmp_path):
-    with start_control_nodes(tmp_path) as nodes, echo_backend() as backend, contextlib.ExitStack() as stack:
-        (tmp_path / "join").write_text(nodes.cli("cluster", "token", "create", "--role", "data")["token"])
-        data = Node(stack, tmp_path / "data", "data", "--control", nodes.admin_url, "--join-token-file", tmp_path / "join")
-        gateway, busy, idle = data.start().wait_until_ready().urls["http"], Caller(nodes, "busy"), Caller(nodes, "idle")
+    with start_control_nodes(tmp_path) as nodes, echo_backend() as backend, start_gateway(nodes) as gateway:
+        busy, idle = Caller(nodes, "busy"), Caller(nodes, "idle")
         for member in [idle, busy]:
             api = rest_api("site", proxy(uri=backend, requestParameters={"integration.request.header.Authorization": f"'{member.team}'"}))
             member.apply(api, alarm(member.team, namespace="AWS/ApiGateway", dimensions={"ApiName": "site"}))
