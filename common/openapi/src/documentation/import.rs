@@ -103,6 +103,12 @@ fn derive<'a>(file: &'a Value, base: &PathTemplate<'a>, api: &mut RestApi) -> Op
         remove_large_examples(documentation.other_fields.get_mut(DETAILS)?);
         documentation.to_compact_text().filter(fits)
     });
+    let text = text.or_else(|| {
+        omitted = Some("examples above 1 KiB and the named schemas of objects");
+        let schemas = documentation.other_fields.get_mut(DETAILS)?.get_mut("schemas")?.as_object_mut()?;
+        schemas.retain(|_, schema| schema.get("properties").is_none());
+        documentation.to_compact_text().filter(fits)
+    });
     let Some(text) = text else { return EVERYTHING };
     api.documentation = Some(text);
     omitted
