@@ -134,6 +134,7 @@ def test_ambiguous_and_ignored_tags_grant_nothing(owner, developer):
     denial(client.delete_rest_api, restApiId=owner("apigateway").create_rest_api(name="prod", tags=PROD)["id"])
 
 
+@pytest.mark.slow
 def test_a_stack_cannot_set_or_remove_a_protected_tag(nodes):
     no_removal = statement("Deny", "ForAnyValue:StringEquals", "aws:TagKeys", "Env", "apigateway:DELETE")
     client = user(nodes, no_removal, statement("Deny", "StringEquals", "aws:RequestTag/Env", "prod"))("cloudformation")

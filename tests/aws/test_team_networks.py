@@ -5,7 +5,7 @@ import time
 
 import pytest
 from function_support import invoke
-from harness import eventually
+from harness import ACCOUNT, REGION, eventually
 from joserfc import jwt
 from lambda_support import definition, unique
 from oidc_provider import start_provider
@@ -101,27 +101,29 @@ def test_external_functions_are_limited(gateway, backend):
 
 def test_a_denied_issuer_does_not_affect_other_teams(gateway, backend):
     with start_provider() as provider:
-
-        def deploy(team):
-            client = team.client("apigatewayv2")
-            api = {"ApiId": client.create_api(Name="jwt", ProtocolType="HTTP", Target=backend.url)["ApiId"]}
-            settings = {"IdentitySource": ["$request.header.Authorization"], "JwtConfiguration": {"Issuer": provider.issuer, "Audience": ["a"]}}
-            authorizer = client.create_authorizer(**api, Name="jwt", AuthorizerType="JWT", **settings)["AuthorizerId"]
-            client.update_route(**api, RouteId=client.get_routes(**api)["Items"][0]["RouteId"], AuthorizationType="JWT", AuthorizerId=authorizer)
-            return api["ApiId"]
-
-        denied, allowed = deploy(gateway.team("--denied-networks", provider.issuer.removeprefix("http://"))), deploy(gateway.team())
+        gateway.cli("account", "set", "--user-pool", f"{REGION}_Pool={provider.issuer}")
+        authorizer = {"type": "cognito_user_pools", "providerARNs": [f"arn:aws:cognito-idp:{REGION}:{ACCOUNT}:userpool/{REGION}_Pool"]}
+        document = proxy(backend.url, authorizer_arn="replaced")
+        scheme = document["components"]["securitySchemes"]["check"]
+        scheme |= {"x-amazon-apigateway-authtype": "cognito_user_pools", "x-amazon-apigateway-authorizer": authorizer}
+        denied = gateway.team("--denied-networks", provider.issuer.removeprefix("http://")).deploy(document)
+        allowed = gateway.team().deploy(document)
         claims = {"iss": provider.issuer, "aud": "a", "sub": "user", "exp": int(time.time()) + 300}
         token = jwt.encode({"alg": "RS256", "kid": "1"}, claims, provider.signing_key)
         assert gateway.statuses(denied, allowed, denied, token=token) == [500, 200, 500]
 
 
 def test_a_credentials_sts_endpoint_is_limited(gateway, backend):
+    connections = []
+    backend.verify_request = lambda _, address: connections.append(address)
     team, name = gateway.team(*DENY_LOOPBACK), gateway.create_credential(backend.url, "--role-arn", ROLE + "assumed")
     team.assign(f"credential/{name}")
     api_id = team.deploy(proxy("arn:aws:apigateway:us-east-1:sqs:path/1/queue", type="aws", credentials=ROLE + name))
-    assert REASON in invocation_log(team, api_id)
-    assert not backend.requests
+    assert "failed to send AWS STS AssumeRole request" in invocation_log(team, api_id)
+    assert not connections
+    team.set(*DENY_NOTHING)
+    invocation_log(team, api_id)
+    assert connections
 
 
 @pytest.mark.slow
@@ -171,7 +173,7 @@ def test_a_portals_webhook_and_sign_in_are_limited(gateway, backend, tmp_path):
 
     with start_provider() as provider:
         portal = Portal(gateway.cli, [gateway.data.urls["http"]], tmp_path, provider, backend)
-        gateway.cli("portal", "set", portal.name, "--webhook-url", backend.url, "--signing-secret-file", gateway.secret_file)
+        gateway.cli("portal", "set", portal.name, "--webhook", backend.url, "--signing-secret-file", gateway.secret_file)
         team = gateway.team("--denied-networks", backend.url.removeprefix("http://"))
         team.assign(f"portal/{portal.name}", "--with-related")
         gateway.wait()

@@ -125,7 +125,9 @@ def test_an_iam_caller_of_another_team_needs_both_policies(gateway, shop, bank):
 
 
 def test_connections_belong_to_the_apis_team(gateway, shop, bank):
-    api = WebSocketApi(gateway.nodes.admin_url, [gateway.data.urls["http"]], {"$default": WHOAMI})
+    api, other = (WebSocketApi(gateway.nodes.admin_url, [gateway.data.urls["http"]], {"$default": WHOAMI}) for _ in range(2))
+    # A function gets the endpoint only if it may manage the connections of some API.
+    shop.assign(f"api/{other.id}")
     bank.assign(f"api/{api.id}")
     functions = {team: team.create_function(role=team.create_role()) for team in (shop, bank)}
     callers = {team: api.management(key=create_caller(team, ALLOW_CALLS)) for team in (shop, bank)}
