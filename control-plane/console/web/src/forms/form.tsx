@@ -3,9 +3,10 @@
 import { create, type JsonObject } from "@bufbuild/protobuf";
 import { DiagnosticSchema, type Diagnostic } from "@gen/model/v1/document_pb";
 import { createContext, type ComponentChildren } from "preact";
-import { useContext, useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useId, useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { RpcError } from "../api/rpc";
 import { getAt, isEqual, parsePath, setAt, type Path, type Value } from "../lib/json";
+import { Store, useStore } from "../lib/store";
 import type { Parent } from "../ui/basics";
 import { DiagnosticText, fieldOf } from "../ui/diagnostics";
 import { ErrorNotice } from "../ui/states";
@@ -97,14 +98,21 @@ export function rejectFields(messages: Record<string, string | false | undefined
   if (diagnostics.length > 0) throw new RpcError("Some fields are invalid", "", diagnostics);
 }
 
+/** The errors that mounted fields show, once for each such field. */
+const errorsAtFields = new Store<Diagnostic[]>([]);
+
+function FieldError({ error }: { error: Diagnostic }) {
+  useLayoutEffect(() => {
+    errorsAtFields.set([...errorsAtFields.value, error]);
+    return () => errorsAtFields.set(errorsAtFields.value.toSpliced(errorsAtFields.value.indexOf(error), 1));
+  }, [error]);
+  return <div class="field-error"><DiagnosticText problem={error} atField /></div>;
+}
+
 /** Shows the parts of an error that no field shows. */
 export function RemainingError({ error }: { error?: Error }) {
-  const [shown, setShown] = useState<string[]>([]);
-  useLayoutEffect(() => {
-    const paths = Array.from(document.querySelectorAll<HTMLElement>(".field-error"), (element) => element.dataset.at ?? "");
-    if (!isEqual(paths, shown)) setShown(paths);
-  });
-  const remaining = useUncorrected(error).filter(({ at }) => !shown.includes(at));
+  const shown = useStore(errorsAtFields);
+  const remaining = useUncorrected(error).filter((one) => !shown.includes(one));
   if (errorsOf(error).length === 0) return <ErrorNotice error={error} />;
   return remaining.length > 0 ? <ErrorNotice error={new RpcError("", "", remaining)} /> : null;
 }
@@ -126,7 +134,7 @@ export interface ControlAttributes {
 export function Messages({ id, errors, hint }: { id?: string; errors: Diagnostic[]; hint?: ComponentChildren }) {
   return (
     <div id={id} class="messages">
-      {errors.map((error) => <div class="field-error" data-at={error.at}><DiagnosticText problem={error} atField /></div>)}
+      {errors.map((error) => <FieldError error={error} />)}
       {hint && <p class="hint">{hint}</p>}
     </div>
   );
