@@ -54,6 +54,17 @@ async function protect(ui) {
   return { key, rows, clicks: ui.clicks };
 }
 
+async function member(ui) {
+  await ui.open("");
+  await ui.fill({ "Operator token": settings.token });
+  await ui.press("Sign in with the token");
+  await ui.navigate("APIs");
+  await createWithFunction(ui, "HTTP API");
+  await ui.see("No domain, usage plan or portal refers to this stage");
+  await ui.see("Up to date");
+  return protect(ui);
+}
+
 async function webSocket(ui) {
   await createWithFunction(ui, "WebSocket API");
   await ui.follow("Test");
@@ -270,5 +281,5 @@ async function authorizer(ui) {
   }
 }
 
-const scenarios = { httpApi, protect, webSocket, pythonFunction, services, parameters, remedies, deleteApi, related, authorizer };
+const scenarios = { httpApi, protect, member, webSocket, pythonFunction, services, parameters, remedies, deleteApi, related, authorizer };
 run(async (page) => scenarios[settings.scenario](await ConsolePage.from(page)));

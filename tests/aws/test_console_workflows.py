@@ -13,6 +13,7 @@ from console_support import MARKUP, start_populated_cluster
 from deployed import add_route, backend, function_uri
 from harness import archive, eventually, request, start_cluster
 from routing import add_resource
+from secure_cluster import start_control_nodes
 
 CLICKS_MAX = 10
 ROLE = "arn:aws:iam::123456789012:role/example"
@@ -67,6 +68,16 @@ def test_an_undeployed_method_and_a_live_route_share_a_plan(cluster, apigateway)
     assert_needs_key(cluster, api["id"], "/prod/drafts", first["key"])
     assert cluster.cli("plan", "get", "drafts")["quota"]["limit"] == 10_000
     assert max(first["clicks"], second["clicks"]) <= CLICKS_MAX
+
+
+@pytest.mark.slow
+def test_a_team_member_completes_both_workflows_on_a_follower(tmp_path):
+    with start_control_nodes(tmp_path, count=2) as nodes:
+        nodes.cli("team", "create", "shop")
+        token = nodes.cli("operator", "create", "max", "--role", "deployer", "--team", "shop")["token"]
+        url = f"{nodes.endpoints[-1]}/console/"
+        run_in_browser("console_workflows.cjs", scenario="member", url=url, token=token, name="cart", operation="$default", values={})
+        assert len(nodes.cli("team", "objects", "shop")["items"]) == 4
 
 
 def test_a_websocket_api_is_tried_live(cluster):
