@@ -103,6 +103,7 @@ def test_a_rotation_outlives_its_leader_and_nodes_join_during_and_after_it(start
         node.start()
     for node in nodes.data:
         node.wait_until_ready()
+    nodes.leader()
     nodes.deploy("later")
     assert_uses_one_ca(nodes)
 

@@ -6,7 +6,7 @@ import re
 import shutil
 
 import pytest
-from files_support import apply, document, effects, failure
+from files_support import apply, document, effects, failure, rejection
 from harness import eventually
 from rotation_support import RestartableCluster, node_id, repeating
 from signing_support import deploy_iam_api, signed_status
@@ -176,3 +176,25 @@ def test_a_new_leader_finishes_the_rotation_and_a_stopped_data_node_catches_up(s
         wait_for_resealing(nodes, old_values)
     stopped.start().wait_until_ready()
     nodes.deploy("later", [serving, stopped])
+
+
+@pytest.mark.slow
+def test_sealed_values_stay_bound_to_their_team(start):
+    nodes, tokens = start(), {}
+    for team in ("shop", "bank"):
+        tokens[team] = nodes.directory / f"{team}.token"
+        nodes.cli("team", "create", team)
+        nodes.cli("operator", "create", team, "--role", "deployer", "--team", team, "--token-file-out", tokens[team])
+
+    def credential(name, secret):
+        return document("Credential", name, accessKeyId="MAINKEY", secretAccessKey=secret)
+
+    apply(nodes, credential("main", "shop-secret"), operator=tokens["shop"])
+    [old] = sealed_values(export(nodes, ["Credential"]))
+    nodes.cli(*ROTATE)
+    [new] = sealed_values(export(nodes, ["Credential"])) - {old}
+    for value in (old, new, "shop-secret"):
+        assert apply(nodes, credential("main", value), operator=tokens["shop"]) == ["unchanged"]
+    for value in (old, new):
+        assert "not encrypted for team bank" in rejection(nodes, credential("copy", value), operator=tokens["bank"])
+    assert "BEGIN CERTIFICATE" in nodes.cli("cluster", "ca", operator=tokens["bank"])["caCertificates"]
