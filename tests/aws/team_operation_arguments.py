@@ -13,6 +13,7 @@ CODE = archive({"index.py": "changed"})
 TEMPLATE = json.dumps({"Resources": {"Key": {"Type": "AWS::ApiGateway::ApiKey"}}})
 TRUST = json.dumps(policy("sts:AssumeRole", Principal={"AWS": "*"}))
 METRIC = {"Namespace": "AWS/ApiGateway", "MetricName": "5XXError", "Dimensions": [{"Name": "ApiName", "Value": "rest#"}]}
+GROUP = {"RuleGroupReferenceStatement": {"ARN": "${Group.Arn}"}}
 ARN = "arn:aws:apigateway:us-east-1::"
 
 # For each service, the value of every input member with this name.
@@ -81,6 +82,11 @@ OVERRIDES = {
     r"apigatewayv2.(ExportApi|ReimportApi|DeleteCorsConfiguration)": {"ApiId": "${Http#}", "StageName": None},
     r"lambda.AddLayerVersionPermission": {"Action": "lambda:GetLayerVersion"},
     r"lambda.CreateFunction": {"FunctionName": "new"},
+    r"lambda.ListFunctions": {"FunctionVersion": "ALL"},
+    r"lambda.(Get|Update|Delete)Layer": {"LayerName": "layer#"},
+    r"apigatewayv2.CreateApi": {"ProtocolType": "HTTP"},
+    r"apigateway.CreateVpcLink": {"targetArns": ["arn:aws:elasticloadbalancing:us-east-1:000000000000:loadbalancer/net/new/0123456789abcdef"]},
+    r"wafv2.CheckCapacity": {"Rules": [{"Name": "group", "Priority": 1, "OverrideAction": {"None": {}}, "VisibilityConfig": visibility("group"), "Statement": GROUP}]},
     r"iam.UpdateAssumeRolePolicy": {"PolicyDocument": TRUST},
 }
 

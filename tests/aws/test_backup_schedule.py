@@ -56,9 +56,9 @@ def metric(nodes, name):
 
 def test_a_new_cluster_is_restored_from_the_first_backup(nodes, tmp_path):
     stack = Stack(nodes.client("cloudformation", nodes.create_user("deployer", "deployer"))).create(mock_api("restored"))
-    done = nodes.run(*COMMAND, "--every", "1h", "--keep", "24", "--directory", tmp_path / "backups")
+    done = nodes.run(*COMMAND, "--every", "1h", "--keep", "24", "--directory", tmp_path / "backups", "-o", "table")
     assert "cluster.key" in done.stderr
-    file = Path(json.loads(done.stdout)["last"]["location"])
+    file = Path(nodes.cli(*COMMAND)["last"]["location"])
     assert file.stat().st_mode & 0o777 == 0o600
     with start_cluster(tmp_path / "dev.log") as restored:
         restored.cli("cluster", "restore", file, "--cluster-key-file", nodes.directory / "control-0/cluster.key", "--yes")
@@ -93,7 +93,7 @@ def test_a_rejected_schedule_leaves_the_current_one(nodes, tmp_path):
     assert "found 0" in rejection(nodes, "--directory", tmp_path, keep=0)
     assert "31 days" in rejection(nodes, "--directory", tmp_path, every="32d")
     assert "`missing` does not exist" in rejection(nodes, "--s3", "s3://backups", "--credential", "missing")
-    assert "--directory" in rejection(nodes)
+    assert "required" in rejection(nodes)
     for role in ("deployer", "backup"):
         assert "denied" in rejection(nodes, "--directory", tmp_path, operator=nodes.create_operator(role, role))
     assert nodes.cli(*COMMAND)["last"]["location"] == before

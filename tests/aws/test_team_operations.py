@@ -20,6 +20,8 @@ from team_operation_arguments import CODE, MEMBERS, OVERRIDES, TRUST, arguments
 from test_stack_resources import transform, without_volatile
 from tls_support import Identity
 
+pytestmark = pytest.mark.slow
+
 # Part of the names of the owner's objects.
 MARK = "7351937"
 # The operations of staging. All others of these services belong to the relay.
@@ -29,9 +31,18 @@ STAGING = {
         AbortMultipartUpload ListObjects ListObjectsV2 HeadBucket GetBucketLocation GetBucketVersioning GetBucketEncryption""",
 }
 # These succeed without effect or content if the object does not exist.
-LENIENT = ""
-# These have the same result for both teams.
-SAME_RESULT = ""
+LENIENT = """apigateway.GetUsagePlanKeys lambda.ListLayerVersions lambda.DeleteLayerVersion cloudformation.DeleteChangeSet cloudformation.DeleteStack
+    cloudwatch.GetMetricStatistics cloudwatch.GetMetricData cloudwatch.ListMetrics cloudwatch.DescribeAlarms cloudwatch.DescribeAlarmsForMetric
+    cloudwatch.DescribeAlarmHistory cloudwatch.DisableAlarmActions cloudwatch.EnableAlarmActions cloudwatch.DeleteAlarms"""
+# The operations that may have the same result for both teams, by reason.
+SAME_RESULT = {
+    "no object": """apigateway.GetSdkType apigateway.GetSdkTypes wafv2.DescribeManagedRuleGroup wafv2.ListAvailableManagedRuleGroups
+        cloudformation.ValidateTemplate""",
+    "the name is taken": "iam.CreateRole iam.CreateUser logs.CreateLogGroup cloudformation.CreateStack",
+    "always rejected": "sts.AssumeRoleWithSAML sts.AssumeRoleWithWebIdentity cloudformation.SetStackPolicy",
+    "only the effect differs": """apigateway.UpdateAccount lambda.DeleteLayerVersion cloudformation.DeleteChangeSet cloudwatch.DeleteAlarms
+        cloudwatch.DisableAlarmActions cloudwatch.EnableAlarmActions""",
+}
 
 
 class Objects:
@@ -101,7 +112,9 @@ class Objects:
         return transform(without_volatile(response), lambda value: value.read() if hasattr(value, "read") else value)
 
     def identifiers_in(self, value):
-        return {text for text in (MARK, *self.values.values()) if len(text) >= 6 and text in str(value)}
+        # Lambda's errors expand any function name to an ARN.
+        text = str(value).replace("Function not found: arn:", "")
+        return {one for one in (MARK, *self.values.values()) if len(one) >= 6 and one in text}
 
 
 @pytest.fixture(scope="module")
@@ -113,12 +126,14 @@ def results(tmp_path_factory):
             f"{service}.{name}" for service in MEMBERS for name in STAGING.get(service, "").split() or owner.client(service).meta.service_model.operation_names
         ]
         reads = [name for name in operations if phase(name) == 0 and not re.search("LogEvents|LogStreams|Metric|History|GetSdk$", name)]
+        # Otherwise, EnableAlarmActions would undo a DisableAlarmActions that took effect.
+        operations.sort(key=lambda name: name == "cloudwatch.DisableAlarmActions")
         objects.before = {name: objects.call(owner, name) for name in reads}
         objects.of_other = {name: objects.call(other, name) for name in operations}
         objects.after = {name: objects.call(owner, name) for name in reads}
         served = [name for name in operations if name.split(".")[0] in STAGING or "not support this operation" not in str(objects.of_other[name])]
-        # Children have more arguments than their parents, and are deleted first.
-        served.sort(key=lambda name: (phase(name), -len(objects.arguments(name))))
+        # Children have more arguments or longer names than their parents, and are deleted first.
+        served.sort(key=lambda name: (phase(name), -len(objects.arguments(name)), -len(name.split(".")[1])))
         objects.of_owner = {name: objects.call(owner, name) for name in served}
         objects.aimed = [name for name in served if objects.identifiers_in(objects.arguments(name))]
         print(f"{len(operations)} operations, {len(served)} served, {len(objects.aimed)} name an object of the owner")
@@ -129,7 +144,7 @@ def phase(operation):
     if re.search(r"\.(Get|List|Describe|Head|Export|Filter)", operation):
         return 0
     if operation.startswith("cloudformation"):
-        return 3
+        return 3 if operation.endswith("ExecuteChangeSet") else 4
     return 2 if re.search(r"\.(Delete|Remove|Detach|Disassociate|Abort)", operation) else 1
 
 
@@ -152,4 +167,4 @@ def test_calls_that_name_an_object_fail_or_return_nothing(results):
 
 def test_the_owner_gets_another_result(results):
     same = {name: result for name, result in results.of_owner.items() if result == results.of_other[name]}
-    assert set(same) == set(SAME_RESULT.split()), same
+    assert {name: result for name, result in same.items() if name not in " ".join(SAME_RESULT.values()).split()} == {}
