@@ -48,9 +48,9 @@ def test_two_teams_apply_the_terraform_example(tmp_path):
             nodes.cli("vpc-link", "set", f"{team}-orders", "--target", orders.address)
         for team, other in [("alpha", "omega"), ("omega", "alpha")]:
             eventually(lambda team=team: check_created(gateway, outputs[team]))
-            projects[team].assert_empty_plan()
             (projects[team].directory / "lists.tf").write_text(LISTS)
             plan = projects[team].run("plan")
+            assert "without changing any real infrastructure" in " ".join(plan.split()), plan
             assert f'"{team}-alice"' in plan and other not in plan
             (projects[team].directory / "lists.tf").unlink()
         projects["alpha"].destroy()
