@@ -2,7 +2,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { Rocket } from "lucide";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { useReview, waitUntilServed } from "../../api/deployments";
 import { change, listAll, patch, type Item, type Operation } from "../../api/documents";
 import { listRoutes } from "../../api/routes";
@@ -58,6 +58,8 @@ function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
   const problems = review.data?.problems.filter(({ code }) => code !== "cache-key" || protocolOf(api) !== "REST") ?? [];
   const offersLog = !stage?.deploymentId && !stage?.accessLogSettings;
   const action = useAction();
+  // Ending the canary resolves the error that it caused.
+  useEffect(() => action.error && action.clear(), [Boolean(stage?.canarySettings)]);
   const submit = async () => {
     const name = stage?.stageName ?? String(draft.stageName);
     if (!stage && stages.some((one) => one.stageName === name)) throw new Error(`The stage ${name} exists already. Select it to see what would change.`);
