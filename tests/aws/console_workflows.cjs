@@ -126,10 +126,10 @@ async function services(ui) {
   await ui.fill({ "Document as JSON": JSON.stringify({ ...wrong, resourceId: settings.root, methodIntegration: { type: "MOCK" } }) });
   await ui.submit("Create", {}, "Created");
 
-  for (const [path, Service, Action, label, resource] of settings.actions) {
+  for (const [path, Service, Action, resource] of settings.actions) {
     await ui.open(`apis/${api}`, path, "Create method");
     await ui.fill({ "HTTP method": "POST", "Integration type": "AWS service", Service, Action, Credential: name });
-    await ui.act("Use a template", { [label]: resource });
+    await ui.act("Use a template", resource);
     if (Action === "PutItem") await ui.check("service-picker");
     await ui.submit("Create", {}, "Created");
   }

@@ -102,19 +102,19 @@ def test_the_proposed_templates_call_their_services(cluster, apigateway, api, mo
     key = {"KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}
     moto("dynamodb").create_table(TableName="picked", BillingMode="PAY_PER_REQUEST", **key)
     moto("kinesis").create_stream(StreamName="picked", ShardCount=1)
-    moto("sns").create_topic(Name="picked")
+    account = {"AWS account ID": moto("sns").create_topic(Name="picked")["TopicArn"].split(":")[4]}
     machine = {"StartAt": "End", "States": {"End": {"Type": "Succeed"}}}
     moto("stepfunctions").create_state_machine(name="picked", definition=json.dumps(machine), roleArn=ROLE)
     queue = moto("sqs").create_queue(QueueName="picked")["QueueUrl"]
     actions = [
-        ("/put", "DynamoDB", "PutItem", "Table name", "picked"),
-        ("/send", "SQS", "SendMessage", "Queue URL", queue),
-        ("/publish", "SNS", "Publish", "Topic name", "picked"),
-        ("/start", "Step Functions", "StartExecution", "State machine name", "picked"),
-        ("/event", "EventBridge", "PutEvents", "Event bus name", "default"),
-        ("/record", "Kinesis", "PutRecord", "Stream name", "picked"),
-        ("/get", "DynamoDB", "GetItem", "Table name", "picked"),
-        ("/missing", "DynamoDB", "Scan", "Table name", "missing"),
+        ("/put", "DynamoDB", "PutItem", {"Table name": "picked"}),
+        ("/send", "SQS", "SendMessage", {"Queue URL": queue}),
+        ("/publish", "SNS", "Publish", {"Topic name": "picked", **account}),
+        ("/start", "Step Functions", "StartExecution", {"State machine name": "picked", **account}),
+        ("/event", "EventBridge", "PutEvents", {"Event bus name": "default"}),
+        ("/record", "Kinesis", "PutRecord", {"Stream name": "picked"}),
+        ("/get", "DynamoDB", "GetItem", {"Table name": "picked"}),
+        ("/missing", "DynamoDB", "Scan", {"Table name": "missing"}),
     ]
     for path, *_ in actions:
         add_resource(apigateway, api, path)
@@ -196,7 +196,7 @@ def test_objects_show_their_users_and_offer_downloads(tmp_path):
     with start_populated_cluster(tmp_path) as populated:
 
         def has_usage():
-            assert populated.cli("usage", "--plan", "gold")["items"]
+            assert populated.cli("usage", "get", "gold")["items"]
 
         eventually(has_usage)
         result = run("related", populated, ids=populated.ids)

@@ -1,10 +1,12 @@
 // Builds and reads ARNs, so that users need only names.
 import type { Account } from "@gen/model/v1/account_pb";
 
-export const regionOf = (account?: Account) => account?.region ?? "us-east-1";
+type AccountIdentity = Pick<Account, "accountId" | "region">;
+
+export const regionOf = (account?: AccountIdentity) => account?.region ?? "us-east-1";
 export const partitionOf = (region: string) => (region.startsWith("cn-") ? "aws-cn" : region.startsWith("us-gov-") ? "aws-us-gov" : "aws");
 
-export function arn(account: Account | undefined, service: string, resource: string, region = regionOf(account)): string {
+export function arn(account: AccountIdentity | undefined, service: string, resource: string, region = regionOf(account)): string {
   return `arn:${partitionOf(region)}:${service}:${service === "iam" ? "" : region}:${account?.accountId ?? "000000000000"}:${resource}`;
 }
 

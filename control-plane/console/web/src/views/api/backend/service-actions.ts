@@ -7,6 +7,8 @@ interface Service {
   resource: string;
   /** The request is a form instead of JSON. */
   isForm?: boolean;
+  /** The request names its resource by ARN. */
+  needsAccount?: boolean;
   /** `arn` returns the ARN of one of the service's resources. */
   templates: (name: string, arn: (resource: string) => string) => Record<string, string>;
 }
@@ -29,8 +31,8 @@ export const SERVICES = new Map<string, Service>([
     }),
   }],
   ["sqs", { label: "SQS", resource: "Queue URL", isForm: true, templates: (url) => ({ SendMessage: `QueueUrl=${encodeURIComponent(url)}&MessageBody=$util.urlEncode($input.body)` }) }],
-  ["sns", { label: "SNS", resource: "Topic name", isForm: true, templates: (name, arn) => ({ Publish: `TopicArn=${encodeURIComponent(arn(name))}&Message=$util.urlEncode($input.body)` }) }],
-  ["states", { label: "Step Functions", resource: "State machine name", templates: (name, arn) => ({ StartExecution: json({ stateMachineArn: arn(`stateMachine:${name}`), input: "<body>" }) }) }],
+  ["sns", { label: "SNS", resource: "Topic name", needsAccount: true, isForm: true, templates: (name, arn) => ({ Publish: `TopicArn=${encodeURIComponent(arn(name))}&Message=$util.urlEncode($input.body)` }) }],
+  ["states", { label: "Step Functions", resource: "State machine name", needsAccount: true, templates: (name, arn) => ({ StartExecution: json({ stateMachineArn: arn(`stateMachine:${name}`), input: "<body>" }) }) }],
   ["events", { label: "EventBridge", resource: "Event bus name", templates: (EventBusName) => ({ PutEvents: json({ Entries: [{ EventBusName, Source: "api", DetailType: "request", Detail: "<body>" }] }) }) }],
   ["kinesis", { label: "Kinesis", resource: "Stream name", templates: (StreamName) => ({ PutRecord: json({ StreamName, PartitionKey: "$context.requestId", Data: "$util.base64Encode($input.body)" }) }) }],
   ["s3", { label: "S3", resource: "Bucket", templates: () => ({}) }],

@@ -66,7 +66,7 @@ export function ProposedTemplate({ path, byKey }: { path: string; byKey: boolean
   const known = actionsOf(service).includes(action) ? SERVICES.get(service) : undefined;
   const apply = async (values: JsonObject) => {
     const name = String(values.name);
-    const templates = known?.templates(name, (resource) => (name.startsWith("arn:") ? name : arn(account, service, resource, region)));
+    const templates = known?.templates(name, (resource) => (name.startsWith("arn:") ? name : arn({ accountId: String(values.accountId) }, service, resource, region)));
     set(["requestTemplates", byKey ? "$default" : "application/json"], templates?.[action]);
     set(["requestParameters", "integration.request.header.Content-Type"], known?.isForm ? "'application/x-www-form-urlencoded'" : undefined);
     if (byKey) set("templateSelectionExpression", "\\$default");
@@ -78,8 +78,9 @@ export function ProposedTemplate({ path, byKey }: { path: string; byKey: boolean
     <>
       {known && (
         <div class="wide">
-          <ActionButton label="Use a template" title={`Template for ${action}`} icon={WandSparkles} description="It replaces the request template. You can edit it before you save." run={apply}>
+          <ActionButton label="Use a template" title={`Template for ${action}`} icon={WandSparkles} description="It replaces the request template. You can edit it before you save." initial={{ accountId: account?.accountId ?? "" }} run={apply}>
             <Text path="name" label={known.resource} required wide />
+            {known.needsAccount && <Text path="accountId" label="AWS account ID" required wide />}
           </ActionButton>
         </div>
       )}
