@@ -36,7 +36,7 @@ export function useStageUses(apiId: string, stageName?: string): Query<Use[]> {
     const refers = (target: { apiId: string; stage?: string }) => target.apiId === apiId && (!stageName || !target.stage || target.stage === stageName);
     return [
       ...domains.flatMap(({ domainName: name, mappings, routingRules }) =>
-        [...mappings, ...routingRules].filter(refers).map(({ basePath = "" }): Use => ({ type: "Domain", name, href: href(["domains", name]), detail: `Under /${basePath}` }))),
+        [...mappings, ...routingRules].filter(refers).map(({ basePath = "", ...target }): Use => ({ type: "Domain", name, href: href(["domains", name]), detail: `${"priority" in target ? "Routing rule" : "Mapping"} for /${basePath}` }))),
       ...plans.filter((plan) => plan.apiStages.some(refers)).map(({ id, name, description }): Use => ({ type: "Usage plan", name, href: href(["plans", id]), detail: description })),
       ...portals.filter((portal) => portal.stages.some(refers)).map(({ name, domainName }): Use => ({ type: "Portal", name, href: href(["portals", name]), detail: domainName })),
     ];
@@ -63,6 +63,7 @@ export function UseTable({ uses, none }: { uses: Use[]; none?: string }) {
   return (
     <Table
       label="Used by"
+      cards
       rows={uses}
       empty={none && <p class="card-body muted">{none}</p>}
       columns={[["Name", (use) => <a href={use.href}>{use.name}</a>], ["Type", (use) => use.type, "nowrap"], ["Details", (use) => use.detail]]}

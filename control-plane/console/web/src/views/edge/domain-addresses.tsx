@@ -16,8 +16,8 @@ export function DomainAddresses({ item: { value: domain } }: { item: Item<"domai
   const addresses = nodes.flatMap((node) => (endpointType === "PRIVATE" ? node.privateAddress : node.edgeLocation && endpointType !== "EDGE" ? [] : node.address));
   const hosts = [...new Set(addresses.map((address) => address.replace(/:\d+$/, "")))].filter((host) => !["", "0.0.0.0", "[::]"].includes(host));
   const targets = [...(routingMode.includes("RULE") ? domain.routingRules : []), ...(routingMode.includes("MAPPING") ? domain.mappings : [])];
-  const urls = targets.map(({ basePath = "", apiId, stage }) => (
-    <p><Copyable text={`${origin}/${basePath}`} label="the URL" /> → <a href={href(["apis", apiId, "stages", stage ?? ""])}>{apiName(apiId)} › {stage || "all stages"}</a></p>
+  const urls = targets.map(({ basePath = "", apiId, stage, ...target }) => (
+    <p><Copyable text={`${origin}/${basePath}`} label="the URL" /> → <a href={href(["apis", apiId, "stages", stage ?? ""])}>{apiName(apiId)} › {stage || "all stages"}</a>{"priority" in target && " (routing rule)"}</p>
   ));
   const dns = <>{hosts.length > 0 && <code>{hosts.join(", ")}</code>}<p class="hint">The data nodes, or a load balancer in front of them.</p></>;
   return <Card><Facts entries={{ URLs: urls.length > 0 ? urls : <Copyable text={origin} label="the URL" />, "DNS target": dns }} /></Card>;
