@@ -41,8 +41,11 @@ impl Documentation {
         let mut warnings = Diagnostics::new();
         if imported.documentation.is_some() && existing.documentation.is_some() {
             let mut documentation = Self::parse(existing.documentation.as_deref());
+            let before = documentation.to_compact_text();
             documentation.extend_from(Self::parse(imported.documentation.as_deref()));
-            imported.documentation = documentation.to_compact_text();
+            let after = documentation.to_compact_text();
+            // Serializing normalizes the text, which must not count as a change.
+            imported.documentation = if after == before { existing.documentation.clone() } else { after };
             if imported.documentation().len() > DOCUMENTATION_BYTES_MAX {
                 imported.documentation.clone_from(&existing.documentation);
                 let message = "the merged documentation is too large, so the file's documentation is not imported";
