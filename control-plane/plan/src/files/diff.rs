@@ -56,6 +56,14 @@ fn compare(path: &str, before: Option<&Value>, after: Option<&Value>, lines: &mu
                 compare(&format!("{path}[{index}]"), before.get(index), after.get(index), lines);
             }
         }
+        // This field is one long text, whose start seldom differs.
+        (Some(Value::String(before)), Some(Value::String(after))) if path == "documentation" => {
+            let common = before.chars().zip(after.chars()).take_while(|(old, new)| old == new).count();
+            let excerpt = |text: &str| -> String {
+                text.chars().skip(common.saturating_sub(VALUE_CHARS_MAX / 2)).take(VALUE_CHARS_MAX).collect()
+            };
+            lines.push(format!("{path}: …{}… -> …{}…", excerpt(before), excerpt(after)));
+        }
         (before, after) => lines.push(format!("{path}: {} -> {}", shown(before), shown(after))),
     }
 }

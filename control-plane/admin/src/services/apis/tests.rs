@@ -125,9 +125,11 @@ async fn what_has_changed_since_a_deployment_is_told_by_field() {
     run(&admin, update, edited.as_bytes()).await.unwrap();
     let found = diff(&admin, &api, Some(&first), None).await.unwrap().differences;
     let methods = "resources[\"/pets/{id}\"].methods";
-    assert_eq!(found[0], "resources[\"/pets\"].methods.GET.operationName: \"listPets\" -> \"allPets\"");
-    assert!(found[1].starts_with(&format!("{methods}.DELETE: {{")) && found[1].ends_with(" -> (none)"), "{found:?}");
-    assert!(found[2].starts_with(&format!("{methods}.PUT: (none) -> {{")) && found.len() == 3, "{found:?}");
+    let (before, after) = found[0].strip_prefix("documentation: ").unwrap().split_once(" -> ").unwrap();
+    assert!(before.contains("delete") && after.contains("put"), "{found:?}");
+    assert_eq!(found[1], "resources[\"/pets\"].methods.GET.operationName: \"listPets\" -> \"allPets\"");
+    assert!(found[2].starts_with(&format!("{methods}.DELETE: {{")) && found[2].ends_with(" -> (none)"), "{found:?}");
+    assert!(found[3].starts_with(&format!("{methods}.PUT: (none) -> {{")) && found.len() == 4, "{found:?}");
 
     let second = id_of(&admin.done(deploy(&api, "prod")).await);
     assert_eq!(diff(&admin, &api, Some(&second), None).await.unwrap().differences, Vec::<String>::new());
