@@ -4,20 +4,39 @@
 //! node would reject what the others apply, and its state would diverge.
 
 use sluice_model::{LEVEL, catalog::describe, level};
-use sluice_proto::raft::{Change, Command, PutRow, RowRef, Table, command::Kind, row_change};
+use sluice_proto::raft::{
+    AuditCall, Change, Command, PutNode, PutRow, RowRef, Table, UseJoinToken, command::Kind, row_change,
+};
 
-use crate::entry_size::large_puts;
+use crate::{entry_size::large_puts, stamp::stamp_ref};
 
 /// Returns the minimum cluster feature level that `command` requires. For an unknown command, returns a level higher than this release
 /// supports.
 pub fn level_of(command: &Command) -> u32 {
+    let fields = if has_third_level_field(command) { level::THIRD } else { level::FIRST };
+    level_of_kind(command).max(fields)
+}
+
+/// Returns whether an older command carries a field or value of level 3.
+fn has_third_level_field(command: &Command) -> bool {
+    let has_team = |call: Option<&AuditCall>| call.is_some_and(|call| !call.team.is_empty());
+    let in_body = match &command.kind {
+        Some(Kind::CreateOperator(create)) => {
+            create.operator.as_ref().is_some_and(|new| !new.team.is_empty() || new.role == "backup")
+        }
+        Some(Kind::PutNode(PutNode { node, .. }) | Kind::UseJoinToken(UseJoinToken { node, .. })) => {
+            node.as_ref().is_some_and(|node| node.ca_version > 0)
+        }
+        Some(Kind::Reseal(reseal)) => !reseal.sealed_credential_keys.is_empty() || !reseal.sealed_new_ca_key.is_empty(),
+        Some(Kind::RecordCalls(record)) => record.entries.iter().any(|entry| has_team(entry.call.as_ref())),
+        _ => false,
+    };
+    in_body || stamp_ref(command).is_some_and(|stamp| has_team(stamp.audit.as_ref()))
+}
+
+fn level_of_kind(command: &Command) -> u32 {
     match &command.kind {
         Some(Kind::Restore(restore)) if !restore.history_cluster_id.is_empty() => level::SECOND,
-        Some(Kind::CreateOperator(create))
-            if create.operator.as_ref().is_some_and(|new| !new.team.is_empty() || new.role == "backup") =>
-        {
-            level::THIRD
-        }
         Some(Kind::Change(change)) => {
             let tables = tables_in(change).map(|table| describe(table).level);
             tables.chain(large_puts(change).map(|_| level::THIRD)).fold(level::FIRST, u32::max)

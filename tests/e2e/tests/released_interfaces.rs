@@ -206,6 +206,9 @@ fn a_table_needs_the_level_of_its_first_release() {
 fn a_command_or_command_field_needs_the_level_of_its_first_release() {
     for (level, name, bytes) in additions(".sluice.raft.v1.Command") {
         let command = sluice_proto::raft::Command::decode(bytes.as_slice()).unwrap();
+        // The probe stands for a command of the next release, whatever its fields.
+        let is_probe = matches!(command.kind, Some(sluice_proto::raft::command::Kind::Probe(_)));
+        let level = if is_probe { level::NEXT } else { level };
         assert_eq!(sluice_state::level_of(&command), level, "{name}: see control-plane/state/src/level.rs");
     }
     let released = sluice_proto::raft::command::Kind::Change(sluice_proto::raft::Change::default());

@@ -33,7 +33,7 @@ use prost::Message;
 use sluice_model::{LEVEL, limits};
 use sluice_proto::raft::{Command, Done, Outcome, Rejected, Stamp, command::Kind, outcome, rejected::Code};
 
-use crate::{draft::Draft, keys, level::level_of, rows, tables::Tables};
+use crate::{draft::Draft, keys, level::level_of, rows, stamp::stamp_ref, tables::Tables};
 
 pub use self::rotation::sealing_key;
 pub(crate) use self::{
@@ -166,36 +166,9 @@ fn stamp_of(command: &Command) -> StepResult<&Stamp> {
     if level_of(command) > LEVEL {
         return rejection::invalid("expected a command that this release knows, found another");
     }
-    let stamp = match &command.kind {
-        Some(Kind::Change(command)) => &command.stamp,
-        Some(Kind::UploadContent(command)) => &command.stamp,
-        Some(Kind::RaiseLevel(command)) => &command.stamp,
-        Some(Kind::ResetTime(command)) => &command.stamp,
-        Some(Kind::Trim(command)) => &command.stamp,
-        Some(Kind::FoundCluster(command)) => &command.stamp,
-        Some(Kind::PutNode(command)) => &command.stamp,
-        Some(Kind::PutJoinToken(command)) => &command.stamp,
-        Some(Kind::DeleteJoinToken(command)) => &command.stamp,
-        Some(Kind::UseJoinToken(command)) => &command.stamp,
-        Some(Kind::RenewCertificate(command)) => &command.stamp,
-        Some(Kind::RotateKey(command)) => &command.stamp,
-        Some(Kind::UpdateKeys(command)) => &command.stamp,
-        Some(Kind::Reseal(command)) => &command.stamp,
-        Some(Kind::CreateOperator(command)) => &command.stamp,
-        Some(Kind::ChangeOperator(command)) => &command.stamp,
-        Some(Kind::DeleteOperator(command)) => &command.stamp,
-        Some(Kind::RecordCalls(command)) => &command.stamp,
-        Some(Kind::StageRestore(command)) => &command.stamp,
-        Some(Kind::Restore(command)) => &command.stamp,
-        Some(Kind::DropRestore(command)) => &command.stamp,
-        Some(Kind::RemoveNode(command)) => &command.stamp,
-        Some(Kind::HoldNode(command)) => &command.stamp,
-        Some(Kind::Probe(command)) => &command.stamp,
-        Some(Kind::SettleUsage(command)) => &command.stamp,
-        Some(Kind::GrantUsage(command)) => &command.stamp,
-        None => return rejection::invalid("expected a command that this release knows, found another"),
+    let Some(stamp) = stamp_ref(command) else {
+        return rejection::invalid("expected a stamp on the command, found none");
     };
-    let Some(stamp) = stamp else { return rejection::invalid("expected a stamp on the command, found none") };
     if stamp.actor.len() > limits::ACTOR_BYTES_MAX {
         return rejection::invalid(format!("expected an actor of at most {} bytes", limits::ACTOR_BYTES_MAX));
     }
