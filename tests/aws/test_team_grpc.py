@@ -13,7 +13,13 @@ import pytest
 from console_support import API_KEY, write_objects
 from daemons import Node
 from harness import archive, eventually, request
-from member_requests import CLUSTER_INFORMATION, Inventory, independent_writes, reads, rejected_writes
+from member_requests import (
+    CLUSTER_INFORMATION,
+    Inventory,
+    independent_writes,
+    reads,
+    rejected_writes,
+)
 from oidc_provider import start_provider
 from portal_support import SUBSCRIBE, Developer, Site, start_backend
 from secure_cluster import start_control_nodes

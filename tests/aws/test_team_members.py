@@ -5,7 +5,14 @@ import time
 
 import pytest
 from botocore.exceptions import ClientError
-from console_support import OK, PERMISSION_DENIED, Session, oidc_flags, put_key, start_leader_and_follower
+from console_support import (
+    OK,
+    PERMISSION_DENIED,
+    Session,
+    oidc_flags,
+    put_key,
+    start_leader_and_follower,
+)
 from harness import error_of, eventually
 from oidc_provider import start_provider
 from secure_cluster import start_control_nodes

@@ -11,7 +11,14 @@ from lambda_support import definition, unique
 from oidc_provider import start_provider
 from portal_support import SUBSCRIBE, Developer, Portal
 from team_gateway import ROLE, proxy, start_gateway
-from websocket_support import TWO_WAY, WebSocketApi, call, error_message, http_proxy, start_backend
+from websocket_support import (
+    TWO_WAY,
+    WebSocketApi,
+    call,
+    error_message,
+    http_proxy,
+    start_backend,
+)
 
 DENY_LOOPBACK = ("--denied-networks", "127.0.0.0/8,::1")
 DENY_NOTHING = ("--denied-networks", "none")

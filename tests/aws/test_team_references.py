@@ -7,7 +7,21 @@ import pytest
 from files_support import default_credential, document, rest_api, write
 from harness import ACCOUNT, REGION, archive, error_of, eventually, request
 from lambda_support import definition
-from ownership_support import BACKEND, MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, function_arn, proxy, role_arn, start_gateway
+from ownership_support import (
+    BACKEND,
+    MOCK,
+    Caller,
+    alarm,
+    api_with_secret,
+    calls_function,
+    calls_service,
+    credential,
+    function,
+    function_arn,
+    proxy,
+    role_arn,
+    start_gateway,
+)
 from secure_cluster import start_control_nodes
 from tls_support import Identity
 

@@ -7,7 +7,19 @@ import pytest
 from files_support import document, effects, rest_api, write
 from harness import error_of, eventually, request
 from http_api_support import echo_backend
-from ownership_support import MOCK, Caller, alarm, api_with_secret, calls_function, calls_service, credential, function, proxy, role_arn, start_gateway
+from ownership_support import (
+    MOCK,
+    Caller,
+    alarm,
+    api_with_secret,
+    calls_function,
+    calls_service,
+    credential,
+    function,
+    proxy,
+    role_arn,
+    start_gateway,
+)
 from secure_cluster import start_control_nodes
 from tls_support import Identity
 
