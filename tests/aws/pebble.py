@@ -137,7 +137,7 @@ def when_listening(call, *arguments):
     def attempt():
         try:
             return call(*arguments)
-        except ConnectionError as error:
+        except (ConnectionError, ssl.SSLEOFError) as error:
             raise AssertionError("the server does not listen") from error
 
     return eventually(attempt)
