@@ -61,6 +61,7 @@ def test_operators_and_grants_of_a_team_share_its_objects_and_audit_entries(node
     assert names(nodes, "operator", "list", operator=shop) == names(nodes, "team", "list", operator=shop) == ["shop"]
     assert "needs the role deployer" in failure(nodes, "key", "create", "by-viewer", operator=viewer)
     assert "limited to team shop" in failure(nodes, "cluster", "token", "list", operator=shop)
+    assert nodes.cli("cluster", "backup-schedule", operator=shop) == {"scheduled": None}
     assert "shop" in failure(nodes, "team", "delete", "shop", "--yes")
 
     def is_audited():

@@ -37,7 +37,9 @@ pub(super) async fn status<R: Replica>(
     let connected: Vec<_> = nodes.iter().filter(|line| line.state != "gone").collect();
     let current = connected.iter().filter(|line| line.applied_number >= number).count();
     let members = admin.members(&view);
-    let backup = schedule::status(&view, admin.replica.clock_ms());
+    // An empty status distinguishes a hidden schedule from a missing one.
+    let hidden = call.team().map(|_| sluice_proto::admin::BackupStatus::default());
+    let backup = hidden.or_else(|| schedule::status(&view, admin.replica.clock_ms()));
     let state = if asked.digest { Some(digest::<R>(view).await?) } else { None };
     let reply = StatusReply {
         cluster_id: cluster.cluster_id,

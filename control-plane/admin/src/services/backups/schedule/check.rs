@@ -73,8 +73,8 @@ pub(super) fn remedy(schedule: &BackupSchedule) -> &'static str {
         "check the bucket and its region; the credential needs s3:PutObject, s3:GetObject, s3:DeleteObject, \
          s3:AbortMultipartUpload and s3:ListBucket"
     } else {
-        "every control node needs free space and write access there; under systemd, use /var/lib/sluice-backups, or \
-         set ReadWritePaths and SupplementaryGroups with `systemctl edit sluice-control`"
+        "every control node needs the parent directory, free space and write access; under systemd, use \
+         /var/lib/sluice-backups, or set ReadWritePaths and SupplementaryGroups with `systemctl edit sluice-control`"
     }
 }
 

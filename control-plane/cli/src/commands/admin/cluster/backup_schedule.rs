@@ -118,13 +118,17 @@ async fn first_backup(session: &Session, timeout: Duration) -> Result<Option<Bac
 
 fn print(session: &Session, status: Option<&BackupStatus>) {
     let value = status_json(status);
-    let text = if status.is_some() { table::fields(&value) } else { "no backups are scheduled".to_owned() };
+    let text = match status {
+        Some(BackupStatus { schedule: None, .. }) => "the backup schedule is not visible to team members".to_owned(),
+        Some(_) => table::fields(&value),
+        None => "no backups are scheduled".to_owned(),
+    };
     session.output.either(&value, &text);
 }
 
 pub(super) fn status_json(status: Option<&BackupStatus>) -> Value {
     let Some(BackupStatus { schedule: Some(schedule), last, error, age_seconds, .. }) = status else {
-        return json!({"scheduled": false});
+        return json!({"scheduled": status.is_none().then_some(false)});
     };
     let [credential, region, error] =
         [&schedule.credential, &schedule.region, error].map(|text| (!text.is_empty()).then_some(text));
