@@ -81,7 +81,7 @@ def test_apply_follows_a_rotation_and_reveals_nothing(nodes, name, moto_url):
     assert not [file for file in nodes.directory.rglob("*.log") if b"hunter" in file.read_bytes()]
     apply(nodes, function(name, A=reference("secretsmanager", name, "", "key", "AWSPREVIOUS")))
     assert "hunter$1" in str(nodes.cli("get", "Function", name))
-    replaced = str(apply(nodes, function(name, A="literal")))
+    replaced = str(nodes.cli("apply", "-f", write(nodes.directory, function(name, A="literal"))))
     assert "literal" in replaced and "hunter" not in replaced
 
 
