@@ -141,6 +141,7 @@ def test_a_backup_carries_stacks_to_another_cluster(nodes, deployer, tmp_path):
         assert key_ids(apigateway, exporter.delete()) == []
 
 
+@pytest.mark.slow
 def test_new_leaders_continue_without_creating_anything_twice(tmp_path):
     with start_control_nodes(tmp_path, count=3) as nodes:
         key = nodes.create_user("deployer", "deployer")
