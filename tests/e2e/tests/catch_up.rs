@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use futures_util::StreamExt as _;
 use sluice_e2e::{
     cluster::Cluster,
     fixture,
@@ -35,7 +36,8 @@ async fn a_control_node_that_missed_more_than_the_log_keeps_catches_up_by_snapsh
         let url = cluster.url(leader);
         async move { change(&url, &request_id(), vec![new_key(&format!("small-{entry}"), "")]).await.unwrap() }
     });
-    drop(futures_util::future::join_all(small).await);
+    // Each change opens a connection, and a busy node cannot accept all of them before the connect timeout.
+    futures_util::stream::iter(small).buffer_unordered(64).count().await;
     let mut last = String::new();
     for round in 0..ROUNDS {
         let keys = (0..KEYS_A_ROUND).map(|key| new_key(&format!("key-{round}-{key}"), &"x".repeat(1_000)));
