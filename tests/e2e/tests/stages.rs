@@ -116,8 +116,9 @@ async fn a_canary_comes_goes_back_comes_again_and_is_promoted_without_one_failed
     let drift = cli.json(&["deployment", "diff", &api]);
     let since = &drift["items"][0];
     assert_eq!((&since["from"], &since["stages"]), (&first.as_str().into(), &serde_json::json!(["prod"])), "{drift}");
-    assert!(since["differences"][0].as_str().unwrap().starts_with("resources[\"/two\"]: (none) -> {"), "{drift}");
-    assert_eq!(cli.json(&["stage", "get", &api, "prod"])["undeployedChanges"], 1);
+    assert!(since["differences"][0].as_str().unwrap().starts_with("documentation: "), "{drift}");
+    assert!(since["differences"][1].as_str().unwrap().starts_with("resources[\"/two\"]: (none) -> {"), "{drift}");
+    assert_eq!(cli.json(&["stage", "get", &api, "prod"])["undeployedChanges"], 2);
 
     let canary = ["api", "deploy", &api, "--stage", "prod", "--canary", "50%"];
     let second = cli.json(&canary);
