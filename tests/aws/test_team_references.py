@@ -6,7 +6,7 @@ import random
 import pytest
 from files_support import default_credential, document, rest_api, write
 from harness import ACCOUNT, REGION, archive, error_of, eventually, request
-from lambda_support import definition
+from lambda_support import definition, deploy
 from ownership_support import (
     BACKEND,
     MOCK,
@@ -147,6 +147,18 @@ def test_a_function_with_a_policy_can_be_deployed_and_still_deleted(shop, bank):
     assert shop.apply(rest_api("guest", calls_function("public"))) == ["created"]
     assert error_of(shop.client("lambda").get_function, FunctionName="public")[0] == 404
     bank.client("lambda").delete_function(FunctionName="public")
+    assert bank.apply(function("public")) == ["created"]
+
+
+def test_a_new_function_cannot_take_the_calls_of_another_owners_stage(admin, shop, bank):
+    no_team = admin.nodes.client("apigateway", admin.nodes.create_user("no-team", "deployer"))
+    for owner, client in [("platform", no_team), ("bank", bank.client("apigateway"))]:
+        api = deploy(client, definition("${stageVariables.f}", function_arn(f"{owner}-authorizer")), f=f"{owner}-backend")
+        canary = {"percentTraffic": 10, "stageVariableOverrides": {"f": f"{owner}-canary"}}
+        client.create_deployment(restApiId=api, stageName="prod", canarySettings=canary)
+        for use in ["backend", "authorizer", "canary"]:
+            assert "a stage outside team shop" in shop.rejection(function(f"{owner}-{use}"))
+    assert bank.apply(function("bank-backend")) == admin.apply(function("platform-backend")) == ["created"]
 
 
 def test_members_cannot_use_the_nodes_or_change_the_cluster(admin, shop):
@@ -196,12 +208,39 @@ def test_a_sealed_value_stays_with_its_team(admin, shop, bank):
     # A team cannot confirm a guess by comparing ciphertexts.
     shop.apply(api_with_secret("guess", "'bank-token'"))
     assert shop.sealed_value("RestApi", "guess") != of_bank
+    assert "not encrypted for team shop" in shop.rejection(api_with_secret("guess", of_bank))
 
     admin.cli("team", "assign", "shop", "api/older")
     edited = api_with_secret("older", older)
     edited["spec"]["resources"]["/"]["methods"]["GET"]["operationName"] = "edited"
     assert shop.apply(edited) == ["changed"]
     assert "not encrypted for team shop" in shop.rejection(api_with_secret("copy", older))
+
+
+def test_errors_do_not_quote_another_teams_secret(admin, shop, bank):
+    bank.apply(api_with_secret("quoted", "'bank-password'"))
+    value = bank.sealed_value("RestApi", "quoted")
+    # The error for an invalid region quotes its value.
+    parameters = {"QueueUrl": "queue", "MessageBody": "text", "Region": value}
+    integration = {"integrationSubtype": "SQS-SendMessage", "requestParameters": parameters}
+    stored = integration | {"integrationType": "AWS_PROXY", "credentialsArn": role_arn("any")}
+    file = write(admin.nodes.directory, document("HttpApi", "quoting", routes={"$default": {"integration": stored}}))
+    errors = [shop.failure(command, "-f", file) for command in ["diff", "apply"]]
+
+    client = shop.client("apigatewayv2")
+    api = client.create_api(Name="quoting", ProtocolType="HTTP")["ApiId"]
+    extension = integration | {"type": "aws_proxy", "credentials": role_arn("any"), "payloadFormatVersion": "1.0"}
+    paths = {"/": {"get": {"x-amazon-apigateway-integration": extension}}}
+    body = json.dumps({"openapi": "3.0.1", "info": {"title": "quoting", "version": "1"}, "paths": paths})
+    errors += [error_of(client.import_api, Body=body)[2], error_of(client.reimport_api, ApiId=api, Body=body)[2]]
+    arguments = {name[0].upper() + name[1:]: field for name, field in stored.items()}
+    errors.append(error_of(client.create_integration, ApiId=api, PayloadFormatVersion="1.0", **arguments)[2])
+
+    # An earlier operation of the same change does not make the value one that the API already contains.
+    grpc = pytest.importorskip("admin_grpc").AdminClient(admin.nodes, admin.nodes.directory / "shop.token")
+    documents = [{"route": {"apiId": api, "routeKey": "GET /", "operationName": value}}, {"routeIntegration": stored | {"apiId": api}}]
+    errors.append(grpc.call("Config/Change", {"operations": [{"put": {"document": one}} for one in documents]}).text)
+    assert [error for error in errors if "bank-password" in error or "not encrypted for team shop" not in error] == []
 
 
 def test_a_private_key_cannot_be_copied(admin, shop, bank):

@@ -37,6 +37,7 @@ use crate::{
     error::{AdminError, join},
     protocol::{check_authorizer, check_kind, check_method},
     secrets::Secrets,
+    team::SealedValueCheck,
 };
 
 /// The documents of one API.
@@ -158,12 +159,14 @@ impl Contents {
             check(resource, &format!("resources[\"{}\"]", resource.path), &mut found);
         }
         let credentials = secrets.credentials(view)?;
+        let sealed_values = SealedValueCheck::for_api(view, &credentials, &self.rest_api.id);
         for method in &mut self.methods {
             let path = paths.get(method.resource_id.as_str()).copied().unwrap_or_default();
             let at = format!("resources[\"{path}\"].methods.{}", method.http_method);
             check(method, &at, &mut found);
             routes::add_under(&at, check_method(method), &mut found);
             put_under(&at, credentials.seal(method), &mut found);
+            routes::add_under(&at, sealed_values.errors(&*method), &mut found);
         }
         self.models.iter().for_each(|one| check(one, &format!("models.{}", one.name), &mut found));
         self.validators.iter().for_each(|one| check(one, &format!("requestValidators[\"{}\"]", one.name), &mut found));
@@ -176,7 +179,7 @@ impl Contents {
                 routes::add_under(&at, check_authorizer(authorizer, protocol), &mut found);
             }
         }
-        routes::check_and_seal(self, &credentials, &mut found);
+        routes::check_and_seal(self, &credentials, &sealed_values, &mut found);
         routes::check_all_compilable(self, view, &credentials, &mut found);
         for response in &self.gateway_responses {
             check(response, &format!("gatewayResponses.{}", response.response_type), &mut found);

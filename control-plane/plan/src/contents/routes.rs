@@ -18,6 +18,7 @@ use crate::{
         check_authorizer_type, check_compilable, check_integration, check_route, conflict, match_pattern,
         models_of_route,
     },
+    team::SealedValueCheck,
 };
 
 /// Gives routes, integrations and their responses the IDs that they have in `present`, or new ones.
@@ -99,7 +100,12 @@ fn new_id(ids: &mut Ids, taken: &mut BTreeSet<String>) -> String {
 }
 
 /// Checks the routes and integrations, and encrypts the credentials of the integrations.
-pub(super) fn check_and_seal(contents: &mut Contents, key: &CredentialKey, found: &mut Vec<Diagnostic>) {
+pub(super) fn check_and_seal(
+    contents: &mut Contents,
+    key: &CredentialKey,
+    sealed_values: &SealedValueCheck<'_>,
+    found: &mut Vec<Diagnostic>,
+) {
     let protocol = Protocol::from_api(&contents.rest_api);
     let users = routes_by_integration(&contents.routes);
     for integration in &mut contents.integrations {
@@ -107,6 +113,7 @@ pub(super) fn check_and_seal(contents: &mut Contents, key: &CredentialKey, found
         check(integration, &at, found);
         add_under(&at, check_integration(integration, protocol), found);
         put_under(&at, key.seal_integration(integration), found);
+        add_under(&at, sealed_values.errors(&*integration), found);
     }
     let integration_ids: BTreeSet<&str> = contents.integrations.iter().map(|one| one.id.as_str()).collect();
     let mut patterns = BTreeMap::new();

@@ -21,6 +21,7 @@ use crate::{
     error::{AdminError, fault},
     function_code,
     secrets::VariableReader,
+    team::check_function_name,
 };
 
 impl Planner<'_> {
@@ -40,6 +41,9 @@ impl Planner<'_> {
             return Err(AdminError::faults(sluice_model::check::function::check(&function).into_messages()));
         }
         let (before, expected) = self.present(&function, expected)?;
+        if before.is_none() {
+            check_function_name(self.view, &function.function_name)?;
+        }
         let key = self.tools.secrets.credentials(self.view)?;
         let before = before.and_then(|before| key.open_variables(before.document));
         let mut refs = function_code::resolve(self.view, &mut function, before.as_ref())?;

@@ -18,13 +18,13 @@ use sluice_proto::{
 use super::{
     domain::check_host_name,
     rows::{ObjectId, denied, part_documents, put_of, stored_documents},
-    sealed::sealed_values,
+    sealed::{SealedValueCheck, sealed_values},
     uses::{metric_name, monitored_objects, named_objects, web_acls_with_metric},
 };
 use crate::{
     StateView,
     document::{read, resource_kind::ResourceKind},
-    error::{AdminError, describe_row, fault},
+    error::{AdminError, describe_row},
     secrets::Secrets,
 };
 
@@ -114,26 +114,16 @@ impl MemberChange<'_> {
         object: &ObjectId,
         documents: &[(RowRef, Bytes)],
     ) -> Result<(), AdminError> {
-        let mut existing: Option<BTreeSet<String>> = None;
-        for (row, bytes) in documents {
-            for value in sealed_values(row.table(), bytes) {
-                let secrets = secrets.ok_or_else(|| denied("this call does not accept `sealed:` values"))?;
-                let key = secrets.credentials(self.before)?;
-                if key.sealing_team(&value).as_ref() == Some(&self.team.name) {
-                    continue;
-                }
-                let existing = existing.get_or_insert_with(|| {
-                    let stored = stored_documents(self.before, object);
-                    stored.iter().flat_map(|(row, bytes)| sealed_values(row.table(), bytes)).collect()
-                });
-                if !existing.contains(&value) && !existing.iter().any(|stored| key.is_same_secret(stored, &value)) {
-                    let message = format!("a `sealed:` value was not encrypted for team {}", self.team.name);
-                    let hint = "provide the secret in plain text";
-                    return Err(AdminError::faults(vec![fault("sealed-elsewhere", describe_row(row), message, hint)]));
-                }
-            }
+        let values = documents.iter().map(|(row, bytes)| (row, sealed_values(row.table(), bytes)));
+        let values: Vec<_> = values.filter(|(_, values)| !values.is_empty()).collect();
+        if values.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let secrets = secrets.ok_or_else(|| denied("this call does not accept `sealed:` values"))?;
+        let key = secrets.credentials(self.before)?;
+        let check = SealedValueCheck::new(self.before, &key, Some(self.team.name.as_str()), object.clone());
+        let error = values.iter().find_map(|(row, values)| check.error(values, &describe_row(row)));
+        error.map_or(Ok(()), |error| Err(AdminError::faults(vec![error])))
     }
 
     /// Returns the stored document, or an empty one, and the new document.

@@ -6,6 +6,7 @@
 mod documents;
 mod domain;
 mod enforce;
+mod function_name;
 mod reservation;
 mod rows;
 mod sealed;
@@ -13,6 +14,8 @@ mod transfer;
 mod uses;
 
 pub use enforce::{Author, enforce};
+pub(crate) use function_name::check_function_name;
 pub use rows::{ObjectId, claim, claim_upload};
+pub(crate) use sealed::SealedValueCheck;
 pub use transfer::Transfer;
 pub use uses::document_roles;

@@ -40,6 +40,12 @@ fn changed_object(change: &RowChange) -> Option<ObjectId> {
     ObjectId::from_row(&target(change).filter(|row| kind_name(row.table()).is_some())?)
 }
 
+/// Returns whether `team` was the last to delete an object with this ID. The reservation may have expired.
+pub(super) fn is_reserved_for(view: &StateView, object: &ObjectId, team: &str) -> bool {
+    let stored = reservation(object, &[]).and_then(|(key, _)| view.get(Table::TeamReservation, &key));
+    stored.and_then(|stored| TeamReservation::decode(stored.bytes).ok()).is_some_and(|reserved| reserved.team == team)
+}
+
 /// Rejects the creation of an object whose ID is reserved for another owner.
 pub(super) fn check(view: &StateView, team: &str, now_ms: u64, change: &RowChange) -> Result<(), AdminError> {
     let Some(object) = changed_object(change) else { return Ok(()) };

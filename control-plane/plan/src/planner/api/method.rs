@@ -11,6 +11,7 @@ use crate::{
     error::AdminError,
     planner::{OperationPlan, Planner, checked, planned},
     protocol::{check_method, reject},
+    team::SealedValueCheck,
 };
 
 /// Models that AWS provides in every API by default.
@@ -31,10 +32,12 @@ impl Planner<'_> {
         self.leveled(&mut method)?;
         let warnings = checked(&method)?;
         reject(check_method(&method))?;
-        let unopened = self.tools.secrets.credentials(self.view)?.seal(&mut method);
+        let key = self.tools.secrets.credentials(self.view)?;
+        let unopened = key.seal(&mut method);
         if unopened.has_errors() {
             return Err(AdminError::faults(unopened.into_messages()));
         }
+        reject(SealedValueCheck::for_api(self.view, &key, &method.api_id).errors(&method))?;
         let (_, expected) = self.present(&method, expected)?;
         let refs = self.references_of(&method)?;
         let rows = vec![self.row(&method, refs, expected)?];

@@ -8,6 +8,7 @@ use crate::{
     error::AdminError,
     planner::{OperationPlan, Planner, checked, planned},
     protocol::{check_compilable, check_integration, reject},
+    team::SealedValueCheck,
 };
 
 impl Planner<'_> {
@@ -33,6 +34,7 @@ impl Planner<'_> {
         reject(check_integration(&integration, protocol))?;
         let key = self.tools.secrets.credentials(self.view)?;
         reject(key.seal_integration(&mut integration).into_messages())?;
+        reject(SealedValueCheck::for_api(self.view, &key, &integration.api_id).errors(&integration))?;
         reject(check_compilable(self.view, &integration, protocol, Some(&key)))?;
         let rows = vec![self.row(&integration, Vec::new(), expected)?];
         Ok(OperationPlan { warnings, ..planned(integration, rows) })
