@@ -63,7 +63,8 @@ def test_clients_move_during_the_overlap_and_the_old_ca_is_then_rejected(start):
         operators["early"] = certify(nodes, "early")
         both_cas = shutil.copy(nodes.ca_file, nodes.directory / "both.pem")
         # The new CA's key must survive this.
-        nodes.cli("cluster", "rotate-key")
+        done = nodes.run("cluster", "rotate-key", "-o", "table")
+        assert done.returncode == 0 and "store a copy of the new cluster.key" in done.stderr, done.stderr
         with repeating(lambda: nodes.client("apigateway", key).get_rest_apis()):
             finished = nodes.cli(*ROTATE, "--finish")
 

@@ -38,6 +38,10 @@ pub(crate) async fn run(session: &Session, wait: Duration) -> Result<(), CliErro
     session
         .output
         .either(&value, &format!("rotated the cluster key: {key_id} is active, {} is deleted", begun.old_key_id));
+    session.output.note(
+        "store a copy of the new cluster.key from a control node's --data-dir: later backups, including scheduled \
+         ones, cannot be restored without it; earlier backups still need your copy of the old key",
+    );
     Ok(())
 }
 
