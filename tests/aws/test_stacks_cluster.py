@@ -11,6 +11,18 @@ from secure_cluster import start_control_nodes
 from stack_support import Stack, api_keys, failing, function, log_group, ref, resource
 
 ALLOW_ALL = {"Effect": "Allow", "Action": "*", "Resource": "*"}
+# The properties that become part of a physical ID or an audit entry, each with a type that has it.
+NAMES = {
+    "LogGroupName": "Logs::LogGroup",
+    "Name": "ApiGatewayV2::Api",
+    "StageName": "ApiGateway::Deployment",
+    "BasePath": "ApiGateway::BasePathMapping",
+    "DocumentationVersion": "ApiGateway::DocumentationVersion",
+    "DomainName": "ApiGateway::DomainName",
+    "LayerName": "Lambda::LayerVersion",
+    "PolicyName": "IAM::RolePolicy",
+    "UsagePlanName": "ApiGateway::UsagePlan",
+}
 
 
 @pytest.fixture(scope="module")
@@ -56,6 +68,35 @@ def test_each_step_needs_the_callers_permission(nodes, deployer):
     assert error_of(stack.client.execute_change_set, ChangeSetName=change_set)[0] == 403
 
 
+def test_outside_resources_need_the_callers_permission(nodes, deployer, moto_url, tmp_path):
+    (tmp_path / "secret").write_text("secret")
+    nodes.cli("credential", "create", "outside", "--access-key-id", "AKIAIOSFODNN7EXAMPLE", "--secret-access-key-file", tmp_path / "secret", "--endpoint", moto_url)
+    types = ["DynamoDB::Table", "SQS::Queue", "SNS::Topic", "S3::Bucket", "StepFunctions::StateMachine"]
+    nodes.cli("account", "set", "--default-credential", "outside", "--stack-resource-types", ",".join(f"AWS::{name}" for name in types))
+    denied = ["iam:PassRole", "sqs:CreateQueue", "dynamodb:PutResourcePolicy", "s3:PutBucketPublicAccessBlock"]
+    client = nodes.client("cloudformation", nodes.create_user("outsider", "deployer", [ALLOW_ALL, {"Effect": "Deny", "Action": denied, "Resource": "*"}]))
+    role, definition = "arn:aws:iam::123456789012:role/any", {"StartAt": "Ref", "States": {"Ref": {"Type": "Succeed"}}}
+    for outside, action in [
+        (resource("SQS::Queue"), "sqs:CreateQueue"),
+        (resource("StepFunctions::StateMachine", Definition=definition, RoleArn=role), "iam:PassRole"),
+        (resource("SNS::Topic", DeliveryStatusLogging=[{"Protocol": "sqs", "FailureFeedbackRoleArn": role}]), "iam:PassRole"),
+        (resource("DynamoDB::Table", StreamSpecification={"ResourcePolicy": {"PolicyDocument": {}}}), "dynamodb:PutResourcePolicy"),
+    ]:
+        assert action in Stack(client).create({"Outside": outside}, "ROLLBACK_COMPLETE").reasons()
+
+    # The outside service would evaluate a function that a mapping contains, after the permissions have been checked.
+    hidden = {"Fn::FindInMap": ["Hidden", "a", "b"]}
+    for value, properties in [({"Fn::Sub": role}, {"RoleArn": hidden}), (ref("AWS::AccountId"), {"Tags": [hidden]}), ({"Fn::If": []}, hidden)]:
+        stack = Stack(client, Mappings={"Hidden": {"a": {"b": value}}})
+        machine = {"Type": "AWS::StepFunctions::StateMachine", "Properties": properties}
+        assert "a mapping cannot contain a function" in error_of(stack.create, resources={"Machine": machine})[2]
+
+    stack = Stack(nodes.client("cloudformation", deployer))
+    stack.create({"Bucket": resource("S3::Bucket", PublicAccessBlockConfiguration={"BlockPublicPolicy": True})}).client = client
+    assert "s3:PutBucketPublicAccessBlock" in stack.update({"Bucket": resource("S3::Bucket")}, "UPDATE_ROLLBACK_COMPLETE").reasons()
+    stack.delete()
+
+
 def test_a_revoked_grant_stops_a_running_stack(nodes, deployer):
     key = nodes.create_user("leaver", "deployer")
     stack = Stack(nodes.client("cloudformation", key))
@@ -91,16 +132,24 @@ def test_secrets_reach_no_event_log_audit_entry_or_viewer(nodes, deployer, tmp_p
     secret, variable, literal = "no-echo-7391-value", "parameter-5823-value", "literal-1946-value"
     encoded = {"Fn::Base64": ref("Secret")}
     outputs = {"Encoded": {"Value": encoded, "Export": {"Name": "encoded"}}, "Plain": {"Value": ref("Plain")}}
+    outputs["Stored"] = {"Value": {"Fn::GetAtt": ["Stored", "Value"]}}
     declared = {"Secret": {"Type": "String", "NoEcho": True}, "Plain": {"Type": "String"}}
     stack = Stack(nodes.client("cloudformation", deployer), Parameters=declared, Outputs=outputs)
     resources = {"Function": function("hello", Environment={"Variables": {"A": ref("Secret"), "B": ref("Plain"), "C": literal}})}
+    resources["Stored"] = resource("SSM::Parameter", Type="String", Value=encoded)
     stack.create(resources, Parameters=[{"ParameterKey": "Secret", "ParameterValue": secret}, {"ParameterKey": "Plain", "ParameterValue": variable}])
     previous = [{"ParameterKey": name, "UsePreviousValue": True} for name in declared]
     for value in [ref("Secret"), encoded]:
         rejected = resource("Lambda::Alias", FunctionName=ref("Function"), Name="live", FunctionVersion=value)
         stack.update(resources | {"Bad": rejected}, "UPDATE_ROLLBACK_COMPLETE", Parameters=previous)
     assert stack.reasons().count("****") >= 2
-    assert "cannot use a NoEcho parameter" in error_of(stack.update, resources={"Logs": log_group(ref("Secret"))}, Parameters=previous)[2]
+    named = {name: resource(kind, **{name: ref("Secret")}) for name, kind in NAMES.items()}
+    named["Mapped"] = resource("SQS::Queue", {"Metadata": {"Sluice": {"Existing": {"PhysicalId": ref("Secret")}}}})
+    exporter = Stack(stack.client, Parameters=declared, Outputs={"Named": {"Value": "text", "Export": {"Name": ref("Secret")}}})
+    exporter.name = stack.name
+    problems = error_of(exporter.update, resources=named, Parameters=previous)[2].splitlines()
+    rejected = {line.split("]")[0].split(".")[-1] for line in problems if "cannot use a NoEcho parameter" in line}
+    assert rejected == {*NAMES, "PhysicalId", "Export"}
     assert {one["ParameterKey"]: one["ParameterValue"] for one in stack.describe()["Parameters"]} == {"Secret": "****", "Plain": variable}
     change_set = stack.client.create_change_set(**stack.arguments(resources | {"Bad": failing()}, ChangeSetName="next", Parameters=previous))["Id"]
 

@@ -103,7 +103,11 @@ impl Evaluation {
 
     /// Returns a property as the template has it.
     pub(super) fn expression(&self, resource: &Resource, property: &str) -> &Value {
-        &self.document["Resources"][&resource.logical_id]["Properties"][property]
+        let definition = &self.document["Resources"][&resource.logical_id];
+        match outside::mapping(resource) {
+            Some(_) => &definition["Metadata"]["Sluice"]["Existing"][property],
+            None => &definition["Properties"][property],
+        }
     }
 
     /// Returns the settings of a resource with the evaluated `properties`. Dynamic references are not resolved yet.

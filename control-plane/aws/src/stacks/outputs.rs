@@ -30,7 +30,11 @@ pub(super) fn evaluate<'a>(
         variables.extend(instance.settings.variables());
         public.insert(instance.physical_id());
         let attributes = instance.physical.iter().flat_map(|physical| &physical.attributes);
-        secrets.extend(attributes.filter(|(name, _)| name.contains("Secret")).filter_map(|(_, value)| value.as_str()));
+        // An SSM parameter's `Value` repeats its property, which can be a resolved secret or derive from a `NoEcho` value.
+        let is_secret = |name: &str, text: &str| {
+            name.contains("Secret") || (name == "Value" && instance.settings.secrets.occur_in(text))
+        };
+        secrets.extend(attributes.filter_map(|(name, value)| value.as_str().filter(|text| is_secret(name, text))));
     }
     let rewrite = |url: &Captures<'_>| match state.0.document::<RestApi>(&url[2]) {
         Some(api) if &url[1] == "wss" => gateway.endpoint(&api),

@@ -89,9 +89,10 @@ static TYPES: [OutsideType; 5] = [
     },
 ];
 
-/// The properties that give others access to a resource or its data, and the further IAM action that each needs.
-const GUARDED_PROPERTIES: [(&str, &str); 10] = [
+/// The paths of the properties that control access to a resource or its data, and the further IAM action that sets or removes each.
+const GUARDED_PROPERTIES: [(&str, &str); 12] = [
     ("ResourcePolicy", "PutResourcePolicy"),
+    ("StreamSpecification.ResourcePolicy", "PutResourcePolicy"),
     ("KinesisStreamSpecification", "EnableKinesisStreamingDestination"),
     ("Subscription", "Subscribe"),
     ("AccessControl", "PutBucketAcl"),
@@ -101,7 +102,39 @@ const GUARDED_PROPERTIES: [(&str, &str); 10] = [
     ("WebsiteConfiguration", "PutBucketWebsite"),
     ("CorsConfiguration", "PutBucketCORS"),
     ("InventoryConfigurations", "PutInventoryConfiguration"),
+    ("AnalyticsConfigurations", "PutAnalyticsConfiguration"),
 ];
+
+/// The paths of the properties that pass a role.
+const ROLE_PROPERTIES: [&str; 4] = [
+    "RoleArn",
+    "ReplicationConfiguration.Role",
+    "DeliveryStatusLogging.SuccessFeedbackRoleArn",
+    "DeliveryStatusLogging.FailureFeedbackRoleArn",
+];
+
+/// Returns the values at a path of one or two names. The first name may be that of a list.
+fn values_at<'a>(properties: &'a Properties, path: &str) -> Vec<&'a Value> {
+    let Some((outer, inner)) = path.split_once('.') else { return Vec::from_iter(properties.get(path)) };
+    match properties.get(outer) {
+        Some(Value::Array(items)) => items.iter().filter_map(|item| item.get(inner)).collect(),
+        parent => Vec::from_iter(parent.and_then(|parent| parent.get(inner))),
+    }
+}
+
+/// Returns whether an evaluated value still contains an intrinsic function, which `Fn::FindInMap` can return.
+fn contains_function(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(contains_function),
+        Value::Object(members) if members.len() == 1 && sluice_cloudformation::is_unknown(value) => false,
+        Value::Object(members) => members.iter().any(|(key, member)| is_function(key) || contains_function(member)),
+        _ => false,
+    }
+}
+
+fn is_function(key: &str) -> bool {
+    key == "Ref" || key.starts_with("Fn::")
+}
 
 pub(super) fn find(name: &str) -> Option<&'static OutsideType> {
     TYPES.iter().find(|one| one.name == name)
@@ -139,8 +172,15 @@ impl Elements {
 }
 
 impl OutsideType {
-    /// Checks that the caller could make the change directly. Returns the properties with the resource's name.
-    fn authorize(&self, context: &Context, action: &str, properties: &Properties) -> Result<Properties, StepError> {
+    /// Checks that the caller could make the change directly. `old` has the properties that an update replaces. Returns the
+    /// properties with the resource's name.
+    fn authorize(
+        &self,
+        context: &Context,
+        action: &str,
+        old: Option<&Properties>,
+        properties: &Properties,
+    ) -> Result<Properties, StepError> {
         let (mut properties, (service, prefix), account) = (properties.clone(), self.arn, context.account());
         let is_fifo =
             properties.iter().any(|(name, value)| name.starts_with("Fifo") && (value == true || value == "true"));
@@ -154,10 +194,10 @@ impl OutsideType {
         let arn = format!("arn:aws:{service}:::{prefix}{name}");
         let mut actions = vec![(format!("{service}:{action}"), arn.clone())];
         if action != self.actions[2] {
-            let guarded = GUARDED_PROPERTIES.iter().filter(|(property, _)| properties.contains_key(*property));
+            let is_set = |path: &str| old.into_iter().chain([&properties]).any(|one| !values_at(one, path).is_empty());
+            let guarded = GUARDED_PROPERTIES.iter().filter(|(path, _)| is_set(path));
             actions.extend(guarded.map(|(_, action)| (format!("{service}:{action}"), arn.clone())));
-            let replication = properties.get("ReplicationConfiguration").map(|settings| &settings["Role"]);
-            for role in properties.get("RoleArn").into_iter().chain(replication).filter_map(Value::as_str) {
+            for role in ROLE_PROPERTIES.iter().flat_map(|path| values_at(&properties, path)).filter_map(Value::as_str) {
                 actions.push((
                     "iam:PassRole".to_owned(),
                     format!("arn:aws:iam:::{}", role.splitn(6, ':').last().unwrap_or(role)),
@@ -168,8 +208,8 @@ impl OutsideType {
         Ok(properties)
     }
 
-    async fn template(&self, context: &Context, action: &str, properties: &Properties) -> Result<String, StepError> {
-        let mut properties = self.authorize(context, action, properties)?;
+    /// Returns the outside stack's template for the result of [`Self::authorize`].
+    async fn template(&self, context: &Context, mut properties: Properties) -> Result<String, StepError> {
         // The outside service cannot read staged objects.
         if let Some(location) = properties.shift_remove("DefinitionS3Location") {
             let [bucket, key] = ["Bucket", "Key"].map(|name| location[name].as_str().unwrap_or_default());
@@ -276,8 +316,14 @@ impl ResourceType for OutsideType {
                 "import the table separately, and map it",
             ),
         ];
+        // The outside service would evaluate a function with the credential's rights, and its result would not be authorized.
+        // `Definition` is sent as text.
+        let functions = properties.iter().filter(|(name, _)| *name != "Definition").map(|(name, value)| {
+            (is_function(name) || contains_function(value), name.as_str(), "a mapping cannot contain a function")
+        });
         problems
             .into_iter()
+            .chain(functions)
             .filter(|(applies, ..)| *applies)
             .map(|(_, path, problem)| (path.to_owned(), problem.to_owned()))
             .collect()
@@ -301,7 +347,7 @@ impl ResourceType for OutsideType {
 
     /// Changes nothing, so that the runner records the resource before it can exist. Fails early if the endpoint is unusable.
     async fn create(&self, context: &Context, properties: &Properties) -> Result<Physical, StepError> {
-        self.authorize(context, self.actions[0], properties)?;
+        self.authorize(context, self.actions[0], None, properties)?;
         if let Some(name) = properties.get(self.name_property).and_then(Value::as_str)
             && lookup::exists(&context.outside()?, self.arn.0, name).await == Some(true)
         {
@@ -318,7 +364,7 @@ impl ResourceType for OutsideType {
         physical: &mut Physical,
         properties: &Properties,
     ) -> Result<(), StepError> {
-        let template = self.template(context, self.actions[0], properties).await?;
+        let template = self.template(context, self.authorize(context, self.actions[0], None, properties)?).await?;
         let exists = format!("[{}] already exists", context.generated_name(128));
         if self.settle(context).await?.is_none()
             && let Err(error) = self.call(context, "CreateStack", Some(&template), &exists).await
@@ -336,10 +382,10 @@ impl ResourceType for OutsideType {
         &self,
         context: &Context,
         physical: &mut Physical,
-        _: &Properties,
+        old: &Properties,
         new: &Properties,
     ) -> Result<(), StepError> {
-        let template = self.template(context, self.actions[1], new).await?;
+        let template = self.template(context, self.authorize(context, self.actions[1], Some(old), new)?).await?;
         self.settle(context).await?;
         let started = self.call(context, "UpdateStack", Some(&template), "No updates are to be performed").await?;
         *physical = self.read(context, started.map(|_| "UPDATE_COMPLETE")).await?;
@@ -350,7 +396,7 @@ impl ResourceType for OutsideType {
         if physical.state == REJECTED || self.settle(context).await?.is_none() {
             return Ok(());
         }
-        self.authorize(context, self.actions[2], properties)?;
+        self.authorize(context, self.actions[2], None, properties)?;
         self.call(context, "DeleteStack", None, "does not exist").await?;
         match self.settle(context).await? {
             Some(stack) => Err(self.failure(context, &stack).await),

@@ -29,6 +29,21 @@ pub(super) const NAMED_IAM: &str = "CAPABILITY_NAMED_IAM";
 pub(super) const AUTO_EXPAND: &str = "CAPABILITY_AUTO_EXPAND";
 /// The limit on the included files of a template together, and on the processed template.
 const EXPANDED_BYTES_MAX: usize = 4 * TEMPLATE_BYTES_MAX;
+/// The properties that become part of a physical ID or an audit entry, besides each type's name property.
+const NAME_PROPERTIES: [&str; 10] = [
+    "Name",
+    "StageName",
+    "BasePath",
+    "DocumentationVersion",
+    "DomainName",
+    "LayerName",
+    "PhysicalId",
+    "PolicyName",
+    "RepositoryName",
+    "UsagePlanName",
+];
+const SECRET_NAME: &str =
+    "a name appears in events and in the audit trail, so it cannot use a NoEcho parameter or a secret";
 
 /// A template with its settings, as a client sends it.
 pub(super) struct Proposal {
@@ -207,6 +222,11 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
         }
         needed = needed.max(capability(name, |property| resource.preview.contains_key(property)));
     }
+    for (key, output) in evaluation.document["Outputs"].as_object().into_iter().flatten() {
+        if evaluation.reads_secret(&output["Export"]) {
+            problems.error("unsupported", format!("Outputs.{key}.Export"), SECRET_NAME);
+        }
+    }
     if problems.has_errors() {
         return Err(template_error(problems));
     }
@@ -233,12 +253,9 @@ fn property_problems(
                 Err(error) => problems.push((property.clone(), error.to_string())),
             }
         }
-        let is_name =
-            ["Name", "StageName"].contains(&property.as_str()) || resource_type.name_property() == Some(property);
+        let is_name = NAME_PROPERTIES.contains(&property.as_str()) || resource_type.name_property() == Some(property);
         if is_secret && is_name {
-            let problem =
-                "a name appears in events and in the audit trail, so it cannot use a NoEcho parameter or a secret";
-            problems.push((property.clone(), problem.to_owned()));
+            problems.push((property.clone(), SECRET_NAME.to_owned()));
         }
     }
     problems
