@@ -193,6 +193,26 @@ def test_a_recreated_object_is_neither_updated_nor_deleted(cluster, cloudformati
     assert functions.get_function_configuration(FunctionName=stack.name, Qualifier="live")["Description"] == "other"
 
 
+def test_a_base_path_that_another_api_took_over_is_neither_updated_nor_deleted(apigateway, cloudformation, stack):
+    name = f"{stack.name}.example.test"
+    domain = {"Certificate": resource("CertificateManager::Certificate", DomainName=name)}
+    domain["Domain"] = resource("ApiGateway::DomainName", DomainName=name, RegionalCertificateArn=ref("Certificate"))
+    shared, at = Stack(cloudformation).create(domain), {"domainName": name, "basePath": "shop"}
+
+    def resources(**stage):
+        return mock_api("one") | {"Mapping": resource("ApiGateway::BasePathMapping", DomainName=name, BasePath="shop", RestApiId=ref("Api"), **stage)}
+
+    stack.create(resources(Stage=ref("Stage")))
+    apigateway.delete_base_path_mapping(**at)
+    successor = Stack(cloudformation).create(resources(Stage=ref("Stage")))
+    assert "another API" in stack.update(resources(), "UPDATE_ROLLBACK_COMPLETE").reasons()
+    stack.delete()
+    assert apigateway.get_base_path_mapping(**at)["restApiId"] == successor.ids()["Api"]
+    successor.delete()
+    assert error_of(apigateway.get_base_path_mapping, **at)[0] == 404
+    shared.delete()
+
+
 def test_a_failed_deletion_can_retain_resources(apigateway, stack):
     api = mock_api("one")
     ids = stack.create(api).ids()

@@ -4,9 +4,11 @@ use serde_json::json;
 use sluice_proto::model::Kind;
 
 use super::{
-    row::{ROW, Row, Update},
-    shape::{Shape, shape},
+    row::{Lifecycle, ROW, Row, Standard, Update},
+    shape::{Shape, shape, text},
+    step::{Result, Step},
 };
+use crate::stacks::resource_type::{Physical, StepError};
 
 const DOMAIN: Row = Row {
     kind: Some(Kind::DomainName),
@@ -76,6 +78,7 @@ pub(super) const ROWS: &[Row] = &[
                 step.properties["BasePath"] = "(none)".into();
             }
         },
+        lifecycle: &BasePathMapping,
         ..ROW
     },
     Row {
@@ -156,3 +159,27 @@ pub(super) const ROWS: &[Row] = &[
         ..VPC_LINK
     },
 ];
+
+/// A mapping is addressed by its path, which another API on a shared domain can take over.
+struct BasePathMapping;
+
+impl BasePathMapping {
+    async fn is_taken_over(step: &Step<'_>) -> Result<bool> {
+        let current = text(&step.call(step.bare_request("GetBasePathMapping")).await?["restApiId"]);
+        Ok(step.old.iter().chain([&step.properties]).all(|properties| text(&properties["RestApiId"]) != current))
+    }
+}
+
+#[tonic::async_trait]
+impl Lifecycle for BasePathMapping {
+    async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
+        if Self::is_taken_over(step).await? {
+            return Err(StepError::new("The base path now maps to another API; remove the resource from the template"));
+        }
+        Standard.update(step, physical).await
+    }
+
+    async fn delete(&self, step: &Step<'_>, physical: &Physical) -> Result<()> {
+        if Self::is_taken_over(step).await? { Ok(()) } else { Standard.delete(step, physical).await }
+    }
+}
