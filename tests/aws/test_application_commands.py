@@ -111,7 +111,9 @@ def test_layers_are_applied_from_paths_and_exported_to_another_cluster(cluster, 
 
 
 def translate(cluster, api_id, rest, scheme="https"):
-    return cluster.cli("api", "url", f"{scheme}://{api_id}.execute-api.eu-west-1.amazonaws.com{rest}")["url"]
+    url = cluster.cli("api", "url", f"{scheme}://{api_id}.execute-api.eu-west-1.amazonaws.com{rest}")["url"]
+    assert cluster.cli("api", "url", url)["url"] == url
+    return url
 
 
 def expect_ok(url):
@@ -128,6 +130,7 @@ def test_translated_urls_reach_every_type_of_api(cluster, apigateway, api):
     expect_ok(url)
     http = cluster.client("apigatewayv2").create_api(Name="url", ProtocolType="HTTP", Target=url)
     expect_ok(translate(cluster, http["ApiId"], ""))
+    expect_ok(cluster.cli("api", "url", http["ApiEndpoint"])["url"])
     chat = WebSocketApi(cluster.ready["admin"][0], cluster.ready["gateway"], {"$default": WHOAMI})
     with connect(translate(cluster, chat.id, "/prod", "wss"), proxy=None) as client:
         assert request(translate(cluster, chat.id, f"/prod/@connections/{call(client, 'id')}"), "POST", b"hello").status == 200

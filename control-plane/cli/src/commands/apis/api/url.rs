@@ -40,7 +40,9 @@ pub(super) async fn run(session: &Session, url: &str) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Returns the scheme without TLS, the API ID and everything after the host. Placeholders such as `{id}` are allowed.
+/// Returns the scheme without TLS, the API ID, and the stage, path and query. Placeholders such as `{id}` are allowed.
+///
+/// A data node's path address is accepted too, because Terraform prints one as `api_endpoint`.
 fn split(url: &str) -> Option<(&'static str, &str, &str)> {
     // `terraform output` quotes strings.
     let url = url.trim().trim_matches('"');
@@ -49,10 +51,18 @@ fn split(url: &str) -> Option<(&'static str, &str, &str)> {
         ("ws" | "wss", address) => ("ws", address),
         _ => return None,
     };
-    let (host, rest) = address.split_at(address.find(['/', '?', '#']).unwrap_or(address.len()));
-    // The ID of a private API may be followed by that of a VPC endpoint.
-    let api_id = host.split_once(".execute-api.")?.0.split("-vpce-").next().filter(|id| !id.is_empty())?;
-    Some((scheme, api_id, rest))
+    let (host, rest) = split_segment(address);
+    let (api_id, rest) = match host.split_once(".execute-api.") {
+        // The ID of a private API may be followed by that of a VPC endpoint.
+        Some((label, _)) => (label.split("-vpce-").next()?, rest),
+        None => split_segment(rest.strip_prefix("/_aws/execute-api/")?),
+    };
+    (!api_id.is_empty()).then_some((scheme, api_id, rest))
+}
+
+/// Splits `text` at the end of its host or first path segment.
+fn split_segment(text: &str) -> (&str, &str) {
+    text.split_at(text.find(['/', '?', '#']).unwrap_or(text.len()))
 }
 
 async fn node_address(session: &Session, is_private: bool) -> Result<String, CliError> {
