@@ -523,11 +523,21 @@ async function layers(ui) {
   await ui.submit("Create", { Name: "tools" }, "Created");
   await ui.see("tools:1");
   await ui.check("layer-created");
+  await ui.press("Publish version");
+  await ui.field("Zip archive").setInputFiles(settings.secondArchive);
+  await ui.submit("Publish version", { Description: "Second" }, "Published version 2");
+  await ui.see("tools:2");
   await ui.open("functions/~new");
-  await ui.fill({ Name: "shop", Runtime: "java21", Handler: "shop.App::handle", Layers: "tools:1", "AWS region": "eu-west-1" });
+  await ui.press("Add layer");
+  await ui.fill({ Name: "shop", Runtime: "java21", Handler: "shop.App::handle", "Layer version": "tools:1", "AWS region": "eu-west-1" });
   await upload("Zip or JAR file");
   await ui.check("new-java-function");
   await ui.submit("Create", {}, "Created");
+  await ui.open("layers/tools", "Used by");
+  await ui.see("Version $LATEST uses tools:1");
+  await ui.check("layer-used-by");
+  await ui.follow("shop");
+  await ui.submit("Save", { "Layer version": "tools:2" }, "Saved");
 }
 
 async function stacks(ui) {

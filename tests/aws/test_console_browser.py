@@ -78,9 +78,10 @@ def test_every_view_is_accessible_and_shows_markup_as_text(populated, group):
 @pytest.mark.slow
 def test_a_layer_and_a_java_function_are_created_from_archives(empty, tmp_path):
     size = (tmp_path / "code.zip").write_bytes(archive({"shop/App.class": ""}))
-    run("layers", empty, archive=str(tmp_path / "code.zip"))
+    second_size = (tmp_path / "second.zip").write_bytes(archive({"bin/a": "", "bin/b": ""}))
+    run("layers", empty, archive=str(tmp_path / "code.zip"), secondArchive=str(tmp_path / "second.zip"))
     created = empty.cli("function", "get", "shop")
-    assert (created["region"], created["code"]["size"], created["layers"][0]["code"]["size"]) == ("eu-west-1", size, size)
+    assert (created["region"], created["code"]["size"], created["layers"][0]["code"]["size"]) == ("eu-west-1", size, second_size)
 
 
 @pytest.mark.slow

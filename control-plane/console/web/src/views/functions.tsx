@@ -6,8 +6,8 @@ import { change, useAll, type Item } from "../api/documents";
 import { DEFAULT_RUNTIME, STARTER_RUNTIMES, isCompiled, newFunction, starter } from "../api/function-starters";
 import { call } from "../api/rpc";
 import { canWrite } from "../api/session";
-import { Entries, Pairs, Tags } from "../forms/composites";
-import { Code, Lines, Numeric, Select, Text } from "../forms/controls";
+import { Entries, Items, Pairs, Tags } from "../forms/composites";
+import { Code, Numeric, Select, Text } from "../forms/controls";
 import { FileInput } from "../forms/file";
 import { Form, Section, useDraft, useForm } from "../forms/form";
 import { CredentialReference, Reference } from "../forms/references";
@@ -27,6 +27,12 @@ type FunctionProps = { item: Item<"function"> };
 
 export const SIBLINGS: Link[] = [["Functions", "#/functions"], ["Layers", "#/layers"]];
 const RUNTIMES = [...STARTER_RUNTIMES, "java21", "java17", "provided.al2023"];
+
+function LayerVersion() {
+  const { set } = useDraft();
+  const options = useAll("layer").data?.flatMap(({ layerName, versions }) => Object.keys(versions).reverse().map((number) => `${layerName}:${number}`));
+  return <Select path="arn" label="Layer version" options={options ?? []} required onChange={() => set("code", undefined)} />;
+}
 
 function FunctionFields({ onArchive }: { onArchive: (archive?: File) => void }) {
   const { get, text } = useDraft();
@@ -56,7 +62,7 @@ function FunctionFields({ onArchive }: { onArchive: (archive?: File) => void }) 
             <Numeric path="provisionedConcurrentExecutions" label="Processes started in advance" placeholder="0" />
             <CredentialReference path="lambdaSettings.role" label="Role" roles={roles} none="None" hint="A role without a credential of its name uses the default credential." />
             <Text path="region" label="AWS region" placeholder="The account's region" />
-            <Lines path="layers" member="arn" label="Layers" placeholder="NAME:VERSION or ARN" hint="Later layers override earlier ones." wide />
+            <Items path="layers" label="Layers" item="layer" hint="Later layers override earlier ones."><LayerVersion /></Items>
             <Pairs path="environment.variables" label="Environment variables" item="variable" />
           </>
         )}

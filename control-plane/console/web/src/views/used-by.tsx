@@ -12,7 +12,7 @@ import { Loaded } from "../ui/states";
 import { Table } from "../ui/table";
 
 interface Use {
-  type: "Usage plan" | "Domain" | "Portal" | "Method" | "Route" | "Authorizer";
+  type: "Usage plan" | "Domain" | "Portal" | "Method" | "Route" | "Authorizer" | "Function";
   name: string;
   href: string;
   detail?: string;
