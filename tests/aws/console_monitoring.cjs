@@ -27,9 +27,13 @@ async function chartToCause(ui) {
 }
 
 async function metrics(ui) {
+  const lists = [];
+  ui.page.on("response", (response) => response.url().endsWith("Config/List") && lists.push(response.text().catch(() => "")));
   await ui.open("");
   await errorChart(ui).getByTitle(/^Deployment \w+ of shop/).waitFor();
   await ui.see("body is not a string");
+  await ui.field("Busiest APIs").getByRole("link", { name: "shop" }).waitFor();
+  assert.equal((await Promise.all(lists)).filter((body) => body.includes("shop")).length, 1, "the overview loads the APIs once");
   await ui.check("overview");
   for (const grouping of ["API key", "data node", "VPC link target"]) {
     await ui.fill({ "Group by": `By ${grouping}` });
@@ -119,6 +123,12 @@ async function search(ui) {
   }
   await ui.see("/prod/nowhere");
   await ui.check("failed-request");
+  for (const [text, url] of [["/gone", /resources\/\w+\/GET$/], ["prod", /stages\/prod$/]]) {
+    await ui.open("");
+    await type(ui, text);
+    await ui.page.getByRole("option", { name: "of shop" }).click();
+    await ui.page.waitForURL(url);
+  }
 
   const manual = () => ui.page.getByRole("link", { name: "Open the manual" }).evaluate((link) => link.href);
   for (const route of await mainRoutes(ui)) {
@@ -192,6 +202,10 @@ async function cluster(ui) {
   const token = await ui.page.locator(".copyable code").innerText();
   await ui.open("operators");
   await ui.check("operators");
+  await ui.open("");
+  await type(ui, "sam");
+  await ui.page.getByRole("option", { name: "sam Operator" }).click();
+  await heading(ui, "Operators");
 
   await ui.page.getByRole("button", { name: "Sign out" }).click();
   await signIn(ui, token);

@@ -1,6 +1,7 @@
 // Ctrl+K: finds objects, pages and requests. The first page of each kind is loaded once and filtered here; the control node
 // searches only the kinds that have more.
 import { Apis } from "@gen/admin/v1/api_pb";
+import { Operators } from "@gen/admin/v1/operator_pb";
 import { Stacks } from "@gen/admin/v1/stack_pb";
 import { useEffect, useState } from "preact/hooks";
 import { listPage, type KindName } from "../api/documents";
@@ -17,11 +18,16 @@ interface Result {
   name: string;
   id?: string;
   href: string;
+  /** The name of the API that contains the object, unless that is the open API. */
+  api?: string;
 }
 
 type Source = (text: string, signal: AbortSignal) => Promise<Page<Result>>;
 
 const RESULTS_MAX = 30;
+/** Searching inside an API takes four calls, so only this many are searched besides the open one. */
+const APIS_MAX = 50;
+const CONCURRENT_APIS = 4;
 
 function documents(type: string, kind: KindName, base: string[], parent: string[] = []): Source {
   return async (text, signal) => {
@@ -40,6 +46,11 @@ const stacks: Source = async (_, signal) => {
   return { items: reply.stacks.map((stack) => ({ type: "Stack", name: stack.stackName, href: href(["stacks", stack.stackId]) })), nextPageToken: "" };
 };
 
+const operators: Source = async (_, signal) => {
+  const page = await collect((pageToken) => call(Operators.method.list, { pageToken }, signal));
+  return { ...page, items: page.items.map(({ name }) => ({ type: "Operator", name, href: href(["operators"], { name }) })) };
+};
+
 function routes(apiId: string): Source {
   return async (_, signal) => {
     const page = await collect((pageToken) => call(Apis.method.listRoutes, { apiId, pageToken }, signal));
@@ -52,13 +63,22 @@ function routes(apiId: string): Source {
   };
 }
 
-function sources(apiId?: string): Source[] {
+function apiSources(apiId: string, api?: string): Source[] {
   const parts = [["Stage", "stage"], ["Authorizer", "authorizer"], ["Model", "model"]] as const;
+  return [routes(apiId), ...parts.map(([type, kind]) => documents(type, kind, ["apis", apiId, `${kind}s`], [apiId]))].map((source) => async (text, signal) => {
+    const page = await source(text, signal);
+    return { ...page, items: page.items.map((item) => ({ ...item, api })) };
+  });
+}
+
+function sources(apiId?: string): Source[] {
+  const canListOperators = navigation().some(([, entries]) => entries.some(([, , path]) => path === "operators"));
   return [
-    ...(apiId ? [routes(apiId), ...parts.map(([type, kind]) => documents(type, kind, ["apis", apiId, `${kind}s`], [apiId]))] : []),
+    ...(apiId ? apiSources(apiId) : []),
     ...OBJECT_KINDS.flatMap(({ label, document, section }) => (document ? [documents(label, document, [section])] : [])),
     documents("Team", "team", ["teams"]),
     stacks,
+    ...(canListOperators ? [operators] : []),
   ];
 }
 
@@ -69,23 +89,36 @@ async function load(all: Source[], text: string, signal: AbortSignal) {
   return { error, items: pages.flatMap((page) => page?.items ?? []), incomplete: all.filter((_, index) => pages[index]?.nextPageToken) };
 }
 
+async function loadApiContents(apis: Result[], signal: AbortSignal) {
+  const batches = [];
+  for (let start = 0; start < apis.length && !signal.aborted; start += CONCURRENT_APIS) {
+    batches.push(await load(apis.slice(start, start + CONCURRENT_APIS).flatMap(({ id = "", name }) => apiSources(id, name)), "", signal));
+  }
+  return { error: batches.find(({ error }) => error)?.error, items: batches.flatMap(({ items }) => items), incomplete: batches.flatMap(({ incomplete }) => incomplete) };
+}
+
 function useResults(text: string) {
   const [section, id = NEW] = useRoute().path;
-  const first = useQuery([], (signal) => load(sources(section === "apis" && !id.startsWith("~") ? id : undefined), "", signal)).data;
+  const openApi = section === "apis" && !id.startsWith("~") ? id : undefined;
+  const first = useQuery([], (signal) => load(sources(openApi), "", signal)).data;
+  const otherApis = (text && first?.items.filter((item) => item.type === "API" && item.id !== openApi)) || [];
+  const contents = useQuery([otherApis.length > 0], (signal) => loadApiContents(otherApis.slice(0, APIS_MAX), signal)).data;
+  const incomplete = [...(first?.incomplete ?? []), ...(contents?.incomplete ?? [])];
   const settled = useDebounced(text, 250);
-  const more = useQuery([settled, Boolean(first)], (signal) => load((settled && first?.incomplete) || [], settled, signal)).data;
+  const more = useQuery([settled, incomplete.length], (signal) => load(settled ? incomplete : [], settled, signal)).data;
   const pages = navigation().flatMap(([, entries]) => entries.map(([name, , path]): Result => ({ type: "Page", name, href: href([path]) })));
-  const candidates = text ? [...(first?.items ?? []), ...(more?.items ?? []), ...pages] : pages;
+  const candidates = text ? [...(first?.items ?? []), ...(more?.items ?? []), ...pages, ...(contents?.items ?? [])] : pages;
   const rank = ({ name, id = "" }: Result) => [name.toLowerCase() === text || id === text, name.toLowerCase().startsWith(text), name.toLowerCase().includes(text), id.toLowerCase().includes(text)].indexOf(true);
   const results = [...new Map(candidates.filter((one) => rank(one) >= 0).map((one) => [one.href, one])).values()].sort((a, b) => rank(a) - rank(b));
   if (isRequestId(text)) results.push({ type: "Request", name: text, href: href(["requests", text]) });
-  return { results: results.slice(0, RESULTS_MAX), isLoading: !first || !more || settled !== text, error: first?.error ?? more?.error };
+  const isLoading = !first || !contents || !more || settled !== text;
+  return { results: results.slice(0, RESULTS_MAX), isLoading, isPartial: otherApis.length > APIS_MAX, error: first?.error ?? contents?.error ?? more?.error };
 }
 
 export function SearchDialog({ onClose }: { onClose: () => void }) {
   const [text, setText] = useState("");
   const [position, setPosition] = useState(0);
-  const { results, isLoading, error } = useResults(text.trim().toLowerCase());
+  const { results, isLoading, isPartial, error } = useResults(text.trim().toLowerCase());
   useEffect(() => void document.getElementById(`result-${position}`)?.scrollIntoView({ block: "nearest" }), [position]);
   const onKeyDown = (event: KeyboardEvent) => {
     const step = { ArrowDown: 1, ArrowUp: results.length - 1, Enter: 0 }[event.key];
@@ -118,10 +151,11 @@ export function SearchDialog({ onClose }: { onClose: () => void }) {
       <div id="results" class="search-results" role="listbox" aria-label="Results" hidden={results.length === 0}>
         {results.map((result, index) => (
           <a id={`result-${index}`} role="option" tabIndex={-1} aria-selected={index === position} href={result.href} onClick={onClose}>
-            <span>{result.name} {result.id !== result.name && <code class="muted">{result.id}</code>}</span><span class="hint">{result.type}</span>
+            <span>{result.name} {result.id !== result.name && <code class="muted">{result.id}</code>}</span><span class="hint">{result.type}{result.api && ` of ${result.api}`}</span>
           </a>
         ))}
       </div>
+      {isPartial && <p class="hint">Routes, stages, authorizers and models were searched in only {APIS_MAX} APIs. Open an API to search inside it.</p>}
       <div class="row spread"><p class="hint" role="status">{status}</p><button class="button quiet" onClick={onClose}>Close</button></div>
     </Dialog>
   );

@@ -1,7 +1,7 @@
 // The busiest APIs, routes, keys, nodes or targets.
 import type { Metric } from "@gen/admin/v1/metrics_pb";
 import { By } from "@gen/telemetry/v1/telemetry_pb";
-import { findItem, useNames } from "../../api/documents";
+import { findItem } from "../../api/documents";
 import { useQuery } from "../../lib/query";
 import { href, useParameter } from "../../lib/router";
 import { Card, Dropdown } from "../../ui/basics";
@@ -17,9 +17,15 @@ function KeyName({ id }: { id: string }) {
   return key ? <a href={href(["keys", id])}>{key.value.name || id}</a> : <>{id}</>;
 }
 
-export function Breakdown({ filter, groupings }: { filter: MetricsFilter; groupings: [Grouping, ...Grouping[]] }) {
+interface BreakdownProps {
+  filter: MetricsFilter;
+  groupings: [Grouping, ...Grouping[]];
+  /** Needed only for the grouping by API. */
+  apiName?: (id: string) => string;
+}
+
+export function Breakdown({ filter, groupings, apiName = String }: BreakdownProps) {
   const range = useRange();
-  const apiName = useNames("restApi");
   const errors = (metric: Metric) => errorsHref(metric, range);
   const api = ({ apiId }: Metric) => (apiId ? <a href={href(["apis", apiId, "metrics"], range.parameters)}>{apiName(apiId)}</a> : "No matching API");
   const specs: Record<Grouping, [noun: string, by: By, ...columns: Column<Metric>[]]> = {

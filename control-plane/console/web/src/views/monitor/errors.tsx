@@ -46,8 +46,7 @@ function Group({ group, apiName }: { group: ErrorGroup; apiName: string }) {
   );
 }
 
-function Groups({ reply: { items, unreachable } }: { reply: ListErrorsReply }) {
-  const apiName = useNames("restApi");
+function Groups({ reply: { items, unreachable }, apiName }: { reply: ListErrorsReply; apiName: (id: string) => string }) {
   const key = (group: ErrorGroup) => [group.apiId, group.stage, group.resource, group.method, group.status, group.phase, group.reasonPattern].join();
   return (
     <>
@@ -61,16 +60,17 @@ function Groups({ reply: { items, unreachable } }: { reply: ListErrorsReply }) {
   );
 }
 
-export function TopErrors() {
+export function TopErrors({ apiName }: { apiName: (id: string) => string }) {
   const range = useRange();
   const { data } = useErrorGroups({ limit: OVERVIEW_GROUPS });
-  return data?.items.length ? <Card flush title="Top errors" actions={<a href={errorsHref({}, range)}>All errors</a>}><Groups reply={data} /></Card> : null;
+  return data?.items.length ? <Card flush title="Top errors" actions={<a href={errorsHref({}, range)}>All errors</a>}><Groups reply={data} apiName={apiName} /></Card> : null;
 }
 
 export function ErrorViewer({ apiId }: { apiId: string }) {
   const [stage, setStage] = useParameter("stage");
   const [status, setStatus] = useParameter("status");
   const [[resource], [method]] = [useParameter("resource"), useParameter("method")];
+  const apiName = useNames("restApi");
   const stages = useAll("stage", [apiId]).data?.map((one) => one.stageName) ?? [];
   return (
     <Card flush>
@@ -81,7 +81,7 @@ export function ErrorViewer({ apiId }: { apiId: string }) {
         <RangePicker />
       </div>
       <Loaded query={useErrorGroups({ apiId, stage, resource, method }, status)}>
-        {(reply) => <><Groups reply={reply} />{reply.omittedRequests > 0 && <Notice>Further groups have {plural(Number(reply.omittedRequests), "request")}. Add a filter to see them.</Notice>}</>}
+        {(reply) => <><Groups reply={reply} apiName={apiName} />{reply.omittedRequests > 0 && <Notice>Further groups have {plural(Number(reply.omittedRequests), "request")}. Add a filter to see them.</Notice>}</>}
       </Loaded>
     </Card>
   );

@@ -109,6 +109,8 @@ function ProblemSummary() {
 
 export function Overview() {
   const apis = useAll("restApi").data;
+  // The list includes each API's documentation, so the cards share one copy.
+  const apiName = (id: string) => apis?.find((api) => api.id === id)?.name ?? id;
   const alarms = useAlarms();
   const firing = alarms.data?.filter((line) => line.stateValue === "ALARM").length ?? 0;
   const busiest = useMetrics({ by: By.API, pageSize: 8 }).data?.items.filter((metric) => metric.apiId) ?? [];
@@ -124,8 +126,8 @@ export function Overview() {
       ) : (
         <Dashboard filter={{}} marks={marks} />
       )}
-      <TopErrors />
-      {busiest.length > 0 && <Breakdown filter={{}} groupings={["api", "key", "node", "target"]} />}
+      <TopErrors apiName={apiName} />
+      {busiest.length > 0 && <Breakdown filter={{}} groupings={["api", "key", "node", "target"]} apiName={apiName} />}
       {!isMember() && <Nodes />}
       <AlarmSummary query={alarms} />
     </Page>
