@@ -77,8 +77,26 @@ async function reference(page) {
   await check(page, "form-operation");
 }
 
+/** Serves the API with 60 more operations, each with a long response schema. */
+async function largeReference(page) {
+  const file = await page.evaluate(`fetch(document.location.pathname.replace("/apis/", "/downloads/") + "/openapi.json").then((response) => response.json())`);
+  const properties = Object.fromEntries(Array.from({ length: 60 }, (_, index) => [`field${index}`, { type: "string" }]));
+  const responses = { 200: { content: { "application/json": { schema: { properties } } } } };
+  for (let index = 0; index < 60; index++) file.paths[`/shelf${index}`] = { get: { summary: `Read shelf ${index}`, responses } };
+  await page.route("**/openapi.json", (route) => route.fulfill({ json: file }), { times: 1 });
+  await page.reload();
+  await page.getByRole("searchbox").fill("shelf");
+  await click(page, "link", "GET Read shelf 59");
+  await page.getByText("field59", { exact: true }).scrollIntoViewIfNeeded();
+  for (const pinned of [page.getByRole("searchbox"), page.getByRole("heading", { name: "Example response" })]) assert.ok((await pinned.boundingBox()).y >= 0);
+  await page.getByRole("searchbox").clear();
+  await click(page, "link", "APIs");
+  await page.locator(".card a").first().click();
+}
+
 run(async (page) => {
   for (const step of [home, guides, reference]) await step(page);
+  if (settings.everyView) await largeReference(page);
   await page.setViewportSize({ width: 390, height: 844 });
   await click(page, "button", "Operations");
   await check(page, "phone-drawer");

@@ -71,6 +71,11 @@ function Navigation({ api, file, operations, current, group }: { api: CatalogApi
     return words.every((word) => text.includes(word));
   });
   const groups = groupsOf(found, file);
+  const isExpanded = search.trim() !== "" || found.length <= EXPANDED_MAX || groups.length === 1;
+  function changeSearch(input: HTMLInputElement) {
+    setSearch(input.value);
+    input.closest("nav")?.scrollTo(0, 0);
+  }
   useEffect(() => {
     const link = document.querySelector<HTMLElement>(".sidebar [aria-current]");
     const list = link?.closest("nav");
@@ -78,13 +83,15 @@ function Navigation({ api, file, operations, current, group }: { api: CatalogApi
   }, [current]);
   return (
     <Sidebar label="Operations">
-      <Link to={apiPath(api)} class="overview" current={!group}>
-        {api.title}
-      </Link>
-      <input type="search" aria-label="Search operations" placeholder="Search operations" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+      <div class="pinned">
+        <Link to={apiPath(api)} class="overview" current={!group}>
+          {api.title}
+        </Link>
+        <input type="search" aria-label="Search operations" placeholder="Search operations" value={search} onInput={(event) => changeSearch(event.currentTarget)} />
+      </div>
       {search && found.length === 0 && <p class="muted">No operation matches.</p>}
       {groups.map(({ name, title, members }) => (
-        <Disclosure key={name} label={title} open={found.length <= EXPANDED_MAX || groups.length === 1 || name === group}>
+        <Disclosure key={name} label={title} open={isExpanded || name === group}>
           {() =>
             members.map((operation) => (
               <Link key={operation.key} to={operationUrl(api, operation)} current={operation === current}>

@@ -94,6 +94,7 @@ function ResponseView({ file, status, response, open }: { file: OpenApi; status:
             {summary !== description.replaceAll("`", "") && <Prose text={description} />}
             {headers.length > 0 && <h3>Headers</h3>}
             <Members file={file} direction="response" members={headers} />
+            {headers.length > 0 && response.content && <h3>Body</h3>}
             <BodyView file={file} message={response} direction="response" />
           </div>
         )}
