@@ -53,17 +53,13 @@ impl Registration {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut ticks = interval(REGISTER_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let registering = async {
-            loop {
-                ticks.tick().await;
-                let asked = Instant::now();
-                if let Some(registered) = self.register(&self.address).await {
-                    self.hear(registered, asked);
-                }
+        // A call in flight runs to its end. If it were cancelled, the leader could process it after the deregistration.
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            let asked = Instant::now();
+            if let Some(registered) = self.register(&self.address).await {
+                self.hear(registered, asked);
             }
-        };
-        // Cancelling a call is safe, because the deregistration supersedes it.
-        stop.run_until_cancelled(registering).await;
+        }
         self.register("").await;
     }
 

@@ -46,17 +46,48 @@ struct Listing {
     nodes: BTreeMap<String, (String, Instant)>,
     /// A node that the leader treats as unreachable.
     lost: Option<&'static str>,
+    /// How long the leader takes to process a registration. Deregistrations are immediate.
+    delay: Duration,
+    /// The number of registrations that have arrived, but have not taken effect.
+    pending: usize,
 }
 
 #[tonic::async_trait]
 impl Directory for Leader {
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterReply>, Status> {
+        let (leader, delay) = (self.clone(), self.0.lock().unwrap().delay);
+        if delay.is_zero() || request.get_ref().address.is_empty() {
+            return Ok(leader.update_listing(request));
+        }
+        leader.0.lock().unwrap().pending += 1;
+        // A request that has arrived takes effect even if its client cancels the call.
+        let processing = tokio::spawn(async move {
+            sleep(delay).await;
+            let response = leader.update_listing(request);
+            leader.0.lock().unwrap().pending -= 1;
+            response
+        });
+        Ok(processing.await.unwrap())
+    }
+}
+
+impl Leader {
+    async fn wait_until(&self, condition: impl Fn(&Listing) -> bool) {
+        let polling = async {
+            while !condition(&self.0.lock().unwrap()) {
+                sleep(Duration::from_millis(5)).await;
+            }
+        };
+        timeout(PATIENCE, polling).await.expect("the leader reaches the expected state");
+    }
+
+    fn update_listing(&self, request: Request<RegisterRequest>) -> Response<RegisterReply> {
         let node_id = request.metadata().get("x-sluice-node").unwrap().to_str().unwrap().to_owned();
         let mut listing = self.0.lock().unwrap();
         let address = request.into_inner().address;
         if address.is_empty() || listing.lost == Some(&node_id) {
             listing.nodes.remove(&node_id);
-            return Ok(Response::new(RegisterReply::default()));
+            return Response::new(RegisterReply::default());
         }
         let (_, since) = listing.nodes.entry(node_id.clone()).or_insert((address, Instant::now()));
         let listed_ms = Some(since.elapsed().as_millis().try_into().unwrap());
@@ -65,9 +96,9 @@ impl Directory for Leader {
             .map(|(id, (address, _))| DataNode { node_id: id.clone(), address: address.clone(), ..DataNode::default() })
             .collect();
         let digest = nodes.iter().flat_map(|node| node.node_id.bytes()).fold(7, |sum, byte| sum * 31 + u64::from(byte));
-        Ok(Response::new(RegisterReply {
+        Response::new(RegisterReply {
             registered: Some(Registered { digest, nodes, listed_ms, ..Registered::default() }),
-        }))
+        })
     }
 }
 
@@ -275,6 +306,17 @@ async fn without_its_owner_a_key_is_kept_where_it_is_asked() {
         }
     }
     know(&nodes, 2).await;
+}
+
+#[tokio::test]
+async fn a_registration_in_flight_does_not_undo_the_deregistration() {
+    let leader = Leader::default();
+    leader.0.lock().unwrap().delay = Duration::from_millis(200);
+    let Node { peers, .. } = start_under(leader.clone(), &["a"]).await.remove(0);
+    leader.wait_until(|listing| listing.pending == 1).await;
+    peers.stop().await;
+    leader.wait_until(|listing| listing.pending == 0).await;
+    assert_eq!(leader.0.lock().unwrap().nodes.len(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
