@@ -7,10 +7,10 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`team`] | checks planned rows against the ownership of objects, and moves and shares objects |
 //! | [`files`] | plans and exports configuration files |
 //! | [`planner`] | plans puts, patches, deletions and deployments, with one module per kind |
 //! | [`contents`], [`protocol`], [`function_code`] | whole APIs, the rules of each API type, and function code |
+//! | [`team`] | checks planned rows against the ownership of objects, and moves and shares objects |
 //! | [`cache`] | results that are reused between plans |
 //! | [`command`], [`secrets`] | builds Raft commands; the interface to the cluster's keys |
 //! | [`document`] | reads, patches and identifies stored documents |

@@ -1,5 +1,7 @@
 //! Typed access to stored documents: resource kinds, reads, schemas, patches and IDs.
 
+pub(crate) mod canary;
+pub(crate) mod change;
 pub mod code;
 pub mod code_check;
 pub mod ids;

@@ -9,7 +9,7 @@ use sluice_proto::{
     raft::{RowRef, Table},
 };
 
-use super::{Planner, stage::canary_as_stage};
+use super::{Planner, canary_as_stage};
 use crate::{
     StateView,
     document::{read, resource_kind::row},

@@ -11,10 +11,10 @@ use sluice_proto::{
 use super::{
     OperationPlan, OperationResult, PENDING, Planner,
     api::route_levels::check_server_names,
-    checked, missing, planned, put_row,
+    canary_as_stage, checked, missing, planned, put_row,
     row::encoded,
     seconds,
-    stage::{auto_deploy_enabled, canary_as_stage, no_canary, stage_row, stage_stamped},
+    stage::{auto_deploy_enabled, no_canary, stage_row, stage_stamped},
 };
 use crate::{
     StateView,

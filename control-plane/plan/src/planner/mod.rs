@@ -51,6 +51,11 @@ use crate::{
     secrets::Secrets,
 };
 
+pub(crate) use crate::document::change::PENDING;
+pub use crate::document::{
+    canary::canary_as_stage,
+    change::{checked, put_row, removal},
+};
 pub use account::implicit_foreign_accounts;
 pub(crate) use auto_deploy::AutoDeployed;
 pub use auto_deploy::changed_apis;
@@ -59,16 +64,12 @@ pub(crate) use deploy::deploy_planned;
 pub use dry_run::DryRun;
 pub(crate) use edge::{WafTarget, removed_protection};
 pub use iam::ACCESS_KEY;
-pub use row::{put_row, removal};
 pub(crate) use served::Served;
-pub use stage::canary_as_stage;
 pub(crate) use stage::{no_canary, stage_row, stage_stamped, unserved_settings};
 pub use stage_review::{StageReview, StageReviewCache};
 pub(crate) use usage::is_developer_key;
 pub use usage::{Developer, joined, key_row, printable, shared_stage, without_secrets};
 
-/// Placeholder version for rows written by earlier operations of the same change, whose real version is not known yet.
-pub(crate) const PENDING: u64 = u64::MAX;
 /// Maximum number of operations in one change.
 const OPERATIONS_MAX: usize = 1_000;
 
@@ -368,14 +369,6 @@ impl<'a> Planner<'a> {
 fn planned<N: ResourceKind>(document: N, rows: Vec<RowChange>) -> OperationPlan {
     let result = OperationResult { name: ref_of(&document), document: Some(document.into_document()) };
     OperationPlan { rows, result, warnings: Vec::new() }
-}
-
-/// Checks a document's fields; returns the warnings.
-pub fn checked<N: ResourceKind>(document: &N) -> Result<Vec<Diagnostic>, AdminError> {
-    let found = sluice_model::check::document(&document.clone().into_document());
-    let has_errors = found.has_errors();
-    let messages = found.into_messages();
-    if has_errors { Err(AdminError::faults(messages)) } else { Ok(messages) }
 }
 
 fn target(target: Option<&Ref>) -> Result<(Kind, Vec<String>), AdminError> {

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use sluice_model::{catalog::describe, level, limits};
-use sluice_proto::raft::{DeleteRow, PutRow, RowChange, RowRef, Table, row_change};
+use sluice_proto::raft::{PutRow, Table};
 
 use super::PENDING;
 use crate::{
@@ -48,16 +48,6 @@ pub(super) fn row_of_document<N: ResourceKind>(view: &StateView, document: &N) -
 pub(super) fn encoded<N: ResourceKind>(view: &StateView, document: &N) -> Result<Bytes, AdminError> {
     require_level(describe(N::TABLE).display_name, document.level_needed().max(document.level()), view)?;
     Ok(bytes_of(document).into())
-}
-
-/// Returns a change that writes `row`.
-pub fn put_row(row: PutRow) -> RowChange {
-    RowChange { kind: Some(row_change::Kind::Put(row)) }
-}
-
-/// Returns a change that deletes `row`.
-pub fn removal(row: RowRef, expected_version: Option<u64>) -> RowChange {
-    RowChange { kind: Some(row_change::Kind::Delete(DeleteRow { row: Some(row), expected_version })) }
 }
 
 /// Returns the version that a row must have at commit: `found`, or 0 for a missing row. Fails if `expected` differs. Returns `None` if an

@@ -8,8 +8,8 @@ use sluice_proto::{
 };
 
 use super::{
-    OperationPlan, PENDING, Planner, Served, checked, edge::protection_refs, level_fits, missing, newly_closed,
-    planned, put_row, removed_protection, row::row_of_document, seconds,
+    OperationPlan, PENDING, Planner, Served, canary_as_stage, checked, edge::protection_refs, level_fits, missing,
+    newly_closed, planned, put_row, removed_protection, row::row_of_document, seconds,
 };
 use crate::{
     StateView,
@@ -151,15 +151,6 @@ pub(crate) fn unserved_settings(
         Some(Diagnostic { at, ..served.missing(&place, &stage.stage_name, "setting has no effect")? })
     });
     unserved.collect()
-}
-
-/// Returns the canary as a standalone stage, with the canary's deployment and variable overrides applied.
-pub fn canary_as_stage(stage: &Stage) -> Option<Stage> {
-    let canary = stage.canary_settings.as_ref()?;
-    let mut variables = stage.variables.clone();
-    variables.extend(canary.stage_variable_overrides.clone());
-    let deployment_id = canary.deployment_id.clone();
-    Some(Stage { deployment_id, variables, canary_settings: None, ..stage.clone() })
 }
 
 /// Refuses a new deployment for all requests of a stage that has a canary. AWS, "Set up an API Gateway canary release deployment":

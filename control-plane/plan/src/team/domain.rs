@@ -10,9 +10,9 @@ use sluice_proto::{
 use super::rows::{ObjectId, denied, is_deletion, target};
 use crate::{
     StateView,
+    document::change::checked,
     document::read,
     error::{AdminError, Reason},
-    planner::checked,
 };
 
 /// Checks that a team may serve `name`, or obtain a certificate for it. A new domain takes requests from the wildcard that covers it.

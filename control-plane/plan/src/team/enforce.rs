@@ -20,9 +20,9 @@ use super::{
 use crate::{
     StateView,
     command::uploads::{Uploads, upload_commands},
+    document::change::{PENDING, removal},
     document::read,
     error::{AdminError, Reason, describe_row},
-    planner::{PENDING, removal},
     secrets::Secrets,
 };
 

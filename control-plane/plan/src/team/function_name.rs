@@ -5,7 +5,7 @@ use sluice_proto::{model::Stage, raft::Table};
 
 use super::{reservation, rows::ObjectId};
 use crate::{
-    StateView, cache::compiler::uncached_entries, document::read, error::AdminError, planner::canary_as_stage,
+    StateView, cache::compiler::uncached_entries, document::canary::canary_as_stage, document::read, error::AdminError,
 };
 
 /// Checks that the team of `view`, if it has one, may create a function with this name.

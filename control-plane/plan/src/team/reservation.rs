@@ -13,9 +13,9 @@ use super::{
 };
 use crate::{
     StateView,
+    document::change::{put_row, removal},
     document::resource_kind::row,
     error::AdminError,
-    planner::{put_row, removal},
 };
 
 /// More than the 15 months for which metrics are stored.

@@ -16,9 +16,9 @@ use sluice_proto::{
 
 use crate::{
     StateView,
+    document::change::put_row,
     document::resource_kind::row,
     error::{AdminError, Reason},
-    planner::put_row,
 };
 
 /// Returns the change that gives a new object to `team`. It belongs in the command that creates the object.

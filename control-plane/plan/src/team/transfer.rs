@@ -20,9 +20,9 @@ use super::{
 };
 use crate::{
     StateView,
+    document::change::removal,
     document::read,
     error::{AdminError, Reason, fault},
-    planner::removal,
 };
 
 /// Pairs of an object and an object that it uses.
