@@ -14,6 +14,16 @@ def free_address():
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
+def reserved_address():
+    """Returns a free address that the kernel assigns to no other socket for a minute.
+
+    The port is left in TIME_WAIT, so only a listener that sets SO_REUSEADDR, as the daemons do, can bind it.
+    """
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
+        listener.accept()[0].close()
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
 class Node:
     """A daemon with its own data directory and ports."""
 
@@ -21,7 +31,7 @@ class Node:
         self.stack, self.directory = stack, directory
         self.environment = {}
         listeners = ["admin", "peer", "http"] if role == "control" else ["http", "peer", "operations"]
-        self.addresses = {name: free_address() for name in listeners} | (addresses or {})
+        self.addresses = {name: reserved_address() for name in listeners} | (addresses or {})
         self.urls = {name: f"http://{address}" for name, address in self.addresses.items()}
         self.command = [pathlib.Path(SLUICE).with_name(f"sluice-{role}"), "--data-dir", directory, *flags]
         self.command += [f"--listen-{name}={address}" for name, address in self.addresses.items()]
