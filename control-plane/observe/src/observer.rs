@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use crate::{
     lines::{LogPurger, LogRetention},
     rows::FAMILIES,
-    store::{Eviction, Store, StoreError},
+    store::{Eviction, MEMORY_BYTES, Store, StoreError},
 };
 
 /// The subdirectory that holds the database.
@@ -68,6 +68,7 @@ pub struct Observer {
 
 pub(crate) struct Inner {
     pub(crate) settings: ObserverSettings,
+    memory_bytes: usize,
     /// The metrics and log database. Unset until it has been opened.
     store: OnceLock<Store>,
     /// The Raft handle, which supplies the cluster's time and the log group settings. If unset, the local clock is used.
@@ -99,12 +100,21 @@ impl std::fmt::Debug for Observer {
 }
 
 impl Observer {
+    /// The default memory for the store's cache and write buffers, in bytes.
+    pub const DEFAULT_MEMORY_BYTES: usize = MEMORY_BYTES;
+
     /// Creates an observer. [`Observer::run`] opens its store.
     pub fn new(settings: ObserverSettings, metrics: &Metrics) -> Self {
+        Self::with_memory(settings, MEMORY_BYTES, metrics)
+    }
+
+    /// Creates an observer whose store uses `memory_bytes` for its cache and write buffers.
+    pub fn with_memory(settings: ObserverSettings, memory_bytes: usize, metrics: &Metrics) -> Self {
         let refused = |kind| metrics.counter(&metric::TELEMETRY_REFUSED, &[kind]);
         let refused = RejectionCounters { disk: refused("disk"), store: refused("store"), time: refused("time") };
         let inner = Inner {
             settings,
+            memory_bytes,
             store: OnceLock::new(),
             cluster: OnceLock::new(),
             purger: Mutex::default(),
@@ -284,7 +294,7 @@ impl Inner {
         let tended = match self.store.get() {
             Some(store) => self.prune(store),
             // A corrupt store is deleted, so it uses a subdirectory: the configured directory may hold other files.
-            None => Store::open(&folder.join(STORE), &FAMILIES, *bytes_max).map(|store| {
+            None => Store::open(&folder.join(STORE), &FAMILIES, *bytes_max, self.memory_bytes).map(|store| {
                 self.store.get_or_init(|| store);
             }),
         };

@@ -20,10 +20,8 @@ use rocksdb::{
 pub(crate) use self::eviction::Eviction;
 use crate::total;
 
-/// The size of the block cache.
-const CACHE_BYTES: usize = 16 << 20;
-/// The total size of all memtables. A small store uses less, because its measured size excludes memtables.
-const MEMTABLE_BYTES: usize = 32 << 20;
+/// The default size of the block cache and all memtables together.
+pub(crate) const MEMORY_BYTES: usize = 48 << 20;
 /// The maximum size of the write-ahead log.
 const WAL_BYTES: u64 = 64 << 20;
 /// The memtables and the write-ahead log may each use at most one eighth of the store's size limit.
@@ -91,10 +89,15 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the directory cannot be used.
-    pub(crate) fn open(folder: &Path, families: &'static [Family], bytes_max: u64) -> Result<Self, StoreError> {
+    pub(crate) fn open(
+        folder: &Path,
+        families: &'static [Family],
+        bytes_max: u64,
+        memory_bytes: usize,
+    ) -> Result<Self, StoreError> {
         let failure = |problem: String| StoreError { path: folder.to_owned(), problem };
         // Families that use the same options share one block cache.
-        let options = options(bytes_max);
+        let options = options(bytes_max, memory_bytes);
         let open = || {
             let described = families.iter().map(|family| ColumnFamilyDescriptor::new(family.name, options.clone()));
             Database::open_cf_descriptors(&options, folder, described)
@@ -268,7 +271,10 @@ fn partitions(family: Family, span: &Range<u64>) -> Range<u64> {
     span.start / family.partition_ms..span.end.div_ceil(family.partition_ms)
 }
 
-fn options(bytes_max: u64) -> Options {
+fn options(bytes_max: u64, memory_bytes: usize) -> Options {
+    let cache_bytes = memory_bytes / 3;
+    let memtable_bytes = memory_bytes - cache_bytes;
+    // A small store has smaller memtables, because its measured size excludes them.
     let unseen = bytes_max / BUFFER_DIVISOR;
     let mut options = Options::default();
     options.create_if_missing(true);
@@ -276,8 +282,8 @@ fn options(bytes_max: u64) -> Options {
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_merge_operator_associative("total", total::merge);
     options.set_max_successive_merges(MERGE_OPERANDS_MAX);
-    options.set_write_buffer_size(16 << 20);
-    options.set_db_write_buffer_size(usize::try_from(unseen).map_or(MEMTABLE_BYTES, |bytes| bytes.min(MEMTABLE_BYTES)));
+    options.set_write_buffer_size(memtable_bytes / 2);
+    options.set_db_write_buffer_size(usize::try_from(unseen).map_or(memtable_bytes, |bytes| bytes.min(memtable_bytes)));
     options.set_target_file_size_base(16 << 20);
     options.set_max_open_files(OPEN_FILES_MAX);
     options.set_max_bytes_for_level_base(64 << 20);
@@ -288,7 +294,7 @@ fn options(bytes_max: u64) -> Options {
     options.set_max_log_file_size(8 << 20);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     let mut blocks = BlockBasedOptions::default();
-    blocks.set_block_cache(&Cache::new_lru_cache(CACHE_BYTES));
+    blocks.set_block_cache(&Cache::new_lru_cache(cache_bytes));
     blocks.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&blocks);
     options
@@ -302,7 +308,7 @@ mod tests {
     const LINES: Family = Family { name: "lines", partition_ms: 60_000, retention_ms: 3_600_000, share: 50 };
 
     fn open(folder: &Path, bytes_max: u64) -> Store {
-        Store::open(folder, &[SECONDS, LINES], bytes_max).unwrap()
+        Store::open(folder, &[SECONDS, LINES], bytes_max, MEMORY_BYTES).unwrap()
     }
 
     fn times(store: &Store, api_id: &str, span: Range<u64>, direction: Direction) -> Vec<u64> {

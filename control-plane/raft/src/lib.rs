@@ -30,6 +30,7 @@ mod history;
 mod log;
 mod machine;
 mod marker;
+mod memory;
 mod meters;
 mod network;
 mod raft;

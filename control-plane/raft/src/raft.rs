@@ -42,6 +42,7 @@ use crate::{
     log::{FlushThread, LogStore},
     machine::StateMachine,
     marker::MemberMarker,
+    memory::MemoryBudget,
     meters::{LogMeters, Meters},
     network::{Clients, Lane, MESSAGE_BYTES, Network, PeerRecords, free_bytes},
     service::RaftService,
@@ -94,12 +95,28 @@ impl std::fmt::Debug for Raft {
 }
 
 impl Raft {
+    /// The default memory for the caches and write buffers of the log and the state, in bytes.
+    pub const DEFAULT_MEMORY_BYTES: usize = MemoryBudget::DEFAULT.0;
+
     /// Opens or creates the log and state in the data directory, and starts Raft on its own threads.
     ///
     /// # Errors
     /// `WrongNode`, `WrongCluster` or `OtherMember` if the directory belongs to another node; `WrongFormat` if its format is unsupported;
     /// `LostLog` if the log is missing; `Storage` on I/O errors; `Settings` if the timeouts are inconsistent.
     pub async fn open(settings: RaftSettings, dialer: Dialer, metrics: &Metrics) -> Result<Self, RaftNodeError> {
+        Self::open_with_memory(settings, Self::DEFAULT_MEMORY_BYTES, dialer, metrics).await
+    }
+
+    /// Starts Raft like [`Raft::open`], with `memory_bytes` for the caches and write buffers of the log and the state.
+    ///
+    /// # Errors
+    /// The same as [`Raft::open`].
+    pub async fn open_with_memory(
+        settings: RaftSettings,
+        memory_bytes: usize,
+        dialer: Dialer,
+        metrics: &Metrics,
+    ) -> Result<Self, RaftNodeError> {
         let config = Arc::new(settings.config()?);
         let runtime = RaftRuntime::start().map_err(|error| RaftNodeError::Settings { problem: error.to_string() })?;
         let handle = runtime.handle();
@@ -111,7 +128,8 @@ impl Raft {
         let meters = Meters::register(metrics);
         let (core, log, states, flush) = {
             let (settings, clients) = (settings.clone(), Clients(network.clone()));
-            let started = handle.spawn(start(settings, config, clients, meters.log.clone()));
+            let started =
+                handle.spawn(start(settings, MemoryBudget(memory_bytes), config, clients, meters.log.clone()));
             started.await.map_err(|error| RaftNodeError::Stopped { problem: error.to_string() })??
         };
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
@@ -300,6 +318,7 @@ type Started = (Core, LogStore, Arc<StateManager>, FlushThread);
 /// Opens the databases and starts openraft. Must run on Raft's runtime, where openraft spawns its tasks.
 async fn start(
     settings: RaftSettings,
+    memory: MemoryBudget,
     config: Arc<Config>,
     clients: Clients,
     meters: LogMeters,
@@ -308,10 +327,10 @@ async fn start(
     let opening = tokio::task::spawn_blocking(move || {
         // Release the ballast first if the disk is full, or the databases cannot be opened.
         Ballast::new(&settings.data_dir, settings.disk_reserve_bytes).adjust(free_bytes(&settings.data_dir));
-        let directories = Directories::open(&settings.data_dir, settings.fail_points.clone())?;
+        let directories = Directories::open(&settings.data_dir, memory, settings.fail_points.clone())?;
         let mark = MemberMarker::new(&settings.data_dir, settings.raft_id, &settings.cluster_id);
         let RaftSettings { snapshot_log_bytes, history_log_bytes, fail_points, .. } = settings;
-        let (log, flush) = LogStore::open(&directories.log(), mark, snapshot_log_bytes, meters, fail_points)?;
+        let (log, flush) = LogStore::open(&directories.log(), mark, snapshot_log_bytes, memory, meters, fail_points)?;
         let states = Arc::new(StateManager::open(directories, log.growth(), log.kept(), history_log_bytes)?);
         // A follower can apply a committed entry before syncing it, so a crash can leave the state ahead of the log. openraft then purges
         // the log through the applied index, which leaves a permanent gap. Lagging peers need a checkpoint from after that gap.

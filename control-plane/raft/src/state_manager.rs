@@ -208,9 +208,9 @@ fn current(
     log: &RetainedLog,
 ) -> Result<Arc<StateStore>, RaftNodeError> {
     let opened = match directories.current_state() {
-        Ok(Some(folder)) => StateStore::open(folder),
+        Ok(Some(folder)) => StateStore::open(folder, directories.memory()),
         Ok(None) => {
-            let store = Arc::new(StateStore::open(directories.new_state())?);
+            let store = Arc::new(StateStore::open(directories.new_state(), directories.memory())?);
             directories.switch_to(store.path()).map_err(|error| directories.failure(&error))?;
             return Ok(store);
         }

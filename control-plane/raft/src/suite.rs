@@ -13,6 +13,7 @@ use crate::{
     log::{FlushThread, LogStore},
     machine::StateMachine,
     marker::MemberMarker,
+    memory::MemoryBudget,
     meters::LogMeters,
     state_manager::StateManager,
     store::directories::Directories,
@@ -27,10 +28,12 @@ type Guard = (FlushThread, tempfile::TempDir);
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for OnDisk {
     async fn build(&self) -> Result<(Guard, LogStore, StateMachine), StorageError<TypeConfig>> {
         let home = tempfile::tempdir().unwrap();
-        let directories = Directories::open(home.path(), FailPoints::default()).unwrap();
+        let directories = Directories::open(home.path(), MemoryBudget::DEFAULT, FailPoints::default()).unwrap();
         let meters = LogMeters::register(&Metrics::new());
         let mark = MemberMarker::new(home.path(), 1, "cluster");
-        let (log, flush) = LogStore::open(&directories.log(), mark, u64::MAX, meters, FailPoints::default()).unwrap();
+        let (log, flush) =
+            LogStore::open(&directories.log(), mark, u64::MAX, MemoryBudget::DEFAULT, meters, FailPoints::default())
+                .unwrap();
         let states = Arc::new(StateManager::open(directories, log.growth(), log.kept(), 64 << 20).unwrap());
         let machine = StateMachine::new(states).unwrap();
         Ok(((flush, home), log, machine))

@@ -23,7 +23,7 @@ use sluice_telemetry::Metrics;
 use tracing::{info, warn};
 
 use crate::{
-    ControlNode, Settings, StartFailure,
+    ControlNode, Options, Settings, StartFailure,
     alarms::JudgedAlarms,
     certificates::{self, ByLeader, renew_if_expired},
     data_dir::DataDir,
@@ -39,13 +39,13 @@ const RAISE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Assembles and starts a node whose cluster membership is established.
 pub(crate) async fn assemble(
-    settings: Settings,
+    options: Options,
     data: DataDir,
     ports: Ports,
     announced: Announced,
     membership: Membership,
-    level: u32,
 ) -> Result<ControlNode, StartFailure> {
+    let (level, settings) = (options.reported_level(), &options.settings);
     let Membership { identity, keys, founding } = membership;
     if settings.development && !identity.is_plaintext() {
         return Err(StartFailure::Development);
@@ -55,14 +55,14 @@ pub(crate) async fn assemble(
 
     let listeners = Listeners::new(ports, &identity, plaintext)?;
     let dialer = Dialer::of_node(&identity, plaintext)?.refusing(revoked.clone());
-    let raft = Raft::open(raft_settings(&settings, &data, &identity, &announced)?, dialer, &metrics).await?;
+    let raft = open_raft(&options, raft_settings(settings, &data, &identity, &announced)?, dialer, &metrics).await?;
     let renewal = Renewal::of(&identity, &data.identity_folder());
     if let Some(renewal) = &renewal {
         renew_if_expired(renewal, &identity, &raft, &keys, &announced, settings.certificate_lifetime)?;
     }
     let fleet = Fleet::start(raft.clone());
     let (of_data_nodes, sessions) = data_node_servers(&raft, &fleet, keys.clone(), &metrics);
-    let observer = Observer::new(observer_settings(&settings, &data, &identity), &metrics).with_cluster(raft.clone());
+    let observer = observer(&options, &data, &identity, &metrics).with_cluster(raft.clone());
     let certificate_lifetime = settings.certificate_lifetime;
     let keepers = ClusterQuerier::new(observer.clone(), raft.clone());
     let watch = Watch::new(raft.clone(), keepers.for_alarms(), identity.node_id.clone(), keys.clone(), &metrics);
@@ -87,7 +87,7 @@ pub(crate) async fn assemble(
     wiring.manage_acme(acme);
     wiring.run_stacks(entry_point.clone());
     wiring.keep_audit(&services);
-    let management = Management::new(&settings, &identity.cluster_id, &services, &entry_point, &metrics)?;
+    let management = Management::new(settings, &identity.cluster_id, &services, &entry_point, &metrics)?;
     wiring.serve_http(listeners.http, report.clone(), management);
     wiring.watch_raft();
     wiring.watch_removal(&identity.node_id, data.root());
@@ -223,15 +223,26 @@ fn this_node(identity: &Identity, announced: &Announced, level: u32) -> Node {
     }
 }
 
-fn observer_settings(settings: &Settings, data: &DataDir, identity: &Identity) -> ObserverSettings {
-    ObserverSettings {
+fn observer(options: &Options, data: &DataDir, identity: &Identity, metrics: &Metrics) -> Observer {
+    let settings = &options.settings;
+    let settings = ObserverSettings {
         folder: settings.telemetry_dir.clone().unwrap_or_else(|| data.telemetry_folder()),
         bytes_max: settings.telemetry_bytes,
         // Telemetry must leave enough disk space for Raft.
         free_bytes_min: settings.disk_reserve.saturating_mul(2),
         cluster_id: identity.cluster_id.clone(),
         node_id: identity.node_id.clone(),
-    }
+    };
+    Observer::with_memory(settings, options.scale_memory(Observer::DEFAULT_MEMORY_BYTES), metrics)
+}
+
+async fn open_raft(
+    options: &Options,
+    settings: RaftSettings,
+    dialer: Dialer,
+    metrics: &Metrics,
+) -> Result<Raft, RaftNodeError> {
+    Raft::open_with_memory(settings, options.scale_memory(Raft::DEFAULT_MEMORY_BYTES), dialer, metrics).await
 }
 
 fn raft_settings(

@@ -36,7 +36,12 @@ fn run(options: Options) -> anyhow::Result<()> {
     let settings = &options.settings;
     sluice_telemetry::init_tracing(settings.log_format.into(), &settings.log).map_err(StartFailure::from)?;
     // Settings hold only the paths of secrets, so there is nothing to redact.
-    info!(?settings, max_feature_level = options.max_feature_level, "starting");
+    info!(
+        ?settings,
+        max_feature_level = options.max_feature_level,
+        storage_memory = options.storage_memory,
+        "starting"
+    );
     raise_descriptors();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("the runtime")?;
     runtime.block_on(serve(options))

@@ -77,15 +77,15 @@ impl ControlNode {
     #[inline(never)]
     fn boxed_start(options: Options) -> BoxFuture<'static, Result<Self, StartFailure>> {
         Box::pin(async move {
-            let (level, settings) = (options.reported_level(), options.settings);
+            let settings = &options.settings;
             let data = DataDir::new(&settings.data_dir);
-            let ports = Ports::take(&settings).await?;
+            let ports = Ports::take(settings).await?;
             let addresses = ports.addresses();
-            let announced = Announced::of(&settings, &addresses.peer.to_string(), &addresses.admin.to_string())?;
-            check(&settings, &data, &ports)?;
-            let membership = membership::establish(&settings, &data, &announced).await?;
+            let announced = Announced::of(settings, &addresses.peer.to_string(), &addresses.admin.to_string())?;
+            check(settings, &data, &ports)?;
+            let membership = membership::establish(settings, &data, &announced).await?;
             let span = info_span!("control", node_id = %membership.identity.node_id);
-            assemble(settings, data, ports, announced, membership, level).instrument(span).await
+            assemble(options, data, ports, announced, membership).instrument(span).await
         })
     }
 

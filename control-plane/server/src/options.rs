@@ -2,10 +2,18 @@
 //!
 //! Callers can construct [`Settings`] field by field, so a new field would break them. Add new settings to [`Options`].
 
+use std::ops::RangeInclusive;
+
 use clap::Parser;
 use sluice_model::LEVEL;
+use sluice_observe::Observer;
+use sluice_raft::Raft;
+use sluice_settings::bytes_within;
 
 use crate::Settings;
+
+const STORAGE_MEMORY: RangeInclusive<u64> = 8 << 20..=8 << 30;
+const DEFAULT_STORAGE_MEMORY: u64 = (Raft::DEFAULT_MEMORY_BYTES + Observer::DEFAULT_MEMORY_BYTES) as u64;
 
 /// Run a Sluice control node. Control nodes store and replicate the cluster's configuration.
 ///
@@ -24,6 +32,11 @@ pub struct Options {
     /// previous one. It cannot lower the level. Default: none; the level rises when the last node is upgraded. Example: 2.
     #[arg(long, env = "SLUICE_MAX_FEATURE_LEVEL", value_name = "LEVEL", value_parser = clap::value_parser!(u32).range(1..))]
     pub max_feature_level: Option<u32>,
+
+    /// Approximate memory for the caches and write buffers of this node's databases: the configuration, the Raft log,
+    /// and request metrics and logs; from 8MiB to 8GiB. A smaller value causes more disk reads and writes.
+    #[arg(long, env = "SLUICE_STORAGE_MEMORY", value_name = "BYTES", default_value = "304MiB", value_parser = bytes_within(STORAGE_MEMORY))]
+    pub storage_memory: u64,
 }
 
 impl Options {
@@ -31,10 +44,32 @@ impl Options {
     pub(crate) fn reported_level(&self) -> u32 {
         self.max_feature_level.map_or(LEVEL, |max| max.min(LEVEL))
     }
+
+    /// Scales the default memory of one component in proportion to `--storage-memory`.
+    pub(crate) fn scale_memory(&self, default_bytes: usize) -> usize {
+        let bytes = self.storage_memory.saturating_mul(default_bytes as u64) / DEFAULT_STORAGE_MEMORY;
+        usize::try_from(bytes).unwrap_or(usize::MAX)
+    }
 }
 
 impl From<Settings> for Options {
     fn from(settings: Settings) -> Self {
-        Self { settings, max_feature_level: None }
+        Self { settings, max_feature_level: None, storage_memory: DEFAULT_STORAGE_MEMORY }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn storage_memory_scales_each_component() {
+        let shares = |options: Options| {
+            [Raft::DEFAULT_MEMORY_BYTES, Observer::DEFAULT_MEMORY_BYTES].map(|bytes| options.scale_memory(bytes))
+        };
+        assert_eq!(shares(sluice_settings::defaults()), [256 << 20, 48 << 20]);
+        assert_eq!(shares(Settings::default().into()), [256 << 20, 48 << 20]);
+        assert_eq!(shares(Options::parse_from(["", "--storage-memory", "19MiB"])), [16 << 20, 3 << 20]);
+        assert!(Options::try_parse_from(["", "--storage-memory", "7MiB"]).is_err());
     }
 }

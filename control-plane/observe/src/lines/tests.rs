@@ -22,7 +22,10 @@ const SPOOLS: usize = 2;
 
 /// The stores that all test cases share. Each case uses its own API ID.
 static STORES: LazyLock<[Store; 3]> = LazyLock::new(|| {
-    [(); 3].map(|()| Store::open(&tempfile::tempdir().unwrap().keep(), &[ACCESS, EXECUTION], 1 << 30).unwrap())
+    [(); 3].map(|()| {
+        Store::open(&tempfile::tempdir().unwrap().keep(), &[ACCESS, EXECUTION], 1 << 30, crate::store::MEMORY_BYTES)
+            .unwrap()
+    })
 });
 
 /// One action in a randomized scenario.
@@ -127,7 +130,7 @@ fn lines_that_were_lost_are_told_once_where_they_stood() {
 #[test]
 fn crash_markers_match_every_api_but_no_request_id() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(folder.path(), &[ACCESS, EXECUTION], 1 << 30).unwrap();
+    let store = Store::open(folder.path(), &[ACCESS, EXECUTION], 1 << 30, crate::store::MEMORY_BYTES).unwrap();
     let line = |time_ms| {
         let heads = vec![LineHead { time_ms, bytes: 4, request_low: 7, ..LineHead::default() }];
         Lines { api_id: "pets".into(), stage: "prod".into(), heads, text: "line".into(), ..Lines::default() }
@@ -273,7 +276,7 @@ fn a_request_is_found_among_all_apis_by_calls_that_read_a_part_each() {
     const APIS: [&str; 3] = ["cats", "dogs", "pets"];
     const LINE: [u8; 1_000] = [b'x'; 1_000];
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::open(folder.path(), &[ACCESS, EXECUTION], 1 << 30).unwrap();
+    let store = Store::open(folder.path(), &[ACCESS, EXECUTION], 1 << 30, crate::store::MEMORY_BYTES).unwrap();
     let id = u128::from(NOON_MS) << 80 | 7 << 76 | 2 << 62;
     let mut batch = store.batch();
     for log in [Log::Access, Log::Execution] {

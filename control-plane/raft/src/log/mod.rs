@@ -20,7 +20,9 @@ use std::{
 };
 
 use prost::Message;
-use rocksdb::{DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteOptions};
+use rocksdb::{
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteOptions,
+};
 use sluice_proto::raft::LogIdentity;
 use tokio::sync::Notify;
 
@@ -30,14 +32,13 @@ use crate::{
     FailPoints, RaftNodeError, damage,
     durable::Durable,
     marker::MemberMarker,
+    memory::MemoryBudget,
     meters::LogMeters,
     types::{Entry, LogId, Vote},
 };
 
 /// Version of the key layout in `keys`.
 const FORMAT: u32 = 2; // Builds before 0.1.0 wrote format 1, whose commands had different effects.
-/// The memory budget for recent entries, from which up-to-date followers are served.
-const TAIL_BYTES: usize = 32 << 20;
 
 /// The on-disk Raft log. Clones share the same database.
 #[derive(Clone)]
@@ -113,12 +114,13 @@ impl LogStore {
         directory: &Path,
         mark: MemberMarker,
         growth_bytes_max: u64,
+        memory: MemoryBudget,
         meters: LogMeters,
         fail_points: FailPoints,
     ) -> Result<(Self, FlushThread), RaftNodeError> {
         let storage = |problem: String| RaftNodeError::Storage { path: directory.to_owned(), problem };
         std::fs::create_dir_all(directory).map_err(|error| storage(error.to_string()))?;
-        let db = DB::open(&options(), directory).map_err(|error| damage::failure_of(directory, &error))?;
+        let db = DB::open(&options(memory), directory).map_err(|error| damage::failure_of(directory, &error))?;
         damage::read_whole(&db, directory)?;
         let watermark = Watermark::open(directory, db.latest_sequence_number())?;
         check_identity(&db, directory, mark.raft_id(), mark.cluster_id())?;
@@ -134,7 +136,7 @@ impl LogStore {
             (false, true) => Some(mark),
         };
         let growth = Arc::new(Growth { limit: growth_bytes_max, ..Growth::default() });
-        let (tail, position) = (Mutex::new(Tail::new(TAIL_BYTES)), Mutex::new(position));
+        let (tail, position) = (Mutex::new(Tail::new(memory.log_tail())), Mutex::new(position));
         let shared =
             Arc::new(Shared { db, watermark, tail, position, growth, retained_from: AtomicU64::new(u64::MAX) });
         let (flush, thread) = FlushQueue::start(shared.clone(), unmarked, meters, fail_points)
@@ -174,17 +176,20 @@ impl Shared {
     }
 }
 
-fn options() -> Options {
+fn options(memory: MemoryBudget) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_compression_type(DBCompressionType::Lz4);
-    options.set_write_buffer_size(32 << 20);
+    options.set_write_buffer_size(memory.write_buffer());
     options.set_max_total_wal_size(128 << 20);
     options.set_keep_log_file_num(3);
     options.set_max_log_file_size(8 << 20);
     options.increase_parallelism(2);
     // A crash can leave an incomplete, unacknowledged last batch. Any earlier corruption must prevent startup.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
+    let mut blocks = BlockBasedOptions::default();
+    blocks.set_block_cache(&Cache::new_lru_cache(memory.log_cache()));
+    options.set_block_based_table_factory(&blocks);
     options
 }
 

@@ -27,7 +27,14 @@ fn open_with(home: &TempDir, metrics: &Metrics) -> (LogStore, FlushThread) {
 
 fn try_open(home: &TempDir, metrics: &Metrics) -> Result<(LogStore, FlushThread), RaftNodeError> {
     let mark = MemberMarker::new(home.path(), 1, "cluster");
-    LogStore::open(&home.path().join("log"), mark, 1_000, LogMeters::register(metrics), FailPoints::default())
+    LogStore::open(
+        &home.path().join("log"),
+        mark,
+        1_000,
+        MemoryBudget::DEFAULT,
+        LogMeters::register(metrics),
+        FailPoints::default(),
+    )
 }
 
 async fn indexes(log: &LogStore) -> Vec<u64> {

@@ -18,9 +18,13 @@ use crate::{
     durable::snapshot_name,
     error::stop_process,
     fail_points::Point,
+    memory::MemoryBudget,
     rewind::{HistoryPoint, moment_of},
     types::SnapshotMeta,
 };
+
+/// The memory budget of an open checkpoint. Its blocks are read once, so a large cache would not help.
+const READ_MEMORY: MemoryBudget = MemoryBudget(4 << 20);
 
 /// A complete RocksDB checkpoint of the replicated state, synced to disk. It serves as a Raft snapshot.
 pub(crate) struct StateCheckpoint {
@@ -96,12 +100,12 @@ impl StateCheckpoint {
 
     /// Opens the checkpoint as a read-only database.
     pub(crate) fn open(&self) -> io::Result<DB> {
-        DB::open_for_read_only(&options(), self.path(), false).map_err(io::Error::other)
+        DB::open_for_read_only(&options(READ_MEMORY), self.path(), false).map_err(io::Error::other)
     }
 }
 
 fn applied_at(path: &Path) -> io::Result<AppliedPosition> {
-    let db = DB::open_for_read_only(&options(), path, false).map_err(io::Error::other)?;
+    let db = DB::open_for_read_only(&options(READ_MEMORY), path, false).map_err(io::Error::other)?;
     read_applied(&db).map_err(io::Error::other)
 }
 

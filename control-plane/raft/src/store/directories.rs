@@ -15,7 +15,7 @@ use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use crate::{FailPoints, RaftNodeError, fail_points::Point};
+use crate::{FailPoints, RaftNodeError, fail_points::Point, memory::MemoryBudget};
 
 const CURRENT: &str = "CURRENT";
 const STATE_PREFIX: &str = "state-";
@@ -56,19 +56,20 @@ impl Drop for Directory {
     }
 }
 
-/// The directories of one node's Raft data.
+/// The directories of one node's Raft data, and the memory budget of the databases in them.
 #[derive(Debug)]
 pub(crate) struct Directories {
     root: PathBuf,
     next_state: AtomicU64,
+    memory: MemoryBudget,
     fail_points: FailPoints,
 }
 
 impl Directories {
     /// Creates any missing directories under `data_dir`.
-    pub(crate) fn open(data_dir: &Path, fail_points: FailPoints) -> Result<Self, RaftNodeError> {
+    pub(crate) fn open(data_dir: &Path, memory: MemoryBudget, fail_points: FailPoints) -> Result<Self, RaftNodeError> {
         let root = data_dir.join("raft");
-        let directories = Self { root, next_state: AtomicU64::new(1), fail_points };
+        let directories = Self { root, next_state: AtomicU64::new(1), memory, fail_points };
         directories.make().map_err(|error| directories.failure(&error))?;
         Ok(directories)
     }
@@ -91,6 +92,10 @@ impl Directories {
 
     pub(crate) fn failure(&self, problem: &dyn std::fmt::Display) -> RaftNodeError {
         RaftNodeError::Storage { path: self.root.clone(), problem: problem.to_string() }
+    }
+
+    pub(crate) fn memory(&self) -> MemoryBudget {
+        self.memory
     }
 
     /// Returns the path of `raft/`.
@@ -194,14 +199,14 @@ mod tests {
     #[test]
     fn a_switch_names_the_new_state_and_strays_go() {
         let home = tempfile::tempdir().unwrap();
-        let directories = Directories::open(home.path(), FailPoints::default()).unwrap();
+        let directories = Directories::open(home.path(), MemoryBudget::DEFAULT, FailPoints::default()).unwrap();
         assert!(directories.current_state().unwrap().is_none());
         let (first, second) = (directories.new_state(), directories.new_state());
         for state in [&first, &second] {
             fs::create_dir(state.path()).unwrap();
             directories.switch_to(state.path()).unwrap();
         }
-        let directories = Directories::open(home.path(), FailPoints::default()).unwrap();
+        let directories = Directories::open(home.path(), MemoryBudget::DEFAULT, FailPoints::default()).unwrap();
         let current = directories.current_state().unwrap().unwrap();
         assert_eq!(current.path(), second.path());
         assert_ne!(directories.new_state().path(), second.path());
@@ -212,7 +217,7 @@ mod tests {
     #[test]
     fn a_name_that_is_no_state_is_refused() {
         let home = tempfile::tempdir().unwrap();
-        let directories = Directories::open(home.path(), FailPoints::default()).unwrap();
+        let directories = Directories::open(home.path(), MemoryBudget::DEFAULT, FailPoints::default()).unwrap();
         for text in ["../log\n", "state-7\n", "\n"] {
             fs::write(home.path().join("raft/state/CURRENT"), text).unwrap();
             assert!(directories.current_state().is_err(), "{text}");

@@ -92,7 +92,7 @@ impl ImageWriter {
         let directory = directories.new_state();
         // Delete the directory on drop, unless the state is installed.
         directory.retire();
-        Ok(Self { store: StateStore::open(directory)?, checksum: RowChecksum::default() })
+        Ok(Self { store: StateStore::open(directory, directories.memory())?, checksum: RowChecksum::default() })
     }
 
     /// Adds rows. Nothing is synced yet.

@@ -21,6 +21,7 @@ use crate::{
     RaftNodeError, damage,
     durable::Durable,
     error::{stop_process, stop_raft},
+    memory::MemoryBudget,
     types::{LogId, StoredMembership},
 };
 
@@ -28,8 +29,6 @@ use crate::{
 const OWN: u8 = 0xff;
 const APPLIED: &[u8] = b"\xffapplied";
 const MEMBERSHIP: &[u8] = b"\xffmembership";
-/// The size of RocksDB's block cache.
-const CACHE_BYTES: usize = 64 << 20;
 
 /// The last applied log ID and membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,11 +49,11 @@ impl StateStore {
     ///
     /// # Errors
     /// `Damaged` if a file is corrupt; `Storage` on I/O errors.
-    pub(crate) fn open(directory: Directory) -> Result<Self, RaftNodeError> {
+    pub(crate) fn open(directory: Directory, memory: MemoryBudget) -> Result<Self, RaftNodeError> {
         let path = directory.path();
         let failure = |error: io::Error| RaftNodeError::Storage { path: path.to_owned(), problem: error.to_string() };
         std::fs::create_dir_all(path).map_err(failure)?;
-        let db = DB::open(&options(), path).map_err(|error| damage::failure_of(path, &error))?;
+        let db = DB::open(&options(memory), path).map_err(|error| damage::failure_of(path, &error))?;
         damage::read_whole(&db, path)?;
         Ok(Self { db, directory })
     }
@@ -153,13 +152,13 @@ fn read_applied(db: &DB) -> Result<AppliedPosition, String> {
     Ok(AppliedPosition { log_id, membership: membership.unwrap_or_default() })
 }
 
-fn options() -> Options {
+fn options(memory: MemoryBudget) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_compression_type(DBCompressionType::Lz4);
     // Data in the first levels is soon rewritten or deleted, so it is not worth compressing.
     options.set_min_level_to_compress(2);
-    options.set_write_buffer_size(32 << 20);
+    options.set_write_buffer_size(memory.write_buffer());
     options.set_max_total_wal_size(128 << 20);
     options.set_keep_log_file_num(3);
     options.set_max_log_file_size(8 << 20);
@@ -169,7 +168,7 @@ fn options() -> Options {
     options.set_memtable_prefix_bloom_ratio(0.05);
     options.set_memtable_whole_key_filtering(true);
     let mut blocks = BlockBasedOptions::default();
-    blocks.set_block_cache(&Cache::new_lru_cache(CACHE_BYTES));
+    blocks.set_block_cache(&Cache::new_lru_cache(memory.state_cache()));
     blocks.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&blocks);
     options
