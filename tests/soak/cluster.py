@@ -87,9 +87,10 @@ def running(nodes):
 class Cluster:
     """The first node of each role is never killed."""
 
-    def __init__(self, stack, directory, data_nodes):
+    def __init__(self, stack, directory, data_nodes, storage_memory):
         self.stack, self.directory = stack, directory
         self.ca_file = directory / "control-0/identity/ca.pem"
+        self._memory_flags = [] if storage_memory == "default" else [f"--storage-memory={storage_memory}"]
         self._addresses = free_addresses()
         self.control, self.data = [], []
         for _ in range(3):
@@ -117,8 +118,8 @@ class Cluster:
 
     def _add_control_node(self):
         # Frequent snapshots make nodes restart from a snapshot and a log, as in a cluster that has run for long.
-        # The smallest telemetry store has 8 MiB of write buffers instead of 32, which therefore fill during the warm-up.
-        flags = ("--raft-snapshot-interval=1m", "--telemetry-bytes=64MiB")
+        # The smallest telemetry store has the smallest write buffers, which therefore fill during the warm-up.
+        flags = ("--raft-snapshot-interval=1m", "--telemetry-bytes=64MiB", *self._memory_flags)
         node = self._create_node(f"control-{len(self.control)}", "control", ("admin", "peer", "http"), *flags)
         node.start(*(self._join_flags(node) if self.control else ["--bootstrap"]))
 
@@ -147,7 +148,7 @@ class Cluster:
         command += ["--token-file", self.directory / "control-0/operator.token", *arguments]
         done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=120, check=False)
         if done.returncode != 0:
-            raise ConnectionError(f"`sluice {' '.join(arguments)}` exited with status {done.returncode}: {done.stderr}")
+            raise ConnectionError(f"`sluice {' '.join(map(str, arguments))}` exited with status {done.returncode}: {done.stderr}")
         return done.stdout
 
     def leader(self):

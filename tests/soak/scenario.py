@@ -13,7 +13,10 @@ from pathlib import Path
 
 from apis import Apis
 from cluster import Cluster, running
+from functions import FunctionWriter
 from report import CheckError, Report
+from rollouts import Rollouts
+from stacks import Operation, Stacks
 from traffic import (
     WEBSOCKET_PERIOD,
     HttpClient,
@@ -28,7 +31,9 @@ from writes import KeyWriter, RestDeploymentWriter, V2DeploymentWriter
 KILLED_ROLES = ("leader", "follower", "data node", "data node")
 # Writers do not pause for this long before a kill, so that it interrupts writes.
 BURST_SECONDS = 0.3
-KEY_PERIOD, DEPLOYMENT_PERIOD, SAMPLE_PERIOD = 2, 6, 3
+# Stack operations run for a random part of this many seconds before a kill, so that it interrupts different resources.
+MAX_STACK_HEAD_START = 0.1
+KEY_PERIOD, DEPLOYMENT_PERIOD, FUNCTION_PERIOD, ROLLOUT_PERIOD, SAMPLE_PERIOD = 2, 6, 20, 5, 3
 # Longer than the time after which the connections of a retired CA are closed.
 ROTATION_PERIOD = 22
 # A run in which one of these counters is zero has not tested what it claims.
@@ -42,6 +47,11 @@ REQUIRED_COUNTS = (
     "acknowledged writes",
     "audits of control nodes",
     "access log lines verified",
+    "functions released",
+    "functions deleted",
+    "rollouts: PROMOTED",
+    "rollouts: ROLLED_BACK",
+    *(f"stacks: {operation.value} under a new leader" for operation in Operation),
 )
 
 
@@ -52,7 +62,10 @@ class Soak:
         self.kill_is_near, self.stopping = threading.Event(), threading.Event()
         self.logged_requests = []
         self.samples = collections.defaultdict(list)
-        self.writers = [KeyWriter(self), RestDeploymentWriter(self), V2DeploymentWriter(self, "http"), V2DeploymentWriter(self, "websocket")]
+        deployers = [RestDeploymentWriter(self), V2DeploymentWriter(self, "http"), V2DeploymentWriter(self, "websocket")]
+        # Each writer with its period.
+        self.writers = {KeyWriter(self): KEY_PERIOD, FunctionWriter(self): FUNCTION_PERIOD} | dict.fromkeys(deployers, DEPLOYMENT_PERIOD)
+        self.rollouts, self.stacks = Rollouts(self), Stacks(self)
         self.start = None
 
     def random_for(self, name):
@@ -83,13 +96,13 @@ class Soak:
 
     def run(self):
         self.start = time.monotonic()
-        threads = [self.repeat(self.sample, SAMPLE_PERIOD)]
+        threads = [self.repeat(self.sample, SAMPLE_PERIOD), self.repeat(self.rollouts.step, ROLLOUT_PERIOD)]
         for node in self.cluster.data:
             for variant in (False, True):
                 threads.append(self.repeat(HttpClient(self, node, tls=variant).step, 2 / self.options.rate))
                 threads.append(self.repeat(WebSocketClient(self, node, churns=variant).step, WEBSOCKET_PERIOD))
-        for writer in self.writers:
-            threads.append(self.repeat(writer.step, KEY_PERIOD if isinstance(writer, KeyWriter) else DEPLOYMENT_PERIOD, self.kill_is_near))
+        for writer, period in self.writers.items():
+            threads.append(self.repeat(writer.step, period, self.kill_is_near))
         if self.options.rotate:
             threads.append(self.repeat(self.rotate, ROTATION_PERIOD))
         try:
@@ -128,12 +141,16 @@ class Soak:
             victim = self.choose_victim(role, choices)
             self.kill_is_near.set()
             time.sleep(choices.uniform(BURST_SECONDS, 2 * BURST_SECONDS))
+            self.stacks.start()
+            time.sleep(choices.uniform(0, MAX_STACK_HEAD_START))
             victim.kill()
+            leader_killed_at = time.time() if role == "leader" else None
             self.kill_is_near.clear()
             self.report.kill(victim.name, role)
             time.sleep(choices.uniform(0.05, 0.4) * interval)
             victim.start().wait_until_ready()
             self.report.event(f"{victim.name} is ready", is_printed=False)
+            self.stacks.finish(leader_killed_at)
 
     def choose_victim(self, role, choices):
         if role == "data node":
@@ -181,7 +198,7 @@ def run(options):
     print(f"Seed {options.seed}, {options.seconds:g} s, files in {directory}", flush=True)
     with contextlib.ExitStack() as stack:
         report = Report(stack.enter_context((directory / "soak.log").open("w")))
-        Soak(options, Cluster(stack, directory, options.data_nodes), report).run()
+        Soak(options, Cluster(stack, directory, options.data_nodes, options.storage_memory), report).run()
         for log in sorted(directory.glob("*-*.log")):
             for line in log.read_text().splitlines():
                 if "panicked" in line:

@@ -19,6 +19,8 @@ def parse_arguments():
     parser.add_argument("--kill-interval", type=float, default=30, help="seconds between kills (default: %(default)s)")
     parser.add_argument("--data-nodes", type=int, default=3, help="number of data nodes (default: %(default)s)")
     parser.add_argument("--rate", type=float, default=20, help="HTTP requests per second on each data node (default: %(default)s)")
+    memory_help = "the control nodes' setting, or `default` to omit it; small caches fill during the warm-up (default: %(default)s)"
+    parser.add_argument("--storage-memory", default="8MiB", metavar="BYTES", help=memory_help)
     parser.add_argument("--rotate", action="store_true", help="also rotate the credential key and the CA continuously")
     parser.add_argument("--keep", action="store_true", help="preserve the logs and data directories of a successful run too")
     options = parser.parse_args()

@@ -8,8 +8,6 @@ from typing import NamedTuple
 MIB = 1 << 20
 # A shorter run is still warming up in its middle third.
 WARM_RUN_SECONDS = 900
-# The telemetry store first compacts after about 20 minutes, and the allocator retains the buffers that this needs.
-FIRST_COMPACTION_MIB = 3
 
 
 class Sample(NamedTuple):
@@ -49,12 +47,11 @@ def growth_problems(middle, last, duration):
     """Compares the last third of a run with the middle third. The first third is the warm-up.
 
     A control node has bounded caches that take hours to fill at this load. Each byte of the Raft log enters three of them:
-    the log's tail (32 MiB), its write buffer (32 MiB) and the state's block cache (64 MiB). It takes two bytes in the
-    block cache, which retains the blocks of compacted files. The telemetry store's write buffers take twice the size of
-    their entries, until they are full.
+    the log's tail (32 MiB), its write buffer (32 MiB) and the state's block cache (64 MiB). The telemetry store's write
+    buffers take twice the size of their entries, until they are full.
     """
     growth = Sample(*(after - before for before, after in zip(middle, last)))
-    caches = 4 * max(0, growth.raft_log) + 2 * growth.telemetry_peak + (FIRST_COMPACTION_MIB if last.telemetry_peak else 0)
+    caches = 3 * max(0, growth.raft_log) + 2 * growth.telemetry_peak
     limits = {"memory": (2 if duration >= WARM_RUN_SECONDS else 8) + caches, "files": 16, "threads": 4}
     exceeded = [name for name, limit in limits.items() if getattr(growth, name) > limit]
     return [f"{name} grew by {getattr(growth, name):.1f}; the limit is {limits[name]:.1f}" for name in exceeded]

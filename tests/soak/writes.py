@@ -85,6 +85,8 @@ class Management:
 class Writer:
     """Creates objects of one kind, and deletes the oldest."""
 
+    id_field = "id"
+
     def __init__(self, soak, size, list_command):
         self.soak, self.size, self.list_command = soak, size, list_command
         # For each object's ID, oldest first: the control nodes on which an audit has found it.
@@ -102,8 +104,12 @@ class Writer:
         if time.monotonic() > self.last_audit + AUDIT_INTERVAL and not self.soak.kill_is_near.is_set():
             self.audit()
 
+    def is_audited(self, object_id: str) -> bool:
+        return True
+
     def _list(self, node, flags):
-        return {item["id"] for item in self.soak.cluster.cli(*self.list_command, "--all", *flags, node=node)["items"]}
+        items = self.soak.cluster.cli(*self.list_command, "--all", *flags, node=node)["items"]
+        return {item[self.id_field] for item in items if self.is_audited(item[self.id_field])}
 
     def audit(self):
         """Compares each running control node's own copy with the acknowledged writes."""
