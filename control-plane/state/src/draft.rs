@@ -4,11 +4,15 @@ use std::{
     cmp::Ordering,
     collections::{BTreeMap, BTreeSet, btree_map::Range},
     iter::Peekable,
+    sync::OnceLock,
 };
 
 use sluice_model::RowHasher;
 
-use crate::tables::{Rows, Tables};
+use crate::{
+    keys,
+    tables::{Rows, Tables},
+};
 
 /// Pending writes by key. `None` deletes the key.
 pub type Writes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
@@ -17,6 +21,8 @@ pub type Writes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 #[derive(Debug)]
 pub struct Draft<'a, T: Tables + ?Sized> {
     base: &'a T,
+    /// The cluster's row in `base`, cached because it is read for every API key.
+    base_cluster: OnceLock<Option<Vec<u8>>>,
     finished: Writes,
     running: Writes,
     /// The row hasher for the cluster's ID and generation, cached across a batch.
@@ -28,7 +34,14 @@ pub struct Draft<'a, T: Tables + ?Sized> {
 impl<'a, T: Tables + ?Sized> Draft<'a, T> {
     /// Creates an empty write buffer on top of `base`.
     pub fn new(base: &'a T) -> Self {
-        Self { base, finished: Writes::new(), running: Writes::new(), hasher: None, living: None }
+        Self {
+            base,
+            base_cluster: OnceLock::new(),
+            finished: Writes::new(),
+            running: Writes::new(),
+            hasher: None,
+            living: None,
+        }
     }
 
     /// Returns the writes of all completed commands.
@@ -81,6 +94,9 @@ impl<T: Tables + ?Sized> Tables for Draft<'_, T> {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         if let Some(written) = self.running.get(key).or_else(|| self.finished.get(key)) {
             return written.clone();
+        }
+        if key == keys::CLUSTER {
+            return self.base_cluster.get_or_init(|| self.base.get(key)).clone();
         }
         self.base.get(key)
     }

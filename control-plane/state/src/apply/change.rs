@@ -56,11 +56,23 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
     /// Creates or replaces a row in a table that needs no special handling. `implied` lists rows that it references in addition to those in
     /// `put`.
     pub(super) fn put_plain(&mut self, id: &RowId, put: &PutRow, implied: &[RowRef]) -> StepResult {
-        self.check_version(id, self.stored(id).as_ref(), put.expected_version.into())?;
+        self.replace_plain(id, self.stored(id), put, implied)
+    }
+
+    /// Like [`Self::put_plain`], for a caller that has already read the `current` row.
+    pub(super) fn replace_plain(
+        &mut self,
+        id: &RowId,
+        current: Option<StoredRow>,
+        put: &PutRow,
+        implied: &[RowRef],
+    ) -> StepResult {
+        self.check_version(id, current.as_ref(), put.expected_version.into())?;
         let refs: Vec<RowRef> = put.refs.iter().chain(implied).cloned().collect();
         let refs = self.resolve_refs(&refs)?;
-        self.write_row(
+        self.replace_row(
             id,
+            current,
             StoredRow {
                 document: put.document.clone(),
                 name: put.name.clone(),

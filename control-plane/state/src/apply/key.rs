@@ -10,7 +10,7 @@ use super::{
     rejection::{StepResult, invalid, reject_row},
     transaction::{Transaction, referenced},
 };
-use crate::{keys, keys::RowId, rows, tables::Tables};
+use crate::{keys::RowId, rows, tables::Tables};
 
 /// The length in bytes of the hash by which an API key's value is looked up.
 pub(super) const HASH_BYTES: usize = 16;
@@ -24,8 +24,9 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if let Some(fields) = &put.key_fields {
             self.expect_open_key(id, fields)?;
         }
-        let is_new = self.draft.get(&keys::row(id)).is_none();
-        self.put_plain(id, put, &[])?;
+        let current = self.stored(id);
+        let is_new = current.is_none();
+        self.replace_plain(id, current, put, &[])?;
         // A new key belongs to no plan, so skip the index scan.
         let plans = if is_new { Vec::new() } else { self.plans_of(id) };
         self.write_key_view(id, plans)
@@ -107,10 +108,11 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         let Some(stored) = self.stored(key) else { return Ok(()) };
         let document = view_document(key, stored, plan_ids);
         let id = view_of(key);
-        if self.stored(&id).is_some_and(|current| current.document == document) {
+        let current = self.stored(&id);
+        if current.as_ref().is_some_and(|current| current.document == document) {
             return Ok(());
         }
-        self.write_row(&id, StoredRow { document, ..StoredRow::default() })
+        self.replace_row(&id, current, StoredRow { document, ..StoredRow::default() })
     }
 }
 

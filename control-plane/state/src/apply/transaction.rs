@@ -99,8 +99,12 @@ impl<'d, 'b, T: Tables + ?Sized> Transaction<'d, 'b, T> {
     }
 
     /// Writes a row and updates its indexes. Not for tables that are keyed by content hash.
-    pub(super) fn write_row(&mut self, id: &RowId, mut row: StoredRow) -> StepResult {
-        let current = self.stored(id);
+    pub(super) fn write_row(&mut self, id: &RowId, row: StoredRow) -> StepResult {
+        self.replace_row(id, self.stored(id), row)
+    }
+
+    /// Like [`Self::write_row`], for a caller that has already read the `current` row. Reading a missing row searches the whole store.
+    pub(super) fn replace_row(&mut self, id: &RowId, current: Option<StoredRow>, mut row: StoredRow) -> StepResult {
         self.claim_unique(id, current.as_ref(), &row)?;
         if current.as_ref().map(|current| &current.name) != Some(&row.name) {
             if let Some(current) = current.as_ref().filter(|current| !current.name.is_empty()) {

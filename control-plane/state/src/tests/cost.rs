@@ -125,14 +125,16 @@ fn one_changed_method_among_a_thousand_touches_its_part_only() {
 }
 
 #[test]
-fn importing_keys_into_a_plan_scans_nothing() {
+fn importing_keys_into_a_plan_scans_nothing_and_reads_each_row_once() {
     let mut cluster = Cluster::founded();
     cluster.done(vec![plan("gold", &[])]);
     let ids: Vec<String> = (0..100).map(|n| format!("k{n}")).collect();
     let keys = ids.iter().zip(0..).map(|(id, n)| key(id, n, true));
     let members = ids.iter().map(|id| put(Table::PlanKey, &["gold", id], b"member"));
-    let [_, scans, ..] = cost(&cluster, &stamped(change(keys.chain(members).collect()), cluster.now_ms, None));
+    let [gets, scans, ..] = cost(&cluster, &stamped(change(keys.chain(members).collect()), cluster.now_ms, None));
     assert_eq!(scans, 0);
+    // The key, its hash, its view, the view's tombstone, the membership and the plan.
+    assert!(gets <= 6 * ids.len() + 10, "{gets} gets");
 }
 
 #[test]

@@ -17,7 +17,7 @@ use sluice_proto::{
     model::{ApiKey, Diagnostic, UsagePlan, UsagePlanKey},
     raft::{RowChange, Stamp},
 };
-use sluice_state::{Tables, View};
+use sluice_state::{Draft, Tables, View};
 
 use crate::{
     proposal::commit::Intent,
@@ -54,6 +54,8 @@ pub(super) fn plan<T: Tables>(
     rows: &[KeyRow],
     mode: Mode,
 ) -> Result<Intent<Outcome>, AdminError> {
+    // A draft caches the cluster's row, which the planner reads for every key.
+    let view = View(Draft::new(&view.0));
     let mut batch = Batch {
         planner: Planner::new(&view, tools, ids, stamp),
         stamp,
