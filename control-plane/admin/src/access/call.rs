@@ -19,6 +19,7 @@ use super::{
     origin::Origin,
     permission::{Action, Permission, Resource},
     principal::Principal,
+    shared_barrier::SharedBarrier,
     stack_step::StackStep,
 };
 
@@ -49,12 +50,23 @@ pub(crate) struct Call {
     origin: Option<Origin>,
     /// Set if a CloudFormation stack makes the call for the principal.
     pub(crate) stack_step: Option<Arc<StackStep>>,
+    /// Set if the call is one of several that serve a client request.
+    pub(crate) shared_barrier: Option<Arc<SharedBarrier>>,
 }
 
 impl Call {
     pub(crate) fn new(principal: Principal, action: Action, resource: Resource, deadline: Instant) -> Self {
         let (actor, permission) = (principal.actor().to_owned(), Permission { action, resource });
-        Self { principal, actor, permission, deadline, forwarded_id: None, origin: None, stack_step: None }
+        Self {
+            principal,
+            actor,
+            permission,
+            deadline,
+            forwarded_id: None,
+            origin: None,
+            stack_step: None,
+            shared_barrier: None,
+        }
     }
 
     /// Sets the origin of a call that does not pass the entry point, so that it is audited.
@@ -72,6 +84,7 @@ impl Call {
             forwarded_id: extensions.get::<ForwardedRequestId>().map(|id| id.0.clone()),
             origin: extensions.get::<Origin>().cloned(),
             stack_step: extensions.get().cloned(),
+            shared_barrier: extensions.get().cloned(),
             ..Self::new(Principal::from_extensions(extensions), action, resource, deadline)
         }
     }

@@ -17,4 +17,5 @@ pub(crate) mod permission;
 mod policies;
 pub(crate) mod principal;
 pub(crate) mod restrictions;
+pub(crate) mod shared_barrier;
 pub(crate) mod stack_step;

@@ -106,7 +106,7 @@ impl<R: Replica> Authentication<R> {
 
     fn authenticate_iam(&self, credential: &IamCredential, request: &mut Request<Body>) -> Result<(), Status> {
         let view = self.admin.replica.view();
-        let principal = IamPrincipal::look_up(&view, (*credential.0).clone());
+        let principal = IamPrincipal::look_up(&view, (*credential.caller).clone());
         let principal = principal.map_err(|error| unauthenticated(&error))?;
         admit(&view, Principal::Iam(Box::new(principal)), request)
     }

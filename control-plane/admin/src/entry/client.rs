@@ -19,10 +19,15 @@ use super::{
     signature::IamCredential,
     stack_caller::{StackCaller, StackCredential},
 };
-use crate::{access::principal::Principal, outside::OutsideClient};
+use crate::{
+    access::{principal::Principal, shared_barrier::SharedBarrier},
+    outside::OutsideClient,
+};
 
 /// The gRPC metadata keys passed on to the admin services. Other keys are dropped because they could spoof an identity.
 const ALLOWED_METADATA: [&str; 3] = ["content-type", "te", "grpc-timeout"];
+/// The methods that can share a read barrier. They change no configuration and do not wait for a change.
+const PLAIN_READS: [&str; 2] = ["/sluice.admin.v1.Config/Get", "/sluice.admin.v1.Config/List"];
 
 /// The credential that a client presented to a transport. The entry point verifies it on every call.
 #[derive(Debug, Clone)]
@@ -71,16 +76,35 @@ pub(super) struct InProcessCaller {
 pub struct AdminChannel {
     entry_point: EntryPoint,
     caller: Arc<InProcessCaller>,
+    barrier: Option<Arc<SharedBarrier>>,
 }
 
 impl AdminChannel {
     /// Returns a channel for the client at `address`, which the audit trail records.
     pub fn new(entry_point: EntryPoint, credential: ClientCredential, address: SocketAddr) -> Self {
-        Self { entry_point, caller: Arc::new(InProcessCaller { credential, address }) }
+        Self { entry_point, caller: Arc::new(InProcessCaller { credential, address }), barrier: None }
+    }
+
+    /// Returns a channel for a single client request, whose `Config.Get` and `Config.List` calls share one read barrier until the channel
+    /// is used for anything else. An IAM `credential` must be that request's own, because the barrier of its lookup is reused.
+    pub fn for_request(entry_point: EntryPoint, credential: ClientCredential, address: SocketAddr) -> Self {
+        let barrier = SharedBarrier::default();
+        if let ClientCredential::Iam(credential) = &credential {
+            barrier.record(credential.identified_at);
+        }
+        Self { barrier: Some(Arc::new(barrier)), ..Self::new(entry_point, credential, address) }
+    }
+
+    /// Makes later reads on this channel and its clones include the changes that were committed since the request arrived.
+    pub fn end_shared_barrier(&self) {
+        if let Some(barrier) = &self.barrier {
+            barrier.end();
+        }
     }
 
     /// Returns a client for outside services, with the rights of a client of the AWS management API. It denies operators' credentials.
     pub fn outside(&self) -> OutsideClient {
+        self.end_shared_barrier();
         let gate = &self.entry_point.outside;
         let mut call = gate.call(self.aws_principal(), self.caller.address);
         if let ClientCredential::Stack(credential) = &self.caller.credential {
@@ -91,13 +115,14 @@ impl AdminChannel {
 
     /// Returns the client of the AWS management API as the caller of a CloudFormation operation.
     pub fn stack_caller(&self) -> StackCaller {
+        self.end_shared_barrier();
         self.entry_point.stacks.caller(self.aws_principal(), self.caller.address)
     }
 
     fn aws_principal(&self) -> Principal {
         let (gate, anonymous) = (&self.entry_point.outside, || Principal::from(Peer::anonymous()));
         match &self.caller.credential {
-            ClientCredential::Iam(credential) => gate.principal(Some(&*credential.0)),
+            ClientCredential::Iam(credential) => gate.principal(Some(&*credential.caller)),
             ClientCredential::None => gate.principal(None),
             ClientCredential::Stack(credential) => {
                 let snapshot = self.entry_point.stacks.snapshot().ok();
@@ -136,6 +161,11 @@ impl Service<Request<Body>> for AdminChannel {
         parts.extensions = Extensions::new();
         parts.extensions.insert(ConnectionPeer::new(self.caller.address, Proof::NoCertificate));
         parts.extensions.insert(Arc::clone(&self.caller));
+        if !PLAIN_READS.contains(&parts.uri.path()) {
+            self.end_shared_barrier();
+        } else if let Some(barrier) = &self.barrier {
+            parts.extensions.insert(Arc::clone(barrier));
+        }
         self.entry_point.call(Request::from_parts(parts, body))
     }
 }

@@ -110,11 +110,16 @@ pub struct IamIdentity {
     principal: IamPrincipal,
     address: SocketAddr,
     verifier: Verifier,
+    identified_at: tokio::time::Instant,
 }
 
 /// A verified caller and the actions of its request. Only [`IamIdentity`] creates one.
 #[derive(Debug, Clone)]
-pub struct IamCredential(pub(super) Box<IamCaller>);
+pub struct IamCredential {
+    pub(super) caller: Box<IamCaller>,
+    /// When the read barrier for the access key's lookup completed.
+    pub(super) identified_at: tokio::time::Instant,
+}
 
 impl EntryPoint {
     /// Finds the access key that `request` names, in a state that includes every change committed before the call.
@@ -128,7 +133,8 @@ impl EntryPoint {
             Err(error) => Err(unauthenticated(&error)),
         };
         let (principal, secret) = found.inspect_err(|status| verifier.audit(None, address, status, None))?;
-        Ok(PendingSignature { request, received_at, secret, identity: IamIdentity { principal, address, verifier } })
+        let identity = IamIdentity { principal, address, verifier, identified_at: tokio::time::Instant::now() };
+        Ok(PendingSignature { request, received_at, secret, identity })
     }
 }
 
@@ -226,13 +232,13 @@ impl IamIdentity {
         let mut caller = IamCaller { actions, ..self.principal.caller.clone() };
         let authorized = self.verifier.keys.authorize(&mut caller);
         authorized.inspect_err(|status| self.verifier.audit(Some(&self.principal), self.address, status, None))?;
-        Ok(IamCredential(Box::new(caller)))
+        Ok(IamCredential { caller: Box::new(caller), identified_at: self.identified_at })
     }
 
     /// Returns a credential that can make no admin call, for an operation that needs no permission. Outside calls are authorized
     /// separately.
     pub fn without_rights(&self) -> IamCredential {
-        IamCredential(Box::new(self.principal.caller.clone()))
+        IamCredential { caller: Box::new(self.principal.caller.clone()), identified_at: self.identified_at }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests each transport against the entry point of a follower with an in-process leader.
 
 mod iam;
+mod shared_barrier;
 
 use std::{net::SocketAddr, time::Duration};
 

@@ -17,6 +17,11 @@ impl KeyedLocks {
         self.mutex(key).lock_owned().await
     }
 
+    /// Takes the lock of `key` if it is free.
+    pub fn try_lock(&self, key: &str) -> Option<OwnedMutexGuard<()>> {
+        self.mutex(key).try_lock_owned().ok()
+    }
+
     fn mutex(&self, key: &str) -> Arc<AsyncMutex<()>> {
         let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(mutex) = locks.get(key).and_then(Weak::upgrade) {
@@ -38,6 +43,7 @@ mod tests {
         let locks = KeyedLocks::default();
         let guards = (locks.lock("a").await, locks.lock("b").await);
         assert!(locks.mutex("a").try_lock().is_err());
+        assert!(locks.try_lock("a").is_none() && locks.try_lock("c").is_some());
         drop(guards);
         let _guard = locks.lock("c").await;
         assert_eq!(locks.0.lock().unwrap().len(), 1);

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Returns a view that includes everything committed before the call or, if `stale`, this node's current state.
-/// The view is restricted to the caller's team.
+/// The view is restricted to the caller's team. For a call with a shared barrier, the start of its client request counts.
 ///
 /// # Errors
 /// `Unavailable` if the read barrier times out. `Denied` if the caller has lost access since the call was accepted.
@@ -24,7 +24,14 @@ pub(crate) async fn fresh_view<R: Replica>(
     if stale {
         return Ok(replica.team_view(call.team()));
     }
-    barrier(replica, call.deadline).await?;
+    match &call.shared_barrier {
+        Some(shared) if shared.is_reusable() => {}
+        Some(shared) => {
+            barrier(replica, call.deadline).await?;
+            shared.record(tokio::time::Instant::now());
+        }
+        None => barrier(replica, call.deadline).await?,
+    }
     let view = replica.view();
     call.reauthorize(&view, replica.now_ms())?;
     Ok(View(view.0.rescope(call.team())))

@@ -18,6 +18,7 @@ use sluice_proto::{
     model::{self, Account},
 };
 use sluice_rpc::admin::config_client::ConfigClient;
+use tokio::sync::OwnedMutexGuard;
 use tonic::Code;
 
 pub(crate) use self::document::{Document, Versioned, delete, put, reference};
@@ -184,7 +185,7 @@ impl AdminClient {
         mut edit: impl FnMut(&mut D) -> Result<()> + Send,
     ) -> Result<ChangeReply> {
         let deadline = Instant::now() + UPDATE_TIMEOUT;
-        let _guard = DOCUMENT_LOCKS.lock(&format!("{}/{}", D::KIND.as_str_name(), ids.join("/"))).await;
+        let _guard = self.lock_document::<D>(&ids.join("/")).await;
         loop {
             let Versioned { mut document, version } = self.get_versioned(ids).await?;
             let options = Put {
@@ -200,6 +201,17 @@ impl AdminClient {
                 result => return result,
             }
         }
+    }
+
+    /// Waits for this node's other updates of a document.
+    async fn lock_document<D: Document>(&self, id: &str) -> OwnedMutexGuard<()> {
+        let key = format!("{}/{id}", D::KIND.as_str_name());
+        if let Some(guard) = DOCUMENT_LOCKS.try_lock(&key) {
+            return guard;
+        }
+        // The next read must include the update that holds the lock, or this one would conflict with it.
+        self.channel.end_shared_barrier();
+        DOCUMENT_LOCKS.lock(&key).await
     }
 
     async fn put_with<D: Document>(&self, document: D, options: Put) -> Result<ChangeReply> {

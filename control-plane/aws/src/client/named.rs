@@ -5,7 +5,7 @@ use std::time::Instant;
 use sluice_model::part::key_is_valid;
 use tonic::Code;
 
-use super::{AdminClient, DOCUMENT_LOCKS, Document, UPDATE_TIMEOUT, Versioned};
+use super::{AdminClient, Document, UPDATE_TIMEOUT, Versioned};
 use crate::error::Result;
 
 /// Stands for a slash, which a row key cannot contain.
@@ -43,7 +43,7 @@ impl AdminClient {
         mut build: impl FnMut(Option<D>) -> Result<D> + Send,
     ) -> Result<D> {
         let deadline = Instant::now() + UPDATE_TIMEOUT;
-        let _guard = DOCUMENT_LOCKS.lock(&format!("{}/{}", D::KIND.as_str_name(), stored_name(name))).await;
+        let _guard = self.lock_document::<D>(&stored_name(name)).await;
         loop {
             let current = self.find_named::<D>(name).await?;
             let version = current.as_ref().map_or(0, |current| current.version);

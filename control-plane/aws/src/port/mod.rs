@@ -219,7 +219,7 @@ impl ManagementApi {
             Some(identity) => authorize(service, operation, input, identity).await?,
             None => (ClientCredential::None, input),
         };
-        let admin = AdminClient::new(AdminChannel::new(self.entry_point.clone(), credential, address));
+        let admin = AdminClient::new(AdminChannel::for_request(self.entry_point.clone(), credential, address));
         reject_migration_loop(&admin, &exchange.head).await?;
         match services::run(service, operation, Call { admin, input, caller, region: exchange.target.region.clone() })
             .await

@@ -24,12 +24,12 @@ use crate::{
     testing::{NoSessions, as_admin, patch},
 };
 
-const KEY_ID: &str = "AKIAIOSFODNN7EXAMPLE";
-const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
+pub(super) const KEY_ID: &str = "AKIAIOSFODNN7EXAMPLE";
+pub(super) const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
 const ANN: &str = "AKIAIOSFODNN7EXAMPLE (arn:aws:iam::000000000000:user/ann)";
 
 /// Returns a follower whose cluster has the user `ann` with a policy of `statements`, and a key that is granted `role`.
-async fn node_with_user(statements: &str, role: Option<&str>) -> Node {
+pub(super) async fn node_with_user(statements: &str, role: Option<&str>) -> Node {
     let node = Node::follower();
     let user = IamUser { user_name: "ann".into(), attached_policies: vec!["p".into()], ..IamUser::default() };
     let (access_key_id, secret_access_key) = (KEY_ID.to_owned(), Some(SECRET.to_owned()));
@@ -46,7 +46,7 @@ fn grant(role: &str) -> PutGrantRequest {
 }
 
 /// Signs a request without a body, such as `POST /restapis`.
-fn sign(request: &str, key_id: &str, secret: &str, service: &str) -> SignedRequest {
+pub(super) fn sign(request: &str, key_id: &str, secret: &str, service: &str) -> SignedRequest {
     let (method, path) = request.split_once(' ').unwrap();
     let now =
         time::UtcDateTime::from_unix_timestamp((crate::node::clock::now_ms(0) / 1_000).try_into().unwrap()).unwrap();
@@ -78,7 +78,7 @@ fn sign(request: &str, key_id: &str, secret: &str, service: &str) -> SignedReque
 }
 
 /// Authenticates a request and authorizes its action.
-async fn credential(node: &Node, request: SignedRequest) -> Result<IamCredential, Status> {
+pub(super) async fn credential(node: &Node, request: SignedRequest) -> Result<IamCredential, Status> {
     let action = format!("apigateway:{}", request.method);
     let resource = format!("arn:aws:apigateway:us-east-1::{}", request.uri.path());
     let identity = node.entry_point.identify(request).await?.verify(BodyHash::default())?;
@@ -205,7 +205,7 @@ async fn the_leader_authorizes_a_forwarded_iam_principal_again() {
     let node = node_with_user(ALLOW_ALL, Some("deployer")).await;
     let credential = credential(&node, sign("POST /restapis", KEY_ID, SECRET, "apigateway")).await.unwrap();
     let leader = node.leader;
-    let principal = IamPrincipal::look_up(&leader.replica.view(), *credential.0).unwrap();
+    let principal = IamPrincipal::look_up(&leader.replica.view(), *credential.caller).unwrap();
     let identified = forwarded::request_for(&Principal::Iam(Box::new(principal)));
     let keys = leader.secrets.keys().clone();
     let calls = PeerCalls::over(routes(&leader), leader.replica.clone(), Arc::new(NoSessions), keys);
