@@ -3,6 +3,9 @@
 //! The log is contiguous from every retained checkpoint onward. Its size is limited, counting only the bytes appended since the process
 //! started. The number of checkpoints is also limited, because each pins obsolete database files. Installing a snapshot resets the history,
 //! because it leaves a gap in the log.
+//!
+//! Compactions eventually turn each checkpoint into a full copy of the state. A large checkpoint is therefore *omitted* if the log since
+//! the previous starting point is smaller. That log remains for as long as the checkpoint would have, so the history gets no shorter.
 
 use std::{
     io,
@@ -13,6 +16,8 @@ use crate::{log::RetainedLog, store::checkpoint::StateCheckpoint};
 
 /// The maximum number of checkpoints to retain besides the newest.
 const OLDER_MAX: usize = 4;
+/// Checkpoints up to this size are never omitted, because they shorten a replay at little cost.
+const SMALL_CHECKPOINT_BYTES: u64 = 64 << 20;
 
 /// The checkpoints and log entries from which a node can rebuild earlier states.
 pub(crate) struct History {
@@ -26,8 +31,8 @@ pub(crate) struct History {
 struct Checkpoints {
     /// Whether the log is retained from its first entry, so that a replay can start from the empty state.
     from_start: bool,
-    /// The size of the log before the first checkpoint.
-    start_bytes: u64,
+    /// The log before the first retained checkpoint.
+    start: LogSpan,
     /// The retained checkpoints other than the newest, oldest first.
     older: Vec<OlderCheckpoint>,
 }
@@ -35,14 +40,42 @@ struct Checkpoints {
 /// A superseded checkpoint that is retained for point-in-time restore.
 struct OlderCheckpoint {
     checkpoint: Arc<StateCheckpoint>,
-    /// The size of the log between this checkpoint and the next, or 0 if it was written before the last restart.
+    log: LogSpan,
+}
+
+/// The log between two starting points of a replay. Entries from before the last restart are not counted.
+#[derive(Clone, Copy, Default)]
+struct LogSpan {
     bytes: u64,
+    /// The part of `bytes` that precedes the span's last omitted checkpoint, and substitutes for it.
+    substitute_bytes: u64,
 }
 
 impl Checkpoints {
+    /// Returns the size of the log that counts towards the limit.
     fn bytes(&self) -> u64 {
-        let start = if self.from_start { self.start_bytes } else { 0 };
-        start + self.older.iter().map(|each| each.bytes).sum::<u64>()
+        let mut spans = self.from_start.then_some(self.start).into_iter().chain(self.older.iter().map(|each| each.log));
+        let oldest = spans.next().unwrap_or_default();
+        oldest.bytes - oldest.substitute_bytes + spans.map(|span| span.bytes).sum::<u64>()
+    }
+
+    /// Retains or omits a superseded checkpoint, which `bytes` of log follow.
+    fn push(&mut self, checkpoint: Arc<StateCheckpoint>, bytes: u64) {
+        let start = self.from_start.then_some(&mut self.start);
+        match self.older.last_mut().map(|last| &mut last.log).or(start) {
+            Some(span) if checkpoint.file_bytes() > span.bytes.max(SMALL_CHECKPOINT_BYTES) => {
+                *span = LogSpan { bytes: span.bytes + bytes, substitute_bytes: span.bytes };
+                checkpoint.retire();
+            }
+            _ => self.older.push(OlderCheckpoint { checkpoint, log: LogSpan { bytes, substitute_bytes: 0 } }),
+        }
+    }
+
+    fn trim(&mut self, bytes_max: u64) {
+        while self.bytes() > bytes_max && self.drop_oldest() {}
+        while self.older.len() > OLDER_MAX {
+            self.drop_least_missed();
+        }
     }
 
     /// Drops the oldest replay starting point. Returns `false` if only the newest checkpoint remains.
@@ -62,7 +95,11 @@ impl Checkpoints {
         let gap = |index: &usize| next_of(&self.older[*index].checkpoint) - next_of(&self.older[*index - 1].checkpoint);
         if let Some(index) = (1..self.older.len()).min_by_key(gap) {
             let gone = self.older.remove(index);
-            self.older[index - 1].bytes += gone.bytes;
+            let span = &mut self.older[index - 1].log;
+            if gone.log.substitute_bytes > 0 {
+                span.substitute_bytes = span.bytes + gone.log.substitute_bytes;
+            }
+            span.bytes += gone.log.bytes;
             gone.checkpoint.retire();
         }
     }
@@ -87,8 +124,10 @@ impl History {
         let (kept, gone): (Vec<_>, Vec<_>) = older.into_iter().partition(|each| bytes_max > 0 && is_kept(each));
         gone.iter().for_each(|checkpoint| checkpoint.retire());
         let from_start = bytes_max > 0 && first.unwrap_or(0) == 0;
-        let older = kept.into_iter().map(|checkpoint| OlderCheckpoint { checkpoint, bytes: 0 }).collect();
-        let history = Self { log, bytes_max, past: Mutex::new(Checkpoints { from_start, start_bytes: 0, older }) };
+        let older =
+            kept.into_iter().map(|checkpoint| OlderCheckpoint { checkpoint, log: LogSpan::default() }).collect();
+        let history =
+            Self { log, bytes_max, past: Mutex::new(Checkpoints { from_start, start: LogSpan::default(), older }) };
         history.keep_log(&history.past(), newest);
         Ok(history)
     }
@@ -100,14 +139,14 @@ impl History {
             return;
         }
         let mut past = self.past();
-        past.older.push(OlderCheckpoint { checkpoint: before, bytes });
+        past.push(before, bytes);
         self.trim(&mut past, newest);
     }
 
     /// Records the first checkpoint. `bytes` is the size of the log before it.
     pub(crate) fn first_taken(&self, newest: &StateCheckpoint, bytes: u64) {
         let mut past = self.past();
-        past.start_bytes += bytes;
+        past.start.bytes += bytes;
         self.trim(&mut past, newest);
     }
 
@@ -135,10 +174,7 @@ impl History {
     }
 
     fn trim(&self, past: &mut Checkpoints, newest: &StateCheckpoint) {
-        while past.bytes() > self.bytes_max && past.drop_oldest() {}
-        while past.older.len() > OLDER_MAX {
-            past.drop_least_missed();
-        }
+        past.trim(self.bytes_max);
         self.keep_log(past, Some(newest));
     }
 
@@ -165,4 +201,63 @@ fn first_kept(past: &Checkpoints, newest: &StateCheckpoint) -> u64 {
 /// Returns the index of the first log entry after `checkpoint`.
 fn next_of(checkpoint: &StateCheckpoint) -> u64 {
     checkpoint.meta().last_log_id.map_or(0, |id| id.index + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+
+    use openraft::impls::leader_id_adv::LeaderId;
+
+    use super::*;
+    use crate::types::{LogId, SnapshotMeta};
+
+    /// The log between two checkpoints.
+    const INTERVAL_BYTES: u64 = 65 << 20;
+
+    /// Supersedes checkpoints 1 to `count`, and returns the numbers of the remaining starting points. The empty state is 0.
+    fn starting_points(count: u64, limit_mib: u64, size_mib: impl Fn(u64) -> u64) -> Vec<u64> {
+        let home = tempfile::tempdir().unwrap();
+        let start = LogSpan { bytes: INTERVAL_BYTES, substitute_bytes: 0 };
+        let mut past = Checkpoints { from_start: true, start, older: Vec::new() };
+        for number in 1..=count {
+            let path = home.path().join(number.to_string());
+            fs::create_dir(&path).unwrap();
+            File::create(path.join("sparse")).unwrap().set_len(size_mib(number) << 20).unwrap();
+            let last_log_id = Some(LogId::new(LeaderId { term: 1, node_id: 1 }, number - 1));
+            let checkpoint = StateCheckpoint::from_path(path, SnapshotMeta { last_log_id, ..SnapshotMeta::default() });
+            past.push(Arc::new(checkpoint), INTERVAL_BYTES);
+            past.trim(limit_mib << 20);
+        }
+        assert_eq!(fs::read_dir(home.path()).unwrap().count(), past.older.len());
+        past.from_start
+            .then_some(0)
+            .into_iter()
+            .chain(past.older.iter().map(|each| next_of(&each.checkpoint)))
+            .collect()
+    }
+
+    #[test]
+    fn small_checkpoints_are_retained_within_the_limit() {
+        assert_eq!(starting_points(10, 256, |_| 1), [8, 9, 10]);
+    }
+
+    #[test]
+    fn a_state_that_outgrows_its_log_needs_no_older_checkpoint() {
+        assert_eq!(starting_points(10, 256, |number| 100 * number), [0]);
+    }
+
+    #[test]
+    fn omitting_checkpoints_neither_shortens_the_history_nor_lets_it_grow_without_limit() {
+        for count in 1..30 {
+            let (small, large) = (starting_points(count, 256, |_| 1), starting_points(count, 256, |_| 500));
+            assert!(large.len() <= 2 && large[0] <= small[0], "{large:?}, {small:?}");
+            assert!((small[0] - large[0]) * INTERVAL_BYTES < 500 << 20, "{large:?}, {small:?}");
+        }
+    }
+
+    #[test]
+    fn a_limit_below_one_interval_retains_nothing() {
+        assert!(starting_points(3, 1, |_| 500).is_empty());
+    }
 }

@@ -93,6 +93,18 @@ impl StateCheckpoint {
         self.directory.path()
     }
 
+    /// Returns the size of the checkpoint's files, including those that it still shares with the state. Unreadable files count as empty.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        let files = fs::read_dir(self.path()).into_iter().flatten().flatten();
+        files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
+    }
+
+    /// Treats the directory at `path` as a checkpoint, whatever it contains.
+    #[cfg(test)]
+    pub(crate) fn from_path(path: std::path::PathBuf, meta: SnapshotMeta) -> Self {
+        Self { meta, directory: Directory::new(path) }
+    }
+
     /// Marks the checkpoint for deletion on drop.
     pub(crate) fn retire(&self) {
         self.directory.retire();
