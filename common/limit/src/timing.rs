@@ -42,14 +42,22 @@ pub(crate) const FALLBACK_PROBE: f64 = 0.5;
 pub const RECOVERING: f64 = 0.02;
 /// A bucket without requests for this long is idle, and the node returns its tokens.
 pub const IDLE: f64 = 10.0;
-/// The most seconds for which an idle node skips heartbeats, which leaves one every 0.5 s. With [`SILENCE_SEEN`], it is below [`DEPOSED`].
+/// The most seconds for which a node skips heartbeats and routine reports, which leaves one every 0.5 s.
+/// With [`SILENCE_SEEN`], it is below [`DEPOSED`].
 pub const HEARTBEAT_PAUSE_MAX: f64 = 4.5 * REPORT_EVERY;
 /// The heartbeats per second that the leader aims to receive from an idle fleet.
 const IDLE_HEARTBEAT_RATE: f64 = 1_000.0;
 
-/// Returns the seconds for which an idle node may skip heartbeats in a fleet of `nodes`. It is 0 for up to 100 nodes.
+/// Returns the seconds for which a node may skip heartbeats and routine reports in a fleet of `nodes`. It is 0 for up to 100 nodes.
 pub fn heartbeat_pause(nodes: u32) -> f64 {
     (f64::from(nodes) / IDLE_HEARTBEAT_RATE - REPORT_EVERY).clamp(0.0, HEARTBEAT_PAUSE_MAX)
+}
+
+/// Returns the seconds between a node's routine reports of API key usage in a fleet of `nodes`: 1 up to 250 nodes, and at most 4.
+///
+/// Each report is a Raft entry. The maximum limits the usage that a crash loses.
+pub fn usage_interval(nodes: u32) -> f64 {
+    (f64::from(nodes) / 250.0).clamp(1.0, 4.0)
 }
 
 /// How long a node waits for the leader's response, given the measured round-trip time.
@@ -61,4 +69,14 @@ pub fn request_timeout(round_trip: f64) -> f64 {
 pub(crate) fn nanos(seconds: f64) -> u64 {
     // A cast from float to integer truncates and saturates.
     (seconds * 1e9) as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usage_interval_grows_with_the_fleet_up_to_a_limit() {
+        assert_eq!([0, 250, 500, 1_000, 4_000].map(usage_interval), [1.0, 1.0, 2.0, 4.0, 4.0]);
+    }
 }

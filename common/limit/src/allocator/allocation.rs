@@ -115,6 +115,11 @@ impl Allocation {
         !self.has_lease() && self.target_rate() < LEASE_RATE_MIN
     }
 
+    /// Returns whether the node has traffic or tokens.
+    pub(crate) fn is_active(&self) -> bool {
+        self.demand() > 0.0 || self.held() > 0.0
+    }
+
     fn has_lease(&self) -> bool {
         [self.lease(), self.next()] != [Lease::default(); 2]
     }

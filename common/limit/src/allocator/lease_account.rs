@@ -2,7 +2,10 @@
 //!
 //! The leader charges the bucket for everything that the lease could refill, and refunds what the node reports as unused.
 
-use crate::message::{Lease, Report};
+use crate::{
+    message::{Lease, Report},
+    timing::REPORT_EVERY,
+};
 
 /// An outstanding balance below this many tokens counts as settled.
 const SETTLED: f64 = 1e-6;
@@ -78,7 +81,7 @@ impl LeaseAccount {
         let dripped = report.dripped - std::mem::replace(&mut self.dripped, report.dripped);
         // The report may omit refill since the last message that the node received, unless the lease has ended.
         let has_ended = report.lease == Lease::default() && report.lease_seen >= self.number;
-        let unreported = if has_ended { 0.0 } else { self.lease.rate * (now - report.heard) };
+        let unreported = if has_ended { 0.0 } else { self.lease.rate * unreported_time(now, report) };
         let unused = (self.unsettled - dripped - unreported).max(0.0);
         self.unsettled -= dripped + unused;
         let excess = (-self.unsettled).max(0.0);
@@ -124,4 +127,14 @@ impl LeaseAccount {
         let Self { lease, next, unsettled, surplus_before, surplus, .. } = self;
         [*lease, *next] == [Lease::default(); 2] && unsettled.abs() + surplus_before.abs() + surplus.abs() < SETTLED
     }
+}
+
+/// Returns an upper bound on the seconds of refill that `report` omits.
+///
+/// A deferred report already includes most of the refill since the leader's last message. If those tokens stayed unsettled, the leader would
+/// refund them when reports become frequent again.
+fn unreported_time(now: f64, report: &Report) -> f64 {
+    let age = now - report.heard;
+    let included = if report.rate_since_word > 0.0 { report.dripped_since_word / report.rate_since_word } else { 0.0 };
+    (age - included).max(REPORT_EVERY).min(age)
 }

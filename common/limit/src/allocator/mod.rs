@@ -3,12 +3,15 @@
 //! A lease grows only into rate that is neither leased nor reserved for a silent node. The bucket refills only while the unallocated, held
 //! and in-flight tokens total less than the burst. `now` is the leader's monotonic clock in seconds.
 
+mod accrual;
 mod allocation;
 mod backups;
 mod fair_share;
 mod lease_account;
 mod pooling;
 pub(crate) mod sessions;
+mod table;
+mod totals;
 
 use crate::{
     allocator::{
@@ -16,6 +19,8 @@ use crate::{
         backups::BackupNodes,
         pooling::Pooling,
         sessions::{Node, Sessions},
+        table::AllocationTable,
+        totals::{Context, Totals},
     },
     message::{LeaderMessage, LeaderMessageKind, Lease, Report, TokenRequest},
     policy::{ClusterLimit, Isolation, LEASE_CAP_MIN, LEASE_RATE_MIN, SPLIT_CAP_MIN},
@@ -27,23 +32,6 @@ const PLENTY: f64 = 0.25;
 /// The smallest relative change for which a lease is normally updated.
 const CHANGE_MIN: f64 = 0.1;
 
-/// The totals of all nodes' allocations from one bucket.
-#[derive(Debug, Default)]
-struct Totals {
-    /// Tokens per second that are leased, or reserved for silent nodes.
-    rate: f64,
-    /// The tokens per second that unresponsive nodes have leased beyond an equal share of the limit. Each node's excess is capped at one
-    /// share.
-    stale_rate: f64,
-    /// The most tokens that the nodes may hold.
-    held: f64,
-    /// The tokens that data nodes are known to hold. Excludes what they have refilled locally since their last reports.
-    known: f64,
-    /// Tokens reserved for leases that are refundable if unused. They grow by `pending_rate` per second.
-    pending: f64,
-    pending_rate: f64,
-}
-
 /// The leader's state for one cluster-wide bucket. It grants tokens and leases shares of the rate to data nodes.
 #[derive(Debug)]
 pub struct TokenAllocator {
@@ -53,8 +41,7 @@ pub struct TokenAllocator {
     isolation: Isolation,
     backups: BackupNodes,
     pooling: Pooling,
-    /// The tokens and lease given to each data node. A boxed slice saves memory, because a leader may have 100,000 allocators.
-    allocations: Box<[Allocation]>,
+    allocations: AllocationTable,
 }
 
 impl TokenAllocator {
@@ -78,7 +65,7 @@ impl TokenAllocator {
             isolation,
             backups,
             pooling: Pooling::default(),
-            allocations: Box::default(),
+            allocations: AllocationTable::default(),
         }
     }
 
@@ -91,11 +78,12 @@ impl TokenAllocator {
         node: Node,
         ask: &TokenRequest,
     ) -> LeaderMessage {
-        self.accrue(now, rule, sessions);
-        let at = self.find_or_insert(node);
-        self.allocations[at].record_request(now, sessions.since(node), ask);
+        let context = Context { now, rule, sessions };
+        self.accrue_for_message(context);
+        let at = self.allocations.find_or_insert(context, node);
+        self.allocations.update(context, at, |allocation| allocation.record_request(now, sessions.since(node), ask));
         if self.is_recovering {
-            let granted = self.allocations[at].grant(now, 0.0, 0.0);
+            let granted = self.allocations.update(context, at, |allocation| allocation.grant(now, 0.0, 0.0));
             return self.message(
                 now,
                 rule,
@@ -116,17 +104,13 @@ impl TokenAllocator {
         // A spare token of a small bucket would be missed on another node.
         let may_prefetch = !rule.is_small() || self.allocations[at].next().rate > 0.0;
         if may_prefetch && self.level - tokens >= PLENTY * rule.burst {
-            let active = self
-                .allocations
-                .iter()
-                .filter(|allocation| allocation.demand() > 0.0 || allocation.held() > 0.0)
-                .count()
-                .max(1);
-            tokens += ask.want.floor().max(1.0).min((PLENTY * rule.burst / active as f64).floor());
+            let active = self.allocations.active_count().max(1.0);
+            tokens += ask.want.floor().max(1.0).min((PLENTY * rule.burst / active).floor());
         }
         self.level -= tokens;
         let next_in = if tokens < need { self.next_in(rule, sessions) } else { 0.0 };
-        let granted = self.allocations[at].grant(now, tokens, ask.waits.min(need));
+        let granted =
+            self.allocations.update(context, at, |allocation| allocation.grant(now, tokens, ask.waits.min(need)));
         self.message(now, rule, LeaderMessageKind::Granted { tokens, wait, next_in, granted })
     }
 
@@ -139,17 +123,18 @@ impl TokenAllocator {
         node: Node,
         report: &Report,
     ) -> LeaderMessage {
-        self.accrue(now, rule, sessions);
-        let at = self.find_or_insert(node);
-        let allocation = &mut self.allocations[at];
-        let settled = allocation.settle(now, sessions.since(node), report);
+        let context = Context { now, rule, sessions };
+        self.accrue_for_message(context);
+        let at = self.allocations.find_or_insert(context, node);
+        let settled =
+            self.allocations.update(context, at, |allocation| allocation.settle(now, sessions.since(node), report));
         if settled.is_first && self.is_recovering {
             let since_fence = report.rate_since_word * (now - sessions.fence()).max(0.0);
             self.level -= report.dripped_since_word.min(since_fence);
         }
         self.level -= settled.excess;
-        if allocation.is_empty() && !self.is_recovering {
-            self.retain(|allocation| allocation.node() != node);
+        if self.allocations[at].is_empty() && !self.is_recovering {
+            self.allocations.remove(context, at);
         }
         let back = report.back + settled.unused;
         if back > 0.0 {
@@ -167,28 +152,33 @@ impl TokenAllocator {
         sessions: &Sessions,
         mut send: impl FnMut(Node, LeaderMessage),
     ) {
-        self.accrue(now, rule, sessions);
+        let context = Context { now, rule, sessions };
+        self.allocations.flush();
+        self.accrue(context);
         let has_recovered = self.recover(now, rule, sessions);
-        self.retain(|allocation| !sessions.is_gone(now, allocation.node()));
+        self.allocations.retain(|allocation| !sessions.is_gone(now, allocation.node()));
         if has_recovered && self.allocations.iter().all(Allocation::needs_no_lease) {
             return;
         }
         let sum = self.sum(rule, sessions);
         let shares = self.shares(rule, sessions, &sum);
         // If a node has under half its fair rate, ignore the change threshold, which could otherwise starve it forever.
-        let is_short =
-            shares.iter().zip(&self.allocations).any(|(next, allocation)| allocation.next().rate < next.rate / 2.0);
+        let is_short = shares
+            .iter()
+            .zip(self.allocations.iter())
+            .any(|(next, allocation)| allocation.next().rate < next.rate / 2.0);
         // A lease whose cap is too small wastes refill. That matters only when the leader has too few tokens to grant instead.
         let is_scarce = has_recovered && self.level < PLENTY * rule.burst;
         let is_narrow = |next: &Lease, allocation: &Allocation| is_scarce && allocation.next().cap < next.cap / 2.0;
-        let is_any_narrow = shares.iter().zip(&self.allocations).any(|(next, allocation)| is_narrow(next, allocation));
+        let is_any_narrow =
+            shares.iter().zip(self.allocations.iter()).any(|(next, allocation)| is_narrow(next, allocation));
         // Reservations for silent nodes can push the total above the rate.
         let is_over = sum.rate > rule.rate + 1e-6;
         let least = if is_short || is_over { 0.0 } else { CHANGE_MIN };
         let was_unleased = self.is_unleased();
         let (mut free, mut capacity) = (rule.rate - sum.rate, rule.burst - sum.held - self.level);
         for (at, mut next) in shares.into_iter().enumerate() {
-            let allocation = &mut self.allocations[at];
+            let allocation = &self.allocations[at];
             if sessions.is_silent(allocation.node()) {
                 continue;
             }
@@ -213,15 +203,17 @@ impl TokenAllocator {
             let (rate_before, held_before) =
                 (allocation.rate(rule, sessions), allocation.reserved_tokens(self.at, rule, sessions));
             let lease = Lease { rate, cap };
-            let (node, number) = (allocation.node(), allocation.issue_lease(now, lease));
+            let number = self.allocations.update(context, at, |allocation| allocation.issue_lease(now, lease));
+            let allocation = &self.allocations[at];
             free -= allocation.rate(rule, sessions) - rate_before;
             capacity -= allocation.reserved_tokens(self.at, rule, sessions) - held_before;
-            send(node, self.message(now, rule, LeaderMessageKind::Leased { lease, number }));
+            send(allocation.node(), self.message(now, rule, LeaderMessageKind::Leased { lease, number }));
         }
         if was_unleased && !self.is_unleased() {
             // Nodes of release 0.1.0 take their equal share early if they believe that no node has a lease.
             let others = self.allocations.iter().filter(|allocation| allocation.next() == Lease::default());
-            others.for_each(|allocation| send(allocation.node(), self.message(now, rule, LeaderMessageKind::Heard)));
+            let message = self.message(now, rule, LeaderMessageKind::Heard);
+            others.for_each(|allocation| send(allocation.node(), message));
         }
     }
 
@@ -235,7 +227,7 @@ impl TokenAllocator {
         if self.is_recovering {
             self.backups.restore(now, node, tokens);
         } else if !rule.is_leasable() {
-            self.accrue(now, rule, sessions);
+            self.accrue_for_message(Context { now, rule, sessions });
             self.level = self.level.min(tokens + rule.rate * (now - sessions.fence()));
         }
     }
@@ -303,12 +295,19 @@ impl TokenAllocator {
         self.level = self.level.min(left).min((rule.burst - held).max(0.0));
         self.is_recovering = false;
         // Nodes that hold nothing send no further report, so remove them now.
-        self.retain(|allocation| !allocation.is_empty());
+        self.allocations.retain(|allocation| !allocation.is_empty());
         true
     }
 
+    /// Accrues without visiting every allocation of a bucket that many nodes use.
+    fn accrue_for_message(&mut self, context: Context<'_>) {
+        self.allocations.prepare(context, self.at);
+        self.accrue(context);
+    }
+
     /// Refills the bucket up to `now`, and charges each node's lease for the elapsed time.
-    fn accrue(&mut self, now: f64, rule: &ClusterLimit, sessions: &Sessions) {
+    fn accrue(&mut self, context: Context<'_>) {
+        let Context { now, rule, sessions } = context;
         let elapsed = (now - std::mem::replace(&mut self.at, now)).max(0.0);
         self.pooling.advance(elapsed);
         let sum = self.sum(rule, sessions);
@@ -334,38 +333,11 @@ impl TokenAllocator {
             surplus =
                 ((self.level + sum.known + pending - rule.burst) / pending.max(f64::MIN_POSITIVE)).clamp(0.0, 1.0);
         }
-        // Unused tokens of a lease that has ended also expire while their report is outstanding.
-        if sum.rate > 0.0 || sum.pending > 0.0 {
-            for allocation in &mut self.allocations {
-                allocation.accrue(now, allocation.rate(rule, sessions), elapsed, surplus);
-            }
-        }
+        self.allocations.accrue(context, &sum, elapsed, surplus);
     }
 
-    /// Sums the nodes' allocations in a single pass. This is the leader's hottest loop.
     fn sum(&self, rule: &ClusterLimit, sessions: &Sessions) -> Totals {
-        let mut sum = Totals::default();
-        // Counts the isolated nodes that have no allocation from this bucket.
-        let mut isolated_count = sessions.isolated_count(rule);
-        for allocation in &self.allocations {
-            let rate = allocation.rate(rule, sessions);
-            sum.rate += rate;
-            if sessions.is_silent(allocation.node()) {
-                sum.stale_rate += (rate - rule.share()).clamp(0.0, rule.share());
-            }
-            sum.held += allocation.reserved_tokens(self.at, rule, sessions);
-            sum.known += allocation.held();
-            if let Some(pending) = allocation.pending() {
-                sum.pending += pending;
-                sum.pending_rate += rate;
-            }
-            if sessions.is_isolated(allocation.node(), rule) {
-                isolated_count -= 1.0;
-            }
-        }
-        sum.rate += isolated_count * rule.share();
-        sum.held += isolated_count * rule.fallback_reserve();
-        sum
+        self.allocations.totals(Context { now: self.at, rule, sessions })
     }
 
     /// Returns the estimated seconds until the leader has an unallocated token.
@@ -380,27 +352,8 @@ impl TokenAllocator {
         rule.burst - self.sum(rule, sessions).held - self.level
     }
 
-    fn find_or_insert(&mut self, node: Node) -> usize {
-        let found = self.allocations.iter().position(|allocation| allocation.node() == node);
-        found.unwrap_or_else(|| {
-            let mut allocations = std::mem::take(&mut self.allocations).into_vec();
-            allocations.reserve_exact(1);
-            allocations.push(Allocation::new(node));
-            self.allocations = allocations.into_boxed_slice();
-            self.allocations.len() - 1
-        })
-    }
-
-    fn retain(&mut self, predicate: impl Fn(&Allocation) -> bool) {
-        if !self.allocations.iter().all(&predicate) {
-            let mut allocations = std::mem::take(&mut self.allocations).into_vec();
-            allocations.retain(predicate);
-            self.allocations = allocations.into_boxed_slice();
-        }
-    }
-
     fn is_unleased(&self) -> bool {
-        !self.is_recovering && self.allocations.iter().all(|allocation| allocation.lease().rate <= 0.0)
+        !self.is_recovering && !self.allocations.has_leases()
     }
 
     fn message(&self, now: f64, rule: &ClusterLimit, saying: LeaderMessageKind) -> LeaderMessage {

@@ -26,6 +26,7 @@ pub struct Sessions {
     /// The number of nodes silent for over [`SILENCE_SEEN`] seconds. `long_silent` counts those silent for over [`DEPOSED`].
     silent: u16,
     long_silent: u16,
+    version: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -73,7 +74,16 @@ impl Sessions {
     /// the latest time at which that leader could have issued tokens.
     pub fn elected(now: f64, fence: f64, expected: u16) -> Self {
         let sessions = vec![Session::new(now, false); usize::from(expected)];
-        Self { sessions, elected: now, fence, recovered: None, recovered_unleased: None, silent: 0, long_silent: 0 }
+        Self {
+            sessions,
+            elected: now,
+            fence,
+            recovered: None,
+            recovered_unleased: None,
+            silent: 0,
+            long_silent: 0,
+            version: 0,
+        }
     }
 
     /// Opens a session for a node that holds nothing yet. Returns `None` if all session numbers have been used.
@@ -87,6 +97,7 @@ impl Sessions {
     pub fn ended(&mut self, node: Node) {
         if let Some(session) = self.sessions.get_mut(usize::from(node.0)) {
             *session = None;
+            self.version += 1;
         }
     }
 
@@ -121,6 +132,7 @@ impl Sessions {
     /// Updates which data nodes are unresponsive, and removes expired sessions. Also ends a new leader's wait for usage reports when
     /// possible. Call it before rebalancing leases.
     pub fn look(&mut self, now: f64) {
+        self.version += 1;
         for session in &mut self.sessions {
             session.take_if(|session| now - session.last_seen > LEASE + GRACE);
             if let Some(session) = session {
@@ -165,6 +177,11 @@ impl Sessions {
     /// Returns the outcome of recovery for buckets with this limit, or `None` while the leader is still waiting for reports.
     pub(crate) fn recovered(&self, rule: &ClusterLimit) -> Option<Recovery> {
         if rule.is_leasable() { self.recovered } else { self.recovered_unleased }
+    }
+
+    /// Returns a number that changes whenever the set of silent nodes may have changed.
+    pub(crate) fn version(&self) -> u64 {
+        self.version
     }
 
     pub(crate) fn fence(&self) -> f64 {

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::{DEMAND_CHANGE, LeaseState};
+use super::{LeaseState, reporting::DEMAND_CHANGE};
 use crate::{
     bucket::local::LocalBucket,
     compact_float::CompactFloat,

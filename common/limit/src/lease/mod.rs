@@ -11,6 +11,7 @@ mod backoff;
 mod backups;
 mod demand;
 mod dormant;
+mod reporting;
 
 use std::sync::Arc;
 
@@ -18,8 +19,8 @@ use crate::{
     bucket::local::{EmptyAction, LocalBucket},
     lease::{backoff::Backoff, demand::Demand},
     message::{LeaderMessage, LeaderMessageKind, Lease, Report, TokenRequest},
-    policy::{ClusterLimit, Isolation, LEASE_RATE_MIN},
-    timing::{FALLBACK_PROBE, IDLE, LEASE, RECOVERING, REPORT_EVERY, nanos, request_timeout},
+    policy::{ClusterLimit, Isolation},
+    timing::{FALLBACK_PROBE, HEARTBEAT_PAUSE_MAX, IDLE, LEASE, RECOVERING, REPORT_EVERY, nanos, request_timeout},
 };
 
 pub use backups::LevelBackups;
@@ -31,12 +32,6 @@ const LOW_WATERMARK: f64 = 0.4;
 const FRACTION_MIN: f64 = 0.01;
 /// The number of spare tokens that a node holds for future requests instead of returning them to the leader, until the bucket is idle.
 const RETAINED: f64 = 2.0;
-/// A node without a lease reports when its demand has changed by this many requests per second, or after `REPORT_GAP_MAX` seconds.
-const DEMAND_CHANGE: f64 = 0.2 * LEASE_RATE_MIN;
-const REPORT_GAP_MAX: f64 = 2.0;
-/// The most requests per report interval that count towards the traffic estimate of a small, unleased bucket. The cap prevents one spike
-/// from reserving a share of the rate.
-const SMALL_ARRIVALS_MAX: f64 = 2.0;
 
 /// A node's connection to the leader.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -57,6 +52,8 @@ pub struct LeaseState {
     equal_share: Option<Lease>,
     /// Whether the limit is too small to divide among the nodes, so that its tokens normally stay at the leader.
     is_small: bool,
+    /// Whether the burst holds the refill of a whole pause. Otherwise, late refunds of unused leases could empty the leader's bucket.
+    burst_covers_pause: bool,
     /// The share of the rate that the leader has leased to this node. `lease_seen` is the newest lease's sequence number.
     lease: Lease,
     lease_seen: u32,
@@ -103,6 +100,10 @@ pub struct LeaseState {
     /// The time and demand of the last message to the leader.
     reported_at: f64,
     reported_demand: f64,
+    /// Whether the leader's last message stated that it has plenty of tokens.
+    has_plenty: bool,
+    /// Routine reports are skipped until this time.
+    deferred_until: f64,
     /// Whether the next report must return leftover tokens to the leader. Set when a lease, a leader outage or a wait for tokens ends.
     has_leftover: bool,
     /// Whether the bucket has neither traffic nor a lease on this node.
@@ -121,6 +122,7 @@ impl LeaseState {
             backoff: Backoff::default(),
             equal_share: None,
             is_small: false,
+            burst_covers_pause: false,
             lease: Lease::default(),
             lease_seen: 0,
             granted_seen: 0.0,
@@ -143,6 +145,8 @@ impl LeaseState {
             used: now,
             reported_at: now,
             reported_demand: 0.0,
+            has_plenty: false,
+            deferred_until: now,
             has_leftover: false,
             is_quiet: false,
         }
@@ -152,6 +156,7 @@ impl LeaseState {
     pub fn configure(&mut self, rule: &ClusterLimit, isolation: Isolation) {
         self.equal_share = (isolation == Isolation::Share).then(|| rule.equal_share());
         self.is_small = rule.is_small();
+        self.burst_covers_pause = rule.burst >= rule.rate * HEARTBEAT_PAUSE_MAX;
         self.backoff.configure(rule);
     }
 
@@ -174,7 +179,8 @@ impl LeaseState {
     pub fn ask_within(&mut self, now: f64, timeout: f64) -> TokenRequest {
         self.deadline = Some(now + timeout);
         self.is_unacknowledged = true;
-        self.reported_at = now;
+        // The leader counts a grant as held until the next report.
+        (self.reported_at, self.deferred_until) = (now, now);
         let level = self.bucket.level(nanos(now));
         self.waiting_at_request = self.bucket.waiting();
         let waiting = f64::from(self.waiting_at_request);
@@ -197,6 +203,7 @@ impl LeaseState {
         self.heard = message.sent;
         self.is_unacknowledged = false;
         self.is_scarce &= !message.has_plenty;
+        self.has_plenty = message.has_plenty;
         let mut acknowledgement = None;
         match message.saying {
             LeaderMessageKind::Heard => {}
@@ -235,45 +242,6 @@ impl LeaseState {
         self.rate_since_word = self.refill().rate;
         self.update_empty_action(true);
         acknowledgement
-    }
-
-    /// Updates the traffic estimate, and returns a report if one should be sent to the leader. Call it every [`REPORT_EVERY`] seconds.
-    pub fn look(&mut self, now: f64, link: LeaderLink, rule: &ClusterLimit, isolation: Isolation) -> Option<Report> {
-        let arrived = f64::from(self.bucket.take_arrivals());
-        let is_damped = rule.is_small() && self.lease.rate == 0.0;
-        self.demand.record(if is_damped { arrived.min(SMALL_ARRIVALS_MAX) } else { arrived }, now - self.ticked_at);
-        self.count_spent(now, rule.share());
-        self.spent = self.spent.min(rule.burst);
-        self.ticked_at = now;
-        if arrived > 0.0 {
-            self.used = now;
-        }
-        self.watch(now, link, rule, isolation);
-        let is_coordinated = link.is_up && self.loan.is_none();
-        let has_leftover = is_coordinated && std::mem::take(&mut self.has_leftover);
-        let returns_all = now - self.used >= IDLE || has_leftover && self.is_small && self.lease.rate == 0.0;
-        let back = if is_coordinated { self.withdraw(now, self.spare(now, returns_all)) } else { 0.0 };
-        let was_quiet =
-            std::mem::replace(&mut self.is_quiet, self.demand.per_s() == 0.0 && self.lease == Lease::default());
-        let is_low = self.demand.per_s() < LEASE_RATE_MIN && self.lease.rate == 0.0;
-        let has_moved = (self.demand.per_s() - self.reported_demand).abs() > DEMAND_CHANGE;
-        let is_due = !self.is_quiet && (!is_low || has_moved || now - self.reported_at >= REPORT_GAP_MAX);
-        if !(is_due || has_leftover || self.is_quiet && !was_quiet || back > 0.0) {
-            return None;
-        }
-        (self.reported_at, self.reported_demand) = (now, self.demand.per_s());
-        Some(self.report(now, back))
-    }
-
-    /// Returns how many unused tokens to give back to the leader, so that other nodes can use them.
-    fn spare(&self, now: f64, returns_all: bool) -> f64 {
-        let level = self.bucket.level(nanos(now));
-        let retained = if returns_all { 0.0 } else { self.wanted().max(RETAINED) };
-        // Without a lease, nothing completes a fraction of a token.
-        let fraction = if self.lease.rate == 0.0 && level.fract() > FRACTION_MIN { level.fract() } else { 0.0 };
-        // The factor avoids a message at every small change of demand.
-        let whole = if level > 2.0 * retained { (level - retained).floor() } else { 0.0 };
-        whole.max(0.0) + fraction
     }
 
     /// Returns how many tokens the node should hold to serve its expected traffic until the leader can send more.

@@ -19,6 +19,8 @@ pub(crate) struct Gateway {
     /// The end of the heartbeat pause that the node announced, on its clock. `silence_starts` is that of the last acknowledged one.
     pub(crate) paused_until: f64,
     pub(crate) silence_starts: f64,
+    /// When the next routine report is due.
+    pub(crate) reports_due: f64,
     /// Bucket levels stored for the next leader. `left` is the level to send after an election.
     pub(crate) levels: LevelBackups,
     pub(crate) left: Option<f64>,
@@ -48,6 +50,7 @@ impl Gateway {
             link: LeaderLink { is_up: true, heard: now },
             paused_until: now,
             silence_starts: now,
+            reports_due: now,
             levels: LevelBackups::default(),
             left: None,
             waiting: Vec::new(),

@@ -3,7 +3,7 @@
 use sluice_limit::timing::{HEARTBEAT_PAUSE_MAX, heartbeat_pause};
 
 use super::{
-    FEW, any, assert_within_limit, random_partition,
+    FEW, MANY, any, assert_within_limit, random_partition,
     scenario::{Fault, Scenario, Traffic},
     world,
 };
@@ -44,11 +44,13 @@ fn a_client_that_wakes_pausing_nodes_in_an_outage_is_not_throttled() {
 fn pausing_nodes_stay_within_the_admission_limit() {
     assert_within_limit(0..FEW / 2, |seed| pausing(any(seed)));
     assert_within_limit(0..FEW, |seed| pausing(random_partition(seed)));
+    // Regression seeds: tokens that a deferred report states as used must not be refunded later.
+    assert_within_limit([226, 289].into_iter(), |seed| pausing(random_partition(seed)));
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn pausing_nodes_stay_within_the_admission_limit_in_many_random_faults() {
     assert_within_limit(FEW / 2..400, |seed| pausing(any(seed)));
-    assert_within_limit(FEW..400, |seed| pausing(random_partition(seed)));
+    assert_within_limit(FEW..MANY, |seed| pausing(random_partition(seed)));
 }

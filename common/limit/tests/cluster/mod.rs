@@ -7,6 +7,7 @@ mod baseline;
 mod fairness;
 mod gateway;
 mod idle;
+mod large_fleet;
 mod load;
 mod scenario;
 mod statistics;

@@ -22,7 +22,7 @@ pub(crate) struct Scenario {
     pub(crate) delay_ms: (u64, u64),
     pub(crate) drift: f64,
     pub(crate) policy: EnforcementPolicy,
-    /// The seconds for which a node with a dormant bucket skips heartbeats.
+    /// The seconds for which a node with a dormant or uncontended bucket skips heartbeats and reports.
     pub(crate) heartbeat_pause: f64,
     pub(crate) seed: u64,
 }

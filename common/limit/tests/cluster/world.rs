@@ -30,7 +30,8 @@ const EPOCH: f64 = 1_000.0;
 /// A message on the simulated network.
 enum Message {
     TokenRequest(TokenRequest),
-    Report(Report),
+    /// A report, and the pause that it announces.
+    Report(Report, f64),
     /// A heartbeat from a node with nothing to report, and the pause that it announces.
     Heartbeat(f64),
     Leader(LeaderMessage),
@@ -152,7 +153,7 @@ impl World {
             Message::Heard => {}
             _ => self.statistics.entries += 1,
         }
-        if let Message::Report(report) = &message {
+        if let Message::Report(report, _) = &message {
             self.gateways[node].rate = report.lease.rate;
         }
         let due = self.ms + self.rng.random_range(self.delay_ms.clone());
@@ -177,8 +178,8 @@ impl World {
                     let word = self.allocator.asked(now, &self.rule, &self.sessions, number, &ask);
                     self.send(node, false, Message::Leader(word));
                 }
-                Message::Report(report) => {
-                    self.sessions.heard(now, number);
+                Message::Report(report, pause) => {
+                    self.sessions.heard_with_pause(now, number, pause);
                     let word = self.allocator.reported(now, &self.rule, &self.sessions, number, &report);
                     self.sessions.attached(number);
                     self.send(node, false, Message::Leader(word));
@@ -211,6 +212,7 @@ impl World {
         }
         let now = gateway.now(self.ms);
         gateway.link = LeaderLink { is_up: true, heard: now };
+        gateway.silence_starts = gateway.paused_until;
         if let Some(rest) = &mut gateway.rest {
             if word.saying == LeaderMessageKind::Heard {
                 return rest.hear(word);
@@ -222,7 +224,8 @@ impl World {
         self.statistics.late += admitted;
         self.statistics.served(node, 0, admitted);
         if let Some(report) = acknowledgement {
-            self.send(node, true, Message::Report(report));
+            let pause = gateway.paused_until - now;
+            self.send(node, true, Message::Report(report, pause));
         }
         if asks {
             self.ask(node);
@@ -233,6 +236,7 @@ impl World {
         let gateway = &mut self.gateways[node];
         let now = gateway.now(self.ms);
         if gateway.lease_state.lacks(now) || gateway.lease_state.owes(now) {
+            gateway.paused_until = gateway.paused_until.min(now);
             let round_trip = 2.0 * *self.delay_ms.end() as f64 / 1e3;
             let ask = gateway.lease_state.ask_within(now, request_timeout(round_trip));
             self.send(node, true, Message::TokenRequest(ask));
@@ -304,7 +308,7 @@ impl World {
         if let Some(rest) = gateway.rest {
             if !rest.is_due(now) {
                 if !is_attached {
-                    return self.send(node, true, Message::Report(rest.inventory(now, &self.rule)));
+                    return self.send(node, true, Message::Report(rest.inventory(now, &self.rule), 0.0));
                 }
                 if now >= gateway.paused_until || gateway.paused_until > gateway.silence_starts {
                     gateway.paused_until = now + self.heartbeat_pause;
@@ -319,7 +323,16 @@ impl World {
             report = report.or_else(|| gateway.lease_state.inventory(now));
         }
         let owes = gateway.link.is_up && gateway.lease_state.owes(now);
-        self.send(node, true, report.map_or(Message::Heartbeat(0.0), Message::Report));
+        if now >= gateway.reports_due {
+            gateway.reports_due = now + self.heartbeat_pause;
+        }
+        gateway.lease_state.defer_reports(gateway.reports_due);
+        let may_pause = is_attached && gateway.link.is_up && gateway.lease_state.is_uncontended();
+        if report.is_some() || !may_pause || now >= gateway.paused_until.min(gateway.silence_starts) {
+            gateway.paused_until = if may_pause { gateway.reports_due } else { now };
+            let pause = gateway.paused_until - now;
+            self.send(node, true, report.map_or(Message::Heartbeat(pause), |report| Message::Report(report, pause)));
+        }
         if owes {
             return self.ask(node);
         }

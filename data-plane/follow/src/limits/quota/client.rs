@@ -1,8 +1,8 @@
 //! The task that reports API key usage to the leader and requests quota credits.
 //!
 //! It sends one numbered batch at a time and retries until a leader responds, so nothing is counted twice and a running process loses no
-//! credits. Unconfirmed batches are saved for the next process; a crash loses the last second or two of usage. A request waits for a credit
-//! long enough to outlast an election. The rate limit task supplies the connection to the leader.
+//! credits. Unconfirmed batches are saved for the next process; a crash loses about one report interval of usage. A request waits for a
+//! credit long enough to outlast an election. The rate limit task supplies the connection to the leader.
 
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
@@ -26,7 +26,7 @@ use super::{
 use crate::limits::buckets::registry::BucketEntry;
 
 /// How often API key usage is sent to the leader, or saved to disk if there is none. For plans without a quota, a crash loses about one
-/// interval of usage.
+/// interval of usage. Large fleets send less often ([`UsageTracker::report_interval`]).
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for the leader to commit a batch and respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -137,14 +137,19 @@ impl UsageReporter {
     /// Waits until there may be usage to report or credits to request.
     async fn wait_for_work(&mut self, ticks: &mut Interval) {
         let now = self.tracker.now();
-        let midnight = Duration::from_secs_f64(self.tracker.day_left(now).min(REPORT_INTERVAL.as_secs_f64()));
+        let period = self.tracker.report_interval();
+        let midnight = Duration::from_secs_f64(self.tracker.day_left(now).min(period.as_secs_f64()));
         let is_due = self.tracker.is_due();
         // All branches are cancel-safe.
         tokio::select! {
             // Poll the timer first, so that credit requests cannot starve the periodic report.
             biased;
             _ = ticks.tick() => {
-                // Release the memory of the last second's batches.
+                if period > REPORT_INTERVAL {
+                    // The jitter separates nodes that an outage has synchronized.
+                    ticks.reset_after(rand::random_range(period.mul_f64(0.8)..period));
+                }
+                // Release the memory of the last interval's batches.
                 sluice_trim::what_is_over();
                 self.tracker.mark_all_due();
             }

@@ -4,12 +4,12 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::Arc,
-    time::Instant,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::{Duration, Instant},
 };
 
 use sluice_compile::{Snapshot, ThrottleId};
-use sluice_limit::{Credits, QuotaAccount, QuotaReport};
+use sluice_limit::{Credits, QuotaAccount, QuotaReport, timing::usage_interval};
 use sluice_model::limits::SETTLEMENTS_MAX;
 use sluice_proto::limit::{self as wire, Settled, Usage};
 
@@ -76,6 +76,13 @@ impl UsageTracker {
     /// Returns the current time in seconds on the bucket registry's clock.
     pub(super) fn now(&self) -> f64 {
         self.buckets.now_ns(Instant::now()) as f64 / 1e9
+    }
+
+    /// Returns the interval between routine usage reports, which grows with the fleet.
+    pub(super) fn report_interval(&self) -> Duration {
+        let nodes = self.buckets.nodes.load(Relaxed);
+        // `u32::MAX` means that no leader has stated the number yet.
+        Duration::from_secs_f64(usage_interval(if nodes == u32::MAX { 1 } else { nodes }))
     }
 
     /// Schedules a credit request for a bucket that is new or running low.

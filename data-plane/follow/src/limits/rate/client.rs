@@ -170,7 +170,7 @@ impl BatchSender {
             // The inventory was queued first, so it is complete once the queue is empty.
             let attached = is_last && !self.has_attached;
             self.has_attached |= is_last;
-            let heartbeat_pause = tracker.start_pause(now);
+            let heartbeat_pause = tracker.remaining_pause(now);
             permit.send(batch_message(Batch { entries, attached, leaving: false, heartbeat_pause }));
             if is_last {
                 return true;

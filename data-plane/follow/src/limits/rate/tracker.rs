@@ -29,9 +29,11 @@ pub(super) struct LeaseTracker {
     round_trip: RoundTrip,
     /// The send time of the oldest heartbeat to which the leader has not responded.
     heartbeat_sent: Option<f64>,
-    /// The seconds for which the leader lets this node skip heartbeats while it is idle.
+    /// The seconds for which the leader lets this node skip heartbeats and routine reports.
     pause_max: f32,
-    /// The pause that the last batch announced ends at this time.
+    /// When the uncontended buckets next report. One time for all of them puts their reports in one batch.
+    reports_due: f64,
+    /// The end of the heartbeat pause. It is extended only when a heartbeat is due, which announces it.
     paused_until: f64,
     /// The end of the last pause that the leader has responded to. The leader's silence before then is expected.
     silence_starts: f64,
@@ -84,6 +86,7 @@ impl LeaseTracker {
             round_trip: RoundTrip::default(),
             heartbeat_sent: None,
             pause_max: 0.0,
+            reports_due: f64::MIN,
             paused_until: f64::MIN,
             silence_starts: f64::MIN,
             levels: LevelBackups::default(),
@@ -105,6 +108,7 @@ impl LeaseTracker {
             key.check_link(now, self.link, self.nodes);
         } else if key.state.lacks(now) {
             let ask = key.state.ask_within(now, request_timeout(self.round_trip.seconds()));
+            self.paused_until = now;
             self.round_trip.requested(now, id);
             self.meters.asks.increment(1);
             self.in_flight.insert(id);
@@ -115,11 +119,16 @@ impl LeaseTracker {
     /// Queues the periodic bucket reports for the leader, compacts rarely used buckets and evicts idle ones. Returns whether a
     /// heartbeat is due.
     pub(super) fn tick(&mut self, now: f64) -> bool {
-        let is_due = now >= self.paused_until || self.heartbeat_sent.is_some() || !self.is_idle();
+        if now >= self.reports_due {
+            self.reports_due = now + f64::from(self.pause_max).min(HEARTBEAT_PAUSE_MAX);
+        }
+        let may_pause = self.may_pause();
+        let is_due = now >= self.paused_until || self.heartbeat_sent.is_some() || !may_pause;
         // Silence counts from a heartbeat, so a pause of this process is not mistaken for a lost leader.
         let timeout = request_timeout(self.round_trip.seconds());
         if is_due {
             self.link.is_up &= now - *self.heartbeat_sent.get_or_insert(now) <= timeout;
+            self.paused_until = if may_pause { self.reports_due } else { now };
         }
         self.meters.shared.set(f64::from(u8::from(self.link.is_up)));
         let (link, nodes) = (self.link, self.nodes);
@@ -139,6 +148,7 @@ impl LeaseTracker {
         self.keys.retain(|_, key| {
             let isolation = key.handle.settings().manner.isolation;
             let report = key.state.look(now, link, &key.rule(nodes), isolation);
+            key.state.defer_reports(self.reports_due);
             if link.is_up && key.state.owes(now) {
                 let ask = key.state.ask_within(now, timeout);
                 self.in_flight.insert(key.handle.id);
@@ -161,16 +171,15 @@ impl LeaseTracker {
         is_due
     }
 
-    /// Returns the heartbeat pause to announce in a batch that is sent now, in seconds. It is 0 unless the node is idle.
-    pub(super) fn start_pause(&mut self, now: f64) -> f32 {
-        let pause = if self.is_idle() { self.pause_max } else { 0.0 };
-        self.paused_until = now + f64::from(pause).min(HEARTBEAT_PAUSE_MAX);
-        pause
+    /// Returns the heartbeat pause to announce in a batch that is sent now, in seconds.
+    pub(super) fn remaining_pause(&self, now: f64) -> f32 {
+        (self.paused_until - now).max(0.0) as f32
     }
 
-    /// Returns whether the node is connected and has only dormant buckets, which hold no lease.
-    fn is_idle(&self) -> bool {
-        self.link.is_up && self.keys.is_empty() && self.outgoing.is_empty()
+    /// Returns whether the node is connected and has only dormant or uncontended buckets.
+    fn may_pause(&self) -> bool {
+        let is_allowed = self.pause_max > 0.0 && self.link.is_up && self.outgoing.is_empty();
+        is_allowed && self.keys.values().all(|key| key.state.is_uncontended())
     }
 
     /// Marks the connection as down if any token request has timed out.
@@ -195,7 +204,7 @@ impl LeaseTracker {
     /// Queues the state that a newly connected leader needs: the backed-up token counts, then a report for every bucket.
     pub(super) fn connected(&mut self, now: f64) {
         let heard = std::mem::replace(&mut self.link, LeaderLink { is_up: true, heard: now }).heard;
-        (self.heartbeat_sent, self.pause_max, self.paused_until) = (None, 0.0, now);
+        (self.heartbeat_sent, self.pause_max, self.paused_until, self.reports_due) = (None, 0.0, now, now);
         self.outgoing.clear();
         self.in_flight.clear();
         let left = self.levels.for_successor(now, heard).map(|(id, level, isolation)| {
@@ -204,6 +213,7 @@ impl LeaseTracker {
         });
         self.outgoing.extend(left);
         let reported = self.keys.values_mut().filter_map(|key| {
+            key.state.defer_reports(now);
             let report = key.state.inventory(now)?;
             Some(key.entry(None, Some(report)))
         });

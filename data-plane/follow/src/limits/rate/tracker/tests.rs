@@ -168,7 +168,6 @@ fn heartbeats(node: &mut Node, start: f64, heartbeat_pause_max: f32) -> usize {
     let sent = times.filter(|now| {
         let is_due = node.tracker.tick(*now);
         if is_due {
-            node.tracker.start_pause(*now);
             node.tracker.handle_messages(*now, &response);
         }
         assert!(node.tracker.link.is_up && node.tracker.silence(*now) < 0.11);
@@ -194,7 +193,7 @@ fn traffic_ends_a_heartbeat_pause() {
     assert!(!node.tracker.tick(9.95));
     let _waiting = node.takes(9.96);
     node.tracker.request_refill(9.96, node.queues.tokens.try_recv().unwrap());
-    assert!(node.tracker.start_pause(9.96) <= 0.0);
+    assert!(node.tracker.remaining_pause(9.96) <= 0.0);
     assert!(node.tracker.tick(10.0));
 }
 
@@ -205,10 +204,38 @@ fn an_idle_node_detects_a_silent_leader() {
     // The last response arrived at 9.6 s.
     for tick in 100..=111 {
         let now = f64::from(tick) / 10.0;
-        if node.tracker.tick(now) {
-            node.tracker.start_pause(now);
-        }
+        node.tracker.tick(now);
         assert!(tick < 104 || !node.tracker.link.is_up);
     }
     assert!(node.tracker.silence(11.1) > 1.0, "unanswered heartbeats do not postpone the reconnection");
+}
+
+/// Returns the number of batches that a node with a lease and steady traffic sends in ten seconds, after a warm-up.
+fn batches_with_lease(heartbeat_pause_max: f32, plenty: bool) -> usize {
+    let respond = |node: &mut Node, now, saying| {
+        let mut response = Words { heartbeat_pause_max, ..leader_message(now, saying) };
+        response.words[0].plenty = plenty;
+        node.tracker.handle_messages(now, &response);
+        node.tracker.outgoing(9);
+    };
+    let mut node = Node::with_key();
+    respond(&mut node, 0.5, Some(wire::word::Saying::Leased(wire::Leased { rate: 20.0, cap: 9.0, number: 1 })));
+    let sent = (10..200).filter(|tick| {
+        let now = f64::from(*tick) / 10.0;
+        assert!(matches!(node.takes(now), RateDecision::Yes));
+        let is_sent = node.tracker.tick(now) || !node.tracker.is_quiet();
+        if is_sent {
+            assert!(!node.tracker.is_quiet(), "each batch has a report");
+            respond(&mut node, now, None);
+        }
+        is_sent && *tick >= 100
+    });
+    sent.count()
+}
+
+#[test]
+fn reports_are_deferred_only_in_a_large_fleet_with_plenty_of_tokens() {
+    for (pause, plenty, expected) in [(0.45, true, 20), (0.45, false, 100), (0.0, true, 100)] {
+        assert_eq!(batches_with_lease(pause, plenty), expected, "pause {pause}, plenty {plenty}");
+    }
 }
