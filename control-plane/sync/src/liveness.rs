@@ -86,6 +86,11 @@ impl<T: PartialEq> LivenessTracker<T> {
         (came >= self.began + WARM_UP).then(|| now.saturating_duration_since(came))
     }
 
+    /// Returns the number of live nodes.
+    pub(crate) fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// Returns the live nodes and their last reports, sorted by ID.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (&String, &T)> {
         self.nodes.iter().map(|(id, node)| (id, &node.last_report))

@@ -36,6 +36,10 @@ use self::{known::Known, probing::Probing};
 
 /// The interval between reports to the leader when nothing changes.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// The response header with which the leader of a large fleet states that no VPC link has a health check.
+const IDLE_HEADER: &str = "x-sluice-health-idle";
+/// The interval between reports after such a response. The leader expires a node after 4 s.
+const IDLE_REPORT_EVERY: Duration = Duration::from_secs(3);
 /// The delay before reporting a health change, so that related failures share one report.
 const NEWS_AFTER: Duration = Duration::from_millis(50);
 /// The timeout for a report to the leader.
@@ -92,7 +96,10 @@ impl Health {
                 is_due |= self.probing.take(news);
             }
             if is_due {
-                if let Some(told) = self.report().await {
+                if let Some((told, is_idle)) = self.report().await {
+                    if is_idle {
+                        ticks.reset_after(IDLE_REPORT_EVERY);
+                    }
                     self.known.hear(Instant::now(), told);
                 }
                 self.known.forget(Instant::now());
@@ -102,13 +109,14 @@ impl Health {
         }
     }
 
-    /// Sends the probe results to the leader and returns its response. Returns `None` on any failure, including a leader too old to have
-    /// this RPC.
-    async fn report(&self) -> Option<Told> {
+    /// Sends the probe results to the leader and returns its response, and whether that has [`IDLE_HEADER`]. Returns `None` on any
+    /// failure, including a leader too old to have this RPC.
+    async fn report(&self) -> Option<(Told, bool)> {
         let leader = self.leader.borrow().clone()?;
         let request = ReportRequest { targets: self.probing.report(), discovered: self.probing.discovered() };
-        let reply = timeout(ANSWER_MAX, HealthClient::new(leader).report(request)).await.ok()?;
-        reply.ok()?.into_inner().told
+        let reply = timeout(ANSWER_MAX, HealthClient::new(leader).report(request)).await.ok()?.ok()?;
+        let is_idle = reply.metadata().contains_key(IDLE_HEADER);
+        Some((reply.into_inner().told?, is_idle))
     }
 
     fn publish(&mut self) {

@@ -43,10 +43,12 @@ use crate::{
 const SIZES: [usize; 2] = [100, 1_000];
 /// The maximum number of simulated nodes that join the cluster concurrently.
 const JOINING_MAX: usize = 16;
-/// The duration of one CPU time measurement.
-const WINDOW: Duration = Duration::from_secs(3);
-const WARM_UP: Duration = Duration::from_millis(1_500);
+/// The duration of one CPU time measurement. It exceeds the longest report interval.
+const WINDOW: Duration = Duration::from_secs(6);
+const WARM_UP: Duration = Duration::from_secs(4);
+/// The most changes that are timed, and the time after which no further one starts.
 const CHANGES: usize = 100;
+const CHANGES_DURATION_MAX: Duration = Duration::from_secs(10);
 /// The number of simulated nodes that are restarted, one at a time.
 const RESTARTS: usize = 20;
 const RESTART_DELAY: Duration = Duration::from_millis(100);
@@ -214,13 +216,15 @@ impl Fleet {
         // For a few seconds after a control node starts, the leader also waits for data nodes that may reconnect.
         self.deploy().await?;
         let (sample, mut times) = (Sample::take(self.processes()?)?, Vec::new());
-        for _ in 0..CHANGES {
+        let started = Instant::now();
+        while times.len() < CHANGES && started.elapsed() < CHANGES_DURATION_MAX {
             times.push(self.deploy().await?);
         }
         let leader_cpu = sample.usage()?.leader_cpu;
         print("one change: from the commit until all have acknowledged it, p50", median(&times), "ms");
         print("one change: the same, p99", quantile(&times, 0.99), "ms");
-        print("one change: CPU of the leader meanwhile", leader_cpu * 1e3 / CHANGES as f64, "ms");
+        print("one change: CPU of the leader meanwhile", leader_cpu * 1e3 / times.len() as f64, "ms");
+        print("one change: samples", times.len() as f64, "");
         Ok(())
     }
 

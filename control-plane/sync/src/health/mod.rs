@@ -6,6 +6,7 @@
 //! - One data node probes each target. Another takes over if it is silent for [`SILENCE_MAX`](crate::liveness).
 //! - While there is no leader, or the leader is warming up or does not support the RPC, data nodes use their last state for a minute. A
 //!   partitioned node probes for that long too, which causes only duplicate probes.
+//! - In a large fleet without health checks, the response has [`IDLE_HEADER`]. Data nodes then call every 3 s; older ones ignore it.
 //! - A data node without the RPC is assigned no targets.
 //! - A target that its prober cannot reach is unhealthy for all nodes, unless that applies to all targets of the link.
 
@@ -25,11 +26,14 @@ use sluice_proto::{
 use sluice_raft::Raft;
 use sluice_rpc::health::health_server;
 use sluice_state::{Tables, View};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, metadata::MetadataValue};
 use tracing::warn;
 
 use self::term::{HealthState, Prober};
 use crate::{directory::DirectoryServer, leader_state::LeaderState, source::Source};
+
+/// The response header that lets a data node report less often. `sluice-health` reads it.
+const IDLE_HEADER: &str = "x-sluice-health-idle";
 
 /// Coordinates the health checks of VPC link targets while this node is the leader. Clones share the state.
 #[derive(Clone)]
@@ -90,8 +94,15 @@ impl<S: Source> health_server::Health for HealthServer<S> {
         let request = request.into_inner();
         let is_edge = self.directory.as_ref().is_some_and(|directory| directory.is_edge(&node_id));
         let prober = if is_edge { Prober::Edge } else { Prober::Regional };
-        let told = self.in_term(|term| term.report_from(prober, Instant::now(), &node_id, request)).flatten();
-        Ok(Response::new(ReportReply { told }))
+        let report = |term: &mut HealthState| {
+            (term.report_from(prober, Instant::now(), &node_id, request), term.allows_idle_interval())
+        };
+        let (told, is_idle) = self.in_term(report).unwrap_or_default();
+        let mut response = Response::new(ReportReply { told });
+        if is_idle {
+            response.metadata_mut().insert(IDLE_HEADER, MetadataValue::from_static("1"));
+        }
+        Ok(response)
     }
 }
 

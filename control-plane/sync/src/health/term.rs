@@ -18,6 +18,9 @@ use sluice_proto::{
 
 use crate::liveness::LivenessTracker;
 
+/// The most data nodes that all report every second even if there is nothing to probe.
+const SMALL_FLEET_MAX: usize = 100;
+
 /// The VPC link targets, their health and their probing data nodes, for one Raft term.
 pub(super) struct HealthState {
     /// The configuration revision from which `links` was read.
@@ -128,6 +131,11 @@ impl HealthState {
             }
         }
         (!is_warming_up).then(|| self.told(node_id))
+    }
+
+    /// Returns whether data nodes may report less often, because the fleet is large and no VPC link has a health check.
+    pub(super) fn allows_idle_interval(&self) -> bool {
+        self.links.is_empty() && self.nodes.count() > SMALL_FLEET_MAX
     }
 
     /// Assigns each target's health check to a data node by rendezvous hashing, and returns the number of hash weights computed.
@@ -361,5 +369,18 @@ mod tests {
         assert_eq!(term.assign_targets(), 200 * 2);
         let (mut fresh, later) = settled(vec![link(200)], &ids);
         assert_eq!(shares(&mut term, now, &ids), shares(&mut fresh, later, &ids));
+    }
+
+    #[test]
+    fn only_a_large_fleet_without_health_checks_reports_less_often() {
+        let now = Instant::now();
+        let mut state = HealthState::begin(now);
+        for node in 0..=SMALL_FLEET_MAX {
+            assert!(!state.allows_idle_interval());
+            state.report_from(Prober::Regional, now, &node.to_string(), ReportRequest::default());
+        }
+        assert!(state.allows_idle_interval());
+        state.set_links(Revision::new(String::new(), 1), vec![VpcLink::default()]);
+        assert!(!state.allows_idle_interval());
     }
 }

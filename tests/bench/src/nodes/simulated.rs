@@ -119,7 +119,7 @@ impl SimulatedNode {
         tasks.spawn(register(follower.leader(), shared.address.clone(), Arc::clone(&peers)));
         tasks.spawn(report_health(follower.leader()));
         let purses = follower.purses().context("the follower does not share limits")?;
-        tasks.spawn(admit_requests(CoreBuckets::new(purses), Arc::clone(shared)));
+        tasks.spawn(admit_requests(CoreBuckets::new(purses), Arc::clone(shared), index));
         let control = follower.control_nodes().context("the follower knows no control nodes")?;
         for reader in 0..2 {
             tasks.spawn(report_metrics(control.clone(), shared.control.clone(), index + reader));
@@ -196,7 +196,11 @@ async fn report_health(leader: watch::Receiver<Option<Channel>>) {
     loop {
         ticks.tick().await;
         let Some(channel) = leader.borrow().clone() else { continue };
-        let _ = timeout(SECOND, HealthClient::new(channel).report(health::ReportRequest::default())).await;
+        let reply = timeout(SECOND, HealthClient::new(channel).report(health::ReportRequest::default())).await;
+        // The header and the interval are those of `sluice-health`.
+        if matches!(reply, Ok(Ok(reply)) if reply.metadata().contains_key("x-sluice-health-idle")) {
+            ticks.reset_after(3 * SECOND);
+        }
     }
 }
 
@@ -225,7 +229,7 @@ async fn report_metrics(control: ControlNodes, addresses: Vec<String>, first: us
 }
 
 /// Simulates request admission: each request takes a rate limit token and counts towards the API key's usage.
-async fn admit_requests(core: CoreBuckets, shared: Arc<Shared>) {
+async fn admit_requests(core: CoreBuckets, shared: Arc<Shared>, index: usize) {
     let mut traffic = shared.traffic.subscribe();
     let mut ticks = every(SECOND / REQUESTS_PER_SECOND);
     loop {
@@ -233,6 +237,8 @@ async fn admit_requests(core: CoreBuckets, shared: Arc<Shared>) {
             if traffic.changed().await.is_err() {
                 return;
             }
+            // Spread the first requests over a second, so that the nodes do not run in lockstep.
+            ticks.reset_after(Duration::from_millis(index as u64 * 37 % 1_000));
             continue;
         };
         ticks.tick().await;
