@@ -4,6 +4,7 @@
 //! that arrive up to [`cursor::LATE_MS`] late. `sluice-pipeline` formats the lines.
 
 mod cursor;
+mod encoding;
 mod escaping;
 mod get;
 mod merge;
@@ -22,7 +23,7 @@ use sluice_proto::telemetry::{Lines, Log};
 
 use crate::store::Family;
 
-pub(crate) use self::{get::get, purge::LogPurger, retention::LogRetention, write::keep};
+pub(crate) use self::{encoding::RowEncoding, get::get, purge::LogPurger, retention::LogRetention, write::keep};
 
 /// The maximum time between two lines in one row. A query starts this much earlier, to find every row that overlaps its range.
 const SPAN_MS: u64 = 2_000;

@@ -22,7 +22,7 @@ use tonic::Status;
 use tracing::{info, warn};
 
 use crate::{
-    lines::{LogPurger, LogRetention},
+    lines::{LogPurger, LogRetention, RowEncoding},
     rows::FAMILIES,
     store::{Eviction, MEMORY_BYTES, Store, StoreError},
 };
@@ -236,6 +236,11 @@ impl Inner {
     /// Returns a filter for expired and deleted log lines. Their age is measured at the time `expiry_ms`.
     pub(crate) fn log_retention(&self, expiry_ms: u64) -> LogRetention {
         self.cluster.get().map(|raft| LogRetention::new(raft.view(), expiry_ms, raft.clock_ms())).unwrap_or_default()
+    }
+
+    pub(crate) fn row_encoding(&self) -> RowEncoding {
+        let cluster = self.cluster.get().and_then(|raft| raft.view().cluster());
+        cluster.map_or(RowEncoding::Plain, |cluster| RowEncoding::from_feature_level(cluster.level))
     }
 
     fn schedule_purge(&self) {

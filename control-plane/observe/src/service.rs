@@ -163,7 +163,7 @@ fn keep(inner: &Inner, store: &Store, node_id: &str, report: ReportRequest, now_
                 if times_ms.all(|time_ms| frames::is_retained(time_ms / 1_000, now_second)) {
                     lines.log_group = retention.current_group(&lines);
                     retention.apply(&mut lines);
-                    lines::keep(&mut batch, &spool_id, node_id, record.sequence, &lines);
+                    lines::keep(&mut batch, &spool_id, node_id, record.sequence, &lines, inner.row_encoding());
                 } else {
                     inner.refused.time.increment(1);
                 }

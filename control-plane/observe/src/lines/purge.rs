@@ -5,13 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
 use prost::Message as _;
 use rocksdb::Direction;
 use sluice_proto::telemetry::Lines;
 
 use super::{
     ACCESS, EXECUTION, PARTITION_MS, RETENTION_MS, SPAN_MS,
+    encoding::decompress,
     retention::{LogRetention, is_erased},
 };
 use crate::store::{Family, Store, StoreError};
@@ -72,7 +72,7 @@ fn purge_partition(
         let mut batch = store.batch();
         for row in store.rows(family, &api_id, span.clone(), Direction::Forward) {
             let row = row?;
-            let Ok(mut lines) = Lines::decode(Bytes::from(row.value)) else { continue };
+            let Some(Ok(mut lines)) = decompress(row.value).map(Lines::decode) else { continue };
             if !retention.apply(&mut lines) {
                 continue;
             }

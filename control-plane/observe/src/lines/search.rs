@@ -5,7 +5,6 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use prost::Message as _;
 use rocksdb::Direction;
 use sluice_proto::telemetry::{Lines, Log};
@@ -13,6 +12,7 @@ use sluice_proto::telemetry::{Lines, Log};
 use super::{
     SPAN_MS,
     cursor::Records,
+    encoding::decompress,
     family,
     get::LineFilter,
     page::Page,
@@ -110,11 +110,13 @@ impl<'s> Search<'s> {
                 self.page.end_at(next);
                 break;
             }
-            self.bytes += row.value.len();
-            let Some(origin) = Origin::of(&row) else { continue };
+            let origin = Origin::of(&row);
+            let Some(message) = decompress(row.value) else { continue };
+            self.bytes += message.len();
+            let Some(origin) = origin else { continue };
             let last = self.newest.entry(origin.spool).or_default();
             *last = origin.sequence.max(*last);
-            if let Ok(mut lines) = Lines::decode(Bytes::from(row.value)) {
+            if let Ok(mut lines) = Lines::decode(message) {
                 self.retention.apply(&mut lines);
                 self.wanted.take(&origin, &lines, &mut self.page);
             }

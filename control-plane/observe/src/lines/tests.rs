@@ -7,7 +7,7 @@ use sluice_proto::telemetry::{GetLinesRequest, KeptLine, LineHead, Lines, Log, S
 use uuid::Uuid;
 
 use super::{
-    ACCESS, EXECUTION,
+    ACCESS, EXECUTION, RowEncoding,
     cursor::LATE_MS,
     get,
     get::get_within,
@@ -78,7 +78,7 @@ impl Cluster {
         let mut batch = STORES[to].batch();
         for (lines, sequence) in all[..upto].iter().zip(1..).skip(sent[shipper]) {
             let id = [u8::try_from(spool).unwrap() + 1; 16];
-            keep(&mut batch, &id, &format!("d{spool}"), sequence, lines);
+            keep(&mut batch, &id, &format!("d{spool}"), sequence, lines, RowEncoding::Lz4);
         }
         batch.write().unwrap();
         sent[shipper] = upto;
@@ -138,7 +138,7 @@ fn crash_markers_match_every_api_but_no_request_id() {
     let killed = Lines { killed: true, lost_ms: NOON_MS - 2_000, ..Lines::default() };
     let mut batch = store.batch();
     for (sequence, lines) in (1..).zip([line(NOON_MS - 3_000), killed, line(NOON_MS - 1_000)]) {
-        keep(&mut batch, &[7; 16], "d1", sequence, &lines);
+        keep(&mut batch, &[7; 16], "d1", sequence, &lines, RowEncoding::Lz4);
     }
     batch.write().unwrap();
     let told = |api_id: &str, stage: &str, request_id: &[u8]| -> Vec<(String, bool)> {
@@ -236,10 +236,23 @@ fn kept(api_id: &str, lines: &[(u128, u32, &str)]) -> &'static Store {
         };
         let text = text.as_bytes().to_vec().into();
         let lines = Lines { api_id: api_id.into(), stage: "prod".into(), heads: vec![head], text, ..Lines::default() };
-        keep(&mut batch, &[7; 16], "d1", sequence, &lines);
+        keep(&mut batch, &[7; 16], "d1", sequence, &lines, RowEncoding::Lz4);
     }
     batch.write().unwrap();
     &STORES[0]
+}
+
+#[test]
+fn a_query_reads_compressed_and_plain_rows() {
+    let (api_id, long) = (Uuid::new_v4().to_string(), "GET /pets ".repeat(5_000));
+    let store = kept(&api_id, &[(1, 200, "first"), (2, 200, &long), (3, 200, "last")]);
+    let mut rows = store.rows(ACCESS, &api_id, NOON_MS..NOON_MS + 3_600_000, rocksdb::Direction::Forward);
+    assert!(rows.all(|row| row.unwrap().value.len() < 1_000));
+    let request =
+        GetLinesRequest { api_id: api_id.clone(), to_ms: u64::MAX, lines_max: 9, ..GetLinesRequest::default() };
+    let query = LogQuery::new(request, NOON_MS + 3_600_000);
+    let lines = get(store, &query.request, LogRetention::default()).unwrap().lines;
+    assert_eq!(lines.iter().map(|line| &*line.text).collect::<Vec<_>>(), ["first", &long, "last"]);
 }
 
 #[test]
@@ -293,7 +306,7 @@ fn a_request_is_found_among_all_apis_by_calls_that_read_a_part_each() {
             };
             let (api_id, heads, text) = (api_id.to_owned(), vec![head], LINE.to_vec().into());
             let lines = Lines { api_id, heads, text, log: log.into(), ..Lines::default() };
-            keep(&mut batch, &[7; 16], "d1", sequence, &lines);
+            keep(&mut batch, &[7; 16], "d1", sequence, &lines, RowEncoding::Lz4);
         }
     }
     batch.write().unwrap();

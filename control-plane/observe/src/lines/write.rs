@@ -1,10 +1,9 @@
 //! Writes log records to the store. A record becomes one row, or several if its timestamps are far apart.
 
-use prost::Message as _;
 use sluice_proto::telemetry::{LineHead, Lines};
 
 use super::{
-    SPAN_MS, family, lost_ms,
+    RowEncoding, SPAN_MS, family, lost_ms,
     position::{Spool, spool},
 };
 use crate::store::{Batch, Row};
@@ -20,19 +19,26 @@ pub(super) struct Origin {
 }
 
 /// Adds a data node's log lines, or its notice of lost lines, to the write batch. Writing the same lines again changes nothing.
-pub(crate) fn keep(batch: &mut Batch<'_>, spool_id: &[u8], node_id: &str, sequence: u64, lines: &Lines) {
+pub(crate) fn keep(
+    batch: &mut Batch<'_>,
+    spool_id: &[u8],
+    node_id: &str,
+    sequence: u64,
+    lines: &Lines,
+    encoding: RowEncoding,
+) {
     let mut origin = Origin { spool: spool(spool_id), sequence, first: 0, node_id: node_id.to_owned() };
     if let Some(lost_ms) = lost_ms(lines) {
-        batch.put(family(lines.log()), (&lines.api_id, lost_ms, &origin.to_key()), &lines.encode_to_vec());
+        batch.put(family(lines.log()), (&lines.api_id, lost_ms, &origin.to_key()), &encoding.encode(lines));
     }
     let mut rest = lines.text.clone();
     for heads in split_by_time(&lines.heads) {
         let row = if heads.len() == lines.heads.len() {
-            lines.encode_to_vec()
+            encoding.encode(lines)
         } else {
             let bytes: usize = heads.iter().map(|head| head.bytes as usize).sum();
             let text = rest.split_to(bytes.min(rest.len()));
-            Lines { heads: heads.to_vec(), text, ..lines.clone() }.encode_to_vec()
+            encoding.encode(&Lines { heads: heads.to_vec(), text, ..lines.clone() })
         };
         let first_ms = heads.iter().map(|head| head.time_ms).min().unwrap_or_default();
         batch.put(family(lines.log()), (&lines.api_id, first_ms, &origin.to_key()), &row);
