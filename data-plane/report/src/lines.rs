@@ -54,7 +54,11 @@ impl LineBuffer {
                 bytes: u32::try_from(line.len()).expect("a line is no longer than its batch says"),
             });
             if lines.text.len() + lines.heads.len() * HEAD_BYTES >= RECORD_BYTES {
-                due(lines.take());
+                let record = lines.take();
+                // A stage that filled one record probably fills the next, and growing the buffers would copy them repeatedly.
+                lines.text.reserve(RECORD_BYTES);
+                lines.heads.reserve(record.heads.len());
+                due(record);
             }
         }
     }

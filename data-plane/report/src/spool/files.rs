@@ -155,11 +155,12 @@ impl Files {
             frame.number = self.next_frame;
             self.next_frame += 1;
         }
-        let payload = Record { sequence: self.next, kind: Some(kind) }.encode_to_vec();
+        let record = Record { sequence: self.next, kind: Some(kind) };
+        let payload = record.encode_to_vec();
         let last = self.segments.back().expect("there is one to write to");
         let start = SpoolPosition { segment: last.first, offset: last.bytes + self.pending.len() as u64 };
         let stored_bytes = record::write(&mut self.pending, self.next, &payload).expect("memory takes all records");
-        self.recent.push(self.next, start, stored_bytes, payload.into());
+        self.recent.push(record, start, stored_bytes, payload.into());
         self.next += 1;
     }
 

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use prost::Message as _;
-use sluice_proto::telemetry::Record;
+use sluice_proto::telemetry::{Record, record::Kind};
 
 use super::{BATCH_BYTES, cursor::SpoolPosition, segment::Segment};
 
@@ -25,13 +25,25 @@ struct Entry {
     start: SpoolPosition,
     /// The length in the file, including the header.
     stored_bytes: u64,
-    payload: Bytes,
+    contents: Contents,
+}
+
+enum Contents {
+    /// Log lines, which are cheap to clone and take as much memory as their encoding.
+    Decoded(Box<Record>),
+    /// Metrics, which take several times more memory when decoded.
+    Encoded(Bytes),
 }
 
 impl RecentRecords {
-    /// Adds the record that is about to be written at `start`.
-    pub(super) fn push(&mut self, sequence: u64, start: SpoolPosition, stored_bytes: u64, payload: Bytes) {
-        self.entries.push_back(Entry { sequence, start, stored_bytes, payload });
+    /// Adds the record that is about to be written at `start`. `payload` is its encoding.
+    pub(super) fn push(&mut self, record: Record, start: SpoolPosition, stored_bytes: u64, payload: Bytes) {
+        let sequence = record.sequence;
+        let contents = match record.kind {
+            Some(Kind::Lines(_)) => Contents::Decoded(Box::new(record)),
+            Some(Kind::Frame(_)) | None => Contents::Encoded(payload),
+        };
+        self.entries.push_back(Entry { sequence, start, stored_bytes, contents });
         self.bytes += stored_bytes;
         while self.bytes > BYTES_MAX {
             self.pop();
@@ -58,7 +70,11 @@ impl RecentRecords {
             if entry.start.segment != segment.first || end > segment.bytes {
                 return None;
             }
-            Some((Record::decode(entry.payload.clone()).ok()?, end))
+            let record = match &entry.contents {
+                Contents::Decoded(record) => Record::clone(record),
+                Contents::Encoded(payload) => Record::decode(payload.clone()).ok()?,
+            };
+            Some((record, end))
         }))
     }
 }
