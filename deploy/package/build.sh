@@ -84,7 +84,7 @@ record_profile() {
 for name in "$@"; do
     case "$name" in
         release | instrumented | unprofiled) sluice_install_packages ;;
-        profile | optimized) sluice_install_packages nghttp2-client openssl python3 && find_profdata || exit 1 ;;
+        profile | optimized) sluice_install_packages nghttp2-client nodejs openssl python3 && find_profdata || exit 1 ;;
         *) fail "unknown step $name; the steps are release, instrumented, profile, optimized and unprofiled" ;;
     esac
 done

@@ -124,7 +124,7 @@ def test_inconsistent_release_publishes_nothing(tmp_path, file, text, error):
 
 @pytest.mark.slow
 def test_training_workloads_get_their_expected_responses():
-    require("h2load", "openssl")
+    require("h2load", "node", "openssl")
     succeed(sys.executable, "-B", ROOT / "deploy/package/training/train.py", SLUICE, PROGRAMS / "sluice-data", "--scale", "0.01")
 
 

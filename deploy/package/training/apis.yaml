@@ -1,9 +1,21 @@
-# The HTTP API and the WebSocket API of the training run. train.py replaces BACKEND.
+# The HTTP API and the WebSocket API of the training run. train.py replaces BACKEND and ISSUER.
 kind: HttpApi
 name: store
 spec:
   corsConfiguration: {allowOrigins: ['https://store.example']}
+  authorizers:
+    users:
+      type: JWT
+      identitySource: [$request.header.Authorization]
+      jwtConfiguration: {issuer: 'ISSUER', audience: [store]}
   routes:
+    ANY /orders/{id}:
+      authorizer: users
+      authorizationScopes: [orders]
+      integration:
+        integrationType: AWS_PROXY
+        integrationUri: 'arn:aws:lambda:us-east-1:000000000000:function:orders'
+        payloadFormatVersion: '2.0'
     GET /products/{id}:
       integration: {integrationType: HTTP_PROXY, integrationUri: 'BACKEND/products/{id}'}
     $default:

@@ -56,6 +56,12 @@ paths:
   /orders:
     post:
       x-amazon-apigateway-integration: {type: http_proxy, httpMethod: POST, uri: 'BACKEND/orders'}
+  /function:
+    get:
+      x-amazon-apigateway-integration:
+        type: aws_proxy
+        httpMethod: POST
+        uri: 'arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/arn:aws:lambda:us-east-1:000000000000:function:orders/invocations'
   /validated:
     post:
       x-amazon-apigateway-request-validator: all

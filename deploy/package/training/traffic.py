@@ -38,6 +38,7 @@ class Workload:
     paths: list[str]
     api: str = "shop"
     headers: tuple[str, ...] = ()
+    jwt: bool = False
     post: bool = False
     tls: bool = False
     http2: bool = False
@@ -65,6 +66,9 @@ WORKLOADS = [
     Workload("templates", 10_000, ["/prod/mapped"], post=True),
     Workload("validation", 10_000, ["/prod/validated?source=web"], post=True),
     Workload("HTTP API", 20_000, [*PRODUCTS, "/other/path?page=2"], api="store", headers=BROWSER_HEADERS),
+    Workload("JWT, function", 15_000, ["/orders/1", "/orders/2?view=full"], api="store", headers=BROWSER_HEADERS, jwt=True, connections=4),
+    Workload("JWT, function, POST", 5_000, ["/orders/3"], api="store", jwt=True, post=True),
+    Workload("REST API, function", 8_000, ["/prod/function?limit=20"], headers=BROWSER_HEADERS),
     Workload("web ACL", 6_000, [f"/guarded{path}?q=red+shoes" for path in PRODUCTS], headers=BROWSER_HEADERS),
     Workload("web ACL, POST", 2_000, ["/guarded/orders"], post=True),
     Workload("unknown route", 1_500, ["/prod/missing"], status="4xx"),
@@ -79,6 +83,7 @@ class Gateway:
     https_port: int
     hosts: dict[str, str]
     """The host name of each API, by API name."""
+    token: str
 
 
 def send(workload: Workload, gateway: Gateway, body: Path, scale: float) -> None:
@@ -87,6 +92,7 @@ def send(workload: Workload, gateway: Gateway, body: Path, scale: float) -> None
     origin = f"https://127.0.0.1:{gateway.https_port}" if workload.tls else f"http://127.0.0.1:{gateway.http_port}"
     command = ["h2load", "-n", str(requests), "-c", str(workload.connections), *(["-m", "8"] if workload.http2 else ["--h1"])]
     command += ["-d", str(body), "-H", "content-type: application/json"] if workload.post else []
+    command += ["-H", f"authorization: Bearer {gateway.token}"] if workload.jwt else []
     for header in (f":authority: {gateway.hosts[workload.api]}", *workload.headers):
         command += ["-H", header]
     started = time.monotonic()

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import json
 import os
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -16,6 +17,7 @@ from typing import Any
 
 import backend
 import traffic
+from issuer import Issuer
 
 HERE = Path(__file__).parent
 LOG_FIELDS = ["requestId", "identity.sourceIp", "requestTime", "httpMethod", "resourcePath", "status", "protocol", "responseLength"]
@@ -56,8 +58,13 @@ def running(command: list[str], directory: Path) -> Iterator["subprocess.Popen[b
             process.kill()
 
 
-def configure(cluster: Cluster, backend_url: str) -> dict[str, str]:
-    """Creates the APIs, keys and web ACL, and returns the host name of each API."""
+def configure(cluster: Cluster, backend_url: str, issuer_url: str) -> dict[str, str]:
+    """Creates the function, APIs, keys and web ACL, and returns the host name of each API."""
+    code = cluster.directory / "code"
+    code.mkdir()
+    shutil.copy(HERE / "handler.cjs", code / "index.js")
+    settings = ["--runtime", "nodejs20.x", "--handler", "index.handler", "--memory-size", "512"]
+    cluster.run("function", "create", "orders", "--zip-file", str(code), *settings)
     routes = {
         f"/service{number}/items/{{id}}": {"get": {"parameters": [{"name": "id", "in": "path", "required": True}]}}
         for number in range(traffic.ROUTES)
@@ -65,7 +72,7 @@ def configure(cluster: Cluster, backend_url: str) -> dict[str, str]:
     shop = (HERE / "shop.yaml").read_text().replace("BACKEND", backend_url)
     shop += "".join(f"  {path}: {json.dumps(methods)}\n" for path, methods in routes.items())
     cluster.run("api", "import", "-", "--backend", backend_url, stdin=shop)
-    cluster.run("apply", "-f", "-", stdin=(HERE / "apis.yaml").read_text().replace("BACKEND", backend_url))
+    cluster.run("apply", "-f", "-", stdin=(HERE / "apis.yaml").read_text().replace("BACKEND", backend_url).replace("ISSUER", issuer_url))
     for stage in ("prod", "logged", "cached", "guarded"):
         cluster.run("api", "deploy", "shop", "--stage", stage)
     cluster.run("stage", "set", "shop", "logged", f"accessLogSettings/format={LOG_FORMAT}")
@@ -97,7 +104,8 @@ def wait_until_ready(node: "subprocess.Popen[bytes]", port: int) -> None:
 
 
 def train(cluster: Cluster, data_node: Path, scale: float) -> None:
-    hosts = configure(cluster, backend.start())
+    issuer = Issuer(cluster.directory)
+    hosts = configure(cluster, backend.start(), issuer.url)
     openssl = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key"]
     openssl += ["-out", "tls.crt", "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"]
     subprocess.run(openssl, cwd=cluster.directory, check=True, capture_output=True)
@@ -107,9 +115,10 @@ def train(cluster: Cluster, data_node: Path, scale: float) -> None:
     command = [str(data_node), "--follow", cluster.control, "--cores", "2", "--drain-delay", "0s", "--log", "warn"]
     command += ["--listen-http", f"127.0.0.1:{http}", "--listen-https", f"127.0.0.1:{https}", "--listen-peer", "127.0.0.1:0"]
     command += ["--listen-operations", f"127.0.0.1:{operations}", "--tls-certificates", "tls.crt", "--tls-keys", "tls.key"]
+    command += ["--limits-functions", "4", "--backend-ca-file", str(issuer.certificate)]
     with running([*command, "--access-log-file", "access.log"], cluster.directory) as node:
         wait_until_ready(node, operations)
-        gateway = traffic.Gateway(http, https, hosts)
+        gateway = traffic.Gateway(http, https, hosts, issuer.token("ann"))
         for workload in traffic.WORKLOADS:
             traffic.send(workload, gateway, body, scale)
         traffic.send_messages(gateway, connections=max(int(100 * scale), 1), messages=80)
