@@ -26,10 +26,10 @@ from proxies import KEY, LOAD_CORE, PEERS, Backend, Sluice, Workload, get, insta
 WARM_UP_SECONDS, RUN_SECONDS, SETTLE_SECONDS = 1, 3, 1.5
 CONNECTIONS = 64
 WORKLOADS = {
-    "proxy": Workload("proxy, 1 KB", 1024, target=1.0),
-    "keyed": Workload("proxy, 1 KB, with key, rate limit, quota and JSON access log", 1024, target=1.0, keyed=True),
-    "cache": Workload("cache hit, 1 KB", 1024, target=0.85, cached=True),
-    "large": Workload("proxy, 100 KB", 102_400, target=1.0),
+    "proxy": Workload("proxy, 1 KB", 1024, target=0.95),
+    "keyed": Workload("proxy, 1 KB, with key, rate limit, quota and JSON access log", 1024, target=0.90, keyed=True),
+    "cache": Workload("cache hit, 1 KB", 1024, target=0.75, cached=True),
+    "large": Workload("proxy, 100 KB", 102_400, target=0.95),
 }
 
 
@@ -45,14 +45,24 @@ class Cpu:
         return self.user + self.system
 
 
+def processor() -> str:
+    """A virtual machine may hide the exact model name, so the result includes the family and model numbers."""
+    output = subprocess.check_output(["lscpu"], text=True, env=os.environ | {"LC_ALL": "C"})
+    fields = dict(re.findall(r"^ *([^:\n]+): +(.+)", output, re.MULTILINE))
+    details = [f"{name} {fields[name]}" for name in ("CPU family", "Model", "CPU(s)") if name in fields]
+    return f"{fields.get('Model name', 'unknown')} ({', '.join(details)})"
+
+
 def cpu_counters(pid):
     """Returns {pid: (nanoseconds, user ticks, system ticks)} for a process and its children, including threads that have ended."""
     clock = ctypes.c_int()
     assert ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) == 0, f"process {pid} has ended"
     user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
     counters = {pid: (time.clock_gettime_ns(clock.value), int(user), int(system))}
-    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
-        counters |= cpu_counters(int(child))
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            for child in (thread / "children").read_text().split():
+                counters |= cpu_counters(int(child))
     return counters
 
 
@@ -70,7 +80,7 @@ class Subject:
     def __init__(self, name, proxy, workload, backend):
         self.name, self.proxy, self.workload, self.backend = name, proxy, workload, backend
         self.headers = proxy.headers | ({"x-api-key": KEY} if workload.keyed else {})
-        self.requests = 0
+        self.requests, self.last_rate = 0, None
         # For each round: {process name: Cpu}, and requests per second.
         self.rounds, self.rates = [], []
 
@@ -94,6 +104,7 @@ class Subject:
         # wrk rounds the amount.
         assert bytes_read >= 0.99 * int(requests) * self.workload.body_bytes, f"{self.name} returned short bodies: {output}"
         self.requests += int(requests)
+        self.last_rate = float(re.search(r"Requests/sec: +([\d.]+)", output)[1])
         return int(requests)
 
     def counters(self):
@@ -109,7 +120,7 @@ class Subject:
         requests = self.load(RUN_SECONDS)
         self.settle()
         self.rounds.append({name: cpu_between(before[name], after, requests) for name, after in self.counters().items()})
-        self.rates.append(requests / RUN_SECONDS)
+        self.rates.append(self.last_rate)
         forwarded = self.backend.requests() - forwarded
         assert forwarded == 0 if self.workload.cached else forwarded >= requests, f"{self.name} forwarded {forwarded} of {requests} requests"
 
@@ -168,11 +179,12 @@ def main():
     parser.add_argument("--baseline", type=Path, metavar="SLUICE", help="the `sluice` program of another build to compare with")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="default: all")
     parser.add_argument("--peers", nargs="*", choices=PEERS, default=list(PEERS), help="default: all; none if the list is empty")
-    parser.add_argument("--rounds", type=int, default=5, help="default: 5")
+    parser.add_argument("--rounds", type=int, default=15, help="default: 15")
     arguments = parser.parse_args()
     if arguments.rounds < 1:
         parser.error(f"--rounds must be at least 1, found {arguments.rounds}")
     builds = {name: program.resolve() for name in ("sluice", "baseline") if (program := getattr(arguments, name))}
+    print(f"Processor: {processor()}")
     # wrk and the CLI inherit the core.
     os.sched_setaffinity(0, {LOAD_CORE})
     for name in arguments.workloads:

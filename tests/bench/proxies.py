@@ -1,4 +1,4 @@
-"""Starts the backend and the proxies that peers.py compares, each configured for one workload and with one worker."""
+"""Starts the backend and the proxies that peers.py and throughput.py compare, each configured for one workload and with one worker."""
 
 import contextlib
 import json
@@ -35,7 +35,8 @@ LOG_FIELDS = {
 class Workload:
     title: str
     body_bytes: int
-    target: float
+    # The goal for Sluice's CPU time per request, divided by nginx's.
+    target: float | None = None
     # Checks an API key, a rate limit and a quota, and writes an access log.
     keyed: bool = False
     cached: bool = False
@@ -272,14 +273,14 @@ class Envoy(Peer):
 class Sluice(Server):
     """A data node and a control node, which stores the access log. They share the proxy's core."""
 
-    def __init__(self, stack, directory, workload, backend, program):
+    def __init__(self, stack, directory, workload, backend, program, *data_flags):
         super().__init__(stack, directory)
         admin, console, self.operations = free_port(), free_port(), free_port()
         self.cli = [program, "--control", f"http://127.0.0.1:{admin}"]
         self.start_node(program, "control", {"admin": admin, "http": console}, "--bootstrap", "--plaintext")
         self.wait_for(console, "/readyz")
         self.headers = {"Host": f"{self.deploy(workload, backend.port)}.execute-api.localhost"}
-        flags = ["--follow", self.cli[-1], "--cores", "1", "--drain-delay", "0s"]
+        flags = ["--follow", self.cli[-1], "--cores", "1", "--drain-delay", "0s", *data_flags]
         self.start_node(program, "data", {"http": self.port, "operations": self.operations}, *flags)
 
     def start_node(self, program, role, ports, *flags):
@@ -300,10 +301,14 @@ class Sluice(Server):
             documents.append(("UsagePlan", {**limits, "apiStages": [{"api": "benchmark", "stage": "prod"}], "keys": ["benchmark"]}))
         if workload.cached:
             stage.update(cacheClusterEnabled=True, methodSettings={"*/*": {"cachingEnabled": True, "cacheTtlInSeconds": 3600}})
+        return self.apply(documents)["RestApi"]
+
+    def apply(self, documents: list[tuple[str, dict]]) -> dict[str, str]:
+        """Creates an object named `benchmark` from each kind and spec, and returns their IDs by kind."""
         file = self.write("api.yaml", "\n---\n".join(json.dumps({"kind": kind, "name": "benchmark", "spec": spec}) for kind, spec in documents))
         result = subprocess.run([*self.cli, "-o", "json", "apply", "-f", file], capture_output=True, text=True, check=False)
         assert result.returncode == 0, result.stdout + result.stderr
-        return next(item["id"] for item in json.loads(result.stdout)["items"] if item["kind"] == "RestApi")
+        return {item["kind"]: item.get("id") for item in json.loads(result.stdout)["items"]}
 
     def log_lines(self):
         metrics = get(self.operations, "/metrics")[1].decode()
