@@ -46,9 +46,9 @@ def medians_of_thirds(samples, duration):
 def growth_problems(middle, last, duration):
     """Compares the last third of a run with the middle third. The first third is the warm-up.
 
-    A control node has bounded caches that take hours to fill at this load. Each byte of the Raft log enters three of them:
-    the log's tail (32 MiB), its write buffer (32 MiB) and the state's block cache (64 MiB). The telemetry store's write
-    buffers take twice the size of their entries, until they are full.
+    A control node may grow while its caches fill. Each byte of the Raft log enters three of them: the log's tail, its write
+    buffer and the state's block cache. The telemetry store's write buffers take twice the size of their entries. With a small
+    `--storage-memory`, the write buffers fill during the warm-up, and this allowance is close to zero.
     """
     growth = Sample(*(after - before for before, after in zip(middle, last)))
     caches = 3 * max(0, growth.raft_log) + 2 * growth.telemetry_peak
