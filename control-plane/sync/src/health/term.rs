@@ -118,7 +118,7 @@ impl HealthState {
             }
         }
         let is_warming_up = self.nodes.is_warming_up(now);
-        if self.is_stale && !is_warming_up {
+        if self.is_stale && !is_warming_up && !self.links.is_empty() {
             self.is_stale = false;
             self.update_targets();
             self.assign_targets();
