@@ -3,12 +3,12 @@
 //! A connection ends when its watchdog orders it to, whether it is busy or idle. `handshake` handles everything before
 //! the first request.
 
+mod dispatch;
 pub(crate) mod flood_guard;
 pub(crate) mod handshake;
 mod head_buffer;
 mod keep_alive;
 pub(crate) mod pending_handshakes;
-mod pending_upgrade;
 mod preface;
 mod proxy_protocol;
 pub(crate) mod revocation;
@@ -260,9 +260,8 @@ async fn answer(
             Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
         }
     };
-    if version != Version::HTTP_2 {
-        // This also lets hyper see a dropped request body before the response. It closes the connection if that body has not
-        // arrived in full, and otherwise could not announce it with `Connection: close`.
+    // A streamed body may occupy the thread's read buffer. Sending it at once frees that buffer for the next response.
+    if version != Version::HTTP_2 && !response.body().is_streamed() {
         batch_sends().await;
     }
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {

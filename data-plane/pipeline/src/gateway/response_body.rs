@@ -26,6 +26,11 @@ impl ResponseBody {
         Self { body, completion: Some(completion) }
     }
 
+    /// Returns whether the body is relayed from a backend's HTTP/1 connection as it arrives.
+    pub fn is_streamed(&self) -> bool {
+        matches!(self.body, Body::Streaming(_))
+    }
+
     /// Takes the handler for the upgraded connection, if this is a 101 response. The server runs the handler after sending the response
     /// head.
     pub fn take_upgrade(&mut self) -> Option<Upgrade> {

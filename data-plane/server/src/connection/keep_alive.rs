@@ -11,6 +11,7 @@
 //! need `h2` to release its buffers and the HPACK tables, which both sides keep for the life of the connection.
 
 use std::{
+    cell::Cell,
     future::poll_fn,
     pin::{Pin, pin},
     rc::Rc,
@@ -25,7 +26,11 @@ use hyper_util::rt::TokioIo;
 use sluice_pipeline::Upgrade;
 use tokio::io::AsyncWriteExt as _;
 
-use super::{ClientStream, Session, SpellingRecorder, answer, pending_upgrade::PendingUpgrade, upgrade};
+use super::{
+    ClientStream, Session, SpellingRecorder, answer,
+    dispatch::{Dispatcher, Mailbox},
+    upgrade,
+};
 use crate::connection::watchdog::Order;
 
 /// The state of a connection after hyper releases it.
@@ -79,43 +84,44 @@ pub(super) async fn serve(builder: &Builder, mut stream: ClientStream, session: 
 
 /// Runs hyper on the connection until it closes, is upgraded, or has been idle long enough to free its buffers.
 async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Session>) -> hyper::Result<Left> {
-    let (watch, shared) = (&session.watch, Rc::clone(session));
+    let watch = &session.watch;
     let spelling = Rc::new(SpellingRecorder::default());
     stream.set_recorder(Some(Rc::clone(&spelling)));
-    let pending = &PendingUpgrade::new();
-    let service = service_fn(move |mut request: Request<Incoming>| {
+    let (mailbox, is_handshake) = (Mailbox::new(), Cell::new(false));
+    let service = service_fn(|mut request: Request<Incoming>| {
         spelling.attach(&mut request);
-        let (session, spelling) = (Rc::clone(&shared), Some(Rc::clone(&spelling)));
-        if request.headers().contains_key(header::SEC_WEBSOCKET_KEY) && request.body().is_end_stream() {
-            pending.start(answer(session, request, spelling).boxed_local()).left_future()
-        } else {
-            answer(session, request, spelling).right_future()
-        }
+        is_handshake.set(request.headers().contains_key(header::SEC_WEBSOCKET_KEY) && request.body().is_end_stream());
+        mailbox.call(request)
     });
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
-    let mut told = None;
+    let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+    watch.wake_by(&task);
+    let handler = |request| answer(Rc::clone(session), request, Some(Rc::clone(&spelling)));
+    let in_flight = pin!(None);
+    let mut dispatcher = Dispatcher::new(&mailbox, handler, in_flight, task);
+    let mut is_closing = false;
     let ended = poll_fn(|cx| {
         watch.flood_guard.turn();
-        let order = watch.order();
-        if told.is_none() {
-            watch.wake_by(cx.waker());
+        match watch.order() {
+            Order::Drop => return Poll::Ready(Some(Ok(()))),
+            Order::Finish if !is_closing => {
+                is_closing = true;
+                Pin::new(&mut connection).graceful_shutdown();
+                dispatcher.notify_connection();
+            }
+            Order::Finish | Order::Serve => {}
         }
-        if order == Order::Drop {
-            return Poll::Ready(Some(Ok(())));
-        }
-        if order == Order::Finish && told != Some(order) {
-            Pin::new(&mut connection).graceful_shutdown();
-        }
-        told = Some(order);
         if watch.takes_rest() {
             return Poll::Ready(None);
         }
-        Pin::new(&mut connection).poll(cx).map(Some)
+        dispatcher.poll(Pin::new(&mut connection), cx).map(Some)
     });
     if let Some(ended) = ended.await {
-        if let Some(handshake) = pending.take_unfinished() {
-            drop(watch.unless_dropped(handshake).await);
+        if is_handshake.get() {
+            // `$connect` may already have stored the connection ID, so it must finish, and `$disconnect` must follow if it succeeds.
+            watch.unless_dropped(dispatcher.finish_request()).await;
         }
+        dispatcher.cancel_request();
         // hyper ends without closing the socket after a 101 response.
         if let Some(handler) = session.upgrade.take() {
             let parts = connection.into_parts();
@@ -133,7 +139,9 @@ async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Sessi
     }
     // Graceful shutdown completes immediately if nothing is in flight.
     Pin::new(&mut connection).graceful_shutdown();
-    let mut ending = pin!(connection.without_shutdown());
+    dispatcher.notify_connection();
+    let mut connection = pin!(connection.without_shutdown());
+    let mut ending = pin!(poll_fn(|cx| dispatcher.poll(connection.as_mut(), cx)));
     if let Some(parts) = ending.as_mut().now_or_never() {
         let parts = parts?;
         let mut stream = parts.io.into_inner();
