@@ -264,6 +264,7 @@ impl Upstreams {
     /// # Errors
     /// `Timeout` if the response head does not arrive within the integration timeout, `ClientStalled` if the client caused that delay, or
     /// any other fault of the call. The response body can still fail later.
+    #[inline]
     pub fn call(&self, proxy: &HttpProxy, call: Call<'_>) -> impl Future<Output = Result<BackendResponse, Fault>> {
         self.0.call(proxy, call).inspect_err(|fault| self.0.counters.failed(fault.kind))
     }

@@ -167,6 +167,7 @@ impl Gateway {
     /// Serves one request. Dropping the future counts as a client disconnect.
     ///
     /// The guard `receiving` is dropped once the request body is no longer needed. This may happen before or after the response.
+    #[inline]
     pub fn serve<'a>(
         &'a self,
         parts: &'a mut request::Parts,
@@ -190,6 +191,7 @@ impl Gateway {
     }
 
     /// Serves a request whose body is already a `RequestBody`. `X-HTTP-Method-Override` is applied to `parts`.
+    #[inline]
     pub fn answer(
         &self,
         parts: &mut request::Parts,
@@ -210,6 +212,8 @@ impl Gateway {
         self.run(parts, Ok(body), connection, Mode::Test(trace))
     }
 
+    // Inlined with its callers, so that the future of several kilobytes is built in place instead of copied.
+    #[inline]
     async fn run(
         &self,
         parts: &mut request::Parts,

@@ -26,6 +26,9 @@ pub(crate) fn enter(name: &'static str, exchange: &mut Exchange) {
 }
 
 /// Records the start of a pipeline phase, and returns the future that runs it.
+///
+/// Inlining builds the future in place. Otherwise the caller copies all of it, although it is mostly uninitialized.
+#[inline(always)]
 pub(crate) fn step<'v, P: Phase<'v>>(
     phase: &P,
     input: P::In,
