@@ -10,7 +10,7 @@ use sluice_proto::telemetry::{Frame, Numbers, Row, Series};
 use crate::{
     numbers::FrameNumbers,
     rows::{Dimension, MINUTES, SPOOLS, STEPS},
-    store::{Batch, Store, StoreError},
+    store::{Batch, Family, Store, StoreError},
     total::{SeriesKey, Total},
 };
 
@@ -25,6 +25,8 @@ pub(crate) struct FrameWriter<'s> {
     pub(crate) now_second: u64,
     /// The sequence numbers of the stored metric frames, by minute. Used to skip duplicates.
     known: BTreeMap<u64, FrameNumbers>,
+    /// The node's own rows by resolution and start time. They are summed here, because each write to a row costs a merge in RocksDB.
+    node_rows: BTreeMap<(u64, u64), (Family, Total)>,
 }
 
 /// The result of storing one second of a data node's metrics.
@@ -44,7 +46,7 @@ pub(crate) fn is_retained(second: u64, now_second: u64) -> bool {
 
 impl<'s> FrameWriter<'s> {
     pub(crate) fn new(store: &'s Store, spool_id: &'s [u8], node_id: &'s str, now_second: u64) -> Self {
-        Self { store, spool_id, node_id, now_second, known: BTreeMap::new() }
+        Self { store, spool_id, node_id, now_second, known: BTreeMap::new(), node_rows: BTreeMap::new() }
     }
 
     /// Adds one second of metrics to the write `batch`, unless that second is already stored.
@@ -62,13 +64,21 @@ impl<'s> FrameWriter<'s> {
         *known = known.with(&FrameNumbers::from_iter([numbers]));
         let figures = frame.figures.map(|figures| sluice_proto::telemetry::Figures { second, ..figures });
         let of_spool = Row { node_id: self.node_id.to_owned(), frames: vec![numbers], figures, ..Row::default() };
-        let mut rows = vec![(SPOOLS.to_owned(), of_spool.encode_to_vec())];
-        rows.extend(rows_of_apis(frame.series));
+        let rows: Vec<_> = rows_of_apis(frame.series).collect();
         for (step, family) in STEPS.into_iter().filter(|(_, family)| ago_ms <= family.retention_ms) {
             let began_ms = second / step * step * 1_000;
             rows.iter().for_each(|(place, row)| batch.add(family, (place, began_ms, self.spool_id), row));
+            let (_, total) = self.node_rows.entry((step, began_ms)).or_insert_with(|| (family, Total::default()));
+            total.add_row(of_spool.clone());
         }
         Ok(WriteOutcome::Yes)
+    }
+
+    /// Adds the node's frame numbers and process statistics to the write `batch`.
+    pub(crate) fn finish(self, batch: &mut Batch<'_>) {
+        for ((_, began_ms), (family, total)) in self.node_rows {
+            batch.add(family, (SPOOLS, began_ms, self.spool_id), &total.into_row().encode_to_vec());
+        }
     }
 
     fn known_in(&mut self, minute: u64) -> Result<&mut FrameNumbers, StoreError> {

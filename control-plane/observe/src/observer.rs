@@ -44,6 +44,8 @@ const READERS: usize = 8;
 const READERS_OF_ALARMS: usize = 4;
 /// The number of write locks, which limits concurrent writes. Reports from the same spool use the same lock.
 const WRITE_LOCKS: usize = 16;
+/// The number of data nodes above which idle ones may defer their reports.
+const LARGE_FLEET_NODES: usize = 100;
 
 /// Settings of a control node's metrics and log store.
 #[derive(Debug, Clone)]
@@ -76,6 +78,7 @@ pub(crate) struct Inner {
     purger: Mutex<LogPurger>,
     maintenance: TaskTracker,
     is_disk_full: AtomicBool,
+    pub(crate) is_fleet_large: AtomicBool,
     write_locks: [Mutex<()>; WRITE_LOCKS],
     pub(crate) readers: Arc<Semaphore>,
     readers_of_alarms: Arc<Semaphore>,
@@ -120,6 +123,7 @@ impl Observer {
             purger: Mutex::default(),
             maintenance: TaskTracker::new(),
             is_disk_full: AtomicBool::new(false),
+            is_fleet_large: AtomicBool::new(false),
             write_locks: Default::default(),
             readers: Arc::new(Semaphore::new(READERS)),
             readers_of_alarms: Arc::new(Semaphore::new(READERS_OF_ALARMS)),
@@ -153,6 +157,7 @@ impl Observer {
                     self.run_blocking(Inner::evict_excess).await;
                     if look % SCHEDULE_PURGE_EVERY == 0 {
                         self.run_blocking(Inner::schedule_purge).await;
+                        self.run_blocking(Inner::check_fleet_size).await;
                     }
                     self.run_blocking(Inner::purge_logs).await;
                     tokio::time::sleep(CHECK_INTERVAL).await;
@@ -241,6 +246,12 @@ impl Inner {
     pub(crate) fn row_encoding(&self) -> RowEncoding {
         let cluster = self.cluster.get().and_then(|raft| raft.view().cluster());
         cluster.map_or(RowEncoding::Plain, |cluster| RowEncoding::from_feature_level(cluster.level))
+    }
+
+    fn check_fleet_size(&self) {
+        let nodes = self.cluster.get().map(|raft| raft.view().nodes()).unwrap_or_default();
+        let data_nodes = nodes.iter().filter(|node| node.role == "data").count();
+        self.is_fleet_large.store(data_nodes > LARGE_FLEET_NODES, Ordering::Relaxed);
     }
 
     fn schedule_purge(&self) {

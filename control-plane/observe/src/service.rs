@@ -1,6 +1,6 @@
 //! The services: `Telemetry` for data nodes, `Kept` for other control nodes, `Metrics` for operators.
 
-use std::time::Instant;
+use std::{sync::atomic::Ordering, time::Instant};
 
 use sluice_identity::Peer;
 use sluice_proto::{
@@ -18,7 +18,7 @@ use sluice_rpc::{
         telemetry_server::{Telemetry, TelemetryServer},
     },
 };
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, metadata::MetadataValue};
 
 use crate::{
     frames::{self, FrameWriter},
@@ -30,6 +30,9 @@ use crate::{
     store::{Store, StoreError},
     sums::{self, AggregationError},
 };
+
+/// The response header that lets a data node defer reports without requests or log lines. `sluice-report` reads it.
+const DEFER_IDLE_HEADER: &str = "x-sluice-defer-idle";
 
 impl Observer {
     /// Returns the `Telemetry` gRPC service, to which data nodes send reports.
@@ -80,7 +83,11 @@ impl Telemetry for Observer {
         self.inner.check_disk()?;
         let now_ms = time_for(&self.inner, &report)?;
         self.with_store(move |inner, store| keep(inner, store, &node_id, report, now_ms)).await?;
-        Ok(Response::new(ReportReply {}))
+        let mut response = Response::new(ReportReply {});
+        if self.inner.is_fleet_large.load(Ordering::Relaxed) {
+            response.metadata_mut().insert(DEFER_IDLE_HEADER, MetadataValue::from_static("1"));
+        }
+        Ok(response)
     }
 }
 
@@ -172,6 +179,7 @@ fn keep(inner: &Inner, store: &Store, node_id: &str, report: ReportRequest, now_
             None => {}
         }
     }
+    frames.finish(&mut batch);
     batch.write()?;
     inner.kept.increment(count);
     Ok(())

@@ -29,6 +29,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The initial backoff after a failure.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The response header with which the control node of a large fleet asks for fewer reports from idle nodes.
+const DEFER_IDLE_HEADER: &str = "x-sluice-defer-idle";
 
 /// The address of the control node to which each `Shipper` currently sends, by shipper index.
 pub(crate) type ShipperTargets = Rc<RefCell<Vec<Option<String>>>>;
@@ -45,6 +47,7 @@ pub(crate) struct Shipper {
     connection: Option<(String, Channel)>,
     outage: Outage,
     pause: Duration,
+    defers_idle: bool,
 }
 
 /// The destination of a shipper's next batch.
@@ -74,12 +77,16 @@ impl Shipper {
             connection: None,
             outage: Outage::default(),
             pause: BACKOFF_INITIAL,
+            defers_idle: false,
         }
     }
 
     /// Sends records until the future is dropped.
     pub(crate) async fn run(mut self) {
         loop {
+            if std::mem::take(&mut self.defers_idle) {
+                self.spool.wait_while_idle(self.reader).await;
+            }
             let taken = self.spool.next(self.reader).await;
             let target = self.target();
             self.spool.set_redundant(self.reader, matches!(target, Target::Shared(_)));
@@ -141,7 +148,8 @@ impl Shipper {
             records: taken.records.clone(),
         };
         let answered = timeout(REQUEST_TIMEOUT, TelemetryClient::new(channel.clone()).report(request)).await;
-        answered.map_err(|_| Status::deadline_exceeded("timed out waiting for a response"))??;
+        let response = answered.map_err(|_| Status::deadline_exceeded("timed out waiting for a response"))??;
+        self.defers_idle = response.metadata().contains_key(DEFER_IDLE_HEADER);
         self.connection = Some((address.to_owned(), channel));
         Ok(())
     }

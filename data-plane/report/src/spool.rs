@@ -35,6 +35,8 @@ pub(crate) const COPIES: usize = 2;
 
 /// The target size of a batch, which its last record may exceed. Control nodes accept messages of up to 1 MiB.
 const BATCH_BYTES: u64 = 512 * 1024;
+/// The number of frames without requests that one deferred report contains. With more, alarms would report the node as late.
+const IDLE_FRAMES: u64 = 3;
 
 /// A disk queue of metric and log records, with one cursor per reader. It is used from a single thread.
 pub(crate) struct Spool {
@@ -135,6 +137,15 @@ impl Spool {
             }
             moved.await;
         }
+    }
+
+    /// Waits while the reader has only a few frames without requests to send. Cancel safe.
+    pub(crate) async fn wait_while_idle(&self, reader: usize) {
+        self.until(|files| {
+            let passed = files.places[reader].passed;
+            files.is_ending || files.last_active > passed || files.written >= passed + IDLE_FRAMES
+        })
+        .await;
     }
 
     /// Acknowledges a batch and advances the reader's cursor.

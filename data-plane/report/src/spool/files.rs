@@ -56,6 +56,8 @@ pub(super) struct Files {
     next_frame: u64,
     /// The sequence number of the last record that is visible to readers.
     pub(super) written: u64,
+    /// The sequence number of the last record that may have requests or log lines.
+    pub(super) last_active: u64,
     pub(super) places: Vec<ReadCursor>,
     pub(super) dropped: u64,
     /// Whether shutdown has begun, so that readers need not wait for more records.
@@ -132,6 +134,7 @@ impl Files {
             next: last.first,
             next_frame: last.frame,
             written: last.first - 1,
+            last_active: last.first - 1,
             places,
             dropped: 0,
             is_ending: false,
@@ -154,6 +157,9 @@ impl Files {
         if let Kind::Frame(frame) = &mut kind {
             frame.number = self.next_frame;
             self.next_frame += 1;
+        }
+        if !matches!(&kind, Kind::Frame(frame) if frame.series.is_empty()) {
+            self.last_active = self.next;
         }
         let record = Record { sequence: self.next, kind: Some(kind) };
         let payload = record.encode_to_vec();

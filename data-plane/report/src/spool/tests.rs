@@ -323,3 +323,24 @@ async fn a_record_that_is_dropped_in_flight_is_lost_only_if_its_delivery_fails()
         assert_eq!(told(&spool, 0).1.len(), lost_lines);
     }
 }
+
+#[tokio::test]
+async fn only_frames_without_requests_are_deferred() {
+    let folder = tempfile::tempdir().unwrap();
+    let spool = open(&folder, SMALL);
+    let is_deferred = async || tokio::time::timeout(Duration::ZERO, spool.wait_while_idle(0)).await.is_err();
+    let idle = Kind::Frame(Frame::default());
+    let busy = Kind::Frame(Frame { series: vec![Default::default()], ..Frame::default() });
+    let lines = Kind::Lines(Lines::default());
+    for report in [&[&idle, &idle, &idle][..], &[&idle, &busy], &[&lines]] {
+        for kind in report {
+            assert!(is_deferred().await);
+            spool.append((*kind).clone());
+            spool.write();
+        }
+        assert!(!is_deferred().await);
+        assert_eq!(rest(&spool, 0).len(), report.len());
+    }
+    spool.files.borrow_mut().end();
+    assert!(!is_deferred().await);
+}

@@ -122,7 +122,7 @@ impl SimulatedNode {
         tasks.spawn(admit_requests(CoreBuckets::new(purses), Arc::clone(shared), index));
         let control = follower.control_nodes().context("the follower knows no control nodes")?;
         for reader in 0..2 {
-            tasks.spawn(report_metrics(control.clone(), shared.control.clone(), index + reader));
+            tasks.spawn(report_metrics(control.clone(), Arc::clone(shared), index + reader));
         }
         Ok(Self { index, identity, follower, peers, tasks })
     }
@@ -204,26 +204,32 @@ async fn report_health(leader: watch::Receiver<Option<Channel>>) {
     }
 }
 
-/// Sends a metrics report without request data to a control node every second. Switches to the next control node after a failure.
-async fn report_metrics(control: ControlNodes, addresses: Vec<String>, first: usize) {
-    let spool_id = [&uuid::Uuid::now_v7().into_bytes()[..], &[0]].concat();
-    let (mut ticks, mut number) = (every(SECOND), 1);
-    for address in addresses.iter().cycle().skip(first) {
+/// Sends one frame per second, without request data, to a control node. Switches to the next control node after a failure.
+async fn report_metrics(control: ControlNodes, shared: Arc<Shared>, first: usize) {
+    // Like a real ID, this one starts with its random bytes.
+    let spool_id = [&uuid::Uuid::now_v7().as_u128().to_le_bytes()[..], &[0]].concat();
+    let (mut ticks, mut number, mut records) = (every(SECOND), 0, Vec::new());
+    for address in shared.control.iter().cycle().skip(first) {
         let Ok(channel) = control.channel(address) else { return };
-        let mut client = TelemetryClient::new(channel);
+        let (mut client, mut defers_idle) = (TelemetryClient::new(channel), false);
         loop {
             ticks.tick().await;
+            number += 1;
             let second = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
             let frame = Frame { second, number, series: Vec::new(), figures: Some(Figures::default()) };
+            records.push(Record { sequence: number, kind: Some(record::Kind::Frame(frame)) });
+            // The header and the number of frames are those of `sluice-report`.
+            if defers_idle && records.len() < 3 && shared.traffic.borrow().is_none() {
+                continue;
+            }
             let request = ReportRequest {
                 cluster_id: control.cluster_id().to_owned(),
                 spool_id: spool_id.clone().into(),
-                records: vec![Record { sequence: number, kind: Some(record::Kind::Frame(frame)) }],
+                records: records.clone(),
             };
-            if !matches!(timeout(REPORT_TIMEOUT, client.report(request)).await, Ok(Ok(_))) {
-                break;
-            }
-            number += 1;
+            let Ok(Ok(response)) = timeout(REPORT_TIMEOUT, client.report(request)).await else { break };
+            defers_idle = response.metadata().contains_key("x-sluice-defer-idle");
+            records.clear();
         }
     }
 }
