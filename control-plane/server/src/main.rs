@@ -1,6 +1,6 @@
 //! The program `sluice-control`: one control-plane node.
 
-use std::{io::Write as _, process::ExitCode};
+use std::{io::Write as _, process::ExitCode, time::Duration};
 
 use anyhow::Context as _;
 use sluice_control::{ControlNode, Options, StartFailure};
@@ -11,12 +11,17 @@ use tracing::{info, warn};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// How often free memory is returned to the system.
+const TRIM_INTERVAL: Duration = Duration::from_secs(5);
+
 fn main() -> ExitCode {
     // The SAM transform re-executes this program to confine the translator.
     sluice_confine::launch_if_requested();
     // Transparent huge pages (2 MiB) would add 35 MB at startup, because a control node's heap is sparse. If the system denies this call,
     // that memory is the only cost.
     let _ = nix::sys::prctl::set_thp_disable(true);
+    sluice_trim::limit_c_arenas();
+    sluice_trim::soon();
     let options: Options = match sluice_settings::load() {
         Ok(options) => options,
         Err(failure) => return failure.report(),
@@ -43,8 +48,19 @@ fn run(options: Options) -> anyhow::Result<()> {
         "starting"
     );
     raise_descriptors();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("the runtime")?;
+    std::thread::Builder::new().name("trim".into()).spawn(trim_memory).context("the trim thread")?;
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let runtime = builder.on_thread_park(sluice_trim::when_asked).enable_all().build().context("the runtime")?;
     runtime.block_on(serve(options))
+}
+
+/// Releases free memory periodically, so that a peak such as an import or a follower's backlog does not stay resident.
+fn trim_memory() {
+    loop {
+        std::thread::sleep(TRIM_INTERVAL);
+        sluice_trim::ask();
+        sluice_trim::release_shared();
+    }
 }
 
 /// Raises the limit on open files, which is often 1,024. The leader has about two connections per data node.

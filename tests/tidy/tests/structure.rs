@@ -138,7 +138,7 @@ fn heavy_crates_sit_in_one_leaf_each() {
 }
 
 /// The crates allowed to use `unsafe`. Each use has a safety comment.
-const UNSAFE: [&str; 2] = ["data-plane/trim", "tests/machine"];
+const UNSAFE: [&str; 2] = ["common/trim", "tests/machine"];
 
 #[test]
 fn every_crate_inherits_the_lints() {

@@ -53,6 +53,29 @@ pub fn soon() {
     unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, 50) }
 }
 
+/// Limits the C allocator, which RocksDB uses, to two arenas. Call this before starting threads.
+///
+/// By default glibc creates eight arenas per core, and each retains the most memory that it has ever needed.
+#[expect(unsafe_code, reason = "glibc offers this to C only")]
+pub fn limit_c_arenas() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: `mallopt` takes no pointers, and stores the value under the main arena's lock.
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 2);
+    }
+}
+
+/// Releases the free pages of the C allocator, and those of mimalloc that no other thread owns.
+#[expect(unsafe_code, reason = "glibc offers this to C only")]
+pub fn release_shared() {
+    trim();
+    #[cfg(target_env = "gnu")]
+    // SAFETY: `malloc_trim` takes no pointers and is thread-safe (malloc_trim(3)).
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// Releases the calling thread's free pages, and free pages that no thread owns, to the operating system.
 fn trim() {
     collect(true);
