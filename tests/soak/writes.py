@@ -19,8 +19,6 @@ from traffic import Gateway, ProcessKilledError, WebSocket, calling
 
 AUDIT_INTERVAL = 20
 RETRIES = 20
-# A control node closes a connection that is idle for 10 s. A call sent at that moment would fail, because retries are off.
-MAX_CONNECTION_AGE = 8
 
 
 class UnknownOutcomeError(Exception):
@@ -33,7 +31,6 @@ class Management:
     def __init__(self, soak, service, name):
         self.soak, self.random = soak, soak.random_for(name)
         session, key = boto3.Session(), soak.apis.access_key
-        self._reconnect_at = 0
         self._clients = {
             node: session.client(
                 service,
@@ -47,10 +44,6 @@ class Management:
         }
 
     def _call(self, operation, arguments):
-        if time.monotonic() > self._reconnect_at:
-            self._reconnect_at = time.monotonic() + MAX_CONNECTION_AGE
-            for client in self._clients.values():
-                client.close()
         process = self.random.choice(running(self.soak.cluster.control))
         try:
             return getattr(self._clients[process.node], operation)(**arguments)

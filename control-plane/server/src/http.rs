@@ -3,6 +3,8 @@
 //! `/healthz` returns 200 while the process runs. `/readyz` returns 200 if the node can serve linearizable calls, and otherwise
 //! 503 with the reason. These routes and `/metrics` need no credentials.
 
+mod connections;
+
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -15,33 +17,20 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use futures_util::StreamExt as _;
+use futures_util::TryStreamExt as _;
 use http::{Method, StatusCode, header::CONTENT_TYPE};
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::{conn::auto::Builder, graceful::GracefulShutdown},
-    service::TowerToHyperService,
-};
 use sluice_acme::ExpiryMetrics;
 use sluice_aws::{ClientConnection, ManagementApi};
 use sluice_identity::Listener;
 use sluice_raft::Raft;
 use sluice_sync::{DrainCommand, Source as _};
 use sluice_telemetry::{Counter, Gauge, Metrics, bound, metric};
-use tokio::{
-    sync::{Semaphore, watch},
-    task::JoinSet,
-};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tower::Layer as _;
-use tracing::debug;
 
 use crate::management::{Client, Management};
 
-/// The maximum number of concurrent connections. Further connections wait.
-const CONNECTIONS_MAX: usize = 256;
-/// The timeout for a client to send its request headers.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node that cannot confirm its state with the leader within this time is not ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time without a quorum acknowledgement after which a leader is no longer reported as one, because it cannot commit.
@@ -203,44 +192,12 @@ async fn unrouted(method: Method) -> (StatusCode, &'static str) {
 }
 
 /// Serves until `stop`, then lets requests in flight finish.
-///
-/// `axum::serve` has neither a connection limit nor a header timeout, so the accept loop is written here.
 pub(crate) async fn serve(listener: Listener, report: Arc<Report>, management: Management, stop: CancellationToken) {
     let secure = listener.scheme() == "https";
-    let mut incoming = listener.incoming();
-    // HTTP/1 only: finding out the version waits for a client's first bytes without a deadline.
-    let mut builder = Builder::new(TokioExecutor::new()).http1_only();
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let router = router(report.clone(), Arc::new(management));
-    let graceful = GracefulShutdown::new();
-    let mut connections = JoinSet::new();
-    loop {
-        let permit = match permits.clone().try_acquire_owned() {
-            Ok(permit) => permit,
-            Err(_) => {
-                report.crowded.increment(1);
-                permits.clone().acquire_owned().await.expect("the semaphore is never closed")
-            }
-        };
-        // Cancel safe: an unaccepted connection stays in the listener's queue.
-        let connection = tokio::select! {
-            next = incoming.next() => next,
-            () = stop.cancelled() => None,
-        };
-        let Some(Ok(connection)) = connection else { break };
+    let incoming = listener.incoming().map_ok(|connection| {
         let client = Client::new(ClientConnection { address: connection.peer().address, secure });
-        let service = TowerToHyperService::new(Extension(client).layer(router.clone()));
-        let served = builder.serve_connection(TokioIo::new(connection), service).into_owned();
-        let served = graceful.watch(served);
-        connections.spawn(async move {
-            if let Err(error) = served.await {
-                debug!(%error, "HTTP connection closed with an error");
-            }
-            drop(permit);
-        });
-        while connections.try_join_next().is_some() {}
-    }
-    drop(incoming);
-    graceful.shutdown().await;
+        (connection, Router::new().fallback_service(Extension(client).layer(router.clone())))
+    });
+    connections::serve(incoming, &report.crowded, &stop).await;
 }
