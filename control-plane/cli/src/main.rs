@@ -41,19 +41,13 @@ fn main() -> ExitCode {
         Err(refused) => return error::report_parse_error(&refused, std::env::args_os()),
     };
     let output = Output::new(cli.global.output).with_flags(cli.command.flags());
-    match run(cli, output) {
-        Ok(exit) => match output.unwritten() {
-            None => exit.into(),
-            Some(failure) => {
-                output.failure(&failure);
-                failure.exit.into()
-            }
-        },
-        Err(failure) => {
-            output.failure(&failure);
-            failure.exit.into()
-        }
-    }
+    let result = run(cli, output).and_then(|exit| output.unwritten().map_or(Ok(exit), Err));
+    let exit = result.unwrap_or_else(|failure| {
+        output.failure(&failure);
+        failure.exit
+    });
+    // `dev` runs control nodes in this process.
+    sluice_control::exit_process(exit as u8)
 }
 
 fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {

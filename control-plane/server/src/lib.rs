@@ -31,3 +31,12 @@ pub use failure::StartFailure;
 pub use node::ControlNode;
 pub use options::Options;
 pub use settings::{LogFormat, Settings};
+
+/// Ends a process that may have started a control node.
+///
+/// After an interrupted or failed start or shutdown, other threads can still use RocksDB. A normal exit would destroy RocksDB's static
+/// objects under them and crash, so this skips the exit handlers.
+pub fn exit_process(status: u8) -> ! {
+    let _ = std::io::Write::flush(&mut std::io::stdout());
+    signal_hook::low_level::exit(status.into())
+}

@@ -26,15 +26,15 @@ fn main() -> ExitCode {
         Ok(options) => options,
         Err(failure) => return failure.report(),
     };
-    match run(options) {
-        Ok(()) => ExitCode::SUCCESS,
+    let status = match run(options) {
+        Ok(()) => 0,
         Err(failure) => {
             // Stderr may be on a full disk. `eprintln!` would then panic and change the exit status.
             let _ = writeln!(std::io::stderr(), "error: {}", sluice_settings::whole(failure.as_ref()));
-            let status = failure.downcast_ref::<StartFailure>().map_or(1, StartFailure::exit_status);
-            ExitCode::from(status)
+            failure.downcast_ref::<StartFailure>().map_or(1, StartFailure::exit_status)
         }
-    }
+    };
+    sluice_control::exit_process(status)
 }
 
 fn run(options: Options) -> anyhow::Result<()> {
