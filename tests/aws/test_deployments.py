@@ -13,7 +13,7 @@ from deployed import (
     not_found,
     patch,
 )
-from harness import ACCOUNT, assert_sets_every_member, error_of
+from harness import ACCOUNT, assert_sets_every_member, error_of, start_cluster
 
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/gateway"
 BALANCER = f"arn:aws:elasticloadbalancing:us-east-1:{ACCOUNT}:loadbalancer/net/orders/50dc6c495c0c9188"
@@ -235,3 +235,23 @@ def test_the_account_stores_a_role_until_terraform_resets_it(apigateway):
         assert update(reset) == initial
     for wrong in (("replace", "/cloudwatchRoleArn", "role"), ("remove", "/features", "UsagePlans"), ("add", "/x", "1")):
         assert error_of(apigateway.update_account, patchOperations=[patch(*wrong)])[:2] == (400, "BadRequestException")
+
+
+def test_deployments_of_one_second_stay_in_order_after_updates_and_restores(tmp_path):
+    with start_cluster(tmp_path / "dev.log") as cluster:
+        apigateway = cluster.client("apigateway")
+        api = apigateway.create_rest_api(name="ordered")
+        add_route(apigateway, api, "pets")
+        oldest_first = [apigateway.create_deployment(restApiId=api["id"])["id"] for _ in range(10)]
+
+        def assert_order():
+            assert [one["id"] for one in cluster.cli("deployment", "list", "ordered")["items"]] == oldest_first[::-1]
+
+        for deployment in oldest_first[::-2]:
+            operations = [{"op": "replace", "path": "/description", "value": "edited"}]
+            apigateway.update_deployment(restApiId=api["id"], deploymentId=deployment, patchOperations=operations)
+        assert_order()
+        for name in ("first.backup", "second.backup"):
+            cluster.cli("cluster", "backup", tmp_path / name)
+            cluster.cli("cluster", "restore", tmp_path / name, "--yes")
+            assert_order()

@@ -56,6 +56,11 @@ pub(crate) fn api_row(stored: &StoredRow) -> ApiRow {
     decode(stored.document.clone())
 }
 
+/// Returns the log index that created a deployment, or the earliest one that is known.
+pub(crate) fn created_version(stored: &StoredRow) -> u64 {
+    if stored.created_version == 0 { stored.version } else { stored.created_version }
+}
+
 pub(crate) fn deployment_row(stored: &StoredRow) -> DeploymentRow {
     decode(stored.document.clone())
 }

@@ -259,7 +259,9 @@ impl Planner<'_> {
     fn obsolete_deployments(&self, api_id: &str, needed: &BTreeSet<String>) -> Vec<RowChange> {
         let mut unused = self.all::<Deployment>(api_id);
         unused.retain(|found| found.document.auto_deployed() && !needed.contains(&found.document.id));
-        unused.sort_by_key(|found| (found.document.created_date, found.version));
+        unused.sort_by_cached_key(|Found { document, .. }| {
+            (document.created_date, self.view.deployment_order(api_id, &document.id))
+        });
         let excess = unused.len().saturating_sub(UNUSED_DEPLOYMENTS_MAX).min(DELETIONS_MAX);
         unused[..excess].iter().map(|found| removal(row_of(&found.document), None)).collect()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message;
-use sluice_model::{limits, part};
+use sluice_model::{level, limits, part};
 use sluice_proto::raft::{Deploy, DeploymentRow, PartEntry, PutRow, RowRef, StoredRow, Table};
 
 use super::{
@@ -73,8 +73,15 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         self.check_version(id, current.as_ref(), put.expected_version.into())?;
         let Some(current) = current else { return not_found(id) };
         let row = DeploymentRow { document: put.document.clone(), ..rows::deployment_row(&current) };
-        let stored = StoredRow { document: row.encode_to_vec().into(), ..StoredRow::default() };
+        let created_version = self.created_version_to_store(&current);
+        let stored = StoredRow { document: row.encode_to_vec().into(), created_version, ..StoredRow::default() };
         self.write_row(id, stored)
+    }
+
+    /// Returns the `created_version` for a deployment whose version changes. Below level 3 it is 0, because older nodes do not write it.
+    pub(super) fn created_version_to_store(&self, deployment: &StoredRow) -> u64 {
+        let is_supported = rows::cluster(self.draft).is_some_and(|cluster| cluster.level >= level::THIRD);
+        if is_supported { rows::created_version(deployment) } else { 0 }
     }
 
     /// Removes a deployment to which no row refers.

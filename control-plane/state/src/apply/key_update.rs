@@ -109,11 +109,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
                     }
                 }
                 let document = DeploymentRow { parts, ..before }.encode_to_vec().into();
-                // The version stays, because it orders the deployments that were created in the same second.
-                let row = StoredRow { document, ..current.clone() };
-                self.before.entry(id.clone()).or_insert(Some(current));
-                self.draft.put(keys::row(id), row.encode_to_vec());
-                Ok(())
+                self.write_row(id, StoredRow { document, created_version: rows::created_version(&current), ..current })
             }
             ChangeRule::Plain | ChangeRule::Alarm | ChangeRule::Stage => {
                 let row = StoredRow { document: resealed.document.clone(), ..current };

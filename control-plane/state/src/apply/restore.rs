@@ -124,6 +124,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if self.draft.get(&keys::row(&id)).is_some() {
             return invalid(format!("expected each row once, found {} again", describe(&id)));
         }
+        stored.created_version = if table == Table::Deployment { self.created_version_to_store(&stored) } else { 0 };
         (stored.version, stored.number) = (self.version, 0);
         if matches!(table, Table::Part | Table::Content) {
             if Digest::of(&stored.document).as_bytes()[..] != id.key[..] {

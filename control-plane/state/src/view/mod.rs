@@ -134,6 +134,12 @@ impl<T: Tables + ?Sized> View<T> {
         Some((row.version, rows::deployment_row(&row)))
     }
 
+    /// Returns a number that orders an API's deployments within one second, or 0 if the deployment does not exist.
+    pub fn deployment_order(&self, api: &str, deployment: &str) -> u64 {
+        let row = rows::stored(&self.0, &RowId::of_parts(Table::Deployment, &[api, deployment]));
+        row.as_ref().map_or(0, rows::created_version)
+    }
+
     /// Returns the shard of an API's definition that is stored under `digest`.
     pub fn part(&self, digest: &Digest) -> Option<Part> {
         rows::part(&self.0, digest.as_bytes())

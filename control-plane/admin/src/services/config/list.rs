@@ -118,7 +118,7 @@ fn fitting(documents: impl Iterator<Item = usize>, bytes_max: usize) -> usize {
     sums.take_while(|sum| *sum <= bytes_max).count().max(1)
 }
 
-/// Lists an API's deployments, newest first. Write order breaks ties within a second.
+/// Lists an API's deployments, newest first. Creation order breaks ties within a second.
 fn newest_first(view: &StateView, parent: &[String], after: Option<&[String]>, size: usize) -> Paged {
     let page = view.list(Table::Deployment, parent, None, usize::MAX - 1);
     let placed = page.items.into_iter().filter_map(|(key, stored)| {
@@ -126,7 +126,8 @@ fn newest_first(view: &StateView, parent: &[String], after: Option<&[String]>, s
         let Some(document::Kind::Deployment(deployment)) = &document.kind else { return None };
         // Zero-padded so that they sort as text.
         let created = format!("{:020}", deployment.created_date.unwrap_or_default());
-        let place = vec![created, format!("{:020}", stored.version), deployment.id.clone()];
+        let order = format!("{:020}", view.deployment_order(&deployment.api_id, &deployment.id));
+        let place = vec![created, order, deployment.id.clone()];
         Some((place, line(Kind::Deployment, key, document, stored.version)))
     });
     let mut placed: Vec<_> = placed.filter(|(place, _)| after.is_none_or(|after| place.as_slice() < after)).collect();

@@ -170,9 +170,10 @@ impl Planner<'_> {
     fn is_newer(&self, stage: &Stage, id: &str) -> bool {
         let created = |id: &str| {
             let found = read::find::<Deployment>(self.view, &[stage.api_id.clone(), id.to_owned()]);
-            found.map_or(i64::MAX, |found| found.document.created_date())
+            let date = found.map_or(i64::MAX, |found| found.document.created_date());
+            (date, self.view.deployment_order(&stage.api_id, id))
         };
-        // Dates have a resolution of one second.
+        // A restore below feature level 3 gives the deployments of one second the same order.
         let is_previous = stage.previous_deployment_id.as_deref() == Some(id);
         !id.is_empty()
             && id != stage.deployment_id
