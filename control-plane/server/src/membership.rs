@@ -110,11 +110,12 @@ fn found_here(settings: &Settings, data: &DataDir, announced: &Announced) -> Res
     let founding = found(request)?;
     data.keep_founding(&founding)?;
     let identity = founding.identity;
+    let ca_file = (!settings.plaintext).then(|| Identity::ca_path(&data.identity_folder()));
     info!(
         cluster_id = %identity.cluster_id,
         node_id = %identity.node_id,
         token_file = %data.operator_token_path().display(),
-        ca_file = %Identity::ca_path(&data.identity_folder()).display(),
+        ca_file = ca_file.as_ref().map(|path| tracing::field::display(path.display())),
         "initializing a new cluster"
     );
     Ok(Membership { identity, keys: data.cluster_keys()?, founding: Some(founding.command) })
