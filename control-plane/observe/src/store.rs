@@ -13,8 +13,9 @@ use std::{
 };
 
 use rocksdb::{
-    BlockBasedOptions, BottommostLevelCompaction, BoundColumnFamily, Cache, ColumnFamilyDescriptor, CompactOptions,
-    DBCompressionType, DBRecoveryMode, Direction, IteratorMode, MultiThreaded, Options, ReadOptions, WriteBatch,
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, BoundColumnFamily, Cache,
+    ColumnFamilyDescriptor, CompactOptions, DBCompressionType, DBRecoveryMode, Direction, IteratorMode, MultiThreaded,
+    Options, ReadOptions, WriteBatch,
 };
 
 pub(crate) use self::eviction::Eviction;
@@ -295,6 +296,10 @@ fn options(bytes_max: u64, memory_bytes: usize) -> Options {
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(&Cache::new_lru_cache(cache_bytes));
+    // Without this, every open file's index and filter stay in memory beside the cache.
+    blocks.set_cache_index_and_filter_blocks(true);
+    blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    blocks.set_partition_filters(true);
     blocks.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&blocks);
     options

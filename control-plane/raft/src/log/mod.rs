@@ -20,9 +20,7 @@ use std::{
 };
 
 use prost::Message;
-use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteOptions,
-};
+use rocksdb::{DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteOptions};
 use sluice_proto::raft::LogIdentity;
 use tokio::sync::Notify;
 
@@ -32,7 +30,7 @@ use crate::{
     FailPoints, RaftNodeError, damage,
     durable::Durable,
     marker::MemberMarker,
-    memory::MemoryBudget,
+    memory::{MemoryBudget, table_options},
     meters::LogMeters,
     types::{Entry, LogId, Vote},
 };
@@ -187,9 +185,7 @@ fn options(memory: MemoryBudget) -> Options {
     options.increase_parallelism(2);
     // A crash can leave an incomplete, unacknowledged last batch. Any earlier corruption must prevent startup.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-    let mut blocks = BlockBasedOptions::default();
-    blocks.set_block_cache(&Cache::new_lru_cache(memory.log_cache()));
-    options.set_block_based_table_factory(&blocks);
+    options.set_block_based_table_factory(&table_options(memory.log_cache()));
     options
 }
 

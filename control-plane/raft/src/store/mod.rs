@@ -10,9 +10,7 @@ mod snapshot;
 
 use std::{io, path::Path};
 
-use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteBatch,
-};
+use rocksdb::{DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteBatch};
 use sluice_state::{Rows, Tables, Writes};
 
 use self::directories::Directory;
@@ -21,7 +19,7 @@ use crate::{
     RaftNodeError, damage,
     durable::Durable,
     error::{stop_process, stop_raft},
-    memory::MemoryBudget,
+    memory::{MemoryBudget, table_options},
     types::{LogId, StoredMembership},
 };
 
@@ -167,8 +165,7 @@ fn options(memory: MemoryBudget) -> Options {
     // Most lookups during apply are misses: they check that an ID, name or request ID is new.
     options.set_memtable_prefix_bloom_ratio(0.05);
     options.set_memtable_whole_key_filtering(true);
-    let mut blocks = BlockBasedOptions::default();
-    blocks.set_block_cache(&Cache::new_lru_cache(memory.state_cache()));
+    let mut blocks = table_options(memory.state_cache());
     blocks.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&blocks);
     options
