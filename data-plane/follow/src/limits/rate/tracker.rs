@@ -124,6 +124,8 @@ impl LeaseTracker {
         }
         let may_pause = self.may_pause();
         let is_due = now >= self.paused_until || self.heartbeat_sent.is_some() || !may_pause;
+        // In a large fleet, repeating a heartbeat that has no response yet would multiply the load on a leader that is already late.
+        let is_redundant = self.pause_max > 0.0 && self.heartbeat_sent.is_some();
         // Silence counts from a heartbeat, so a pause of this process is not mistaken for a lost leader.
         let timeout = request_timeout(self.round_trip.seconds());
         if is_due {
@@ -168,7 +170,7 @@ impl LeaseTracker {
         // Other threads allocated most of the memory freed here, and the allocator releases those pages only on request.
         sluice_trim::what_is_over();
         self.meters.overdraft.set(overdraft);
-        is_due
+        is_due && !is_redundant
     }
 
     /// Returns the heartbeat pause to announce in a batch that is sent now, in seconds.

@@ -210,6 +210,19 @@ fn an_idle_node_detects_a_silent_leader() {
     assert!(node.tracker.silence(11.1) > 1.0, "unanswered heartbeats do not postpone the reconnection");
 }
 
+#[test]
+fn a_large_fleet_does_not_repeat_heartbeats_to_a_late_leader() {
+    let unanswered = |heartbeat_pause_max| {
+        let mut node = Node::new();
+        heartbeats(&mut node, 0.0, heartbeat_pause_max);
+        let count = (100..110).filter(|tick| node.tracker.tick(f64::from(*tick) / 10.0)).count();
+        node.tracker.handle_messages(11.0, &Words { nodes: 1_000, heartbeat_pause_max, ..Words::default() });
+        assert!((111..117).any(|tick| node.tracker.tick(f64::from(tick) / 10.0)), "heartbeats resume");
+        count
+    };
+    assert_eq!([0.0, 0.45].map(unanswered), [10, 1]);
+}
+
 /// Returns the number of batches that a node with a lease and steady traffic sends in ten seconds, after a warm-up.
 fn batches_with_lease(heartbeat_pause_max: f32, plenty: bool) -> usize {
     let respond = |node: &mut Node, now, saying| {
