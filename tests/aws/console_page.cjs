@@ -38,8 +38,9 @@ class ConsolePage {
     }
     await this.page.goto(`${settings.url}#/${route}`);
     await this.page.getByText("The console has no page at this address").waitFor({ state: "detached" });
-    for (const name of links) await this.follow(name);
+    // A view and its API can both have a link of one name, and the API's appears first.
     await this.settle();
+    for (const name of links) await this.follow(name);
   }
 
   async settle() {
