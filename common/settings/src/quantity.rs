@@ -27,6 +27,8 @@ fn parse_within(text: &str, quantity: &str, units: &Units, range: &RangeInclusiv
     };
     match parse(text, units) {
         Some(value) if range.contains(&value) => Ok(value),
+        // A bare number has the smallest unit.
+        Some(_) if text.parse::<u64>().is_ok() => Err(format!("{}, found {text}{}", expected(), units[0].0)),
         Some(_) => Err(format!("{}, found {text}", expected())),
         None => {
             let names: Vec<_> = units.iter().map(|(name, _)| *name).filter(|name| !name.is_empty()).collect();
@@ -83,6 +85,7 @@ mod tests {
     fn errors_state_the_range_as_it_can_be_typed() {
         let size = bytes_within(8 << 20..=8 << 30);
         assert_eq!(size("7MiB").unwrap_err(), "expected a size from 8MiB to 8GiB, found 7MiB");
+        assert_eq!(size("64").unwrap_err(), "expected a size from 8MiB to 8GiB, found 64B");
         assert_eq!(
             size("64MB").unwrap_err(),
             r#"expected a size from 8MiB to 8GiB as a whole number with a unit (B, KiB, MiB, GiB), found "64MB""#

@@ -79,6 +79,11 @@ impl RaftSettings {
             );
             return Err(RaftNodeError::Settings { problem });
         }
+        if self.election_max <= self.election_min {
+            let (min, max) = (self.election_min.as_millis(), self.election_max.as_millis());
+            let problem = format!("--raft-election-max must exceed --raft-election-min ({min}ms), found {max}ms");
+            return Err(RaftNodeError::Settings { problem });
+        }
         self.config().map(drop)
     }
 
@@ -118,5 +123,13 @@ mod tests {
         let settings = RaftSettings { heartbeat: Duration::from_millis(201), ..default };
         let refused = settings.check().unwrap_err().to_string();
         assert!(refused.contains("--raft-heartbeat 201ms and --raft-election-min 600ms"), "{refused}");
+    }
+
+    #[test]
+    fn an_empty_election_range_names_its_flags() {
+        let default = RaftSettings::new(PathBuf::from("unused"), 1, String::new(), String::new());
+        let error = RaftSettings { election_min: Duration::from_millis(1_500), ..default }.check().unwrap_err();
+        let expected = "--raft-election-max must exceed --raft-election-min (1500ms), found 1200ms";
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
