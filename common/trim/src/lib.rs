@@ -53,22 +53,22 @@ pub fn soon() {
     unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, 50) }
 }
 
-/// Limits the C allocator, which RocksDB uses, to two arenas. Call this before starting threads.
+/// Limits the C allocator, which a control node uses, to one arena per core. Call this before starting threads.
 ///
 /// By default glibc creates eight arenas per core, and each retains the most memory that it has ever needed.
 #[expect(unsafe_code, reason = "glibc offers this to C only")]
 pub fn limit_c_arenas() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: `mallopt` takes no pointers, and stores the value under the main arena's lock.
-    unsafe {
-        libc::mallopt(libc::M_ARENA_MAX, 2);
+    {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        // SAFETY: `mallopt` takes no pointers, and stores the value under the main arena's lock.
+        unsafe { libc::mallopt(libc::M_ARENA_MAX, libc::c_int::try_from(cores).unwrap_or(1)) };
     }
 }
 
-/// Releases the free pages of the C allocator, and those of mimalloc that no other thread owns.
+/// Releases the free pages of the C allocator.
 #[expect(unsafe_code, reason = "glibc offers this to C only")]
-pub fn release_shared() {
-    trim();
+pub fn trim_c_heap() {
     #[cfg(target_env = "gnu")]
     // SAFETY: `malloc_trim` takes no pointers and is thread-safe (malloc_trim(3)).
     unsafe {

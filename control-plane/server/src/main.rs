@@ -1,4 +1,6 @@
 //! The program `sluice-control`: one control-plane node.
+//!
+//! It shares the system allocator with RocksDB. With mimalloc, resident memory keeps growing although the live heap does not.
 
 use std::{io::Write as _, process::ExitCode, time::Duration};
 
@@ -6,10 +8,6 @@ use anyhow::Context as _;
 use sluice_control::{ControlNode, Options, StartFailure};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
-
-/// mimalloc suits the write path: a change makes thousands of allocations across three nodes, and frees many of them on another thread.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// How often free memory is returned to the system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,7 +19,6 @@ fn main() -> ExitCode {
     // that memory is the only cost.
     let _ = nix::sys::prctl::set_thp_disable(true);
     sluice_trim::limit_c_arenas();
-    sluice_trim::soon();
     let options: Options = match sluice_settings::load() {
         Ok(options) => options,
         Err(failure) => return failure.report(),
@@ -49,8 +46,7 @@ fn run(options: Options) -> anyhow::Result<()> {
     );
     raise_descriptors();
     std::thread::Builder::new().name("trim".into()).spawn(trim_memory).context("the trim thread")?;
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    let runtime = builder.on_thread_park(sluice_trim::when_asked).enable_all().build().context("the runtime")?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("the runtime")?;
     runtime.block_on(serve(options))
 }
 
@@ -58,8 +54,7 @@ fn run(options: Options) -> anyhow::Result<()> {
 fn trim_memory() {
     loop {
         std::thread::sleep(TRIM_INTERVAL);
-        sluice_trim::ask();
-        sluice_trim::release_shared();
+        sluice_trim::trim_c_heap();
     }
 }
 

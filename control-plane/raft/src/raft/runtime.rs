@@ -27,7 +27,6 @@ impl RaftRuntime {
             .worker_threads(THREADS)
             .max_blocking_threads(BLOCKING_THREADS)
             .thread_name("raft")
-            .on_thread_park(sluice_trim::when_asked)
             .enable_all()
             .build()?;
         Ok(Self { handle: runtime.handle().clone(), runtime: Mutex::new(Some(runtime)) })
