@@ -19,6 +19,8 @@ from traffic import Gateway, ProcessKilledError, WebSocket, calling
 
 AUDIT_INTERVAL = 20
 RETRIES = 20
+# boto3's pool has no idle timeout. Without retries, a call fails if it is sent just as the node closes the connection, after 130 s.
+POOL_IDLE_SECONDS = 90
 
 
 class UnknownOutcomeError(Exception):
@@ -42,9 +44,13 @@ class Management:
             )
             for node in soak.cluster.control
         }
+        self._last_used = dict.fromkeys(self._clients, time.monotonic())
 
     def _call(self, operation, arguments):
         process = self.random.choice(running(self.soak.cluster.control))
+        if time.monotonic() - self._last_used[process.node] > POOL_IDLE_SECONDS:
+            self._clients[process.node].close()
+        self._last_used[process.node] = time.monotonic()
         try:
             return getattr(self._clients[process.node], operation)(**arguments)
         except BotoCoreError as error:
