@@ -10,7 +10,9 @@ mod snapshot;
 
 use std::{io, path::Path};
 
-use rocksdb::{DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteBatch};
+use rocksdb::{
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, WriteBatch,
+};
 use sluice_state::{Rows, Tables, Writes};
 
 use self::directories::Directory;
@@ -19,7 +21,7 @@ use crate::{
     RaftNodeError, damage,
     durable::Durable,
     error::{stop_process, stop_raft},
-    memory::{MemoryBudget, table_options},
+    memory::MemoryBudget,
     types::{LogId, StoredMembership},
 };
 
@@ -165,7 +167,9 @@ fn options(memory: MemoryBudget) -> Options {
     // Most lookups during apply are misses: they check that an ID, name or request ID is new.
     options.set_memtable_prefix_bloom_ratio(0.05);
     options.set_memtable_whole_key_filtering(true);
-    let mut blocks = table_options(memory.state_cache());
+    // Indexes and filters stay outside the cache: they grow only with the state, and cache lookups would add a tenth to an import's CPU time.
+    let mut blocks = BlockBasedOptions::default();
+    blocks.set_block_cache(&Cache::new_lru_cache(memory.state_cache()));
     blocks.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&blocks);
     options
