@@ -213,7 +213,7 @@ mod tests {
         let refused = sample("[sample]\ncount = 0\n", &[], &[]).unwrap_err();
         assert!(refused.contains("1..=9"), "{refused}");
         let refused = sample("sample_time = '2h'\n", &[], &[]).unwrap_err();
-        assert!(refused.contains("from 0ns to 60s"), "{refused}");
+        assert!(refused.contains("from 0ms to 1m"), "{refused}");
     }
 
     #[test]

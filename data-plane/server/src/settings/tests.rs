@@ -44,9 +44,9 @@ fn a_wrong_key_or_value_is_refused_with_what_was_expected() {
         ("[listen]\nhtpp = \"127.0.0.1:9001\"\n", "did you mean listen.http?"),
         ("cores = 0\n", "1..=1024"),
         ("trace_sampling = 5\n", "expected a number from 0 to 1"),
-        ("drain_delay = \"2h\"\n", "from 0ns to 3600s"),
-        ("[timeouts]\nhead = \"10ms\"\n", "from 1s to 3600s"),
-        ("[limits]\nstream_window = \"4GiB\"\n", "from 65536 to 1073741824 bytes"),
+        ("drain_delay = \"2h\"\n", "from 0ms to 1h"),
+        ("[timeouts]\nhead = \"10ms\"\n", "from 1s to 1h"),
+        ("[limits]\nstream_window = \"4GiB\"\n", "from 64KiB to 1GiB"),
         ("[access_log]\nurl = \"logs.example\"\n", "begins with http:// or https://"),
     ];
     for (file, expected) in cases {
