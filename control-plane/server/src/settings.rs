@@ -54,7 +54,7 @@ pub struct Settings {
     pub bootstrap: bool,
 
     /// With --bootstrap, create a cluster without TLS or authentication, for local development. All listen addresses
-    /// must be loopback addresses, and every client has admin rights.
+    /// must be loopback addresses, and every client has admin rights. AWS tools still need an access key.
     #[arg(long, env = "SLUICE_PLAINTEXT")]
     pub plaintext: bool,
 
