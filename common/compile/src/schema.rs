@@ -2,6 +2,9 @@
 //!
 //! Validation takes time linear in the size of the body, whatever the schema, and reports errors in AWS's words. All models of
 //! an API share one table of schemas. Every constraint is enforced, or named in a diagnostic of the deployment.
+//!
+//! The `jsonschema` crate does not fit: it takes exponential time on some mutually referring schemas, and needs the body as a
+//! tree. AWS's messages also depend on the order of evaluation.
 
 mod body;
 mod build;

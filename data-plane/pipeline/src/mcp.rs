@@ -2,6 +2,8 @@
 //!
 //! Revision 2026-07-28 puts the version in every request. The revisions of 2025 start with `initialize`, which a server
 //! without sessions can respond to without storing anything.
+//!
+//! The server uses no SDK, because it has only five methods and must run on a traffic thread with the caller's connection.
 
 pub(crate) mod message;
 pub(crate) mod oauth;

@@ -2,6 +2,8 @@
 //!
 //! A key takes 40 bytes, in addition to its row in `sluice-follow`; lists of plans are shared. Changing a key copies
 //! its leaf, one of 4,096, and the path to that leaf. The rest is shared with the previous table.
+//!
+//! A library's persistent map would leave its nodes half empty, which would double the memory per key.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

@@ -1,4 +1,5 @@
 //! Stores each pending asynchronous event in a file, so that it survives a crash.
+//! Events finish out of order, so a single log would need compaction.
 //!
 //! One thread does all writing, in batches. An event is acknowledged and queued only after its file and the directory have been synced.
 //! The backlog's limits bound both the files and this thread's channel.

@@ -1,4 +1,6 @@
 //! Writes the bundled clients of the Runtime API to the node's disk, and compiles the Java client.
+//!
+//! The Java client is embedded as source, so that the build needs no JDK and the repository contains no binaries.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
