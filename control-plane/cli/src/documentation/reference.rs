@@ -8,7 +8,7 @@ use clap::{Arg, Command, CommandFactory as _};
 
 use crate::cli::Cli;
 
-const REGENERATE: &str = "UPDATE_DOCS=1 cargo test -p sluice-cli reference_pages_are_current";
+const REGENERATE: &str = "UPDATE_DOCS=1 tests/run.sh rust reference_pages_are_current";
 
 const CLI_INTRODUCTION: &str = "\
 `sluice` is the command-line client of a Sluice cluster. Each section below is also available as `sluice COMMAND --help`.
