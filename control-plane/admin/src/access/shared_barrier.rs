@@ -2,6 +2,7 @@
 //!
 //! INVARIANT: the barrier starts after the request arrives, so every later view includes all changes that were acknowledged before the
 //! request. Sharing ends before the request can write, because the reads that follow must see that write or the one that it lost to.
+//! Unlike a leader lease, this does not depend on clocks.
 
 use std::{
     sync::{
