@@ -11,8 +11,8 @@ class ConsolePage {
   static async from(page) {
     // With CONSOLE_DIST set to the output of `npm run build`, a change to the front end needs no Rust build.
     if (process.env.CONSOLE_DIST) {
-      await page.route(/\/console\/(assets\/[^/]+)?$/, async (route) => {
-        const file = path.join(process.env.CONSOLE_DIST, route.request().url().split("/console/")[1] || "index.html");
+      await page.route(/\/console\/((assets|manual)\/[^/]*)?$/, async (route) => {
+        const file = path.join(process.env.CONSOLE_DIST, new URL(route.request().url()).pathname.replace(/\/$/, "/index.html").split("/console/")[1]);
         if (!fs.existsSync(file)) return route.continue();
         const headers = file.endsWith(".html") ? { "content-security-policy": (await route.fetch()).headers()["content-security-policy"] } : {};
         await route.fulfill({ path: file, headers });

@@ -52,7 +52,8 @@ pub(crate) fn with_security_headers(mut response: Response) -> Response {
 }
 
 pub(crate) fn asset(path: &str, head: &Parts) -> Result<Response, HttpError> {
-    let asset = ASSETS.get(if path.is_empty() { "index.html" } else { path }).ok_or_else(HttpError::not_found)?;
+    let index = if path.is_empty() || path.ends_with('/') { "index.html" } else { "" };
+    let asset = ASSETS.get(&format!("{path}{index}")).ok_or_else(HttpError::not_found)?;
     let caching =
         [(header::ETAG, asset.etag), (header::CACHE_CONTROL, asset.cache_control()), (header::VARY, "accept-encoding")];
     if header_text(head, "if-none-match") == asset.etag {

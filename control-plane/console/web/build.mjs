@@ -2,10 +2,11 @@
 //   node build.mjs [OUTPUT_DIR]    default: dist
 //   node build.mjs --generate      only generates the client, for the type checker
 import { execFileSync } from "node:child_process";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { build } from "esbuild";
-import { writeManual } from "./manual.mjs";
+import { licences } from "./licences.mjs";
+import { buildManual } from "./manual.mjs";
 
 function generate() {
   const plugin = { local: ["node", "node_modules/@bufbuild/protoc-gen-es/bin/protoc-gen-es"], out: "gen", opt: "target=ts" };
@@ -16,19 +17,6 @@ function generate() {
     stdio: "inherit",
     env: { ...process.env, BUF_CACHE_DIR: path.resolve("node_modules/.cache/buf") },
   });
-}
-
-/** Returns the licence texts of the bundled packages. */
-function licences(metafile) {
-  const directories = Object.keys(metafile.inputs).map((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0]);
-  return [...new Set(directories.filter(Boolean))]
-    .map((directory) => {
-      const { name, version, license } = JSON.parse(readFileSync(`${directory}/package.json`, "utf8"));
-      const file = readdirSync(directory).find((entry) => /^licen[sc]e/i.test(entry));
-      return `${name} ${version} (${license})\n\n${file ? readFileSync(`${directory}/${file}`, "utf8") : ""}`;
-    })
-    .sort()
-    .join("\n\n");
 }
 
 async function bundle(output) {
@@ -59,8 +47,11 @@ async function bundle(output) {
     `<script type="module" src="${url(script)}"></script>`,
   ];
   writeFileSync(path.join(output, "index.html"), readFileSync("index.html", "utf8").replace("</head>", `${head.join("\n")}\n</head>`));
-  writeFileSync(path.join(output, "licenses.txt"), licences(metafile));
-  writeManual(output, { stylesheet: url(cssBundle), icon: url(icon) });
+
+  const manual = await buildManual({ consoleUrl: "../" });
+  mkdirSync(path.join(output, "manual"), { recursive: true });
+  for (const [name, content] of manual.files) writeFileSync(path.join(output, "manual", name), content);
+  writeFileSync(path.join(output, "licenses.txt"), licences(metafile, manual.metafile));
 }
 
 const [argument = "dist"] = process.argv.slice(2);

@@ -11,7 +11,7 @@ const policy = (await fetch(`${upstream}/console/`)).headers.get("content-securi
 
 const server = http.createServer((request, response) => {
   const { pathname, search } = new URL(request.url, upstream);
-  const file = path.join("dist", pathname.replace(/^\/console\//, "") || "index.html");
+  const file = path.join("dist", pathname.replace(/\/$/, "/index.html").replace(/^\/console\//, ""));
   if (path.extname(file) in types && existsSync(file)) {
     response.writeHead(200, { "content-type": types[path.extname(file)], "content-security-policy": policy }).end(readFileSync(file));
     return;

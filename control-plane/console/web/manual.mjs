@@ -1,39 +1,59 @@
-// Renders the manual as static pages, so that the console links to the documentation of its own release, also offline.
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+// Renders the manual as static files, so that the console links to the documentation of its own release, also offline.
+// The files form one flat directory with relative links, which works under any URL prefix and from file://.
+import { readFileSync } from "node:fs";
 import path from "node:path";
-import { Marked } from "marked";
+import { build } from "esbuild";
+import { licences } from "./licences.mjs";
+import { contentPage, redirectPage, searchPage } from "./manual/layout.mjs";
+import { indexGroups, renderSections } from "./manual/markdown.mjs";
+import { INDEX, readSources, resolveLink, ROOT } from "./manual/sources.mjs";
 
-const SOURCE = "../../../deploy/docs";
+/** Bundles classic scripts, because browsers do not load modules or fetch data from file://. */
+function bundleAssets() {
+  return build({
+    entryPoints: { manual: "src/manual/page.ts", search: "src/manual/search-page.tsx", icon: "src/icon.svg" },
+    outdir: ".",
+    write: false,
+    loader: { ".svg": "copy" },
+    bundle: true,
+    format: "iife",
+    target: "es2022",
+    minify: true,
+    metafile: true,
+    legalComments: "none",
+    logLevel: "warning",
+  });
+}
 
-const escape = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll('"', "&quot;");
-
-const markdown = new Marked({
-  renderer: {
-    heading({ tokens, depth, text }) {
-      const id = text.toLowerCase().replace(/[^\w\- ]/g, "").replaceAll(" ", "-");
-      return `<h${depth} id="${id}">${this.parser.parseInline(tokens)}</h${depth}>`;
-    },
-    link({ href, tokens }) {
-      const text = this.parser.parseInline(tokens);
-      // Files outside the manual are not served.
-      return href.startsWith("../") ? text : `<a href="${escape(href.replace(/^([\w-]+)\.md/, "$1.html"))}">${text}</a>`;
-    },
-    html: ({ text }) => (text.startsWith("<!--") ? "" : escape(text)),
-  },
-});
-
-/** `stylesheet` and `icon` are URLs relative to `output`. */
-export function writeManual(output, { stylesheet, icon }) {
-  mkdirSync(path.join(output, "manual"), { recursive: true });
-  for (const name of readdirSync(SOURCE)) {
-    const [source, target] = [path.join(SOURCE, name), path.join(output, "manual", name)];
-    if (name.endsWith(".png")) copyFileSync(source, target);
-    if (!name.endsWith(".md")) continue;
-    const text = readFileSync(source, "utf8");
-    const page = `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${escape(/^# (.*)/m.exec(text)?.[1] ?? name)} · Sluice</title><link rel="icon" href="../${icon}"><link rel="stylesheet" href="../${stylesheet}">
-<main class="manual"><nav><a href="README.html">Contents</a> · <a href="../">Console</a></nav>
-${markdown.parse(text).replace(/<(pre|table)>/g, '<$1 tabindex="0">')}</main></html>`;
-    writeFileSync(target.replace(/\.md$/, ".html"), page);
+/** Returns the manual's `files` by name, and esbuild's `metafile`. With `consoleUrl`, every page links to the console. */
+export async function buildManual({ consoleUrl } = {}) {
+  const files = new Map();
+  const add = (name, content) => {
+    if (files.has(name)) throw new Error(`two files of the manual are named ${name}; rename one of their sources`);
+    files.set(name, content);
+  };
+  const sources = readSources();
+  const site = { consoleUrl, groups: indexGroups(sources) };
+  const searchData = [];
+  for (const page of sources.values()) {
+    if (page.kind === "image") {
+      add(page.name, readFileSync(path.join(ROOT, page.path)));
+    } else if (page.kind === "redirect") {
+      add(page.name, redirectPage(resolveLink(sources, page, page.movedTo)));
+    } else {
+      const sections = renderSections(sources, page);
+      add(page.name, contentPage(site, page, sections.map(({ html }) => html).join("")));
+      // The index would repeat the title of every page in the results.
+      if (page.path !== INDEX) searchData.push([page.name, page.title, sections.map(({ id, heading, text }) => [id, heading, text])]);
+    }
   }
+  // Release 0.3.0 served the index under this name.
+  add("README.html", redirectPage({ target: sources.get(INDEX) }));
+  add("search.html", searchPage(site));
+  add("search-data.js", `var manualPages = ${JSON.stringify(searchData)};\n`);
+
+  const { outputFiles, metafile } = await bundleAssets();
+  for (const file of outputFiles) add(path.basename(file.path), file.contents);
+  add("licenses.txt", licences(metafile));
+  return { files, metafile };
 }

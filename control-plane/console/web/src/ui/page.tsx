@@ -8,7 +8,7 @@ export type Link = readonly [label: string, href: string];
 /** The title of the enclosing page, if a page is shown inside another. */
 const OuterTitle = createContext("");
 
-/** The page of the manual that describes the current view. */
+/** The page of the manual that describes the current view: `page` or `page#heading`. */
 export const ManualPage = createContext("console");
 
 interface PageProps extends Parent {
@@ -21,7 +21,7 @@ interface PageProps extends Parent {
 
 export function Page({ title, badges, description, parents = [], actions, children }: PageProps) {
   const outer = useContext(OuterTitle);
-  const manual = `manual/${useContext(ManualPage)}.html`;
+  const manual = `manual/${useContext(ManualPage).replace(/#|$/, ".html$&")}`;
   const Heading = outer ? "h2" : "h1";
   useEffect(() => {
     if (!outer) document.title = `${title} · Sluice`;

@@ -92,7 +92,7 @@ export function navigation(): Group[] {
   return [...GROUPS, isMember() ? TEAM : CLUSTER];
 }
 
-/** The pages of the manual, each with the sections of the console or of an API that it describes. */
+/** The pages or headings of the manual, each with the sections of the console or of an API that it describes. */
 const MANUAL: Record<string, string[]> = {
   "access-logs": ["logs", "log-groups"],
   alarms: ["alarms"],
@@ -104,7 +104,7 @@ const MANUAL: Record<string, string[]> = {
   certificates: ["certificates"],
   domains: ["domains"],
   errors: ["errors", "requests", "gateway-responses"],
-  "function-layers": ["layers"],
+  "function-runtimes#layers": ["layers"],
   functions: ["functions"],
   "http-apis": ["routes"],
   metrics: ["metrics"],
