@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from harness import SLUICE, start_cluster
 from moto_support import start_moto
+from production_cluster import production  # noqa: F401
 
 
 def pytest_runtest_logreport(report):

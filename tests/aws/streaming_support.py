@@ -72,11 +72,11 @@ class Api:
         return self.cluster.invoke(self.id, self.prefix + path, headers=headers)
 
 
-def certificate(directory):
-    """Creates a self-signed certificate for `localhost`, and returns the paths of the certificate and its key."""
+def certificate(directory, name="localhost"):
+    """Creates a self-signed certificate for the host `name`, and returns the paths of the certificate and its key."""
     paths = directory / "certificate.pem", directory / "key.pem"
-    options = "req -x509 -nodes -days 1 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=localhost"
-    extensions = "-addext subjectAltName=DNS:localhost -addext basicConstraints=critical,CA:FALSE"
+    options = f"req -x509 -nodes -days 1 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN={name}"
+    extensions = f"-addext subjectAltName=DNS:{name} -addext basicConstraints=critical,CA:FALSE"
     command = ["openssl", *options.split(), *extensions.split(), "-out", paths[0], "-keyout", paths[1]]
     subprocess.run(command, capture_output=True, check=True)
     return paths

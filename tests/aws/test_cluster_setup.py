@@ -1,71 +1,13 @@
-"""`sluice init`, `join` and `join-command`. Each machine is a loopback address, a directory and a stand-in for systemd."""
+"""`sluice init`, `join` and `join-command`."""
 
 import contextlib
-import json
-import shlex
-import shutil
-import signal
 import socket
-import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import fake_systemd
 import pytest
-from harness import SLUICE, eventually, request
-from secure_cluster import free_addresses
-
-UNITS = Path(__file__).parents[2] / "deploy/systemd"
-LISTENERS = [f"control.listen.{name}" for name in ("admin", "peer", "http")]
-LISTENERS += [f"data.listen.{name}" for name in ("http", "https", "operations", "peer")]
-
-
-class Machine:
-    """A machine on which Sluice is installed but not set up."""
-
-    def __init__(self, root, address):
-        self.root, self.address, self.etc = root, address, root / "etc/sluice"
-        self.services = {role: fake_systemd.Service(root, f"sluice-{role}") for role in ("control", "data")}
-        shutil.copytree(UNITS, root / "etc/systemd/system")
-        (root / "run").mkdir()
-        self.bin = root / "usr/local/bin"
-        self.bin.mkdir(parents=True)
-        for name in ("sluice", "sluice-control", "sluice-data"):
-            (self.bin / name).symlink_to(Path(SLUICE).resolve().with_name(name))
-        for name in ("systemctl", "journalctl"):
-            command = shlex.join([sys.executable, "-S", fake_systemd.__file__, str(root), name])
-            (self.bin / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
-            (self.bin / name).chmod(0o755)
-
-    def run(self, line, status=0, stdin=""):
-        """Runs a command line in a shell with a strict umask."""
-        if line.split()[1] in ("init", "join"):
-            line += f" --root {self.root}"
-        environment = {"PATH": str(self.bin), "HOME": str(self.root)}
-        done = subprocess.run(
-            line, shell=True, env=environment, umask=0o077, input=stdin, capture_output=True, text=True, timeout=300, check=False
-        )
-        assert done.returncode == status, done.stdout + done.stderr
-        return done.stderr if status else done.stdout
-
-    def json(self, line, **options):
-        return json.loads(self.run(f"{line} -o json", **options))
-
-    def enabled(self):
-        return [role for role, service in self.services.items() if service.enabled.exists()]
-
-    def files(self):
-        return {path.name: path.stat().st_mode & 0o777 for path in self.etc.glob("*")}
-
-    def power_off(self):
-        for service in self.services.values():
-            service.stop(signal.SIGKILL)
-
-    def reboot(self):
-        self.power_off()
-        for role in self.enabled():
-            self.services[role].start()
+from harness import eventually, request
+from setup_support import Machine, free_ports, port_flags
 
 
 @pytest.fixture
@@ -79,12 +21,12 @@ def machines(tmp_path):
 
 @pytest.fixture
 def ports():
-    return {name: int(address.split(":")[1]) for name, address in zip(LISTENERS, free_addresses(len(LISTENERS)), strict=True)}
+    return free_ports()
 
 
 @pytest.fixture
 def flags(ports):
-    return " ".join(f"--set {name}={port}" for name, port in ports.items()) + " --set data.cores=1"
+    return f"{port_flags(ports)} --set data.cores=1"
 
 
 def wait_for_voters(machine, count):
@@ -165,7 +107,6 @@ def test_a_failed_join_is_resumed_and_existing_nodes_are_never_replaced(machines
 
     assert "already belongs to cluster" in second.run(f"sluice init --address 127.0.0.2 {flags}", status=1)
     drop_in = Path(f"{other.services['control'].unit}.d/directory.conf")
-    drop_in.parent.mkdir()
     drop_in.write_text("[Service]\nStateDirectory=moved\nEnvironment=SLUICE_DATA_DIR=%S/moved\n")
     foreign = other.json(f"sluice init --address 127.0.0.3 --control-only --data-machine 127.0.0.2 {flags}")
     assert (other.enabled(), foreign["clusterKeyFile"]) == (["control"], f"{other.root}/var/lib/moved/cluster.key")
