@@ -12,6 +12,7 @@ use sluice_e2e::{
     wait::eventually,
     writer::{Writer, holds_keys},
 };
+use sluice_model::level::{LEVEL, NEXT};
 use sluice_proto::raft::{Command, Probe, ProposeReply, ProposeRequest, Stamp, command::Kind, outcome};
 use sluice_rpc::raft::peer_client::PeerClient;
 use tonic::Status;
@@ -93,7 +94,7 @@ async fn a_rolling_upgrade_fails_no_request_and_what_is_new_waits_for_the_last_n
     assert!(matches!(taken.outcome.and_then(|outcome| outcome.kind), Some(outcome::Kind::Done(_))));
     let listed = cluster.cli().json(&["node", "list"]);
     let levels: Vec<_> = listed["items"].as_array().unwrap().iter().map(|node| node["level"].clone()).collect();
-    assert!(levels.iter().all(|level| *level == sluice_model::level::NEXT), "{listed}");
+    assert!(levels.iter().all(|level| *level == NEXT), "{listed}");
 
     let keys = writer.stop().await;
     assert!(clients.stop().await > 0);
@@ -110,5 +111,5 @@ async fn a_rolling_upgrade_fails_no_request_and_what_is_new_waits_for_the_last_n
     assert_eq!(status.code(), Some(1));
     let log = cluster.log(back);
     let said = log.lines().rev().find(|line| line.starts_with("error: ")).unwrap_or_default();
-    assert!(said.contains("feature levels up to 3, but the cluster is at level 4"), "{said}");
+    assert!(said.contains(&format!("feature levels up to {LEVEL}, but the cluster is at level {NEXT}")), "{said}");
 }
