@@ -9,6 +9,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::{
@@ -38,8 +39,10 @@ impl Release {
     pub const V0_1: Self = Self { version: "0.1.0", level: 1 };
     /// Release 0.2.0.
     pub const V0_2: Self = Self { version: "0.2.0", level: 2 };
+    /// Release 0.3.0.
+    pub const V0_3: Self = Self { version: "0.3.0", level: 3 };
     /// Every release, oldest first.
-    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2];
+    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3];
 
     /// Returns the path of a file in the release's fixture directory.
     #[must_use]
@@ -104,6 +107,7 @@ pub struct ReleaseLab {
     /// The libfaketime environment variables that set a process's clock to just after the files were written.
     clock: Vec<(&'static str, String)>,
     admin: SocketAddr,
+    http: SocketAddr,
 }
 
 impl ReleaseLab {
@@ -133,18 +137,17 @@ impl ReleaseLab {
             ("FAKETIME", format!("{:+}", created + AGE_SECONDS - now)),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
         ];
-        Some(Self { release, files, clock, admin: free_address() })
+        Some(Self { release, files, clock, admin: free_address(), http: free_address() })
     }
 
     /// Starts a control node on the directory `name`, and waits until it is ready.
     pub async fn control_node(&self, name: &str, flags: &[&str]) -> Process {
-        let http = free_address();
         let mut command = Command::new(program("sluice-control"));
         command.envs(self.clock.clone()).arg("--data-dir").arg(self.files.path(name)).args(flags);
-        command.args(["--listen-admin", &self.admin.to_string(), "--listen-http", &http.to_string()]);
+        command.args(["--listen-admin", &self.admin.to_string(), "--listen-http", &self.http.to_string()]);
         command.args(["--listen-peer", "127.0.0.1:0"]);
         let process = Process::start("sluice-control", &mut command, Some(self.files.path("control.log")));
-        ready(http).await;
+        ready(self.http).await;
         process
     }
 
@@ -162,6 +165,25 @@ impl ReleaseLab {
     #[must_use]
     pub fn cli(&self) -> Cli {
         self.clock.iter().fold(Cli::new(&[self.url()]), |cli, (name, value)| cli.with_variable(name, value))
+    }
+
+    /// Sends a signed request to the control node's AWS management API, and returns the status and body.
+    ///
+    /// `key` is the JSON output of `sluice iam grant create`, and `options` are curl's.
+    ///
+    /// # Panics
+    /// When curl gets no response.
+    #[must_use]
+    pub fn call_aws(&self, key: &Value, service: &str, path: &str, options: &[&str]) -> (u16, String) {
+        let [id, secret] = ["accessKeyId", "secretAccessKey"].map(|name| key[name].as_str().expect("an access key"));
+        let mut curl = Command::new("curl");
+        curl.envs(self.clock.clone()).args(["-qsS", "--noproxy", "*", "--max-time", "60", "-w", "%{http_code}"]);
+        curl.args(["--aws-sigv4", &format!("aws:amz:us-east-1:{service}"), "--user", &format!("{id}:{secret}")]);
+        let output = curl.args(options).arg(format!("http://{}{path}", self.http)).output().expect("curl starts");
+        assert!(output.status.success(), "{output:?}");
+        let text = String::from_utf8_lossy(&output.stdout);
+        let (body, status) = text.split_at(text.len() - 3);
+        (status.parse().expect("an HTTP status"), body.to_owned())
     }
 
     fn url(&self) -> String {

@@ -2,7 +2,10 @@
 //!
 //! Also checks that each new field of a stored message requires a cluster feature level, so that older nodes never receive it.
 
-use std::{collections::BTreeMap, process::Command};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    process::Command,
+};
 
 use prost::{
     Message as _,
@@ -27,18 +30,73 @@ fn released_text(name: &str) -> String {
     Release::ALL.iter().map(|release| std::fs::read_to_string(release.fixture_path(name)).unwrap()).collect()
 }
 
+/// Returns the versions that must be frozen: the changelog's, and the minor version before the workspace's.
+fn released_versions(changelog: &str, current: &str) -> BTreeSet<String> {
+    let headings = changelog.lines().filter_map(|line| line.strip_prefix("## ")?.split_whitespace().next());
+    let versions = headings.filter(|heading| ![current, "Unreleased"].contains(heading));
+    let numbers: Vec<u32> = current.split('.').take(2).map(|number| number.parse().unwrap()).collect();
+    let previous = numbers[1].checked_sub(1).map(|minor| format!("{}.{minor}.0", numbers[0]));
+    versions.map(str::to_owned).chain(previous).collect()
+}
+
+#[test]
+fn a_version_counts_as_released_once_the_workspace_has_left_it() {
+    for (changelog, current, expected) in [
+        ("## Unreleased\n## 0.2.0\n### Fixes\n## 0.1.0", "0.3.0", &["0.1.0", "0.2.0"][..]),
+        ("## 0.3.0\n## 0.2.1 (2026-01-01)\n## 0.2.0", "0.3.0", &["0.2.0", "0.2.1"]),
+        ("## Unreleased\n## 0.2.0", "0.4.0", &["0.2.0", "0.3.0"]),
+        ("## Unreleased\n## 0.9.0", "1.0.0-rc.1", &["0.9.0"]),
+    ] {
+        let versions: Vec<_> = released_versions(changelog, current).into_iter().collect();
+        assert_eq!(versions, expected, "{current}");
+    }
+}
+
+#[test]
+fn every_released_version_has_a_complete_fixture() {
+    const HINT: &str = "see \"Publish a release\" in deploy/docs/contributing.md";
+    let list = std::fs::read_to_string("../data/releases.txt").unwrap();
+    let mut listed = Vec::new();
+    for line in list.lines() {
+        let (version, commit) = line.split_once(' ').unwrap_or((line, ""));
+        let is_commit = commit.len() >= 8 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+        assert!(is_commit, "expected `VERSION COMMIT` in tests/data/releases.txt, found `{line}`");
+        listed.push(version);
+    }
+    let changelog = std::fs::read_to_string("../../deploy/CHANGELOG.md").unwrap();
+    for version in released_versions(&changelog, env!("CARGO_PKG_VERSION")) {
+        assert!(listed.contains(&version.as_str()), "tests/data/releases.txt lacks release {version}; {HINT}");
+    }
+    let known: Vec<_> = Release::ALL.iter().map(|release| release.version).collect();
+    assert_eq!(known, listed, "Release::ALL differs from tests/data/releases.txt; {HINT}");
+
+    for release in Release::ALL {
+        let files = ReleasedFiles::from_release(*release);
+        let plain = ["generate.sh", "objects.yaml", "flags.txt", "metrics.txt"].map(|name| release.fixture_path(name));
+        let archived = ["backup", "control/cluster.key", "created", "data/last-good.base", "descriptors.bin"];
+        for path in plain.into_iter().chain(archived.map(|name| files.path(name))) {
+            let has_content = path.metadata().is_ok_and(|file| file.len() > 0);
+            assert!(has_content, "release {} lacks {}; {HINT}", release.version, path.display());
+        }
+    }
+}
+
 #[test]
 fn every_released_command_flag_and_variable_exists() {
-    let mut help = String::new();
-    for line in released_text("flags.txt").lines() {
-        if let Some((_, flag)) = line.split_once(" | ") {
+    let text = released_text("flags.txt");
+    let mut commands = BTreeMap::<_, Vec<_>>::new();
+    for line in text.lines() {
+        let (command, flag) = line.split_once(" | ").unzip();
+        commands.entry(command.unwrap_or(line)).or_default().extend(flag);
+    }
+    for (command, flags) in commands {
+        let mut words = command.split(' ');
+        let output = Command::new(program(words.next().unwrap())).args(words).arg("-h").output().unwrap();
+        assert!(output.status.success(), "{command} is gone");
+        let help = String::from_utf8(output.stdout).unwrap();
+        for flag in flags {
             let mut words = help.split(|letter: char| letter.is_whitespace() || ",=[".contains(letter));
-            assert!(words.any(|word| word == flag), "{line} is gone:\n{help}");
-        } else {
-            let mut words = line.split(' ');
-            let output = Command::new(program(words.next().unwrap())).args(words).arg("-h").output().unwrap();
-            assert!(output.status.success(), "{line} is gone");
-            help = String::from_utf8(output.stdout).unwrap();
+            assert!(words.any(|word| word == flag), "{command} | {flag} is gone:\n{help}");
         }
     }
 }

@@ -35,11 +35,26 @@ fn deploy(cluster: &Cluster, name: &str) -> String {
 /// Asserts that the cluster is still at the feature level of `release`, and rejects a change that needs a newer release.
 fn assert_level_of(cluster: &Cluster, release: Release) {
     assert_eq!(cluster.cli().json(&["cluster", "status"])["level"], release.level);
-    assert_eq!(cluster.cli().refused(1, next_level_change(release))["error"]["code"], "level");
+    if let Some(change) = next_level_change(release) {
+        assert_eq!(cluster.cli().refused(1, change)["error"]["code"], "level");
+    }
 }
 
-fn next_level_change(release: Release) -> &'static [&'static str] {
-    if release == Release::V0_1 { &SET_ACCOUNT_ID } else { &LEVEL_3_CHANGE }
+/// Returns a command that needs the level after that of `release`. Only the newest release may lack one, until that level has a feature.
+fn next_level_change(release: Release) -> Option<&'static [&'static str]> {
+    match release {
+        Release::V0_1 => Some(&SET_ACCOUNT_ID),
+        Release::V0_2 => Some(&LEVEL_3_CHANGE),
+        _ => None,
+    }
+}
+
+#[test]
+fn every_release_but_the_newest_has_a_change_that_it_rejects() {
+    let (_, older) = Release::ALL.split_last().unwrap();
+    for release in older {
+        assert!(next_level_change(*release).is_some(), "add a command for {} to next_level_change", release.version);
+    }
 }
 
 async fn await_current_level(cluster: &Cluster) {
@@ -132,7 +147,9 @@ async fn an_upgrade_fails_no_request_and_the_level_waits_for_the_last_node() {
         let Some(mut rollout) = Rollout::start(*release, TEST).await else { continue };
         rollout.roll(Build::This, "upgrade").await;
         await_current_level(&rollout.cluster).await;
-        drop(rollout.cluster.cli().text(next_level_change(*release)));
+        if let Some(change) = next_level_change(*release) {
+            drop(rollout.cluster.cli().text(change));
+        }
         rollout.finish().await;
     }
 }
