@@ -61,11 +61,12 @@ pub(crate) struct Keys {
     context: Context,
     schedule: Schedule,
     /// Cache entries by credential name. The write lock is taken only to add or replace an entry, and reads are brief.
-    kept: RwLock<HashMap<Box<str>, Kept>>,
+    cached: RwLock<HashMap<Box<str>, CachedKey>>,
 }
 
+/// The cache entry for one credential's access key.
 #[derive(Debug, Clone)]
-struct Kept {
+struct CachedKey {
     /// The credential that the key was fetched for. The entry is replaced if the credential changes.
     credential: Arc<CompiledCredential>,
     is_used: Arc<AtomicBool>,
@@ -81,7 +82,7 @@ impl Keys {
     }
 
     pub(crate) fn with_schedule(runtime: Handle, context: Context, schedule: Schedule) -> Self {
-        Self { runtime, context, schedule, kept: RwLock::default() }
+        Self { runtime, context, schedule, cached: RwLock::default() }
     }
 
     /// Returns the access key for `signing`, fetching it if necessary.
@@ -94,11 +95,11 @@ impl Keys {
             let session_token = session_token.clone();
             return Ok(Credential { access_key_id, secret_access_key, session_token, expires_in: None });
         }
-        let kept = self.known(credential).unwrap_or_else(|| self.keep(signing));
-        if !kept.is_used.load(Relaxed) {
-            kept.is_used.store(true, Relaxed);
+        let cached = self.known(credential).unwrap_or_else(|| self.keep(signing));
+        if !cached.is_used.load(Relaxed) {
+            cached.is_used.store(true, Relaxed);
         }
-        let mut latest = kept.latest;
+        let mut latest = cached.latest;
         let found = latest.wait_for(Option::is_some).await.ok().and_then(|latest| latest.clone());
         let found = found.unwrap_or_else(|| Err("the node is stopping".into()));
         let found = found.and_then(|key| match remaining(&key) {
@@ -108,34 +109,35 @@ impl Keys {
         found.map_err(|why| Unsigned::NoKey { credential: credential.name.clone(), why })
     }
 
-    fn known(&self, credential: &Arc<CompiledCredential>) -> Option<Kept> {
-        let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner);
+    fn known(&self, credential: &Arc<CompiledCredential>) -> Option<CachedKey> {
+        let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner);
         // A closed channel means that the refresh task has ended, so the entry is stale.
-        kept.get(&credential.name)
-            .filter(|kept| kept.credential == *credential && kept.latest.has_changed().is_ok())
+        cached
+            .get(&credential.name)
+            .filter(|cached| cached.credential == *credential && cached.latest.has_changed().is_ok())
             .cloned()
     }
 
-    fn keep(&self, signing: &Signing) -> Kept {
-        let mut all = self.kept.write().unwrap_or_else(PoisonError::into_inner);
+    fn keep(&self, signing: &Signing) -> CachedKey {
+        let mut all = self.cached.write().unwrap_or_else(PoisonError::into_inner);
         let credential = Arc::clone(&signing.credential);
         // Another thread may have inserted the entry first.
-        let is_kept = |kept: &&Kept| kept.credential == credential && kept.latest.has_changed().is_ok();
-        if let Some(kept) = all.get(&credential.name).filter(is_kept) {
-            return kept.clone();
+        let is_current = |cached: &&CachedKey| cached.credential == credential && cached.latest.has_changed().is_ok();
+        if let Some(cached) = all.get(&credential.name).filter(is_current) {
+            return cached.clone();
         }
         let (sender, latest) = watch::channel(None);
-        let kept = Kept { is_used: Arc::new(AtomicBool::new(true)), latest, credential };
+        let cached = CachedKey { is_used: Arc::new(AtomicBool::new(true)), latest, credential };
         let sources = source::of(signing, &self.context);
-        let (name, is_used) = (kept.credential.name.clone(), Arc::clone(&kept.is_used));
+        let (name, is_used) = (cached.credential.name.clone(), Arc::clone(&cached.is_used));
         let refreshed = refresh(sources, self.context.clone(), self.schedule, name, is_used, sender);
         // Only admins can choose another source, which may need a link-local address.
         let network =
-            kept.credential.network_policy().filter(|_| matches!(kept.credential.source, AccessKeySource::Here(_)));
+            cached.credential.network_policy().filter(|_| matches!(cached.credential.source, AccessKeySource::Here(_)));
         // The task ends when its entry is replaced, its key goes unused, or the node stops.
         self.runtime.spawn(egress::restrict(network, refreshed));
-        all.insert(kept.credential.name.clone(), kept.clone());
-        kept
+        all.insert(cached.credential.name.clone(), cached.clone());
+        cached
     }
 }
 

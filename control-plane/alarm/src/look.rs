@@ -19,7 +19,7 @@ use crate::{
     judge::{judge, reason},
     judged::progress,
     points::Points,
-    progress::Judged,
+    progress::EvaluationProgress,
     replica::Replica,
     series::fetch_points,
     transition::{transition, webhooks_making_room},
@@ -60,7 +60,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
                 ended.push(Ended { watched, up_to_ms, wait: None });
             } else {
                 let version = watched.version;
-                judged.insert(watched.alarm.alarm_name, Judged { version, up_to_ms, waits_for: None });
+                judged.insert(watched.alarm.alarm_name, EvaluationProgress { version, up_to_ms, waits_for: None });
             }
         }
         if !ended.is_empty() {
@@ -73,7 +73,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
             first_rest_ms = first_rest_ms.into_iter().chain(rest_ms).min();
             let is_late = watched.due(up_to_ms, now_ms.saturating_sub(USUAL_MS)).is_some();
             let (version, waits_for) = (watched.version, wait.filter(|_| is_late));
-            judged.insert(watched.alarm.alarm_name, Judged { version, up_to_ms, waits_for });
+            judged.insert(watched.alarm.alarm_name, EvaluationProgress { version, up_to_ms, waits_for });
         }
         let last_ms = judged.values().map(|known| known.up_to_ms).max().unwrap_or_default();
         self.progress.known().judged = judged;

@@ -18,13 +18,13 @@ pub struct Progress(Arc<Mutex<Known>>);
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     /// Evaluation progress by alarm name.
-    pub(crate) judged: BTreeMap<String, Judged>,
+    pub(crate) judged: BTreeMap<String, EvaluationProgress>,
     pub(crate) unsent: Unsent,
 }
 
 /// An alarm's evaluation progress in the current Raft term.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Judged {
+pub(crate) struct EvaluationProgress {
     /// The row version of the evaluated alarm. The progress does not apply to other versions.
     pub(crate) version: u64,
     /// The Unix time in milliseconds up to which the alarm has been evaluated; 0 before the first evaluation.

@@ -13,7 +13,7 @@ use futures_util::{
     future::{LocalBoxFuture, Shared, WeakShared},
 };
 
-use crate::{decision::Decision, identity::Identity, kept::Kept, seats::Seats};
+use crate::{cache::DecisionCache, decision::Decision, identity::Identity, seats::Seats};
 
 /// The result of invoking an authorizer.
 pub type Outcome = Result<Rc<Decision>, Refusal>;
@@ -39,30 +39,30 @@ pub struct Decisions(Rc<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    kept: RefCell<Kept>,
+    cache: RefCell<DecisionCache>,
     /// In-flight invocations by identity. The references are weak, so an invocation is cancelled when no request waits for it.
-    asked: RefCell<AHashMap<Identity, WeakShared<Asking>>>,
+    in_flight: RefCell<AHashMap<Identity, WeakShared<Asking>>>,
     /// Limits the number of concurrent invocations.
     seats: Seats,
 }
 
 impl std::fmt::Debug for Decisions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Decisions").field("kept", &self.0.kept).finish_non_exhaustive()
+        f.debug_struct("Decisions").field("cache", &self.0.cache).finish_non_exhaustive()
     }
 }
 
 impl Decisions {
     /// Returns the cached decision for `identity`, unless it has expired.
     pub fn kept(&self, identity: &Identity, now: Instant) -> Option<Rc<Decision>> {
-        self.0.kept.borrow_mut().find(identity, now)
+        self.0.cache.borrow_mut().find(identity, now)
     }
 
     /// Caches a decision for `ttl`, or until its token expires if that is sooner.
     pub fn keep(&self, identity: Identity, decision: &Rc<Decision>, ttl: Duration) {
         if !ttl.is_zero() {
             let until = decision.holds_until(Instant::now() + ttl);
-            self.0.kept.borrow_mut().keep(identity, Rc::clone(decision), until);
+            self.0.cache.borrow_mut().keep(identity, Rc::clone(decision), until);
         }
     }
 
@@ -93,36 +93,36 @@ impl Decisions {
         ttl: Duration,
         call: impl Future<Output = Outcome> + 'static,
     ) -> Result<Shared<Asking>, Refusal> {
-        let under_way = self.0.asked.borrow().get(&identity).and_then(WeakShared::upgrade);
+        let under_way = self.0.in_flight.borrow().get(&identity).and_then(WeakShared::upgrade);
         if let Some(asking) = under_way {
             return Ok(asking);
         }
         let seat = self.0.seats.take(identity.authorizer(), client).ok_or(Refusal::Crowded)?;
-        let asked = Asked { decisions: self.clone(), identity: identity.clone() };
+        let guard = InFlightGuard { decisions: self.clone(), identity: identity.clone() };
         let asking = async move {
             let _seat = seat;
             let outcome = call.await;
             if let Ok(decision) = &outcome {
-                asked.decisions.keep(asked.identity.clone(), decision, ttl);
+                guard.decisions.keep(guard.identity.clone(), decision, ttl);
             }
             outcome
         };
         let asking = asking.boxed_local().shared();
         let weak = asking.downgrade().expect("it has not ended: it has not begun");
-        self.0.asked.borrow_mut().insert(identity, weak);
+        self.0.in_flight.borrow_mut().insert(identity, weak);
         Ok(asking)
     }
 }
 
 /// A guard that removes an identity from the in-flight map when its invocation ends or is cancelled.
-struct Asked {
+struct InFlightGuard {
     decisions: Decisions,
     identity: Identity,
 }
 
-impl Drop for Asked {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.decisions.0.asked.borrow_mut().remove(&self.identity);
+        self.decisions.0.in_flight.borrow_mut().remove(&self.identity);
     }
 }
 

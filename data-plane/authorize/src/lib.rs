@@ -9,11 +9,11 @@
 //! - If caching is enabled, concurrent requests with the same identity on one core share one authorizer invocation.
 //! - A token is verified only with a key of the configured issuer and an allowed algorithm.
 
+mod cache;
 mod decision;
 mod decisions;
 mod identity;
 mod jwt_error;
-mod kept;
 mod key_sets;
 mod seats;
 mod token;

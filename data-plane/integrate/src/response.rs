@@ -38,7 +38,7 @@ pub(crate) struct Head {
 
 /// The kinds of request that affect how a response is framed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestKind {
     Head,
     /// A WebSocket handshake.
     Upgrade,
@@ -63,7 +63,7 @@ impl HeadReader {
     pub(crate) fn read(
         &mut self,
         buffer: &mut BytesMut,
-        asked: Asked,
+        kind: RequestKind,
         bytes_max: usize,
     ) -> Result<Option<Option<Head>>, Fault> {
         let Some(line) = self.locate(buffer, bytes_max)? else {
@@ -72,7 +72,7 @@ impl HeadReader {
         let status = StatusCode::from_u16(line.code).map_err(|_| bad("status code is not between 100 and 999"))?;
         if status == StatusCode::SWITCHING_PROTOCOLS {
             // RFC 9110, section 7.8: a server must not switch to a protocol that the client did not offer.
-            if asked != Asked::Upgrade || !self.upgrades_to_web_socket(buffer) {
+            if kind != RequestKind::Upgrade || !self.upgrades_to_web_socket(buffer) {
                 return Err(bad("unexpected 101 Switching Protocols response"));
             }
         } else if status.is_informational() {
@@ -80,7 +80,7 @@ impl HeadReader {
             return Ok(Some(None));
         }
         let head = buffer.split_to(line.length).freeze();
-        self.copy(&head, status, line.minor_version, asked).map(|head| Some(Some(head)))
+        self.copy(&head, status, line.minor_version, kind).map(|head| Some(Some(head)))
     }
 
     fn upgrades_to_web_socket(&self, head: &[u8]) -> bool {
@@ -121,7 +121,7 @@ impl HeadReader {
         }))
     }
 
-    fn copy(&self, head: &Bytes, status: StatusCode, minor_version: u8, asked: Asked) -> Result<Head, Fault> {
+    fn copy(&self, head: &Bytes, status: StatusCode, minor_version: u8, kind: RequestKind) -> Result<Head, Fault> {
         let mut headers = HeaderMap::with_capacity(self.places.len() + 2);
         let mut seen = FramingHeaders::default();
         for place in &self.places {
@@ -142,7 +142,7 @@ impl HeadReader {
                 ResponseField::ContentLength => {
                     let length = seen.content_length(&value)?;
                     // RFC 9110, section 8.6: in a response to HEAD, this is the length that GET would return.
-                    if asked == Asked::Head {
+                    if kind == RequestKind::Head {
                         headers.insert(http::header::CONTENT_LENGTH, HeaderValue::from(length));
                     }
                     fields::REMAPPED_CONTENT_LENGTH
@@ -160,7 +160,7 @@ impl HeadReader {
             headers.append(name, value);
         }
         seen.drop_nominated(&mut headers);
-        let framing = seen.framing(status, minor_version, asked)?;
+        let framing = seen.framing(status, minor_version, kind)?;
         let persistent = seen.is_persistent(status, minor_version) && framing != Framing::UntilClose;
         Ok(Head { status, headers, framing, persistent, keep_alive_timeout: seen.keep_alive_timeout })
     }
@@ -248,8 +248,8 @@ impl FramingHeaders {
     }
 
     /// Determines the body framing by the rules of RFC 9112, section 6.3.
-    fn framing(&self, status: StatusCode, minor_version: u8, asked: Asked) -> Result<Framing, Fault> {
-        if asked == Asked::Head || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
+    fn framing(&self, status: StatusCode, minor_version: u8, kind: RequestKind) -> Result<Framing, Fault> {
+        if kind == RequestKind::Head || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
             return Ok(Framing::Length { left: 0 });
         }
         if self.chunked && minor_version == 0 {

@@ -41,7 +41,7 @@ use crate::http1::pending_upload::{PendingUpload, PendingUploads};
 use crate::http1::request_head;
 use crate::http1::upload::{LengthExpected, Upload};
 use crate::http2::pool::Http2Pool;
-use crate::response::{Asked, Head};
+use crate::response::{Head, RequestKind};
 use crate::settings::UpstreamSettings;
 use crate::tls::UpstreamTls;
 use crate::transport::dial::Dialer;
@@ -338,12 +338,12 @@ impl Core {
         within: Duration,
         deadline: Instant,
     ) -> Result<(Box<Conn>, Head), Fault> {
-        let other = if upload.is_upgrade { Asked::Upgrade } else { Asked::Other };
-        let asked = if *method == Method::HEAD { Asked::Head } else { other };
+        let other = if upload.is_upgrade { RequestKind::Upgrade } else { RequestKind::Other };
+        let kind = if *method == Method::HEAD { RequestKind::Head } else { other };
         let head_bytes_max = self.settings.response_head_bytes_max.min(usize::from(u16::MAX));
         batch_sends().await;
         if let Some(mut conn) = backend.take() {
-            match conn.exchange(upload, asked, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
+            match conn.exchange(upload, kind, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
                 Ok(head) => return Ok((conn, head)),
                 Err(failed) => {
                     give_up_or_rewind(method, upload, failed, conn.reused)?;
@@ -354,7 +354,7 @@ impl Core {
         // Boxed because connecting is rare and would dominate the size of this future.
         let dialed = Box::pin(timeout_at(deadline, self.dialer.dial(backend, within))).await;
         let mut conn = Box::new(dialed.map_err(|_| out_of_time(upload))??);
-        match conn.exchange(upload, asked, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
+        match conn.exchange(upload, kind, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
             Ok(head) => Ok((conn, head)),
             Err(failed) => Err(Fault { retry: retry(upload), ..failed.fault }),
         }

@@ -14,11 +14,11 @@ use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use crate::attribute::resource;
-use crate::lines::{Lines, LinesDoor};
+use crate::lines::{LineSender, Lines};
 use crate::points::Points;
 use crate::receiver::Receiver;
 use crate::sender::{Sender, Signal};
-use crate::spans::{Spans, SpansDoor};
+use crate::spans::{SpanSender, Spans};
 
 /// The interval between metric exports.
 const REPORT_EVERY: Duration = Duration::from_secs(15);
@@ -51,12 +51,12 @@ pub(crate) trait Gathered: Signal {
 }
 
 /// The non-blocking sender of an export queue.
-pub(crate) struct Door<T> {
+pub(crate) struct QueueSender<T> {
     queue: mpsc::Sender<T>,
     crowded: Counter,
 }
 
-impl<T> Door<T> {
+impl<T> QueueSender<T> {
     /// Enqueues `thing`. If the queue is full, counts its `items` spans or log records as dropped.
     pub(crate) fn take(&self, thing: T, items: u64) {
         if self.queue.try_send(thing).is_err() {
@@ -74,12 +74,12 @@ impl Exporter {
 
     /// Starts exporting spans, and returns the sink that accepts them.
     pub fn spans(&self) -> Arc<dyn SpanSink> {
-        Arc::new(SpansDoor(self.door::<Spans>()))
+        Arc::new(SpanSender(self.queue_sender::<Spans>()))
     }
 
     /// Starts exporting access logs, and returns the sink that accepts their lines.
     pub fn lines(&self) -> Arc<dyn LineSink> {
-        Arc::new(LinesDoor(self.door::<Lines>()))
+        Arc::new(LineSender(self.queue_sender::<Lines>()))
     }
 
     /// Starts exporting metrics periodically. `page` returns them in the Prometheus text format.
@@ -118,10 +118,10 @@ impl Exporter {
         }
     }
 
-    fn door<S: Gathered>(&self) -> Door<S::Item> {
+    fn queue_sender<S: Gathered>(&self) -> QueueSender<S::Item> {
         let (queue, things) = mpsc::channel(S::QUEUE);
         self.tasks.spawn(forward(things, self.sender::<S>(), self.resource.clone(), self.stop.clone()));
-        Door { queue, crowded: self.metrics.counter(&metric::OTLP_LOST, &[S::NAME, "queue"]) }
+        QueueSender { queue, crowded: self.metrics.counter(&metric::OTLP_LOST, &[S::NAME, "queue"]) }
     }
 
     fn sender<S: Signal>(&self) -> Sender<S> {

@@ -14,7 +14,7 @@ use tonic::{Request, Status};
 use uuid::Uuid;
 
 use crate::attribute::{number, scope, text};
-use crate::exporter::{Door, Gathered, unix_nano};
+use crate::exporter::{Gathered, QueueSender, unix_nano};
 use crate::sender::Signal;
 
 /// The OTLP logs signal.
@@ -81,9 +81,9 @@ fn records(batch: &Batch, observed: SystemTime) -> impl Iterator<Item = LogRecor
 }
 
 /// The sink that enqueues access log lines for export.
-pub(crate) struct LinesDoor(pub(crate) Door<Arc<Batch>>);
+pub(crate) struct LineSender(pub(crate) QueueSender<Arc<Batch>>);
 
-impl LineSink for LinesDoor {
+impl LineSink for LineSender {
     fn take(&self, batch: Arc<Batch>) {
         let lines = batch.lines();
         self.0.take(batch, lines);

@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use crate::attribute::{number, scope, text};
-use crate::exporter::{Door, Gathered, unix_nano};
+use crate::exporter::{Gathered, QueueSender, unix_nano};
 use crate::sender::Signal;
 
 /// The HTTP methods in OpenTelemetry's conventions. Others are reported as `_OTHER`, to limit cardinality.
@@ -62,9 +62,9 @@ impl Gathered for Spans {
 }
 
 /// The sink that enqueues traced requests for export.
-pub(crate) struct SpansDoor(pub(crate) Door<Box<TracedRequest>>);
+pub(crate) struct SpanSender(pub(crate) QueueSender<Box<TracedRequest>>);
 
-impl SpanSink for SpansDoor {
+impl SpanSink for SpanSender {
     fn take(&self, request: Box<TracedRequest>) {
         let spans = (1 + request.phases.len() + request.calls.len()) as u64;
         self.0.take(request, spans);

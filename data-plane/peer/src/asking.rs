@@ -48,7 +48,7 @@ pub(crate) struct Asker {
 }
 
 /// A peer's response to a cache lookup, with the gRPC stream on which it arrived.
-struct Told {
+struct LookupResponse {
     kind: from_owner::Kind,
     out: mpsc::Sender<FromAsker>,
     incoming: Streaming<FromOwner>,
@@ -95,21 +95,23 @@ impl Asker {
     ) {
         let Some(Way { channel, .. }) = &owner.way else { return };
         // Dropping the lookup removes it from the owner's queue of waiters.
-        let told = tokio::select! {
-            told = put(channel.clone(), wire::question(&question)) => told,
+        let response = tokio::select! {
+            response = put(channel.clone(), wire::question(&question)) => response,
             () = said.closed() => return,
         };
         // If the caller has gone, the result is dropped, which releases any lease.
         let say = |told| drop(said.send(told));
-        match told {
+        match response {
             Err(status) => say(Err(status)),
-            Ok(Told { kind: from_owner::Kind::Pass(pass), .. }) => say(Ok(LookupResult::Pass(wire::read_pass(&pass)))),
-            Ok(Told { kind: from_owner::Kind::Hit(answer), asked, .. }) => {
+            Ok(LookupResponse { kind: from_owner::Kind::Pass(pass), .. }) => {
+                say(Ok(LookupResult::Pass(wire::read_pass(&pass))));
+            }
+            Ok(LookupResponse { kind: from_owner::Kind::Hit(answer), asked, .. }) => {
                 let entry = wire::read_answer(answer, asked)
                     .ok_or_else(|| Status::internal("another data node sent an invalid cache entry"));
                 say(entry.map(|entry| LookupResult::Hit(Arc::new(entry))));
             }
-            Ok(Told { kind: from_owner::Kind::Fetch(_), out, incoming, .. }) => {
+            Ok(LookupResponse { kind: from_owner::Kind::Fetch(_), out, incoming, .. }) => {
                 let (right, fetched) = oneshot::channel();
                 let granted = Instant::now();
                 say(Ok(LookupResult::Fetch(Lease::new(Granted(right)))));
@@ -148,7 +150,7 @@ impl Asker {
     }
 }
 
-async fn put(channel: Channel, question: Question) -> Result<Told, Status> {
+async fn put(channel: Channel, question: Question) -> Result<LookupResponse, Status> {
     let (out, outgoing) = mpsc::channel(1);
     let kind = Some(from_asker::Kind::Question(question));
     out.try_send(FromAsker { kind }).map_err(|_| Status::internal("a new channel has room"))?;
@@ -159,7 +161,7 @@ async fn put(channel: Channel, question: Question) -> Result<Told, Status> {
     let kind = incoming.message().await?.and_then(|message| message.kind);
     let kind =
         kind.ok_or_else(|| Status::unavailable("another data node closed the cache lookup without a response"))?;
-    Ok(Told { kind, out, incoming, asked })
+    Ok(LookupResponse { kind, out, incoming, asked })
 }
 
 /// Returns the error for an owner that did not respond within [`HEARING_MAX`].

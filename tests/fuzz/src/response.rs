@@ -8,7 +8,7 @@ use http::{HeaderMap, StatusCode};
 use crate::{
     Target,
     chunked::Decoded,
-    response_head::{Asked, Framing, Head, HeadReader},
+    response_head::{Framing, Head, HeadReader, RequestKind},
 };
 
 /// The maximum size of the status line and headers.
@@ -75,12 +75,12 @@ enum Ending {
 /// # Panics
 /// If the results differ, or an invariant of the codec is violated.
 pub fn run(input: &[u8]) {
-    let (asked, step, bytes) = match input {
-        [asked, step, bytes @ ..] => (asked, usize::from(*step).max(1), bytes),
+    let (kind, step, bytes) = match input {
+        [kind, step, bytes @ ..] => (kind, usize::from(*step).max(1), bytes),
         _ => return,
     };
-    let asked = if asked % 2 == 1 { Asked::Head } else { Asked::Other };
-    let (whole, cut) = (read(asked, &[bytes]), read(asked, &bytes.chunks(step).collect::<Vec<_>>()));
+    let kind = if kind % 2 == 1 { RequestKind::Head } else { RequestKind::Other };
+    let (whole, cut) = (read(kind, &[bytes]), read(kind, &bytes.chunks(step).collect::<Vec<_>>()));
     if let (Ok(whole), Ok(cut)) = (&whole, &cut) {
         assert!(whole.body.len() <= bytes.len(), "no byte of a body is made up");
         assert_eq!(whole, cut, "in pieces of {step}");
@@ -88,9 +88,9 @@ pub fn run(input: &[u8]) {
     assert_eq!(whole.is_ok(), cut.is_ok(), "in pieces of {step}: {whole:?} and {cut:?}");
 }
 
-fn read(asked: Asked, pieces: &[&[u8]]) -> Result<Seen, String> {
+fn read(kind: RequestKind, pieces: &[&[u8]]) -> Result<Seen, String> {
     let (mut reader, mut buffer, mut pieces) = (HeadReader::default(), BytesMut::new(), pieces.iter());
-    let head = head(asked, &mut reader, &mut buffer, &mut pieces)?;
+    let head = head(kind, &mut reader, &mut buffer, &mut pieces)?;
     let Head { status, headers, framing, persistent, .. } = head;
     let mut seen = Seen { status, headers, persistent, body: Vec::new(), trailers: None, ending: Ending::Closed };
     body(framing, &mut buffer, &mut pieces, &mut seen)?;
@@ -103,14 +103,14 @@ fn read(asked: Asked, pieces: &[&[u8]]) -> Result<Seen, String> {
 type Pieces<'a, 'b> = std::slice::Iter<'a, &'b [u8]>;
 
 fn head(
-    asked: Asked,
+    kind: RequestKind,
     reader: &mut HeadReader,
     buffer: &mut BytesMut,
     pieces: &mut Pieces<'_, '_>,
 ) -> Result<Head, String> {
     let mut interim = 0;
     loop {
-        match reader.read(buffer, asked, HEAD_BYTES_MAX).map_err(|fault| format!("{fault:?}"))? {
+        match reader.read(buffer, kind, HEAD_BYTES_MAX).map_err(|fault| format!("{fault:?}"))? {
             Some(Some(head)) => return Ok(head),
             Some(None) => {
                 interim += 1;

@@ -48,7 +48,7 @@ async fn callers_of_one_identity_share_a_call_and_find_its_decision() {
     assert!(decisions.kept(&caller("me"), now).is_some());
     assert!(decisions.kept(&caller("me"), now + TTL).is_none(), "its time is over");
     assert!(decisions.kept(&caller("you"), now).is_none());
-    assert!(decisions.0.asked.borrow().is_empty() && decisions.0.seats.is_empty());
+    assert!(decisions.0.in_flight.borrow().is_empty() && decisions.0.seats.is_empty());
 }
 
 #[tokio::test]
@@ -68,7 +68,7 @@ async fn a_caller_who_hangs_up_leaves_the_call_to_the_others() {
     assert!(poll!(&mut alone).is_pending());
     drop(alone);
     assert!(tell.is_closed(), "nobody waits for it");
-    assert!(decisions.0.asked.borrow().is_empty() && decisions.0.seats.is_empty());
+    assert!(decisions.0.in_flight.borrow().is_empty() && decisions.0.seats.is_empty());
 }
 
 #[tokio::test]

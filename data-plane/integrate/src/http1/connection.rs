@@ -20,7 +20,7 @@ use crate::counters::{Counters, add, less};
 use crate::discovery::resolve::ResolvedAddress;
 use crate::fault::{Fault, FaultKind};
 use crate::http1::upload::{Upload, UploadError};
-use crate::response::{Asked, Head, HeadReader};
+use crate::response::{Head, HeadReader, RequestKind};
 use crate::tls::explain_alert;
 use crate::transport::io::Io;
 
@@ -97,12 +97,12 @@ impl Conn {
     pub(crate) fn exchange(
         &mut self,
         upload: &mut Upload,
-        asked: Asked,
+        kind: RequestKind,
         head_bytes_max: usize,
         deadline: Instant,
     ) -> impl Future<Output = Option<Result<Head, ExchangeError>>> {
         let mut attempt = Attempt { upload, refused: None, interim: 0, received: 0 };
-        poll_fn(move |cx| match self.poll_exchange(cx, &mut attempt, asked, head_bytes_max) {
+        poll_fn(move |cx| match self.poll_exchange(cx, &mut attempt, kind, head_bytes_max) {
             Poll::Ready(head) => {
                 Poll::Ready(Some(head.map_err(|fault| ExchangeError { fault, received: attempt.received })))
             }
@@ -123,7 +123,7 @@ impl Conn {
         &mut self,
         cx: &mut Context<'_>,
         attempt: &mut Attempt<'_>,
-        asked: Asked,
+        kind: RequestKind,
         head_bytes_max: usize,
     ) -> Poll<Result<Head, Fault>> {
         if attempt.refused.is_none() {
@@ -142,7 +142,7 @@ impl Conn {
                 Poll::Ready(Ok(count)) => count,
             };
             attempt.received += count as u64;
-            if let Some(head) = self.next_final_head(&mut attempt.interim, asked, head_bytes_max)? {
+            if let Some(head) = self.next_final_head(&mut attempt.interim, kind, head_bytes_max)? {
                 // Measured from the head: the backend's idle timer can start long before a slow client has read the body.
                 self.expires = head
                     .keep_alive_timeout
@@ -152,9 +152,14 @@ impl Conn {
         }
     }
 
-    fn next_final_head(&mut self, interim: &mut u32, asked: Asked, bytes_max: usize) -> Result<Option<Head>, Fault> {
+    fn next_final_head(
+        &mut self,
+        interim: &mut u32,
+        kind: RequestKind,
+        bytes_max: usize,
+    ) -> Result<Option<Head>, Fault> {
         while !self.buffer.is_empty() {
-            match self.heads.read(&mut self.buffer, asked, bytes_max)? {
+            match self.heads.read(&mut self.buffer, kind, bytes_max)? {
                 None => break,
                 Some(Some(head)) => return Ok(Some(head)),
                 Some(None) => {

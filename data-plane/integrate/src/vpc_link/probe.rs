@@ -26,7 +26,7 @@ use crate::discovery::cloud_map::CloudMap;
 use crate::discovery::resolve;
 use crate::discovery::srv;
 use crate::fault::Fault;
-use crate::response::{Asked, HeadReader};
+use crate::response::{HeadReader, RequestKind};
 use crate::tls::UpstreamTls;
 use crate::transport::io::Io;
 
@@ -205,7 +205,7 @@ async fn status(mut io: Io, request: &[u8]) -> Result<u16, ProbeError> {
     io.flush().await?;
     let (mut buffer, mut heads) = (BytesMut::new(), HeadReader::default());
     loop {
-        match heads.read(&mut buffer, Asked::Other, HEAD_BYTES_MAX)? {
+        match heads.read(&mut buffer, RequestKind::Other, HEAD_BYTES_MAX)? {
             Some(Some(head)) => return Ok(head.status.as_u16()),
             Some(None) => {}
             None if io.read_buf(&mut buffer).await? == 0 => {

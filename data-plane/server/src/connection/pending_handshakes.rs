@@ -27,13 +27,13 @@ pub(crate) struct Handshake {
     at: u64,
 }
 
-/// Whether starting a handshake evicted another one.
+/// The eviction that starting a handshake caused, if any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Room {
+pub(crate) enum Eviction {
     /// The limit was not reached.
-    Free,
+    NotNeeded,
     /// The oldest pending handshake was aborted.
-    Made,
+    Oldest,
 }
 
 impl Handshakes {
@@ -43,20 +43,20 @@ impl Handshakes {
     }
 
     /// Registers a handshake. At the limit, aborts the oldest pending one.
-    pub(crate) fn begin(self: &Rc<Self>, watch: Rc<Watchdog>) -> (Handshake, Room) {
+    pub(crate) fn begin(self: &Rc<Self>, watch: Rc<Watchdog>) -> (Handshake, Eviction) {
         let at = self.next.replace(self.next.get() + 1);
         let mut waiting = self.waiting.borrow_mut();
         let oldest = if waiting.len() < self.most { None } else { waiting.pop_first() };
         waiting.insert(at, watch);
         drop(waiting);
-        let room = match oldest {
+        let eviction = match oldest {
             Some((_, oldest)) => {
                 oldest.tell(Order::Drop);
-                Room::Made
+                Eviction::Oldest
             }
-            None => Room::Free,
+            None => Eviction::NotNeeded,
         };
-        (Handshake { all: Rc::clone(self), at }, room)
+        (Handshake { all: Rc::clone(self), at }, eviction)
     }
 }
 
@@ -81,15 +81,15 @@ mod tests {
         let open: Vec<_> = (0..4).map(|_| connections.open()).collect();
         let begin = |all: &Rc<Handshakes>, at: usize| all.begin(Rc::clone(&open[at].0));
         let all = Rc::new(Handshakes::new(2));
-        let (first, room) = begin(&all, 0);
-        assert_eq!(room, Room::Free);
+        let (first, eviction) = begin(&all, 0);
+        assert_eq!(eviction, Eviction::NotNeeded);
         drop(first);
-        let (_second, room) = begin(&all, 1);
-        assert_eq!(room, Room::Free);
-        let (_third, room) = begin(&all, 2);
-        assert_eq!(room, Room::Free);
-        let (_fourth, room) = begin(&all, 3);
-        assert_eq!(room, Room::Made);
+        let (_second, eviction) = begin(&all, 1);
+        assert_eq!(eviction, Eviction::NotNeeded);
+        let (_third, eviction) = begin(&all, 2);
+        assert_eq!(eviction, Eviction::NotNeeded);
+        let (_fourth, eviction) = begin(&all, 3);
+        assert_eq!(eviction, Eviction::Oldest);
         let orders: Vec<Order> = open.iter().map(|(watch, _)| watch.order()).collect();
         assert_eq!(orders, [Order::Serve, Order::Drop, Order::Serve, Order::Serve]);
     }

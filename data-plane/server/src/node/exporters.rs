@@ -51,7 +51,7 @@ impl Exporters {
 
     pub(crate) fn sinks(&self) -> Sinks {
         let (reporter, otlp) = (self.reporter.as_ref(), self.otlp.as_ref());
-        let lines = self.access_logs.iter().map(AccessLogs::door).chain(reporter.map(Reporter::lines));
+        let lines = self.access_logs.iter().map(AccessLogs::sink).chain(reporter.map(Reporter::lines));
         Sinks {
             events: reporter.map(Reporter::events),
             lines: lines.chain(otlp.and_then(OtlpExport::lines)).collect(),

@@ -29,7 +29,7 @@ const STANDARD_OUTPUT: &str = "-";
 
 /// Writes a node's access log to a file or stdout, on a dedicated thread.
 pub(crate) struct AccessLogs {
-    door: Arc<Door>,
+    sender: Arc<QueueSender>,
     ended: oneshot::Receiver<()>,
 }
 
@@ -45,12 +45,12 @@ enum Message {
 }
 
 /// The queue sender through which traffic threads submit access log lines.
-struct Door {
+struct QueueSender {
     queue: mpsc::Sender<Message>,
     crowded: Counter,
 }
 
-impl LineSink for Door {
+impl LineSink for QueueSender {
     fn take(&self, batch: Arc<Batch>) {
         if batch.log != Log::Access {
             return;
@@ -90,19 +90,19 @@ impl AccessLogs {
             // The receiver is gone if shutdown stopped waiting.
             let _ = ending.send(());
         })?;
-        Ok(Some(Self { door: Arc::new(Door { queue, crowded: lost("queue") }), ended }))
+        Ok(Some(Self { sender: Arc::new(QueueSender { queue, crowded: lost("queue") }), ended }))
     }
 
     /// Returns the sink to which traffic threads send access log lines.
-    pub(crate) fn door(&self) -> Arc<dyn LineSink> {
-        Arc::clone(&self.door) as Arc<dyn LineSink>
+    pub(crate) fn sink(&self) -> Arc<dyn LineSink> {
+        Arc::clone(&self.sender) as Arc<dyn LineSink>
     }
 
     /// Waits until all queued lines are written, with a timeout in case the output is a blocked pipe.
     pub(crate) async fn finish(self) {
         let finishing = async {
             // The thread runs until it receives this message or the process exits.
-            let _ = self.door.queue.send(Message::Finish).await;
+            let _ = self.sender.queue.send(Message::Finish).await;
             let _ = self.ended.await;
         };
         if tokio::time::timeout(FINISH_WITHIN, finishing).await.is_err() {
@@ -156,10 +156,10 @@ mod tests {
     fn a_batch_for_which_there_is_no_room_is_counted_and_nobody_waits() {
         let metrics = Metrics::new();
         let (queue, _full) = mpsc::channel(1);
-        let door = Door { queue, crowded: metrics.counter(&metric::ACCESS_LOG_LOST, &["queue"]) };
+        let sender = QueueSender { queue, crowded: metrics.counter(&metric::ACCESS_LOG_LOST, &["queue"]) };
         let head = LineHead { time_ms: 0, request_id: 0, status: None, bytes: 0, stage: 0 };
         for lines in [1, 20, 300] {
-            door.take(Arc::new(Batch { heads: vec![head; lines], ..Batch::default() }));
+            sender.take(Arc::new(Batch { heads: vec![head; lines], ..Batch::default() }));
         }
         let page = metrics.render();
         assert!(page.contains("sluice_access_log_lost_total{kind=\"queue\"} 320"), "{page}");

@@ -13,7 +13,7 @@ use crate::{
     connection::{
         ClientStream, HttpVersion, WatchedSocket,
         handshake::{self, Caller, Established, HandshakeError, ProxyHeader},
-        pending_handshakes::Room,
+        pending_handshakes::Eviction,
         watchdog::Watchdog,
     },
     traffic::balancer::{Arrival, Handoff},
@@ -115,8 +115,8 @@ impl TrafficCore {
     ) -> Option<Established> {
         let tally = self.gateway.tally();
         watch.shake_hands();
-        let (_handshake, room) = self.handshakes.begin(Rc::clone(watch));
-        if room == Room::Made {
+        let (_handshake, eviction) = self.handshakes.begin(Rc::clone(watch));
+        if eviction == Eviction::Oldest {
             tally.hit(ResourceLimit::Handshakes);
         }
         match watch.unless_dropped(self.greet(socket, caller, header, seat, watch)).await? {

@@ -92,7 +92,7 @@ struct Upload {
 }
 
 /// The result of planning an import.
-struct Told {
+struct ImportOutcome {
     result: ImportResult,
 }
 
@@ -158,10 +158,10 @@ pub(super) async fn import<R: Replica>(
     };
     let done = commit_documents(&admin.replica, Some(admin.tools.clone()), call, request, how, plan, &uploaded).await?;
     let result = match done {
-        Done::Committed(Told { result }, committed) => {
+        Done::Committed(ImportOutcome { result }, committed) => {
             ImportResult { revision: Some(admin.revision(committed.number)), ..result }
         }
-        Done::Nothing(Told { result }) => {
+        Done::Nothing(ImportOutcome { result }) => {
             ImportResult { revision: Some(admin.replica.view().revision().into()), ..result }
         }
         Done::Replayed(committed) => {
@@ -332,7 +332,7 @@ fn planned(
     stamp: &Stamp,
     attempt: u32,
     ids: &mut Ids,
-) -> Result<Intent<Told>, AdminError> {
+) -> Result<Intent<ImportOutcome>, AdminError> {
     let present = Contents::load(view, &parsed.api_id);
     match (&parsed.update, &present) {
         (Some(_), None) => {
@@ -396,7 +396,7 @@ fn planned(
         rows.extend(deployed.rows);
         warnings.extend(deployed.warnings);
     }
-    Ok(Intent { uploads, rows, told: Told { result: result_of(&contents, warnings) } })
+    Ok(Intent { uploads, rows, told: ImportOutcome { result: result_of(&contents, warnings) } })
 }
 
 /// Maximum number of warnings stored with the API. The import response has all of them.

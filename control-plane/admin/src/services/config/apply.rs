@@ -27,7 +27,8 @@ use crate::{
     services::{admin::Admin, audit::attempted, config::references::look_up},
 };
 
-type Told = (Vec<ObjectResult>, Vec<Diagnostic>);
+/// Planning output: one result per object, and all warnings.
+type ApplyOutcome = (Vec<ObjectResult>, Vec<Diagnostic>);
 
 /// Plans the objects' changes and commits them, unless this is a dry run.
 pub(super) async fn apply<R: Replica>(
@@ -52,7 +53,7 @@ pub(super) async fn apply<R: Replica>(
     files.references = Arc::new(look_up(&admin.outside(call), found, secrets).await?);
     let plan = {
         let (tools, files) = (admin.tools.clone(), files);
-        move |view: View<R::Tables>, stamp: &Stamp, _| -> Result<Intent<Told>, AdminError> {
+        move |view: View<R::Tables>, stamp: &Stamp, _| -> Result<Intent<ApplyOutcome>, AdminError> {
             let planned = plan_files(&view, &tools, &mut ids.clone(), stamp, &files);
             let mut planned = planned.map_err(|error| files.references.redact_error(error))?;
             if files.references.has_secret() {
@@ -88,13 +89,13 @@ pub(super) async fn apply<R: Replica>(
 async fn dry_run<R, F>(admin: &Admin<R>, call: &Call, plan: F) -> Result<ApplyReply, AdminError>
 where
     R: Replica,
-    F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<Told>, AdminError> + Send + 'static,
+    F: Fn(View<R::Tables>, &Stamp, u32) -> Result<Intent<ApplyOutcome>, AdminError> + Send + 'static,
 {
     barrier(&admin.replica, call.deadline).await?;
     let view = admin.replica.view();
     let stamp = call.stamp(admin.replica.now_ms(), None);
     let (tools, caller) = (admin.tools.clone(), call.clone());
-    let planned = run_blocking(move || -> Result<Intent<Told>, AdminError> {
+    let planned = run_blocking(move || -> Result<Intent<ApplyOutcome>, AdminError> {
         let mut intent = plan(View(view.0.clone().rescope(caller.team())), &stamp, 0)?;
         if caller.team().is_some() {
             enforce_teams(&view, Some(&*tools), &caller, &stamp, &mut intent)?;

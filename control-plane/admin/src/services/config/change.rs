@@ -33,7 +33,7 @@ use crate::{
 const LIGHT_OPERATIONS_MAX: usize = 4;
 
 /// Planning output: one result per operation, and all warnings.
-type Told = (Vec<OperationResult>, Vec<Diagnostic>);
+type ChangeOutcome = (Vec<OperationResult>, Vec<Diagnostic>);
 
 /// Plans and commits a change.
 pub(crate) async fn change<R: Replica>(
@@ -56,7 +56,7 @@ pub(crate) async fn change<R: Replica>(
     };
     let plan = {
         let (tools, operations, ids) = (admin.tools.clone(), operations.clone(), ids.clone());
-        move |view: View<R::Tables>, stamp: &_, _| -> Result<Intent<Told>, AdminError> {
+        move |view: View<R::Tables>, stamp: &_, _| -> Result<Intent<ChangeOutcome>, AdminError> {
             let planned = planner::plan(&view, &tools, &mut ids.clone(), stamp, &operations)?;
             let (mut rows, mut results, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
             for one in planned {

@@ -15,13 +15,14 @@ const ENTRY_BYTES: usize = 512;
 
 /// One CPU core's cache of authorizer decisions.
 #[derive(Debug)]
-pub(crate) struct Kept {
-    callers: Room,
-    refused: Room,
+pub(crate) struct DecisionCache {
+    callers: Partition,
+    refused: Partition,
 }
 
+/// A part of the cache with its own limits.
 #[derive(Debug)]
-struct Room {
+struct Partition {
     young: Half,
     old: Half,
     /// The maximum number of cached decisions in this partition, across its young and old generations.
@@ -41,29 +42,29 @@ struct Entry {
     until: Instant,
 }
 
-impl Default for Kept {
+impl Default for DecisionCache {
     fn default() -> Self {
         Self {
-            callers: Room::new(limits::DECISIONS_MAX, limits::DECISION_BYTES_MAX),
-            refused: Room::new(limits::REFUSED_CALLERS_MAX, limits::REFUSED_CALLER_BYTES_MAX),
+            callers: Partition::new(limits::DECISIONS_MAX, limits::DECISION_BYTES_MAX),
+            refused: Partition::new(limits::REFUSED_CALLERS_MAX, limits::REFUSED_CALLER_BYTES_MAX),
         }
     }
 }
 
-impl Kept {
+impl DecisionCache {
     /// Returns the cached decision for `identity`, unless it has expired.
     pub(crate) fn find(&mut self, identity: &Identity, now: Instant) -> Option<Rc<Decision>> {
         self.callers.find(identity, now).or_else(|| self.refused.find(identity, now))
     }
 
     pub(crate) fn keep(&mut self, identity: Identity, decision: Rc<Decision>, until: Instant) {
-        let room = if decision.allows_something() { &mut self.callers } else { &mut self.refused };
-        room.old.entries.remove(&identity);
-        room.put(identity, Entry { decision, until });
+        let partition = if decision.allows_something() { &mut self.callers } else { &mut self.refused };
+        partition.old.entries.remove(&identity);
+        partition.put(identity, Entry { decision, until });
     }
 }
 
-impl Room {
+impl Partition {
     fn new(entries_max: usize, bytes_max: usize) -> Self {
         Self { young: Half::default(), old: Half::default(), entries_max, bytes_max }
     }
@@ -121,52 +122,52 @@ mod tests {
 
     #[test]
     fn a_decision_is_found_until_its_time_is_over() {
-        let (mut kept, now) = (Kept::default(), Instant::now());
+        let (mut cache, now) = (DecisionCache::default(), Instant::now());
         let until = now + Duration::from_secs(300);
         for (number, effect) in ["Allow", "Deny"].into_iter().enumerate() {
-            kept.keep(identity(number), decision(effect, 0), until);
-            assert!(kept.find(&identity(number), now).is_some());
-            assert!(kept.find(&identity(number), until).is_none());
+            cache.keep(identity(number), decision(effect, 0), until);
+            assert!(cache.find(&identity(number), now).is_some());
+            assert!(cache.find(&identity(number), until).is_none());
         }
-        assert!(kept.find(&identity(2), now).is_none());
+        assert!(cache.find(&identity(2), now).is_none());
     }
 
     #[test]
     fn there_are_never_more_than_the_bounds_and_what_is_used_stays() {
         for padding in [0, limits::AUTHORIZER_RESULT_BYTES_MAX - 200] {
-            let (mut kept, now, decision) = (Kept::default(), Instant::now(), decision("Allow", padding));
+            let (mut cache, now, decision) = (DecisionCache::default(), Instant::now(), decision("Allow", padding));
             let until = now + Duration::from_secs(300);
             for number in 0..2 * limits::DECISIONS_MAX {
-                kept.keep(identity(number), Rc::clone(&decision), until);
-                assert!(kept.find(&identity(0), now).is_some(), "after {number} others");
+                cache.keep(identity(number), Rc::clone(&decision), until);
+                assert!(cache.find(&identity(0), now).is_some(), "after {number} others");
             }
-            let (young, old) = (&kept.callers.young, &kept.callers.old);
+            let (young, old) = (&cache.callers.young, &cache.callers.old);
             assert!(young.entries.len() + old.entries.len() <= limits::DECISIONS_MAX);
             assert!(young.bytes + old.bytes <= limits::DECISION_BYTES_MAX);
-            assert!(kept.find(&identity(1), now).is_none(), "it was not used");
+            assert!(cache.find(&identity(1), now).is_none(), "it was not used");
         }
     }
 
     #[test]
     fn tokens_that_somebody_makes_up_displace_no_caller() {
-        let (mut kept, now, denied) = (Kept::default(), Instant::now(), decision("Deny", 0));
+        let (mut cache, now, denied) = (DecisionCache::default(), Instant::now(), decision("Deny", 0));
         let until = now + Duration::from_secs(300);
-        kept.keep(identity(0), decision("Allow", 0), until);
+        cache.keep(identity(0), decision("Allow", 0), until);
         for number in 1..=4 * limits::DECISIONS_MAX {
-            kept.keep(identity(number), Rc::clone(&denied), until);
+            cache.keep(identity(number), Rc::clone(&denied), until);
         }
-        assert!(kept.find(&identity(0), now).is_some());
-        let (young, old) = (&kept.refused.young, &kept.refused.old);
+        assert!(cache.find(&identity(0), now).is_some());
+        let (young, old) = (&cache.refused.young, &cache.refused.old);
         assert!(young.entries.len() + old.entries.len() <= limits::REFUSED_CALLERS_MAX);
         assert!(young.bytes + old.bytes <= limits::REFUSED_CALLER_BYTES_MAX);
     }
 
     #[test]
     fn a_decision_that_is_renewed_takes_its_room_once() {
-        let (mut kept, now, decision) = (Kept::default(), Instant::now(), decision("Allow", 0));
-        kept.keep(identity(0), Rc::clone(&decision), now);
-        let bytes = kept.callers.young.bytes;
-        kept.keep(identity(0), decision, now);
-        assert_eq!(kept.callers.young.bytes, bytes);
+        let (mut cache, now, decision) = (DecisionCache::default(), Instant::now(), decision("Allow", 0));
+        cache.keep(identity(0), Rc::clone(&decision), now);
+        let bytes = cache.callers.young.bytes;
+        cache.keep(identity(0), decision, now);
+        assert_eq!(cache.callers.young.bytes, bytes);
     }
 }
