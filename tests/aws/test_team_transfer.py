@@ -8,6 +8,7 @@ from files_support import document, effects, rest_api, write
 from harness import error_of, eventually, request
 from http_api_support import echo_backend
 from ownership_support import (
+    BACKEND,
     MOCK,
     Caller,
     alarm,
@@ -16,6 +17,7 @@ from ownership_support import (
     calls_service,
     credential,
     function,
+    function_arn,
     proxy,
     role_arn,
     start_gateway,
@@ -51,6 +53,99 @@ def test_a_move_never_separates_objects_silently(admin):
     assert admin.nodes.problems("function-missing")
     for arguments, message in [(["typo", "api/old"], "team typo does not exist"), (["heirs", "api/typo"], "no api with")]:
         assert message in admin.failure("team", "assign", *arguments)
+
+
+def undeployed(name, integration=MOCK, **spec):
+    """Returns a REST API with the method `GET /` and no stage."""
+    return document("RestApi", name, resources=rest_api(name, integration)["spec"]["resources"], **spec)
+
+
+def route_api(kind, name, **spec):
+    selection = {"routeSelectionExpression": "$request.body.action"} if kind == "WebSocketApi" else {}
+    return document(kind, name, **selection, **spec)
+
+
+def invokes(name):
+    return {"integrationType": "AWS_PROXY", "integrationUri": function_arn(name)}
+
+
+def authorizers(name, **fields):
+    return {"a": {"type": "REQUEST", "authorizerResultTtlInSeconds": 0, "authorizerUri": calls_function(name)["uri"], **fields}}
+
+
+def link(name):
+    return document("VpcLink", name, id=name, targetArns=["127.0.0.1:9"])
+
+
+def backend_cases():
+    """Yields a name, the kind of an object with that name, the object, and an API that names it without a stage that depends on it."""
+    name = "rest"
+    yield name, "function", function(name), undeployed(name, calls_function(name))
+    name = "aggregate"
+    calls = [{"name": "a", **calls_function(name)}]
+    yield name, "function", function(name), undeployed(name, {"type": "AGGREGATE", "aggregation": {"calls": calls}})
+    name = "authorizer"
+    yield name, "function", function(name), undeployed(name, authorizers=authorizers(name))
+    name = "link01"
+    yield name, "vpc-link", link(name), undeployed(name, proxy(connectionType="VPC_LINK", connectionId=name))
+    name = "service"
+    yield name, "credential", credential(name), undeployed(name, calls_service(name))
+    name = "invoker"
+    yield name, "role", document("IamRole", name), undeployed(name, calls_function("absent", credentials=role_arn(name)))
+    name = "lenient"
+    yield name, "function", function(name), rest_api(name, calls_function(name), allowMissingBackends=True)
+    for kind in ["HttpApi", "WebSocketApi"]:
+        name = f"{kind.lower()}-route"
+        yield name, "function", function(name), route_api(kind, name, routes={"$default": {"integration": invokes(name)}})
+        name = f"{kind.lower()}-unattached"
+        yield name, "function", function(name), route_api(kind, name, integrations={"spare": invokes(name)})
+    name = "link02"
+    private = {"integrationType": "HTTP_PROXY", "integrationMethod": "GET", "integrationUri": BACKEND, "connectionType": "VPC_LINK", "connectionId": name}
+    yield name, "vpc-link", link(name), route_api("HttpApi", name, routes={"$default": {"integration": private}})
+
+
+def assert_inseparable(admin, name, kind):
+    """Checks that the API `name` and the object `kind/name` move only together, whichever of them is named."""
+    api, used = f"api/{name}", f"{kind}/{name}"
+    admin.cli("team", "create", name)
+    for moved, team in [(api, name), (used, "none"), (used, name), (api, "none")]:
+        assert "would lose access to" in admin.failure("team", "assign", team, moved)
+        assert admin.cli("team", "assign", team, moved, "--with-related")["count"] == 2
+
+
+@pytest.mark.parametrize(("name", "kind", "used", "api"), [pytest.param(*case, id=case[0]) for case in backend_cases()])
+def test_an_api_moves_with_the_objects_that_its_definition_names(admin, name, kind, used, api):
+    admin.apply(used, api)
+    assert_inseparable(admin, name, kind)
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "used", "integration"),
+    [
+        pytest.param("next", "function", function("next"), calls_function("${stageVariables.name}"), id="function"),
+        pytest.param("signer", "credential", credential("signer"), calls_service("${stageVariables.name}"), id="credential"),
+    ],
+)
+def test_undeployed_changes_are_resolved_with_the_variables_of_a_stage(admin, name, kind, used, integration):
+    admin.apply(used, rest_api(name, MOCK, variables={"name": name}))
+    admin.apply(rest_api(name, integration, variables={"name": name}, deploy=False))
+    assert_inseparable(admin, name, kind)
+
+
+def test_a_moved_api_can_be_deployed_for_the_first_time(admin):
+    member = Caller(admin.nodes, "launch")
+    admin.apply(function("draft"), function("unrelated"), undeployed("draft", calls_function("draft")))
+    admin.cli("team", "assign", "launch", "api/draft", "--with-related")
+    assert member.objects() == ["api/draft", "function/draft"]
+    assert member.cli("api", "deploy", "draft", "--stage", "prod", "--wait=false")["deploymentId"]
+
+
+def test_a_team_retains_a_shared_link_that_an_undeployed_api_names(admin):
+    member = Caller(admin.nodes, "tenants")
+    admin.apply(link("link03"))
+    admin.cli("team", "share", "tenants", "vpc-link/link03")
+    member.apply(undeployed("tenant", proxy(connectionType="VPC_LINK", connectionId="link03")))
+    assert "would lose access to" in admin.failure("team", "unshare", "tenants", "vpc-link/link03")
 
 
 def test_a_stack_moves_with_its_resources_and_a_user_with_its_keys(admin):

@@ -137,7 +137,7 @@ pub use stage::{
     CompiledCanary, CompiledIntegration, CompiledStage, CompiledVariant, Route, Staging,
     access_log::{AccessLogFormat, LogPiece, LogValuePosition},
     caching::{Caching, InvalidationPolicy, Unauthorized},
-    callees::{Callees, callees_needed, functions_needed},
+    callees::{Callees, callees_named, callees_needed, functions_needed},
     execution_log::{ExecutionLog, ExecutionLogs, LogLevel},
     protection::{BreakerPolicy, InFlightLimit, Protection, RetryPolicy, StageProtection},
     redacted_names::RedactedNames,

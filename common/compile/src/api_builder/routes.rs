@@ -19,7 +19,7 @@ use ahash::AHashMap;
 use prost::Message;
 use sluice_model::{Diagnostic, Diagnostics, Digest, protocol::Protocol};
 use sluice_proto::{
-    model::{Method, RestApi, Route, RouteIntegration},
+    model::{Integration, Method, RestApi, Route, RouteIntegration},
     raft::Table,
 };
 
@@ -146,6 +146,16 @@ pub fn lowered_routes(entries: &[Entry]) -> Vec<(Route, Method)> {
     routes.into_iter().map(lower).collect()
 }
 
-fn documents<M: Message + Default>(entries: &[Entry], table: Table) -> impl Iterator<Item = M> {
+/// Returns the REST API equivalent of each route integration in `entries`, whether or not a route targets it.
+pub(crate) fn lowered_integrations(entries: &[Entry]) -> Vec<Integration> {
+    let Some(api) = documents::<RestApi>(entries, Table::RestApi).next() else { return Vec::new() };
+    let route = Route::default();
+    let lower = |integration: RouteIntegration| {
+        RouteSource { api: &api, route: &route, integration: Some(&integration) }.lower().method_integration
+    };
+    documents::<RouteIntegration>(entries, Table::RouteIntegration).filter_map(lower).collect()
+}
+
+pub(crate) fn documents<M: Message + Default>(entries: &[Entry], table: Table) -> impl Iterator<Item = M> {
     entries.iter().filter(move |entry| entry.table == table).filter_map(|entry| M::decode(&*entry.bytes).ok())
 }

@@ -12,7 +12,7 @@ use sluice_proto::{
 use crate::{
     api_builder::{
         method::{authorizer_of, implied_authorizer},
-        routes::lowered_routes,
+        routes::{documents, lowered_integrations, lowered_routes},
     },
     auth::{
         authorizer::{self, ClusterResources},
@@ -97,6 +97,30 @@ pub fn callees_needed(entries: &[Entry], stage: &Stage) -> BTreeSet<(Table, Stri
 pub fn functions_needed(entries: &[Entry], stage: &Stage) -> impl Iterator<Item = String> + use<> {
     let rows = referenced(entries, stage, |method| authorizer_of(method).or_else(|| implied_authorizer(method)));
     rows.into_iter().filter(|(table, _)| *table == Table::Function).map(|(_, name)| name)
+}
+
+/// Returns the functions, VPC links, credentials and roles that the API in `entries` names on `stage`. Unlike [`callees_needed`], this
+/// includes the integrations and authorizers that no method or route uses. The objects need not exist.
+pub fn callees_named(entries: &[Entry], stage: &Stage) -> BTreeSet<(Table, String)> {
+    let variables: Variables = stage.variables.iter().collect();
+    let (mut named, mut roles) = (BTreeSet::new(), Vec::new());
+    let of_methods = documents::<Method>(entries, Table::Method).filter_map(|method| method.method_integration);
+    for integration in of_methods.chain(lowered_integrations(entries)) {
+        let calls = integration.aggregation.iter().flat_map(|aggregation| &aggregation.calls);
+        let calls: Vec<Integration> = calls.map(call_integration).collect();
+        for call in calls.into_iter().chain([integration]) {
+            named.extend(called_with(&variables, &call));
+            roles.extend(call.credentials);
+        }
+    }
+    for document in documents::<Authorizer>(entries, Table::Authorizer) {
+        named.extend(authorizer::called_with(&variables, &document).map(|name| (Table::Function, name)));
+        roles.extend(document.authorizer_credentials);
+    }
+    for name in roles.iter().filter_map(|role| credential::named_with(&variables, Some(role.as_str())).ok()) {
+        named.extend([(Table::IamRole, name.clone()), (Table::Credential, name)]);
+    }
+    named
 }
 
 fn referenced(

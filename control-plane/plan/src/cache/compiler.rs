@@ -110,6 +110,11 @@ impl Compiler {
 /// Reads the entries of a deployment without the cache, so that a scan of all APIs does not evict those being edited.
 pub(crate) fn uncached_entries(view: &StateView, api_id: &str, deployment_id: &str) -> Vec<Entry> {
     let parts = view.deployment(api_id, deployment_id).map(|(_, row)| row.parts).unwrap_or_default();
+    uncached_entries_of_parts(view, &parts)
+}
+
+/// Reads the entries of an API's parts without the cache.
+pub(crate) fn uncached_entries_of_parts(view: &StateView, parts: &[Bytes]) -> Vec<Entry> {
     let digests: BTreeSet<Digest> = parts.iter().filter_map(|digest| Digest::from_slice(digest)).collect();
     digests.iter().flat_map(|digest| entries_of_part(view, digest).to_vec()).collect()
 }

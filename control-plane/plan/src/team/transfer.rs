@@ -16,7 +16,7 @@ use sluice_proto::{
 use super::{
     documents::has_node_identity,
     rows::{ObjectId, ownership_row, put_ownership, stored_documents},
-    uses::named_objects,
+    uses::{api_backends, named_objects},
 };
 use crate::{
     StateView,
@@ -197,6 +197,9 @@ fn all_uses(view: &StateView) -> Uses {
             for (row, bytes) in stored_documents(view, &user) {
                 used.extend(named_objects(view, row.table(), &bytes));
                 used.extend(view.refs_from(row.table(), &row.key).iter().filter_map(ObjectId::from_row));
+            }
+            if table == Table::RestApi {
+                used.extend(api_backends(view, &user.id));
             }
             used.retain(|used: &ObjectId| *used != user && used.exists(view));
             uses.extend(used.into_iter().map(|used| (user.clone(), used)));

@@ -1,5 +1,8 @@
 //! Finds the objects that a document names without a row reference, because they need not exist.
 
+use std::collections::BTreeSet;
+
+use sluice_compile::callees_named;
 use sluice_model::{
     check::alarm::cloudwatch::API_NAME,
     log_group::{access_group, function_group, row_key},
@@ -13,7 +16,11 @@ use sluice_proto::{
 };
 
 use super::rows::ObjectId;
-use crate::{StateView, document::read};
+use crate::{
+    StateView,
+    cache::compiler::{uncached_entries, uncached_entries_of_parts},
+    document::{canary::canary_as_stage, read},
+};
 
 /// Returns the objects that the document in `bytes` names. `view` resolves names that are not IDs.
 pub(super) fn named_objects(view: &StateView, table: Table, bytes: &[u8]) -> Vec<ObjectId> {
@@ -48,6 +55,24 @@ pub(super) fn named_objects(view: &StateView, table: Table, bytes: &[u8]) -> Vec
         named.extend([Table::IamRole, Table::Credential].map(|table| ObjectId::new(table, name)));
     }
     named
+}
+
+/// Returns the backends and roles that an API names, in its current definition or in a deployment that it serves.
+///
+/// A stage's row references are not enough: they omit undeployed changes, and a stage that allows missing backends has none. The current
+/// definition may be deployed to any stage, so it is resolved with the variables of each stage and canary.
+pub(super) fn api_backends(view: &StateView, api_id: &str) -> Vec<ObjectId> {
+    let parts = view.api_row(api_id).map(|(_, api)| api.parts).unwrap_or_default();
+    let definition = uncached_entries_of_parts(view, &parts);
+    let rows = view.list(Table::Stage, &[api_id], None, usize::MAX - 1).items;
+    let stages = rows.iter().filter_map(|(_, row)| read::decode::<Stage>(Table::Stage, &row.bytes));
+    let stages: Vec<Stage> = stages.flat_map(|stage| canary_as_stage(&stage).into_iter().chain([stage])).collect();
+    let mut named = if stages.is_empty() { callees_named(&definition, &Stage::default()) } else { BTreeSet::new() };
+    for stage in &stages {
+        named.extend(callees_named(&definition, stage));
+        named.extend(callees_named(&uncached_entries(view, api_id, &stage.deployment_id), stage));
+    }
+    named.into_iter().map(|(table, id)| ObjectId::new(table, id)).collect()
 }
 
 /// Returns the objects that an alarm's dimensions select.
