@@ -21,6 +21,9 @@ async fn status_and_nodes_show_three_voters_and_two_data_nodes() {
     }
     let status = cli.json(&["cluster", "status"]);
     assert_eq!(status["members"].as_array().map(Vec::len), Some(3), "{status}");
+    let log = std::fs::read_to_string(folder.path().join("dev.log")).unwrap();
+    let notes = log.lines().filter(|line| line.contains("not for benchmarks") && line.contains("--release"));
+    assert_eq!(notes.count(), usize::from(cfg!(debug_assertions)), "only an unoptimized build has the note: {log}");
     dev.stop();
 }
 

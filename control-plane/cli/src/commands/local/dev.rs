@@ -14,6 +14,7 @@ mod ready;
 
 use std::{
     collections::BTreeMap,
+    io::Write as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -40,6 +41,9 @@ use crate::{
 
 /// How long one call to the cluster may take.
 const CALL: Duration = Duration::from_secs(10);
+
+const UNOPTIMIZED_NOTE: &str = "note: this build is unoptimized and not for benchmarks; for an optimized one, run \
+    `deploy/demo.sh --release` or `cargo build --release`";
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -188,6 +192,10 @@ impl Cluster {
             aws_endpoint::configure(&session, credential).await?;
         }
         let imported = import.run(&session, layout).await?;
+        if cfg!(debug_assertions) {
+            // Printed in every output format, because benchmark scripts use JSON.
+            drop(writeln!(std::io::stderr(), "{UNOPTIMIZED_NOTE}"));
+        }
         self.print_ready(layout, imported, output);
         self.ended(output).await
     }
