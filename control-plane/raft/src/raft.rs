@@ -21,6 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use openraft::{BasicNode, Config, async_runtime::WatchReceiver};
 use sluice_identity::{Channel, Dialer};
 use sluice_proto::raft::{Command, FoundCluster, command, outcome};
@@ -316,7 +317,19 @@ impl Raft {
 type Started = (Core, LogStore, Arc<StateManager>, FlushThread);
 
 /// Opens the databases and starts openraft. Must run on Raft's runtime, where openraft spawns its tasks.
-async fn start(
+///
+/// The future is boxed so that this crate generates openraft's code, instead of every crate that opens a node.
+fn start(
+    settings: RaftSettings,
+    memory: MemoryBudget,
+    config: Arc<Config>,
+    clients: Clients,
+    meters: LogMeters,
+) -> BoxFuture<'static, Result<Started, RaftNodeError>> {
+    Box::pin(open_core(settings, memory, config, clients, meters))
+}
+
+async fn open_core(
     settings: RaftSettings,
     memory: MemoryBudget,
     config: Arc<Config>,
