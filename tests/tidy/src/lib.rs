@@ -29,6 +29,14 @@ struct Package {
     source: Option<String>,
     manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
+    targets: Vec<Target>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Target {
+    kind: Vec<String>,
+    src_path: PathBuf,
+    test: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -78,6 +86,15 @@ impl Metadata {
     #[must_use]
     pub fn crates(&self) -> BTreeMap<String, Crate> {
         self.packages.iter().map(|package| (self.folder_of(package), Crate::of(package))).collect()
+    }
+
+    /// Returns the root source files of the libraries and programs whose manifest setting `test` has the given value.
+    #[must_use]
+    pub fn target_roots(&self, test: bool) -> Vec<PathBuf> {
+        let targets = self.packages.iter().flat_map(|package| &package.targets);
+        let selected =
+            targets.filter(|target| target.test == test && (target.kind == ["lib"] || target.kind == ["bin"]));
+        selected.map(|target| target.src_path.clone()).collect()
     }
 
     /// Returns the third-party crates.

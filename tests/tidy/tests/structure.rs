@@ -1,6 +1,6 @@
 //! Checks the repository's structural rules, with one test per rule.
 
-use std::{collections::BTreeSet, fs, process::Command};
+use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
 use sluice_tidy::{Metadata, files};
 
@@ -203,6 +203,22 @@ fn every_integration_test_file_is_compiled() {
         }
     }
     assert!(bad.is_empty(), "add these files to their tests/main.rs: {bad:#?}");
+}
+
+/// Checks that no test is in a target with `test = false`, where it would never run.
+#[test]
+fn targets_without_a_test_program_have_no_tests() {
+    let metadata = Metadata::read();
+    let (untested, tested) = (metadata.target_roots(false), metadata.target_roots(true));
+    assert!(!untested.is_empty());
+    // A target's modules are in its directory, unless a tested target shares that directory.
+    let covers = |root: &PathBuf, file: &PathBuf| file.starts_with(root.parent().unwrap());
+    let mut bad = files(metadata.root(), &[".rs"]);
+    bad.retain(|file| {
+        let is_module = untested.iter().any(|root| covers(root, file)) && !tested.iter().any(|root| covers(root, file));
+        (is_module || untested.contains(file)) && fs::read_to_string(file).unwrap().contains("test]")
+    });
+    assert!(bad.is_empty(), "remove `test = false` from the targets of these files: {bad:#?}");
 }
 
 #[test]
