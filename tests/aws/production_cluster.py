@@ -130,7 +130,6 @@ class ProductionCluster(Cluster):
 def connect_outside_services(machine, url):
     (machine.root / "secret.txt").write_text("outside-secret")
     commands = manual_commands("run-your-application.md", "sluice credential create", {"KEY_ID": "OUTSIDEKEY", "https://services.example.com": url})
-    commands += manual_commands("stacks.md", "--stack-resource-types", {"--default-credential aws": "--default-credential services"})
     for command in commands:
         machine.run(command)
 
