@@ -10,6 +10,8 @@ sluice_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 export SLUICE_CACHE="${SLUICE_CACHE:-$HOME/.cache/sluice}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$SLUICE_CACHE/target}"
 mkdir -p "$SLUICE_CACHE" "$CARGO_TARGET_DIR"
+# A fresh checkout cannot reuse incremental state, and writing it takes time.
+[ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 
 # bindgen loads libclang at build time.
 sluice_has_libclang() {
@@ -46,7 +48,10 @@ sluice_install_packages() {
         newest=$(apt-cache pkgnames libclang1- 2>/dev/null | grep -E '^libclang1-[0-9]+$' | sort -t- -k2 -n | tail -n 1)
         need=("${need[@]/#libclang1-14/${newest:-libclang1-14}}")
     fi
-    DEBIAN_FRONTEND=noninteractive "${sudo[@]}" apt-get install -y -qq --no-install-recommends "${need[@]}" >/dev/null
+    # A successful installation prints only harmless notices, such as debconf's.
+    local output
+    output=$(DEBIAN_FRONTEND=noninteractive "${sudo[@]}" apt-get install -y -qq --no-install-recommends "${need[@]}" 2>&1) ||
+        { echo "$output" >&2; return 1; }
 }
 
 # libclang1 comes without clang's own headers; bindgen takes gcc's stdbool.h and stddef.h instead.
@@ -132,4 +137,10 @@ sluice_rocksdb() {
     unset ROCKSDB_STATIC ROCKSDB_INCLUDE_DIR
     rpath="-C link-arg=-Wl,-rpath,$prefix/lib"
     [[ "${RUSTFLAGS:-}" == *"$rpath"* ]] || export RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }$rpath"
+}
+
+# Builds the three programs without optimization in $CARGO_TARGET_DIR/debug, and the targets that the arguments select.
+# Selecting one small test enables the dependency features that tests need, so the demo and the tests share every library.
+sluice_build() {
+    cargo build --locked --workspace --bin sluice --bin sluice-control --bin sluice-data --test tidy "$@"
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lints shell, Python, JavaScript and TypeScript files, and type-checks the front ends and the Python outside the tests.
-# tests/run.sh calls it.
+# `tests/run.sh lint` calls it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=/dev/null
@@ -35,7 +35,7 @@ if select_files '*.py'; then
 fi
 if select_files '*.js' '*.cjs' '*.mjs' '*.ts' '*.mts' '*.tsx'; then
     sluice_npm eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript-eslint@8.77.0 typescript@5.9.3
-    "${NODE_PATH##*:}/.bin/eslint" --config tests/eslint.config.cjs --max-warnings 0 "${files[@]}"
+    "$npm_programs/eslint" --config tests/eslint.config.cjs --max-warnings 0 "${files[@]}"
 fi
 if select_files '*/package-lock.json'; then
     if grep -l '"resolved":' "${files[@]}"; then

@@ -1,89 +1,172 @@
 #!/usr/bin/env bash
-# Runs the formatter check, the linters and the tests. `--all` adds the slow tier and fails if any test is skipped.
-#   tests/run.sh [--all]
-# Installs what it needs. The build and the tools are cached in SLUICE_CACHE (default ~/.cache/sluice).
+# Runs the tests, or one part of the checks. Each part installs its own tools in SLUICE_CACHE (default ~/.cache/sluice).
+#   tests/run.sh [--all]                        the Rust tests, then the tests with real clients
+#   tests/run.sh [--all] rust [ARGUMENT...]     the Rust tests; arguments, such as a part of a name, go to cargo-nextest
+#   tests/run.sh [--all] clients [ARGUMENT...]  the tests in tests/aws; arguments, such as file names, go to pytest
+#   tests/run.sh lint                           the formatter, the linters and the type checkers
+#   tests/run.sh semver                         compares the exported Rust interfaces with the last release
+#   tests/run.sh endurance                      fuzzing and the cluster simulation at full length
+# --all adds the slow tier, and fails if a test is skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-all=no
-case "${1:-}" in
-    "") ;;
-    --all) all=yes ;;
-    *)
-        echo "usage: tests/run.sh [--all]" >&2
-        exit 2
-        ;;
+usage() { sed -n '2,9s/^# //p' tests/run.sh; }
+
+tier=quick
+if [ "${1:-}" = --all ]; then
+    tier=all
+    shift
+fi
+case "$tier ${1:-} $#" in
+    *"  0" | *" rust "* | *" clients "* | "quick lint 1" | "quick semver 1" | "quick endurance 1") ;;
+    *" -h 1" | *" --help 1") usage && exit ;;
+    *) usage >&2 && exit 2 ;;
 esac
+part=${1:-tests}
+[ $# -eq 0 ] || shift
 
-step() { printf '\n== %s (%ss)\n' "$1" "$SECONDS"; }
-
-step "tools"
 # shellcheck source=/dev/null
 . deploy/toolchain.sh
 . tests/tools.sh
-sluice_install_packages iproute2 jq libfaketime zip
-sluice_rocksdb
-sluice_quick_tools
-[ "$all" = no ] || sluice_slow_tools
-# A fresh checkout cannot reuse incremental state, and writing it takes time.
-[ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 
-step "formatting and scripts"
-cargo fmt --all --check
-tests/lint.sh
-
-if cargo deny --version >/dev/null 2>&1; then
-    # Advisories need the network: `cargo deny check advisories` belongs to a release.
-    step "licences, bans and sources of dependencies"
-    cargo deny --locked check licenses bans sources
-fi
-
-step "clippy"
-cargo clippy --locked --workspace --all-targets -- -D warnings
-
-# One command for both: built apart, programs and tests enable different features and most crates compile twice.
-step "programs and tests"
-cargo build --locked --workspace --bins --tests
-
-if [ "$all" = yes ]; then
-    step "programs of earlier releases and the next one"
-    sluice_released_programs
-    cargo build --locked --target-dir "$CARGO_TARGET_DIR/next" -p sluice-control -p sluice-data --bins \
-        --features sluice-control/next-level,sluice-data/next-level
-    export SLUICE_NEXT="$CARGO_TARGET_DIR/next/debug"
-fi
-
-step "running tests"
 results=$(mktemp -d)
-trap 'rm -rf "$results"' EXIT
-# A test that lacks a privilege or a tool appends `SKIPPED name: reason` to this file and returns.
+trap 'jobs -pr | xargs -r kill; rm -rf "$results"' EXIT
+# A Rust test that lacks a privilege or a tool appends `SKIPPED name: reason` to this file and returns.
 export SLUICE_SKIPS="$results/skips"
 touch "$SLUICE_SKIPS"
-# One commit, one verdict: only the slow tier draws new cases for the property tests.
-[ "$all" = yes ] || export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
-if cargo nextest --version >/dev/null 2>&1; then
-    runner=(cargo nextest run --color never --config-file tests/nextest.toml --locked --workspace --bins --tests)
-    [ "$all" = no ] || runner+=(--profile all --run-ignored all)
-else
-    runner=(cargo test --color never --locked --workspace --bins --tests --no-fail-fast)
-    [ "$all" = no ] || runner+=(-- --include-ignored)
-fi
+# One commit, one verdict: only the long runs draw new cases for the property tests.
+[ "$tier" = all ] || [ "$part" = endurance ] || export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
+# Tests with real processes spend much of their time waiting, so more of them run than there are cores.
+workers=$(($(nproc) * 2))
 status=0
-# Both runners count a test that returns early as passed, so the totals at the end replace their summaries.
-summary='^ *Summary \[|^test result: '
-"${runner[@]}" 2>&1 | tee "$results/log" | grep --line-buffered -vE "$summary" || status=$?
 
-total() {
-    grep -E "$summary" "$results/log" | { grep -oE "[0-9]+ ($1)" || true; } | awk '{ sum += $1 } END { print sum + 0 }'
+# Tests that fuzz or simulate for as long as their variables specify.
+random_tests='test(every_target_stands_ten_minutes_of_mutations) | test(thousands_of_seeds_hold)'
+demo_test='test(the_demo_shows_what_it_says)'
+
+# Prints the heading $1, runs the remaining arguments, and records their wall and CPU time.
+step() {
+    local name=$1 TIMEFORMAT="%R %U %S $1"
+    shift
+    printf '\n== %s (%ss)\n' "$name" "$SECONDS"
+    { time "$@" 2>&3; } 3>&2 2>>"$results/times"
 }
-step "done"
-sort -u "$SLUICE_SKIPS"
-missing=$(cut -d: -f1 "$SLUICE_SKIPS" | sort -u | wc -l)
-if [ "$all" = yes ] && [ "$missing" -gt 0 ]; then
-    echo "tests/run.sh --all fails if a test is skipped" >&2
-    status=1
-fi
-slow=$(total 'skipped|ignored')
-echo "Skipped: $missing for lack of a tool or privilege, $slow in the slow tier."
-echo "$(($(total passed) - missing)) passed, $(total 'failed|timed out') failed, $((slow + missing)) skipped"
-exit "$status"
+
+# Builds the targets that the arguments after `--` select, while the functions before it install their tools.
+build_and_install() {
+    local installers=() installer installing
+    while [ "$1" != -- ]; do
+        installers+=("$1")
+        shift
+    done
+    shift
+    sluice_install_packages iproute2 jq libfaketime zip
+    sluice_rocksdb
+    (for installer in "${installers[@]}"; do "$installer"; done) &
+    installing=$!
+    sluice_build "$@"
+    wait "$installing"
+    # The tools are in the cache now, so this only sets their variables.
+    for installer in "${installers[@]}"; do "$installer"; done
+}
+
+# Builds the programs that the upgrade tests start.
+build_other_releases() {
+    sluice_released_programs
+    [ "$part" != clients ] || return 0
+    CARGO_INCREMENTAL=0 cargo build --locked --target-dir "$CARGO_TARGET_DIR/next" -p sluice-control -p sluice-data --bins \
+        --features sluice-control/next-level,sluice-data/next-level
+    export SLUICE_NEXT="$CARGO_TARGET_DIR/next/debug"
+}
+
+# Runs cargo-nextest with the given arguments, and shows every 25th passed test as progress.
+nextest() {
+    local run tier_flags=()
+    run=$(mktemp "$results/rust-XXXX")
+    [ "$tier" = quick ] || tier_flags=(--profile all --run-ignored all)
+    { cat tests/nextest.toml && printf '[profile.default.junit]\npath = "%s.xml"\n' "$run"; } >"$run.toml"
+    # The summary counts a test that returns early as passed, so the totals of tests/report.py replace it.
+    NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$workers} cargo nextest run --color never --config-file "$run.toml" \
+        --locked --workspace --tests "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" |
+        grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || status=1
+}
+
+# Runs pytest with the given arguments, in which files are relative to tests/aws or to the repository.
+pytest() {
+    local run tier_flags=(--skip-slow --timeout 600)
+    run=$(mktemp "$results/clients-XXXX")
+    [ "$tier" = quick ] || tier_flags=(--timeout 3600)
+    (
+        cd tests/aws
+        SLUICE_BINARY="$CARGO_TARGET_DIR/debug/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
+            --numprocesses "$workers" --dist loadfile "${tier_flags[@]}" "${@#tests/aws/}"
+    ) || status=1
+}
+
+# Fuzzes each target for $1 seconds, and simulates $2 seeds starting at $3.
+random_runs() {
+    echo "fuzzing each target for $1 s; simulating seeds $3 to $(($3 + $2 - 1))"
+    tier=all FUZZ_SECONDS=$1 SLUICE_SIM_SEEDS=$2 SLUICE_SIM_FROM=$3 nextest --filterset "$random_tests"
+}
+
+check_interfaces() {
+    tests/semver.sh || status=1
+}
+
+lint() {
+    step "formatting" cargo fmt --all --check
+    step "scripts and front ends" tests/lint.sh
+    if cargo deny --version >/dev/null 2>&1; then
+        # Advisories need the network: `cargo deny check advisories` belongs to a release.
+        step "licences, bans and sources of dependencies" cargo deny --locked check licenses bans sources
+    fi
+    sluice_install_packages
+    sluice_rocksdb
+    step "clippy" cargo clippy --locked --workspace --all-targets -- -D warnings
+}
+
+# Builds the targets and installs the tools that the arguments of build_and_install name, and those of the tier.
+prepare() {
+    if [ "$tier" = quick ]; then
+        step "build and tools" build_and_install "$@"
+    else
+        step "build and tools" build_and_install sluice_slow_tools "$@"
+        step "programs of earlier releases and the next one" build_other_releases
+    fi
+}
+
+case "$part $tier" in
+    "lint "*) lint ;;
+    "semver "*) step "exported interfaces" check_interfaces ;;
+    "endurance "*)
+        prepare sluice_nextest -- --tests
+        step "fuzzing and simulation" random_runs "${FUZZ_SECONDS:-600}" "${SLUICE_SIM_SEEDS:-3000}" "${SLUICE_SIM_FROM:-1000}"
+        ;;
+    "rust "*)
+        prepare sluice_rust_tools -- --tests
+        step "Rust tests" nextest "$@"
+        ;;
+    "clients "*)
+        prepare sluice_client_tools --
+        step "client tests" pytest "$@"
+        ;;
+    "tests quick")
+        prepare sluice_quick_tools -- --tests
+        step "Rust tests" nextest
+        step "client tests" pytest
+        ;;
+    "tests all")
+        prepare sluice_quick_tools -- --tests
+        step "computation" nextest --filterset "not (package(sluice-e2e) | $random_tests)"
+        step "fuzzing and simulation" random_runs 10 100 "$(shuf -i 10000-999999999 -n 1)"
+        step "clusters" nextest --filterset "package(sluice-e2e) - $demo_test"
+        step "client tests" pytest -m "not timed"
+        step "client tests that measure time" pytest -m timed --numprocesses 0
+        step "demo" nextest --filterset "$demo_test"
+        step "exported interfaces" check_interfaces
+        ;;
+esac
+
+printf '\n== done (%ss)\n' "$SECONDS"
+python3 -B tests/report.py "$results" "$tier" || status=1
+[ "$status" -eq 0 ]

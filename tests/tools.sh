@@ -16,22 +16,26 @@ sluice_pip() {
     if [ ! -d "$directory" ]; then
         python3 -m pip --version >/dev/null 2>&1 || sluice_install_packages python3-pip
         rm -rf "$directory.partial"
-        python3 -m pip install -qq --target "$directory.partial" "$@" && mv "$directory.partial" "$directory" || return 1
+        echo "installing $*" >&2
+        # The directory is self-contained, so conflicts with the machine's own packages do not matter.
+        python3 -m pip install -qq --no-warn-conflicts --target "$directory.partial" "$@" && mv "$directory.partial" "$directory" || return 1
     fi
-    export PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$directory"
+    [[ ":${PYTHONPATH:-}:" == *":$directory:"* ]] || export PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$directory"
 }
 
-# Installs npm packages and appends them to NODE_PATH.
+# Installs npm packages and appends them to NODE_PATH. Sets npm_programs to the directory of their programs.
 sluice_npm() {
     local directory
     directory=$(sluice_tool_directory "$@")
     if [ ! -d "$directory" ]; then
         command -v npm >/dev/null 2>&1 || sluice_install_packages nodejs npm
         rm -rf "$directory.partial"
+        echo "installing $*" >&2
         npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$directory.partial" "$@" &&
             mv "$directory.partial" "$directory" || return 1
     fi
-    export NODE_PATH="${NODE_PATH:+$NODE_PATH:}$directory/node_modules"
+    npm_programs="$directory/node_modules/.bin"
+    [[ ":${NODE_PATH:-}:" == *":$directory/node_modules:"* ]] || export NODE_PATH="${NODE_PATH:+$NODE_PATH:}$directory/node_modules"
 }
 
 # Unpacks promtool from Debian's package, because installing the package would start a Prometheus server.
@@ -52,10 +56,41 @@ sluice_conda_forge() {
     if [ ! -f "$directory/installed" ]; then
         conda=$(sluice_conda) || return 1
         rm -rf "$directory"
+        echo "installing $*" >&2
         "$conda" create --quiet --yes --prefix "$directory" --override-channels --channel conda-forge "$@" >&2 || return 1
         touch "$directory/installed"
     fi
     echo "$directory"
+}
+
+# Compiles version $2 of the crate $1, and appends its programs to PATH.
+sluice_cargo_install() {
+    local directory
+    directory=$(sluice_tool_directory cargo "$@")
+    if [ ! -x "$directory/bin/$1" ]; then
+        CARGO_TARGET_DIR="$directory/build" cargo install --locked --debug --config profile.dev.debug=false --root "$directory" "$1@$2" || return 1
+        rm -rf "$directory/build"
+    fi
+    export PATH="$PATH:$directory/bin"
+}
+
+# Installs cargo-nextest unless the machine has it. The version to compile is the last that supports the workspace's oldest Rust.
+sluice_nextest() {
+    local prefix
+    cargo nextest --version >/dev/null 2>&1 && return
+    if prefix=$(sluice_conda_forge cargo-nextest=0.9.132); then
+        export PATH="$PATH:$prefix/bin"
+    else
+        sluice_cargo_install cargo-nextest 0.9.114
+    fi
+}
+
+# Puts the Python interpreter first in PATH. A version manager's wrapper would add a tenth of a second to every start.
+sluice_python() {
+    local python
+    command -v python3 >/dev/null 2>&1 || sluice_install_packages python3
+    python=$(python3 -c 'import sys; print(sys.executable)')
+    [ "$python" = "$(command -v python3)" ] || export PATH="${python%/*}:$PATH"
 }
 
 # Installs Helm 4 and puts it first in PATH.
@@ -95,18 +130,37 @@ sluice_autobahn() {
     echo "$prefix"
 }
 
-# Tools of every run. A test whose tool could not be installed is counted as skipped.
-sluice_quick_tools() {
-    sluice_promtool || true
+# Tools of both test suites. A test whose tool could not be installed is counted as skipped.
+sluice_shared_tools() {
+    sluice_python
     sluice_helm || true
-    sluice_pip boto3==1.45.8 botocore==1.45.8 pytest==9.2.0 || true
-    sluice_aws_cli || true
-    sluice_sam_cli || true
+    sluice_pip boto3==1.45.8 botocore==1.45.8 || true
     sluice_pip awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
     sluice_pip fastapi==0.168.4 uvicorn==0.58.0 flask==3.1.3 pydantic==2.14.4 || true
+    sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
+}
+
+# Call this after the other Python packages, so that their versions take precedence over moto's dependencies.
+sluice_moto() {
+    sluice_pip 'moto[server]==5.2.7' || true
+}
+
+# Tools of the Rust tests.
+sluice_rust_tools() {
+    sluice_nextest
+    sluice_promtool || true
+    sluice_shared_tools
+    sluice_moto
+}
+
+# Tools of the tests in tests/aws.
+sluice_client_tools() {
+    sluice_shared_tools
+    sluice_pip pytest==9.2.0 pytest-xdist==3.9.0 pytest-timeout==2.4.0
+    sluice_aws_cli || true
+    sluice_sam_cli || true
     sluice_pip websockets==17.4 || true
     command -v pebble >/dev/null 2>&1 || sluice_install_packages pebble || true
-    sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
     sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
     sluice_pip grpcio==1.85.1 grpcio-reflection==1.85.1 protobuf==7.37.1 || true
     sluice_npm express@5.3.0 serverless-http@4.0.0 || true
@@ -120,17 +174,23 @@ sluice_quick_tools() {
     sluice_pip chalice==1.34.0 botocore==1.45.8 || true
     sluice_pip mcp==2.4.1 pydantic==2.14.4 || true
     sluice_npm @modelcontextprotocol/client@2.6.0 @modelcontextprotocol/sdk@1.32.3 || true
-    # Last, so that the versions above take precedence over moto's dependencies.
-    sluice_pip 'moto[server]==5.2.7' || true
+    sluice_moto
 }
 
-# Tools of the slow tier.
+# Tools of every test outside the slow tier.
+sluice_quick_tools() {
+    sluice_client_tools
+    sluice_rust_tools
+}
+
+# Tools of every test.
 sluice_slow_tools() {
+    sluice_quick_tools
     # Java's Velocity and JSONPath, which mapping templates are compared with.
     sluice_install_packages default-jdk-headless libcommons-lang-java libjsonpath-java velocity
     sluice_helm || command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
-    if sluice_npm aws-cdk@2.1149.0 aws-cdk-lib@2.278.0 constructs@10.8.1; then export CDK_CLI="${NODE_PATH##*:}/.bin/cdk"; fi
-    if sluice_npm osls@4.3.1; then export OSLS_CLI="${NODE_PATH##*:}/.bin/osls"; fi
+    if sluice_npm aws-cdk@2.1149.0 aws-cdk-lib@2.278.0 constructs@10.8.1; then export CDK_CLI="$npm_programs/cdk"; fi
+    if sluice_npm osls@4.3.1; then export OSLS_CLI="$npm_programs/osls"; fi
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true
@@ -151,8 +211,10 @@ sluice_slow_tools() {
 
 # Builds every release from git history, for the rolling upgrade tests.
 sluice_released_programs() {
-    sluice_build_release 0.1.0 a8a6cd2f
-    sluice_build_release 0.2.0 151ee2fd
+    local version commit
+    while read -r version commit; do
+        sluice_build_release "$version" "$commit" </dev/null
+    done <tests/data/releases.txt
 }
 
 # Builds version $1 from commit $2.
@@ -161,7 +223,9 @@ sluice_build_release() {
     [ ! -x "$programs/sluice-control" ] || return 0
     mkdir -p "$build" "$programs"
     git archive "$2" | tar -x -C "$build"
-    (cd "$build" && CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --target-dir target --bins -p sluice-cli -p sluice-control -p sluice-data)
-    mv "$build"/target/debug/sluice{,-data,-control} "$programs"
+    # The releases share a target directory, because they have most dependencies in common.
+    (cd "$build" && CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 \
+        cargo build --locked --target-dir "$CARGO_TARGET_DIR/releases" --bins -p sluice-cli -p sluice-control -p sluice-data)
+    mv "$CARGO_TARGET_DIR"/releases/debug/sluice{,-data,-control} "$programs"
     rm -rf "$build"
 }

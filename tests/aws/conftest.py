@@ -1,4 +1,4 @@
-"""Fixtures that all tests share. Tests use one cluster, so each creates its own resources."""
+"""Fixtures that all tests share. Each worker has one cluster for many tests, so each creates its own resources."""
 
 import os
 import subprocess
@@ -10,11 +10,20 @@ from moto_support import start_moto
 from production_cluster import production  # noqa: F401
 
 
-def pytest_runtest_logreport(report):
-    """Reports a skipped test to tests/run.sh, which lists it and fails `--all`."""
-    if report.skipped and "SLUICE_SKIPS" in os.environ:
-        with open(os.environ["SLUICE_SKIPS"], "a") as skips:
-            print(f"SKIPPED {report.nodeid.replace('::', ' ')}: {report.longrepr[2].removeprefix('Skipped: ')}", file=skips)
+def pytest_addoption(parser):
+    parser.addoption("--skip-slow", action="store_true", help="skip the slow tier, and count its tests as skipped")
+
+
+def pytest_collection_modifyitems(config, items):
+    for item in items:
+        if config.getoption("--skip-slow") and item.get_closest_marker("slow"):
+            item.add_marker(pytest.mark.skip("slow tier"), append=False)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_setupnodes():
+    """Passes the variable that `harness` removed on to the workers."""
+    os.environ["SLUICE_BINARY"] = SLUICE
 
 
 @pytest.fixture(scope="session")

@@ -6,14 +6,14 @@ import subprocess
 import sys
 
 import pytest
+from daemons import free_address
 from harness import eventually
 
 
 @contextlib.contextmanager
 def start_moto():
     pytest.importorskip("moto")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = int(free_address().split(":")[1])
 
     def is_listening():
         with socket.socket() as probe:

@@ -181,6 +181,7 @@ def test_a_function_on_an_edge_node_posts_to_a_regional_connection(nodes):
 
 
 @pytest.mark.slow
+@pytest.mark.timed
 def test_cache_hits_do_not_cross_a_link_of_100_ms(tmp_path):
     with contextlib.ExitStack() as stack:
         nodes = EdgeCluster(stack, tmp_path, *distant_namespaces(stack, round_trip=0.1))

@@ -10,6 +10,7 @@ from harness import SLUICE
 
 @pytest.mark.slow
 @pytest.mark.parametrize("flags", [[], ["--rotate"]], ids=["steady", "rotating"])
+@pytest.mark.timed
 def test_killed_nodes_lose_no_write_and_fail_no_request(flags):
     script = Path(__file__).parents[1] / "soak/soak.py"
     command = [sys.executable, "-B", script, SLUICE, "--seconds=120", "--kill-interval=15", "--rate=10", *flags]

@@ -145,6 +145,7 @@ def test_a_restore_that_removes_a_team_locks_its_members_out(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.timed
 def test_other_teams_keys_do_not_slow_a_list(tmp_path):
     admin_grpc = pytest.importorskip("admin_grpc")
     with start_control_nodes(tmp_path) as nodes:

@@ -10,7 +10,6 @@ mod agreement;
 mod alarms;
 mod alert_rules;
 mod authorizers;
-mod aws_clients;
 mod backups;
 mod caching;
 mod catch_up;
