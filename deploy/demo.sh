@@ -1,19 +1,22 @@
 #!/usr/bin/env bash
 # Builds Sluice, starts a cluster of 3 control nodes and 2 data nodes on this machine, and shows what it does.
-#   deploy/demo.sh [--once] [--data-dir DIR]
+#   deploy/demo.sh [--once] [--release] [--data-dir DIR]
 #     --once          run the tour, stop the cluster, exit 0 (1 when a step did not do what it should)
+#     --release       build optimized programs, which takes much longer (default: the unoptimized build that the tests use)
 #     --data-dir DIR  keep the cluster's data there (default: a temporary folder, removed at the end)
 # Needs Debian or Ubuntu with Rust; installs libclang, g++, make, curl and Node.js when they are missing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 once=no
+profile=debug
 data_dir=""
 while [ $# -gt 0 ]; do
     case "$1" in
         --once) once=yes ;;
+        --release) profile=release ;;
         --data-dir) data_dir=${2:?--data-dir needs a folder}; shift ;;
-        -h | --help) sed -n '2,6p' "$0" | cut -c3-; exit 0 ;;
+        -h | --help) sed -n '2,7p' "$0" | cut -c3-; exit 0 ;;
         *) echo "unknown argument $1; see deploy/demo.sh --help" >&2; exit 2 ;;
     esac
     shift
@@ -229,13 +232,18 @@ tour() {
 
 # -- build, start, tour ---------------------------------------------------------------------------------------------
 
-bin="$CARGO_TARGET_DIR/release"
+bin="$CARGO_TARGET_DIR/$profile"
 check_machine
 sluice_install_packages || exit 1
-# With the archive, the demo and deploy/package.sh share one build.
-if [ -f "$SLUICE_CACHE/rocksdb-$(sluice_rocksdb_version)/librocksdb.a" ]; then sluice_rocksdb_archive; else sluice_rocksdb; fi
-echo "building (the first time takes minutes)"
-cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
+if [ "$profile" = release ]; then
+    # With the archive, the demo and deploy/package.sh share one build.
+    if [ -f "$SLUICE_CACHE/rocksdb-$(sluice_rocksdb_version)/librocksdb.a" ]; then sluice_rocksdb_archive; else sluice_rocksdb; fi
+    cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
+else
+    sluice_rocksdb
+    sluice_build
+fi
+echo "The programs are in $bin."
 
 export PATH="$bin:$PATH" SLUICE_CONTROL="http://127.0.0.1:7100,http://127.0.0.1:7110,http://127.0.0.1:7120"
 if [ -n "$data_dir" ]; then keep=(--data-dir "$data_dir"); else keep=(--data-dir "$work/cluster"); fi
@@ -245,6 +253,7 @@ printf '\n\033[36m$ sluice dev --control-nodes 3 --data-nodes 2 --processes\033[
 sluice -o json dev --control-nodes 3 --data-nodes 2 --processes "${keep[@]}" >"$work/ready" 2>"$work/dev.log" &
 cluster=$!
 until_true "grep -q ready $work/ready" || { echo "the cluster did not start:" >&2; tail -n 30 "$work/dev.log" >&2; exit 1; }
+grep "not for benchmarks" "$work/dev.log" || true
 cat "$work/ready"
 tour
 
