@@ -37,7 +37,9 @@ touch "$SLUICE_SKIPS"
 # One commit, one verdict: only the long runs draw new cases for the property tests.
 [ "$tier" = all ] || [ "$part" = endurance ] || export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 # Tests with real processes spend much of their time waiting, so more of them run than there are cores.
-workers=$(($(nproc) * 2))
+rust_workers=$(($(nproc) * 2))
+# Fewer, because each worker's shared clusters use CPU time even while they are idle.
+client_workers=$((($(nproc) * 3 + 1) / 2))
 status=0
 
 # Tests that fuzz or simulate for as long as their variables specify.
@@ -86,7 +88,7 @@ nextest() {
     [ "$tier" = quick ] || tier_flags=(--profile all --run-ignored all)
     { cat tests/nextest.toml && printf '[profile.default.junit]\npath = "%s.xml"\n' "$run"; } >"$run.toml"
     # The summary counts a test that returns early as passed, so the totals of tests/report.py replace it.
-    NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$workers} cargo nextest run --color never --config-file "$run.toml" \
+    NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$rust_workers} cargo nextest run --color never --config-file "$run.toml" \
         --locked --workspace --tests "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" |
         grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || status=1
 }
@@ -99,7 +101,7 @@ pytest() {
     (
         cd tests/aws
         SLUICE_BINARY="$CARGO_TARGET_DIR/debug/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
-            --numprocesses "$workers" --dist loadfile "${tier_flags[@]}" "${@#tests/aws/}"
+            --numprocesses "$client_workers" --dist loadfile "${tier_flags[@]}" "${@#tests/aws/}"
     ) || status=1
 }
 

@@ -1,5 +1,6 @@
 """Fixtures that all tests share. Each worker has one cluster for many tests, so each creates its own resources."""
 
+import gc
 import os
 import subprocess
 from pathlib import Path
@@ -8,6 +9,9 @@ import pytest
 from harness import SLUICE, start_cluster
 from moto_support import start_moto
 from production_cluster import production  # noqa: F401
+
+# With the default threshold, scanning botocore's models takes a quarter of the interpreter's time.
+gc.set_threshold(50_000)
 
 
 def pytest_addoption(parser):

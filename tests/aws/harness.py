@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPMessage
 
 import boto3
+import botocore.loaders
+import botocore.session
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
@@ -32,6 +34,15 @@ os.environ.update(
     AWS_DEFAULT_REGION=REGION,
     AWS_REGION=REGION,
 )
+
+_MODELS = botocore.loaders.create_loader()
+
+
+def aws_session(*credentials):
+    """Returns a new boto3 session. All sessions share the service models, which are slow to parse."""
+    session = botocore.session.get_session()
+    session.register_component("data_loader", _MODELS)
+    return boto3.Session(*credentials, botocore_session=session)
 
 
 @dataclass
@@ -100,7 +111,7 @@ class Cluster:
         self.pid = pid
         self.endpoint = ready["management"][0]
         self.gateway = ready["gateway"][0]
-        self._session = boto3.Session()
+        self._session = aws_session()
 
     def client(self, service, node=0, **config):
         config = Config(retries={"total_max_attempts": 1}, inject_host_prefix=False, **config)

@@ -16,10 +16,9 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 from pathlib import Path
 
-import boto3
 import pytest
 from botocore.config import Config
-from harness import SLUICE, Cluster, Response, eventually
+from harness import SLUICE, Cluster, Response, aws_session, eventually
 from lambda_support import unique
 from setup_support import Machine, free_ports, port_flags
 from streaming_support import certificate
@@ -59,7 +58,7 @@ class ProductionCluster(Cluster):
             "AWS_SECRET_ACCESS_KEY": key["secretAccessKey"],
             **dict.fromkeys(("SLUICE_CA_FILE", "AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"), str(self.ca_file)),
         }
-        self._session = boto3.Session(key["accessKeyId"], key["secretAccessKey"])
+        self._session = aws_session(key["accessKeyId"], key["secretAccessKey"])
 
     def client(self, service, node=0, **config):
         config = Config(retries={"total_max_attempts": 1}, inject_host_prefix=False, **config)

@@ -5,10 +5,9 @@ import json
 import subprocess
 from pathlib import Path
 
-import boto3
 from botocore.config import Config
 from daemons import free_address
-from harness import SLUICE, eventually
+from harness import SLUICE, aws_session, eventually
 
 
 def free_addresses(count):
@@ -26,7 +25,7 @@ class ControlNodes:
         self.ca_file = directory / "control-0/identity/ca.pem" if tls else None
         self._admin_urls = []
         self._stack = stack
-        self._session = boto3.Session()
+        self._session = aws_session()
 
     @property
     def admin_url(self):

@@ -36,6 +36,16 @@ pub fn cases(folder: &Path) -> Result<Vec<Located>> {
     Ok(found)
 }
 
+/// Loads only the cases of the file that the case `name` is in.
+///
+/// # Errors
+/// If the file is unreadable or invalid.
+pub fn cases_beside(folder: &Path, name: &str) -> Result<Vec<Located>> {
+    let (stem, _) = name.split_once(": ").with_context(|| format!("no case is called {name:?}"))?;
+    let file = folder.join(format!("{stem}.yaml"));
+    of_file(folder, &file).with_context(|| file.display().to_string())
+}
+
 fn sorted(folder: &Path) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(folder).with_context(|| folder.display().to_string())?;
     let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;

@@ -19,6 +19,6 @@ mod signature;
 
 pub use body::Body;
 pub use case::{Answer, Authorizer, Case, Request, Values};
-pub use file::{Located, cases};
+pub use file::{Located, cases, cases_beside};
 pub use run::run;
 pub use signature::Signature;

@@ -4,11 +4,17 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use sluice_parity::{Case, cases, run};
+use sluice_parity::{Case, cases, cases_beside, run};
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    match cases(&Path::new(env!("CARGO_MANIFEST_DIR")).join("cases")) {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("cases");
+    // cargo-nextest starts one process per case, and parsing every file takes longer than running a case.
+    let found = match &arguments.filter {
+        Some(name) if arguments.exact && !arguments.list => cases_beside(&directory, name),
+        _ => cases(&directory),
+    };
+    match found {
         Ok(found) => {
             let trials = found.into_iter().map(|one| Trial::test(one.name, move || check(&one.case)));
             libtest_mimic::run(&arguments, trials.collect()).exit_code()
