@@ -10,8 +10,6 @@ sluice_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 export SLUICE_CACHE="${SLUICE_CACHE:-$HOME/.cache/sluice}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$SLUICE_CACHE/target}"
 mkdir -p "$SLUICE_CACHE" "$CARGO_TARGET_DIR"
-# A fresh checkout cannot reuse incremental state, and writing it takes time.
-[ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 
 # bindgen loads libclang at build time.
 sluice_has_libclang() {

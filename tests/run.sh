@@ -76,7 +76,7 @@ build_and_install() {
 build_other_releases() {
     sluice_released_programs
     [ "$part" != clients ] || return 0
-    CARGO_INCREMENTAL=0 cargo build --locked --target-dir "$CARGO_TARGET_DIR/next" -p sluice-control -p sluice-data --bins \
+    cargo build --locked --target-dir "$CARGO_TARGET_DIR/next" -p sluice-control -p sluice-data --bins \
         --features sluice-control/next-level,sluice-data/next-level
     export SLUICE_NEXT="$CARGO_TARGET_DIR/next/debug"
 }

@@ -17,7 +17,7 @@ read -r version commit < <(tail -n 1 tests/data/releases.txt)
 describe() {
     local target="$CARGO_TARGET_DIR/semver"
     rm -rf "$target/doc" "$1"
-    RUSTC_BOOTSTRAP=1 SLUICE_SKIP_WEB_BUILD=1 CARGO_INCREMENTAL=0 \
+    RUSTC_BOOTSTRAP=1 SLUICE_SKIP_WEB_BUILD=1 \
         RUSTDOCFLAGS="-Z unstable-options --output-format json --document-private-items --document-hidden-items --cap-lints allow" \
         cargo doc --locked --workspace --lib --no-deps --target-dir "$target"
     mv "$target/doc" "$1"
