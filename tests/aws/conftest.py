@@ -2,7 +2,10 @@
 
 import gc
 import os
+import socketserver
+import ssl
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -12,6 +15,15 @@ from production_cluster import production  # noqa: F401
 
 # With the default threshold, scanning botocore's models takes a quarter of the interpreter's time.
 gc.set_threshold(50_000)
+
+
+def report_server_error(server, request, address, report=socketserver.BaseServer.handle_error):
+    """Prints an exception of a test's server, unless the client only disconnected, as a stopping node does."""
+    if not isinstance(sys.exc_info()[1], (ConnectionError, ssl.SSLEOFError)):
+        report(server, request, address)
+
+
+socketserver.BaseServer.handle_error = report_server_error
 
 
 def pytest_addoption(parser):
