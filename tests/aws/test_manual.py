@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from browser_support import require_node, run_in_browser
+from harness import request
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -32,6 +33,10 @@ def search_data(site):
 
 def test_the_sidebar_search_changelog_and_moved_pages_work_in_a_browser(cluster, site):
     run_in_browser("manual_browser.cjs", url=cluster.ready["console"][0], site=f"{site.as_uri()}/", themes=["light", "dark"])
+
+
+def test_the_address_without_a_final_slash_leads_to_the_manual(cluster):
+    assert request(cluster.ready["console"][0] + "manual").headers["Location"] == "manual/"
 
 
 def test_every_link_and_search_result_leads_to_a_file_and_heading(site):

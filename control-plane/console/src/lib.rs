@@ -109,6 +109,7 @@ impl Console {
             }
             ("login", Some(provider)) if is_read => Ok(provider.begin(&self.cookies).await),
             ("callback", Some(provider)) if is_read => Ok(provider.finish(&self.cookies, &head).await),
+            ("manual", _) if is_read => Ok(pages::redirect("manual/")),
             (file, _) if is_read => pages::asset(file, &head),
             (path, _) => match path.strip_prefix("rpc/").filter(|method| method.starts_with(ADMIN_PACKAGE)) {
                 Some(method) => self.call(method, Request::from_parts(head, body), connection).await,
