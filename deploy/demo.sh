@@ -15,7 +15,7 @@ while [ $# -gt 0 ]; do
     case "$1" in
         --once) once=yes ;;
         --release) profile=release ;;
-        --data-dir) data_dir=${2:?--data-dir needs a folder}; shift ;;
+        --data-dir) [ -n "${2:-}" ] || { echo "--data-dir needs a directory" >&2; exit 2; }; data_dir=$2; shift ;;
         -h | --help) sed -n '2,7p' "$0" | cut -c3-; exit 0 ;;
         *) echo "unknown argument $1; see deploy/demo.sh --help" >&2; exit 2 ;;
     esac

@@ -20,7 +20,7 @@ fi
 case "$tier ${1:-} $#" in
     *"  0" | *" rust "* | *" clients "* | "quick lint 1" | "quick semver 1" | "quick endurance 1") ;;
     *" -h 1" | *" --help 1") usage && exit ;;
-    *) usage >&2 && exit 2 ;;
+    *) echo "error: unexpected arguments: $*" >&2 && usage >&2 && exit 2 ;;
 esac
 part=${1:-tests}
 [ $# -eq 0 ] || shift
@@ -31,6 +31,7 @@ part=${1:-tests}
 
 results=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$results"' EXIT
+trap 'echo "tests/run.sh was interrupted" >&2; exit 130' INT
 # A Rust test that lacks a privilege or a tool appends `SKIPPED name: reason` to this file and returns.
 export SLUICE_SKIPS="$results/skips"
 touch "$SLUICE_SKIPS"
@@ -40,7 +41,8 @@ touch "$SLUICE_SKIPS"
 rust_workers=$(($(nproc) * 2))
 # Fewer, because each worker's shared clusters use CPU time even while they are idle.
 client_workers=$((($(nproc) * 3 + 1) / 2))
-status=0
+# The steps that failed.
+failures=()
 
 # Tests that fuzz or simulate for as long as their variables specify.
 random_tests='test(every_target_stands_ten_minutes_of_mutations) | test(thousands_of_seeds_hold)'
@@ -48,10 +50,17 @@ demo_test='test(the_demo_shows_what_it_says)'
 
 # Prints the heading $1, runs the remaining arguments, and records their wall and CPU time.
 step() {
-    local name=$1 TIMEFORMAT="%R %U %S $1"
+    local step_name=$1 TIMEFORMAT="%R %U %S $1"
     shift
-    printf '\n== %s (%ss)\n' "$name" "$SECONDS"
+    printf '\n== %s (%ss)\n' "$step_name" "$SECONDS"
     { time "$@" 2>&3; } 3>&2 2>>"$results/times"
+}
+
+# Records that the current step failed with the status $1. The status $2 means that the runner found no test.
+record_failure() {
+    local hint=""
+    [ "$1" != "${2:-}" ] || hint=" (no test matches; tests of the slow tier need --all)"
+    failures+=("$step_name$hint")
 }
 
 # Builds the targets that the arguments after `--` select, while the functions before it install their tools.
@@ -90,7 +99,7 @@ nextest() {
     # The summary counts a test that returns early as passed, so the totals of tests/report.py replace it.
     NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$rust_workers} cargo nextest run --color never --config-file "$run.toml" \
         --locked --workspace --tests "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" |
-        grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || status=1
+        grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || record_failure $? 4
 }
 
 # Runs pytest with the given arguments, in which files are relative to tests/aws or to the repository.
@@ -102,7 +111,7 @@ pytest() {
         cd tests/aws
         SLUICE_BINARY="$CARGO_TARGET_DIR/debug/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
             --numprocesses "$client_workers" --dist loadfile "${tier_flags[@]}" "${@#tests/aws/}"
-    ) || status=1
+    ) || record_failure $? 5
 }
 
 # Fuzzes each target for $1 seconds, and simulates $2 seeds starting at $3.
@@ -112,7 +121,7 @@ random_runs() {
 }
 
 check_interfaces() {
-    tests/semver.sh || status=1
+    tests/semver.sh || record_failure $?
 }
 
 lint() {
@@ -170,5 +179,8 @@ case "$part $tier" in
 esac
 
 printf '\n== done (%ss)\n' "$SECONDS"
-python3 -B tests/report.py "$results" "$tier" || status=1
-[ "$status" -eq 0 ]
+python3 -B tests/report.py "$results" "$tier" || [ ${#failures[@]} -gt 0 ] || failures+=("see the totals")
+for failure in "${failures[@]}"; do
+    echo "tests/run.sh failed: $failure" >&2
+done
+[ ${#failures[@]} -eq 0 ]
