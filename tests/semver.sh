@@ -37,6 +37,8 @@ describe "$current"
 status=0
 for file in "$baseline"/*.json; do
     library=$(basename "$file" .json)
+    # Generated messages and services may grow. The released_interfaces tests compare their protobuf definitions.
+    [[ "$library" != sluice_proto && "$library" != sluice_rpc ]] || continue
     # Before 1.0, Cargo's rules let a new minor version break callers, so the release type is explicit.
     if output=$(cargo semver-checks --release-type minor --baseline-rustdoc "$file" --current-rustdoc "$current/$library.json" 2>&1); then
         echo "$library is compatible with $version"

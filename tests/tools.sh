@@ -67,11 +67,11 @@ sluice_conda_forge() {
 sluice_cargo_install() {
     local directory
     directory=$(sluice_tool_directory cargo "$@")
+    export PATH="$PATH:$directory/bin"
     if [ ! -x "$directory/bin/$1" ]; then
         CARGO_TARGET_DIR="$directory/build" cargo install --locked --debug --config profile.dev.debug=false --root "$directory" "$1@$2" || return 1
         rm -rf "$directory/build"
     fi
-    export PATH="$PATH:$directory/bin"
 }
 
 # Installs cargo-nextest unless the machine has it. The version to compile is the last that supports the workspace's oldest Rust.
