@@ -12,6 +12,12 @@ async fn the_demo_shows_what_it_says() {
     command.arg(script).arg("--once").stdout(Stdio::piped()).stderr(Stdio::inherit()).stdin(Stdio::null());
     // The demo must not inherit the test environment's control node URL.
     command.env_remove("SLUICE_CONTROL");
+    // Build scripts watch the variables that describe this test's package, so cargo would compile everything again.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
     let mut child = command.spawn().unwrap();
     let mut output = child.stdout.take().unwrap();
     let process = Process::adopt("demo.sh", child);
