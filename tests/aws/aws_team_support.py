@@ -12,7 +12,7 @@ class Member:
         if has_team:
             nodes.cli("team", "create", name, *flags)
         nodes.cli("iam", "user", "create", f"{name}-ci")
-        team = ("--team", name) if has_team else ()
+        team = ("--team", name, "--management-only") if has_team else ()
         self.name, self.key = name, nodes.cli("iam", "grant", "create", "--user", f"{name}-ci", "--role", "deployer", *team)
         self.client = functools.cache(lambda service: nodes.client(service, self.key))
         self.environment = {

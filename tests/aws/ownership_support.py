@@ -39,6 +39,9 @@ class Caller:
     def client(self, service):
         return self.nodes.client(service, self.key)
 
+    def apply_in(self, team, *documents):
+        return files_support.effects(self.cli("apply", "-f", files_support.write(self.nodes.directory, *documents), "--team", team))
+
     def objects(self):
         return sorted(f"{item['kind']}/{item['name'] or item['id']}" for item in self.cli("team", "objects", "--all", "--page-size", "500")["items"])
 

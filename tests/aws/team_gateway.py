@@ -74,7 +74,7 @@ class Member:
         self.gateway, self.name = gateway, name
         user = unique("user")
         gateway.cli("iam", "user", "create", user)
-        key = gateway.cli("iam", "grant", "create", "--user", user, "--role", "deployer", *(["--team", name] if name else []))
+        key = gateway.cli("iam", "grant", "create", "--user", user, "--role", "deployer", *(["--team", name, "--management-only"] if name else []))
         self.client = functools.cache(lambda service: gateway.nodes.client(service, key))
 
     def set(self, *flags):
@@ -82,6 +82,9 @@ class Member:
 
     def assign(self, *objects):
         self.gateway.cli("team", "assign", self.name or "none", *objects, "--force")
+
+    def receive_share(self, *objects):
+        self.gateway.cli("team", "share", self.name or "none", *objects)
 
     def deploy(self, document, **variables):
         return deploy(self.client("apigateway"), document, **variables)

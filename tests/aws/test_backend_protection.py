@@ -206,8 +206,8 @@ def test_both_nodes_serve_a_stale_response_to_authorized_callers_until_a_flush(c
             stale = expect_stale(api, headers=headers, node=node)
             assert (stale.json(), int(stale.headers["Age"]) >= 1) == ({"call": 1}, True)
     assert (api.call().status, api.call(headers=headers | {"Cache-Control": "no-cache"}).status) == (403, 504)
-    backend.script = [403]
-    assert api.call(headers=headers).status == 403
+    backend.script = [400]
+    assert api.call(headers=headers).status == 400
     api.set(*BREAKER)
     assert api.statuses(4, headers=headers) == [200] * 4
     assert (api.count("stale_served"), api.error_count(200, "was served: the circuit breaker is open")) == (6, 2)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from daemons import Node
 from harness import SLUICE, archive, eventually, request
-from lambda_support import create_function, invoke
+from lambda_support import create_function, invoke, unique
 from secure_cluster import start_control_nodes
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -42,7 +42,8 @@ SETUPS = {
     "functions-user": ([], ["--functions-user=nobody"], True, []),
     "functions-user-in-container": (CONTAINER_ROOT, ["--functions-user=nobody"], False, ["confinement-incomplete"]),
 }
-SECRETS = ["etc/data.toml", "etc/operator.token", "etc/extra", "home/.aws/credentials", "home/.config/sluice/config.toml"]
+LOGS = ["etc/access.log", "etc/access.log.1", "etc/access.log.2.gz"]
+SECRETS = [*LOGS, "etc/data.toml", "etc/operator.token", "etc/extra", "home/.aws/credentials", "home/.config/sluice/config.toml"]
 
 
 class Machine:
@@ -89,7 +90,7 @@ def machine(request):
     prefix, flags, has_namespaces, problems = SETUPS[request.param]
     with contextlib.ExitStack() as stack:
         machine = Machine(stack, prefix, flags)
-        machine.node.start("--functions-hidden-paths", machine.root / "etc/extra").wait_until_ready()
+        machine.node.start("--functions-hidden-paths", machine.root / "etc/extra", "--access-log-file", machine.root / LOGS[0]).wait_until_ready()
         machine.place("placed", machine.root / "placed")
         machine.has_namespaces, machine.problems = has_namespaces, problems
         machine.run, machine.other = machine.function(), machine.function()
@@ -144,6 +145,28 @@ def test_paths_are_those_of_lambda_with_namespaces(machine):
     assert found == [machine.has_namespaces] * 3
 
 
+def test_variables_reveal_paths_only_to_the_platforms_functions(machine):
+    team, name = unique("team"), unique("f")
+    machine.control.cli("team", "create", team)
+    with tempfile.NamedTemporaryFile(dir="/tmp") as file:
+        os.chmod(file.name, 0o644)
+        variables = {"CODE": f"{machine.root}/placed/app.py", "FILE": file.name}
+        run = machine.function(FunctionName=name, Environment={"Variables": variables})
+        reads = [f"open(os.environ['{variable}']).read()" for variable in variables]
+        assert [run(read) for read in reads] == ["# text", ""]
+        machine.control.cli("team", "assign", team, f"function/{name}", "--force")
+        machine.client.update_function_configuration(FunctionName=name, Environment={"Variables": variables | {"NEW": "process"}})
+
+        def is_hidden():
+            results = None
+            # The node throttles the call until it learns of the move.
+            with contextlib.suppress(machine.client.exceptions.TooManyRequestsException):
+                results = [run(read) for read in reads]
+            assert results == ["denied", "denied" if machine.has_namespaces else ""]
+
+        eventually(is_hidden)
+
+
 def test_weaknesses_are_problems(machine):
     machine.expect_problems(machine.problems)
 
@@ -176,6 +199,19 @@ def test_replaced_secret_is_hidden_again(machine):
         assert machine.run(f"open('{path}').read()") == "denied"
 
     eventually(is_hidden)
+
+
+def test_a_running_function_cannot_read_new_files_in_the_access_logs_own_directory():
+    with contextlib.ExitStack() as stack:
+        machine = Machine(stack, UNPRIVILEGED, [])
+        log = machine.root / "shared/logs/access.log"
+        log.parent.mkdir()
+        log.parent.chmod(0o777)
+        machine.node.start("--access-log-file", log).wait_until_ready()
+        run = machine.function()
+        process = run("os.environ['AWS_LAMBDA_RUNTIME_API']")
+        log.with_suffix(".log.1").write_text("# text")
+        assert [run(f"open('{log}.1').read()"), run("os.environ['AWS_LAMBDA_RUNTIME_API']")] == ["denied", process]
 
 
 def test_confinement_off_and_missing_runtime_are_problems():

@@ -6,7 +6,7 @@ import random
 import pytest
 from files_support import default_credential, document, rest_api, write
 from harness import ACCOUNT, REGION, archive, error_of, eventually, request
-from lambda_support import definition, deploy
+from lambda_support import definition
 from ownership_support import (
     BACKEND,
     MOCK,
@@ -141,24 +141,15 @@ def test_data_nodes_refuse_a_foreign_function_where_aws_allows_a_missing_one(adm
         eventually(only_the_own_function_responds)
 
 
-def test_a_function_with_a_policy_can_be_deployed_and_still_deleted(shop, bank):
+def test_a_function_with_a_policy_can_be_deployed_and_still_deleted(admin, shop, bank):
     bank.apply(function("public"))
     bank.client("lambda").add_permission(FunctionName="public", StatementId="all", Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com")
+    assert "function-missing" in shop.rejection(rest_api("guest", calls_function("public")))
+    admin.cli("team", "share", "shop", "function/public")
     assert shop.apply(rest_api("guest", calls_function("public"))) == ["created"]
     assert error_of(shop.client("lambda").get_function, FunctionName="public")[0] == 404
     bank.client("lambda").delete_function(FunctionName="public")
     assert bank.apply(function("public")) == ["created"]
-
-
-def test_a_new_function_cannot_take_the_calls_of_another_owners_stage(admin, shop, bank):
-    no_team = admin.nodes.client("apigateway", admin.nodes.create_user("no-team", "deployer"))
-    for owner, client in [("platform", no_team), ("bank", bank.client("apigateway"))]:
-        api = deploy(client, definition("${stageVariables.f}", function_arn(f"{owner}-authorizer")), f=f"{owner}-backend")
-        canary = {"percentTraffic": 10, "stageVariableOverrides": {"f": f"{owner}-canary"}}
-        client.create_deployment(restApiId=api, stageName="prod", canarySettings=canary)
-        for use in ["backend", "authorizer", "canary"]:
-            assert "a stage outside team shop" in shop.rejection(function(f"{owner}-{use}"))
-    assert bank.apply(function("bank-backend")) == admin.apply(function("platform-backend")) == ["created"]
 
 
 def test_members_cannot_use_the_nodes_or_change_the_cluster(admin, shop):
@@ -249,7 +240,7 @@ def test_a_private_key_cannot_be_copied(admin, shop, bank):
     for kind, name in [("Certificate", "server"), ("ClientCertificate", "gateway")]:
         exported = bank.export(kind, name)
         assert "sealed-elsewhere" in shop.rejection(exported | {"name": "copy"})
-        assert bank.apply(exported) == admin.apply(exported) == ["unchanged"]
+        assert bank.apply(exported) == admin.apply_in("bank", exported) == ["unchanged"]
 
 
 def test_the_digest_of_code_is_not_enough_to_use_it(admin, shop, bank):

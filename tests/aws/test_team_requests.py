@@ -5,11 +5,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from function_support import invoke
+from function_support import create_function, invoke
 from harness import ACCOUNT, REGION, error_of, eventually
 from lambda_support import definition, unique
 from signing_support import deploy_iam_api, signed_status
-from team_gateway import ROLE, proxy, start_gateway
+from team_gateway import HANDLER, ROLE, proxy, start_gateway
 from websocket_support import TIMEOUT, WHOAMI, WebSocketApi, call, start_backend
 
 SOURCE = f"arn:aws:execute-api:{REGION}:{ACCOUNT}:"
@@ -52,6 +52,8 @@ def create_caller(member, *statements):
 
 def test_another_teams_function_needs_a_policy_that_names_the_api(gateway, shop, bank):
     function = bank.create_function()
+    for owner in (gateway.no_team, shop):
+        owner.receive_share(f"function/{function}")
     own = bank.deploy(definition(function)), gateway.no_team.deploy(definition(function))
     foreign = [shop.adopt(definition(function)), shop.adopt(definition("${stageVariables.f}"), f=function)]
     foreign.append(shop.adopt(definition(shop.create_function(), function)))
@@ -64,6 +66,21 @@ def test_another_teams_function_needs_a_policy_that_names_the_api(gateway, shop,
         assert gateway.statuses(*foreign) == [200] * count + [500] * (3 - count)
 
 
+def test_a_stage_calls_another_owners_function_only_while_it_is_shared(gateway, shop, bank):
+    name, callers = unique("f"), (bank, gateway.no_team)
+    apis = [caller.deploy(definition(name)) for caller in callers]
+    create_function(shop.client("lambda"), name, {"app.py": HANDLER})
+    permit(shop, name)
+    assert gateway.statuses(*apis) == [500, 500]
+    for caller in callers:
+        caller.receive_share(f"function/{name}")
+    assert gateway.statuses(*apis) == [200, 200]
+    assert error_of(bank.client("lambda").get_function, FunctionName=name)[0] == 404
+    assert name not in str(bank.client("lambda").list_functions())
+    gateway.cli("team", "unshare", bank.name, f"function/{name}", "--force")
+    assert gateway.statuses(*apis) == [500, 200]
+
+
 def test_moving_a_function_or_an_api_takes_effect_without_a_deployment(gateway, shop, bank):
     function = shop.create_function()
     api_id = shop.deploy(definition(function))
@@ -74,6 +91,7 @@ def test_moving_a_function_or_an_api_takes_effect_without_a_deployment(gateway, 
 
 def test_a_role_does_not_reach_beyond_its_team(gateway, shop, bank):
     function, roles = bank.create_function(), [ROLE + shop.create_role(), ROLE + bank.create_role(), ROLE + "missing"]
+    shop.receive_share(f"function/{function}")
     apis = [shop.adopt(definition(function, credentials=role)) for role in [*roles, "arn:aws:iam::*:user/*"]]
     assert gateway.statuses(*apis) == [500] * 4
     for role in roles[:2]:

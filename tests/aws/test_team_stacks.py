@@ -1,5 +1,7 @@
 """The stacks, exports, staged artifacts and relay of teams, with TLS and real signatures through a follower."""
 
+import json
+
 import boto3
 import pytest
 from aws_team_support import Member
@@ -40,7 +42,7 @@ def parameter(name, value="text"):
     return {"Parameter": resource("SSM::Parameter", Name=name, Type="String", Value=value)}
 
 
-def test_names_and_exports_are_taken_but_not_revealed(shop, blog, platform):
+def test_names_and_exports_are_taken_but_not_revealed(nodes, shop, blog, platform):
     outputs = {"Url": {"Value": "private", "Export": {"Name": "url"}}}
     importing = {"Key": resource("ApiGateway::ApiKey", Description={"Fn::ImportValue": "url"})}
     exporter = new_stack(shop, Outputs=outputs).create(KEY)
@@ -48,6 +50,8 @@ def test_names_and_exports_are_taken_but_not_revealed(shop, blog, platform):
     assert "No export named url" in error_of(new_stack(blog).create, resources=importing)[2]
     assert error_of(new_stack(blog).create, resources=KEY, StackName=exporter.name)[1] == "AlreadyExistsException"
     assert error_of(new_stack(blog, Outputs=outputs).create, resources=KEY)[2].endswith("by stack (outside the team)")
+    assert "No export named url" in error_of(new_stack(platform).create, resources=importing)[2]
+    nodes.cli("team", "share", "none", f"stack/{exporter.name}")
     new_stack(platform).create(importing)
     assert error_of(exporter.delete)[2].endswith("in use by (outside the team)")
 
@@ -63,6 +67,30 @@ def test_a_stack_cannot_use_another_teams_objects(shop, blog):
     ]:
         new_stack(blog).create({"Attempt": attempt}, "ROLLBACK_COMPLETE")
         new_stack(shop).create({"Attempt": attempt})
+
+
+def test_a_teams_stack_stays_in_its_team_when_the_platform_runs_it(shop, blog, platform):
+    name = new_stack(blog).create({"Function": function("blog")}).ids()["Function"]
+    permission = resource("Lambda::Permission", FunctionName=name, Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com")
+    for owner in (shop, platform):
+        stack = new_stack(owner).create(KEY)
+        stack.client = platform.client("cloudformation")
+        stack.update(KEY | {"Permission": permission}, "UPDATE_ROLLBACK_COMPLETE")
+    assert error_of(blog.client("lambda").get_policy, FunctionName=name)[0] == 404
+
+
+def test_a_cleanup_leaves_another_teams_role_of_the_same_name_alone(shop, blog, platform):
+    trust = json.dumps({"Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "lambda.amazonaws.com"}}]})
+    policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Action": "*", "Resource": "*"}]}
+    shop.client("iam").create_role(RoleName="worker", AssumeRolePolicyDocument=trust)
+    stack = new_stack(shop).create({"Policy": resource("IAM::Policy", PolicyName="limits", PolicyDocument=policy, Roles=["worker"])})
+    shop.client("iam").delete_role_policy(RoleName="worker", PolicyName="limits")
+    shop.client("iam").delete_role(RoleName="worker")
+    blog.client("iam").create_role(RoleName="worker", AssumeRolePolicyDocument=trust)
+    blog.client("iam").put_role_policy(RoleName="worker", PolicyName="limits", PolicyDocument=json.dumps(policy))
+    stack.client = platform.client("cloudformation")
+    stack.delete()
+    assert blog.client("iam").list_role_policies(RoleName="worker")["PolicyNames"] == ["limits"]
 
 
 def test_bootstrap_stacks_are_shared_but_their_objects_are_not(shop, blog, platform):

@@ -173,14 +173,15 @@ def test_a_shared_object_is_usable_but_read_only(admin):
     assert "may use it but not change it" in member.rejection(credential("common", "another"))
     assert "not encrypted for team" in member.rejection(credential("copy", member.sealed_value("Credential", "common")))
     assert "would lose access to credential common" in admin.failure("team", "unshare", "guests", "credential/common")
-    assert "cannot be shared" in admin.failure("team", "share", "guests", "function/private")
+    admin.cli("team", "share", "guests", "function/private")
+    assert member.objects() == ["api/guest", "credential/common"]
     assert "identity of the data nodes" in admin.failure("team", "share", "guests", "credential/node")
 
     member.cli("api", "delete", "guest", "--yes")
     assert "still has the operator guests" in admin.failure("team", "delete", "guests", "--yes")
     admin.cli("operator", "delete", "guests", "--yes")
     assert "still owns or shares objects" in admin.failure("team", "delete", "guests", "--yes")
-    admin.cli("team", "unshare", "guests", "credential/common")
+    admin.cli("team", "unshare", "guests", "credential/common", "function/private")
     admin.cli("team", "delete", "guests", "--yes")
 
 
@@ -211,6 +212,35 @@ def test_teams_map_their_own_paths_on_a_shared_domain(admin):
     assert "still used by domain" in right.failure("api", "delete", "site", "--yes")
     admin.cli("team", "share", "left", "certificate/wild")
     assert left.apply(document("DomainName", "left.shared.test", certificateId="wild")) == ["created"]
+
+
+def test_mappings_of_different_owners_overlap_in_neither_order(admin):
+    name, (early, late) = "paths.test", [Caller(admin.nodes, team) for team in ["early", "late"]]
+    admin.apply(rest_api("fallback", MOCK), document("DomainName", name, mappings=[{"api": "fallback", "stage": "prod"}]))
+
+    def mapping(member, path):
+        return document("DomainName", name, mappings=[{"api": "site", "stage": "prod", "basePath": path}])
+
+    for member in (early, late):
+        admin.cli("team", "share", member.team, f"domain/{name}")
+        member.apply(rest_api("site", MOCK))
+    early.apply(mapping(early, "bank/login"))
+    for path in ["bank", "bank/login/x"]:
+        assert "already served outside team late" in late.rejection(mapping(late, path))
+        domain = admin.export("DomainName", name)
+        domain["spec"]["mappings"].append({"api": "fallback", "stage": "prod", "basePath": path})
+        assert "already served outside the platform" in admin.rejection(domain)
+    assert late.apply(mapping(late, "bank/logout")) == ["changed"]
+
+
+def test_a_move_shares_an_api_with_the_platforms_plan(admin):
+    Caller(admin.nodes, "metered")
+    admin.apply(rest_api("metered", MOCK), plan("metered", "metered"))
+    assert [item["sharedWith"] for item in admin.cli("team", "assign", "metered", "api/metered")["items"]] == [["none"]]
+    assert "would lose access to" in admin.failure("team", "unshare", "none", "api/metered")
+    admin.apply(document("ApiKey", "metered"), plan("metered", "metered", "metered"))
+    admin.cli("team", "assign", "metered", "key/metered")
+    assert "would lose access to" in admin.failure("team", "unshare", "none", "key/metered")
 
 
 def test_pruning_stays_within_the_callers_team(admin):

@@ -1,7 +1,7 @@
 //! Evaluates the expressions of a template.
 //!
 //! A function that fails, or needs a value that is not known yet, returns the *unknown* marker. Functions pass it on, so one mistake
-//! causes one error.
+//! causes one error. They pass on the marks of secrets too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +12,7 @@ use sluice_openapi::source::intrinsics::{Function, Scope, is_parameter_name};
 use crate::{
     document::{WEIGHT_MAX, children, entries, failure, text, too_large, weight},
     functions::{FUNCTIONS, flag, items},
+    marks::{Mark, Sensitivity, has_secret_reference},
     order,
     parameters::Inputs,
 };
@@ -26,6 +27,16 @@ pub trait Values {
     fn attribute(&self, logical_id: &str, name: &str) -> Option<Value>;
     /// Returns the value of `Fn::ImportValue`.
     fn export(&self, name: &str) -> Option<String>;
+
+    /// Returns the sensitivity of a resource's attribute, even if its value is not known yet.
+    fn attribute_sensitivity(&self, _logical_id: &str, _name: &str) -> Sensitivity {
+        Sensitivity::Public
+    }
+
+    /// Returns the sensitivity of an export.
+    fn export_sensitivity(&self, _name: &str) -> Sensitivity {
+        Sensitivity::Public
+    }
 }
 
 /// Knows no resource and no export.
@@ -67,6 +78,7 @@ pub(crate) struct Evaluator<'a> {
     /// The resources that were referred to, each with the attributes that were read.
     pub(crate) references: BTreeMap<String, BTreeSet<String>>,
     pub(crate) imports: BTreeSet<String>,
+    pub(crate) marks: Vec<Mark>,
     path: String,
     /// The number of unknown markers returned so far.
     unknowns: usize,
@@ -84,6 +96,7 @@ impl<'a> Evaluator<'a> {
             errors: Diagnostics::new(),
             references: BTreeMap::new(),
             imports: BTreeSet::new(),
+            marks: Vec::new(),
             path: String::new(),
             unknowns: 0,
             generated: 0,
@@ -155,15 +168,34 @@ impl<'a> Evaluator<'a> {
                 Some((name, _)) if object.len() > 1 => {
                     Some(self.fail("intrinsic-invalid", format!("`{name}` must be the only key of its mapping")))
                 }
-                Some((name, argument)) => self.call(name, argument),
+                Some((name, argument)) => self.call_and_mark(name, argument),
                 None => {
                     let entry =
                         |(key, child): (&String, _)| Some((key.clone(), self.child(&format!(".{key}"), child)?));
                     Some(Value::Object(object.iter().filter_map(entry).collect()))
                 }
             },
-            scalar => Some(scalar.clone()),
+            scalar => Some(self.marked(scalar.clone(), Sensitivity::Public)),
         }
+    }
+
+    /// Marks `value` with `sensitivity`, or as secret if it has a dynamic reference to a secret.
+    fn marked(&mut self, value: Value, sensitivity: Sensitivity) -> Value {
+        let sensitivity = if has_secret_reference(&value) { Sensitivity::Secret } else { sensitivity };
+        if sensitivity != Sensitivity::Public && self.reserve(self.path.len() + weight(&value)) {
+            self.marks.push(Mark { path: self.path.clone(), sensitivity, value: value.clone() });
+        }
+        value
+    }
+
+    fn call_and_mark(&mut self, name: &str, argument: &Value) -> Option<Value> {
+        let first = self.marks.len();
+        let result = self.call(name, argument)?;
+        if name == "Fn::If" {
+            return Some(result);
+        }
+        let sensitivity = self.marks[first..].iter().map(|mark| mark.sensitivity).max().unwrap_or_default();
+        Some(self.marked(result, sensitivity))
     }
 
     fn child(&mut self, step: &str, value: &Value) -> Option<Value> {
@@ -220,8 +252,10 @@ impl<'a> Evaluator<'a> {
             ("Fn::ImportValue", _) => {
                 let Some(export) = text(&argument) else { return Some(self.invalid(name, "the name of an export")) };
                 let value = self.values.export(&export).map(Value::String);
+                let value = value.unwrap_or_else(|| self.pending("the imported export"));
+                let sensitivity = self.values.export_sensitivity(&export);
                 self.imports.insert(export);
-                value.unwrap_or_else(|| self.pending("the imported export"))
+                self.marked(value, sensitivity)
             }
             _ => self.fail("intrinsic-unsupported", format!("the function `{name}` is not supported here")),
         };
@@ -274,7 +308,8 @@ impl Scope for Evaluator<'_> {
             return self.unknown();
         }
         if let Some(value) = self.inputs.get(name) {
-            return self.counted(value.clone());
+            let value = self.counted(value.clone());
+            return self.marked(value, self.inputs.sensitivity(name));
         }
         let (id, attribute) = name.split_once('.').map_or((name, None), |(id, attribute)| (id, Some(attribute)));
         let Some(resource) = self.document["Resources"].get(id) else {
@@ -286,12 +321,14 @@ impl Scope for Evaluator<'_> {
             return self.fail("reference-unresolved", message);
         }
         self.references.entry(id.to_owned()).or_default().extend(attribute.map(str::to_owned));
-        let value = match attribute {
-            Some(attribute) => self.values.attribute(id, attribute),
-            None => self.values.reference(id).map(Value::String),
+        let (value, sensitivity) = match attribute {
+            Some(attribute) => (self.values.attribute(id, attribute), self.values.attribute_sensitivity(id, attribute)),
+            // Everyone can read physical IDs.
+            None => (self.values.reference(id).map(Value::String), Sensitivity::Public),
         };
         let value = value.unwrap_or_else(|| self.pending(&format!("`{name}`")));
-        self.counted(value)
+        let value = self.counted(value);
+        self.marked(value, sensitivity)
     }
 
     fn variable(&mut self, name: &str) -> Option<String> {

@@ -122,7 +122,12 @@ impl Expander<'_> {
             return None;
         };
         let convert = |list: &Value| list.as_array()?.iter().map(text).collect::<Option<Vec<_>>>();
+        self.evaluator.marks.clear();
         let collection = self.evaluator.constant(collection, self.path.join("."), "a list of strings", convert)?;
+        if !self.evaluator.marks.is_empty() {
+            self.fail("the items of `Fn::ForEach` become names, so they cannot use a NoEcho parameter or a secret");
+            return None;
+        }
         let (size, uses) = (weight(body), body.to_string().matches(name.as_str()).count());
         let copy = |item: &String| {
             self.evaluator.reserve(size + uses * item.len()).then(|| self.value(&instantiate(body, name, item)))

@@ -1,12 +1,13 @@
 //! The parameters of a template, their constraints, and the pseudo parameters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 use sluice_model::{AwsAccount, Diagnostics, aws_account::dns_suffix};
 
 use crate::{
     document::{entries, failure, one_or_many, text, unless_errors},
+    marks::Sensitivity,
     sections::PARAMETERS,
 };
 
@@ -149,6 +150,7 @@ pub fn parameter_values(
 pub struct Inputs {
     parameters: Map<String, Value>,
     pseudo: Value,
+    no_echo: BTreeSet<String>,
 }
 
 impl std::fmt::Debug for Inputs {
@@ -182,12 +184,17 @@ impl Inputs {
             "AWS::StackName": stack_name,
             "AWS::URLSuffix": dns_suffix(account.partition()),
         });
-        Self { parameters: parameters.iter().filter_map(entry).collect(), pseudo }
+        let no_echo = parameters.iter().filter(|one| one.no_echo).map(|one| one.name.clone()).collect();
+        Self { parameters: parameters.iter().filter_map(entry).collect(), pseudo, no_echo }
     }
 
     /// Returns the values of the declared parameters. Lists are arrays.
     pub fn parameters(&self) -> &Map<String, Value> {
         &self.parameters
+    }
+
+    pub(crate) fn sensitivity(&self, name: &str) -> Sensitivity {
+        if self.no_echo.contains(name) { Sensitivity::Secret } else { Sensitivity::Public }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {

@@ -9,6 +9,7 @@ use crate::{
     document::{check_limits, entries, one_or_many, text, unless_errors},
     evaluator::{Evaluator, NoValues, Values, is_unknown},
     functions::flag,
+    marks::Marks,
     order,
     parameters::Inputs,
     sections,
@@ -60,6 +61,8 @@ pub struct Output {
     pub description: Option<String>,
     /// The name under which other stacks can import the value.
     pub export_name: Option<String>,
+    /// The sensitive parts of `Value`, `Description` and `Export`.
+    pub marks: Marks,
 }
 
 /// A template whose rules hold, whose references exist and whose resources can be ordered.
@@ -147,6 +150,19 @@ impl Template {
         self.evaluate(values, |evaluator| {
             evaluator.requires_values = true;
             read_properties(evaluator, &self.document["Resources"], &resource.logical_id)
+        })
+    }
+
+    /// Returns the sensitive parts of one field of a resource, such as `Properties`. Their paths start with that field.
+    ///
+    /// # Errors
+    /// Those of [`Self::properties`].
+    pub fn marks(&self, resource: &Resource, field: &str, values: &dyn Values) -> Result<Marks, Diagnostics> {
+        let (definition, at) =
+            (&self.document["Resources"][&resource.logical_id], format!("Resources.{}", resource.logical_id));
+        self.evaluate(values, |evaluator| {
+            evaluator.evaluate(&definition[field], format!("{at}.{field}"));
+            Marks::new(std::mem::take(&mut evaluator.marks), &at)
         })
     }
 
@@ -260,7 +276,8 @@ fn read_outputs(evaluator: &mut Evaluator<'_>, document: &Value) -> Vec<Output> 
             evaluator.fail("template-invalid", "another output has the same export name".to_owned());
         }
         let description = text(&evaluator.evaluate(&definition["Description"], format!("{at}.Description")));
-        outputs.push(Output { key: key.clone(), value: text(&value), description, export_name });
+        let marks = Marks::new(std::mem::take(&mut evaluator.marks), &at);
+        outputs.push(Output { key: key.clone(), value: text(&value), description, export_name, marks });
     }
     outputs
 }

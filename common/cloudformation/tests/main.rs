@@ -10,6 +10,7 @@ const HEAD: &str = "
 Parameters:
   Stage: {Type: String, Default: prod}
   Names: {Type: CommaDelimitedList, Default: 'a, b'}
+  Hidden: {Type: String, Default: prod, NoEcho: true}
 Mappings: {Sizes: {prod: {Memory: 512}}}
 Conditions:
   IsTest: !And [!Not [!Condition IsProd], !Or [!Equals [1, '1'], !Condition IsProd]]
@@ -33,6 +34,14 @@ impl Values for Deployed {
 
     fn export(&self, name: &str) -> Option<String> {
         Some(format!("exported-{name}"))
+    }
+
+    fn attribute_sensitivity(&self, _: &str, name: &str) -> Sensitivity {
+        if name == "Secret" { Sensitivity::Secret } else { Sensitivity::Public }
+    }
+
+    fn export_sensitivity(&self, name: &str) -> Sensitivity {
+        if name == "masked" { Sensitivity::Masked } else { Sensitivity::Public }
     }
 }
 
@@ -86,6 +95,42 @@ fn functions_are_evaluated() {
 }
 
 #[test]
+fn every_function_passes_a_mark_on() {
+    let sources = [
+        ("!Ref Hidden", Sensitivity::Secret),
+        ("!Sub '${Hidden}'", Sensitivity::Secret),
+        ("!GetAtt Queue.Secret", Sensitivity::Secret),
+        ("!Sub '{{resolve:secretsmanager:${Queue}}}'", Sensitivity::Secret),
+        ("!Join [':', ['{{resolve', ssm-secure, 'name}}']]", Sensitivity::Secret),
+        ("!ImportValue masked", Sensitivity::Masked),
+        // The same text as the secret's.
+        ("!Ref Stage", Sensitivity::Public),
+        ("'{{resolve:ssm:name}}'", Sensitivity::Public),
+    ];
+    for function in [
+        "X",
+        "{'Fn::Base64': X}",
+        "!Join ['', [a, X]]",
+        "!Sub ['a${V}', {V: X}]",
+        "!Select [0, !Split [r, X]]",
+        "!ToJsonString {a: [X]}",
+        "{'Fn::Length': !Split [r, X]}",
+        "{'Fn::GetAZs': X}",
+        "!FindInMap [Sizes, X, Memory, {DefaultValue: 1}]",
+        "!If [IsProd, X, !Ref Hidden]",
+    ] {
+        for (source, expected) in sources {
+            let expression = function.replace('X', source);
+            let template =
+                load(&with_property(&format!("{{a: {expression}, ab: !If [IsProd, b, !Ref Hidden]}}"))).unwrap();
+            let marks = template.marks(template.resource("R").unwrap(), "Properties", &Deployed).unwrap();
+            let found = ["P", "P.a", "P.ab"].map(|path| marks.at(&format!("Properties.{path}")));
+            assert_eq!(found, [expected, expected, Sensitivity::Public], "{expression}");
+        }
+    }
+}
+
+#[test]
 fn resources_follow_their_dependencies() {
     let text = format!(
         "{HEAD}  A: {{Type: T, Properties: {{P: !Sub ['${{B.Arn}}${{X}}', {{X: !ImportValue url}}]}}}}
@@ -130,6 +175,7 @@ fn a_bad_expression_gives_one_error_with_its_place() {
         ("!FindInMap [Sizes, test, Memory]", "an entry in `Mappings`"),
         ("{'Fn::ImportValue': !Ref Queue}", "independent of resources"),
         ("!Unknown a", "not supported"),
+        ("{'Fn::ForEach::L': [N, [!Ref Hidden], {'${N}': a}]}", "cannot use a NoEcho parameter"),
         ("{'Fn::Sub': a, b: c}", "only key"),
         ("!Transform {Name: Macro}", "macros are not supported"),
         ("!Transform {Name: 'AWS::Include', Parameters: {Location: ./api.yaml}}", "s3://"),

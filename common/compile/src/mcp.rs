@@ -3,6 +3,7 @@
 //! Tools are built from the stage's public reference, which contains nothing about the backends.
 
 mod arguments;
+mod exclusion;
 mod schema;
 pub(crate) mod selection;
 #[cfg(test)]

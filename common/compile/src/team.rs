@@ -1,6 +1,6 @@
 //! Teams on a data node: their limits, and the owners of the objects that requests use.
 //!
-//! Objects without a team form a group of their own, so that a member cannot capture their references by creating an object of the same name.
+//! The platform is an ordinary owner, so a member cannot capture its references by creating an object of the same name.
 
 use std::sync::Arc;
 
@@ -9,10 +9,11 @@ use prost::Message as _;
 use sluice_limit::EnforcementPolicy;
 use sluice_model::{
     network::NetworkPolicy,
-    team::{may_use, table_of_kind},
+    owner::{Owner, OwnerId},
+    team::table_of_kind,
 };
 use sluice_proto::{
-    model::{Ownership, Team},
+    model::{CallerBinding, Ownership, Team},
     raft::Table,
 };
 
@@ -31,6 +32,8 @@ const CHECKED: [Table; 6] =
 pub struct CompiledTeam {
     /// The team's name.
     pub name: Arc<str>,
+    /// The team's owner ID.
+    pub id: OwnerId,
     /// The rate limit that all of its APIs share.
     pub throttle: Option<Throttle>,
     /// The maximum number of function processes on each data node.
@@ -38,6 +41,8 @@ pub struct CompiledTeam {
     /// The addresses that its integrations may reach.
     pub network: Arc<NetworkPolicy>,
     allows_default_credential: bool,
+    /// False until the upgrade to feature level 4 has recorded the team's references across owners as shares.
+    pub(crate) is_upgraded: bool,
 }
 
 impl CompiledTeam {
@@ -45,11 +50,13 @@ impl CompiledTeam {
         let id = ThrottleId(hash128(format!("team/{}", team.name).as_bytes()));
         Self {
             name: team.name.as_str().into(),
+            id: OwnerId::from_team(team),
             throttle: limit_from(team.rate_limit, team.burst_limit)
                 .map(|limit| Throttle::of(id, limit, EnforcementPolicy::default())),
             processes_max: team.max_function_processes.map(|count| count as usize),
             network: Arc::new(NetworkPolicy::from_team(team)),
             allows_default_credential: team.allow_default_credential(),
+            is_upgraded: !team.id.is_empty(),
         }
     }
 
@@ -58,6 +65,7 @@ impl CompiledTeam {
         let stored = rows.get(Table::Team, name.as_bytes()).and_then(|row| Team::decode(row).ok());
         Self::new(&stored.filter(|team| team.level <= sluice_model::LEVEL).unwrap_or_else(|| Team {
             name: name.to_owned(),
+            id: name.to_owned(),
             max_function_processes: Some(0),
             denied_networks: vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()],
             ..Team::default()
@@ -101,6 +109,11 @@ impl Teams {
         self.0.by_name.is_empty()
     }
 
+    /// Returns the number of teams.
+    pub fn count(&self) -> usize {
+        self.0.by_name.len()
+    }
+
     /// Returns the team that owns an API.
     pub fn api_owner(&self, id: &str) -> Option<&Arc<CompiledTeam>> {
         self.owner(Table::RestApi, id)
@@ -116,6 +129,11 @@ impl Teams {
         self.owner(Table::VpcLink, id)
     }
 
+    /// Returns the owner ID of an API, function, credential, VPC link, role or user. A missing object counts as the platform's.
+    pub fn owner_id(&self, table: Table, id: &str) -> OwnerId {
+        self.owner(table, id).map_or_else(OwnerId::platform, |team| team.id.clone())
+    }
+
     pub(crate) fn owner(&self, table: Table, id: &str) -> Option<&Arc<CompiledTeam>> {
         self.0.by_name.get(&self.ownership(table, id)?.team)
     }
@@ -126,6 +144,17 @@ impl Teams {
 
     fn ownership(&self, table: Table, id: &str) -> Option<&Ownership> {
         self.0.objects.get(&table)?.get(id)
+    }
+
+    /// Returns the owner ID to which a team's callers are bound. `None` for the platform, whose callers every policy trusts, and for a
+    /// team that is not upgraded to feature level 4 yet.
+    pub(crate) fn bound_id(&self, team: Option<&str>) -> Option<OwnerId> {
+        self.0.by_name.get(team?).filter(|team| team.is_upgraded).map(|team| team.id.clone())
+    }
+
+    /// Returns the callers of other teams that an object's policies trust.
+    pub(crate) fn caller_bindings(&self, table: Table, id: &str) -> &[CallerBinding] {
+        self.ownership(table, id).map_or(&[], |ownership| &ownership.callers)
     }
 
     /// Returns the scope in which the references of an object are resolved.
@@ -144,7 +173,7 @@ fn checked_object(key: &[u8]) -> Option<(Table, &str)> {
     Some((table_of_kind(kind).filter(|table| CHECKED.contains(table))?, id))
 }
 
-/// The objects that one team can refer to. The default scope has no teams, so it includes every object.
+/// The objects that one owner can refer to. The default scope has no teams, so it includes every object.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReferenceScope {
     pub(crate) teams: Teams,
@@ -161,10 +190,14 @@ impl ReferenceScope {
     }
 
     pub(crate) fn includes(&self, table: Table, id: &str) -> bool {
-        match &self.team {
-            Some(team) => self.teams.ownership(table, id).is_some_and(|ownership| may_use(ownership, &team.name)),
-            None => self.teams.owner(table, id).is_none(),
-        }
+        let holder = self.team_name().map_or(Owner::Platform, Owner::Team);
+        holder.may_use(self.teams.ownership(table, id).unwrap_or(&Ownership::default()))
+    }
+
+    /// Before the upgrade, no function is shared, and its policy alone decides who may call it.
+    pub(crate) fn includes_function(&self, name: &str) -> bool {
+        let mut teams = self.team.iter().chain(self.teams.function_owner(name));
+        self.includes(Table::Function, name) || teams.any(|team| !team.is_upgraded)
     }
 
     pub(crate) fn includes_default_credential(&self) -> bool {

@@ -6,7 +6,7 @@
 use sluice_proto::raft::Table;
 
 use crate::{
-    level::{FIRST, SECOND, THIRD},
+    level::{FIRST, FOURTH, SECOND, THIRD},
     table::{ChangeRule, OnRestore, TableDescriptor, Visibility, table},
 };
 
@@ -32,7 +32,9 @@ macro_rules! with_kinds {
             $($arguments)?
             RestApi {
                 table: RestApi, check: rest_api::check, put: put_rest_api,
-                levels: [SECOND: $crate::check::rest_api::is_extended],
+                levels: [SECOND: $crate::check::rest_api::is_extended, FOURTH: |api| {
+                    api.policy.as_deref().is_some_and($crate::iam::has_team_condition)
+                }],
                 key: [id], id: Api, name: name, indexed: true,
                 read_only: ["id", "rootResourceId", "createdDate", "warnings", "protocolType", "importInfo"],
             }
@@ -111,12 +113,12 @@ macro_rules! with_kinds {
                         || $crate::check::stage::has_level_2_settings(stage)
                         || $crate::check::stage::has_v2_settings(stage)
                         || stage.access_log_settings.as_ref().is_some_and(|settings| settings.escape_formulas.is_some())
-                }, THIRD: $crate::check::stage::needs_level_3],
+                }, THIRD: $crate::check::stage::needs_level_3, FOURTH: |stage| !stage.earlier_deployment_ids.is_empty()],
                 key: [api_id, stage_name], id: Client, name: stage_name, indexed: true,
                 read_only: [
                     "apiId", "stageName", "createdDate", "lastUpdatedDate", "previousDeploymentId",
                     "previousVariables", "cacheEpoch", "authorizerCacheEpoch", "lastDeploymentStatusMessage",
-                    "apiGatewayManaged", "rollout", "pendingRolloutEvents"
+                    "apiGatewayManaged", "rollout", "pendingRolloutEvents", "earlierDeploymentIds"
                 ],
             }
             ApiKey {
@@ -159,9 +161,11 @@ macro_rules! with_kinds {
             }
             Team {
                 table: Team, check: team::check, put: put_team,
-                levels: [],
+                levels: [FOURTH: |team| {
+                    !team.id.is_empty() || team.max_capacity_percent.is_some() || team.max_stored_bytes.is_some()
+                }],
                 key: [name], id: Client, name: name, indexed: true,
-                read_only: ["name"],
+                read_only: ["name", "id"],
             }
             VpcLink {
                 table: VpcLink, check: vpc_link::check, put: put_vpc_link,
@@ -173,7 +177,9 @@ macro_rules! with_kinds {
                 table: Function, check: function::check, put: put_function,
                 levels: [SECOND: |function| {
                     $crate::function::needs_level_2(function) || function.code.as_ref().is_some_and($crate::code::is_uploaded)
-                }, THIRD: $crate::function::needs_level_3],
+                }, THIRD: $crate::function::needs_level_3, FOURTH: |function| {
+                    $crate::function::policies(function).any(|(_, text)| $crate::iam::has_team_condition(text))
+                }],
                 key: [function_name], id: Client, name: function_name, indexed: true,
                 read_only: ["functionName"],
             }
@@ -219,6 +225,8 @@ macro_rules! with_kinds {
                         || role.assume_role_policy_document.is_some()
                         || !role.inline_policies.is_empty()
                         || !role.aws_managed_policies.is_empty()
+                }, FOURTH: |role| {
+                    role.assume_role_policy_document.as_deref().is_some_and($crate::iam::has_team_condition)
                 }],
                 key: [role_name], id: Client, name: role_name, indexed: true,
                 read_only: ["roleName", "roleId", "createDate"],
@@ -437,6 +445,7 @@ tables! {
     // The records of teams that only control nodes use.
     TeamControlObject: table("team ownership", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     TeamObjectCount: table("object count", THIRD, Some(1), Visibility::Never, ChangeRule::Rejected, OnRestore::Replaced),
+    TeamUsage: table("usage of a team", FOURTH, Some(2), Visibility::Never, ChangeRule::Rejected, OnRestore::Replaced),
     TeamUpload: table("upload of a team", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
     TeamReservation: table("reserved ID", THIRD, Some(2), Visibility::Never, ChangeRule::Plain, OnRestore::Kept),
 

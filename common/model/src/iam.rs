@@ -13,10 +13,20 @@ use crate::{AwsAccount, CredentialKey, Diagnostics, credential::sealed_text};
 /// The account ID of a cluster that has not set one.
 pub const ACCOUNT: &str = "000000000000";
 
+/// The condition key whose value is the caller's team, in lower case.
+pub const TEAM_KEY: &str = "sluice:callerteam";
+
 /// The AEAD associated data for role session tokens.
 const SESSION: &[u8] = b"session of a role";
 const SECRET: &[u8] = b"secret of an identity";
 const MANAGEMENT_SECRET: &[u8] = b"secret of management-only key ";
+
+/// Returns whether a policy has a condition on [`TEAM_KEY`], which needs feature level 4.
+pub fn has_team_condition(policy: &str) -> bool {
+    // Encoding the document again removes escapes from its keys.
+    let normalized = serde_json::from_str::<serde_json::Value>(policy).map(|document| document.to_string());
+    normalized.is_ok_and(|text| text.to_ascii_lowercase().contains(&format!("\"{TEAM_KEY}\":")))
+}
 
 /// The ARN of a user in the default account.
 pub fn user_arn(name: &str) -> String {

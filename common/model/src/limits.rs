@@ -178,6 +178,8 @@ pub const STAGE_VARIABLE_VALUE_CHARS_MAX: usize = 512;
 pub const LINK_TARGETS_MAX: usize = 64;
 /// Maximum health-checked targets across all VPC links. Links beyond the limit behave as if they had no health check.
 pub const CHECKED_TARGETS_MAX: usize = 8_192;
+/// Maximum API mappings of a domain.
+pub const MAPPINGS_MAX: usize = 600;
 /// Allowed interval between health check probes, in seconds. AWS: HealthCheckIntervalSeconds.
 pub const HEALTH_INTERVAL_SECONDS: RangeInclusive<i32> = 5..=300;
 /// Allowed timeout of a health check probe, in seconds. AWS: HealthCheckTimeoutSeconds.

@@ -2,7 +2,7 @@
 
 use sluice_proto::{model::Ownership, raft::Table};
 
-use crate::catalog::TABLES;
+use crate::{catalog::TABLES, owner::PLATFORM};
 
 /// The maximum length of a team's name.
 pub const NAME_CHARS_MAX: usize = 64;
@@ -11,9 +11,9 @@ pub const NAME_CHARS_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OwnershipRule {
-    /// Each row has at most one team. The value is the kind's name in commands and in stored keys.
+    /// Only the owner sees a row; a share merely lets another owner refer to it. The value is the kind's name in commands and in stored keys.
     Exclusive(&'static str),
-    /// Like `Exclusive`, but an admin can let other teams read and use a row.
+    /// Like `Exclusive`, but a share also lets the other team read the row.
     Shareable(&'static str),
     /// A row belongs to the row of this table whose ID is the key component with this index.
     Child(Table, usize),
@@ -71,7 +71,7 @@ pub const fn rule(table: Table) -> OwnershipRule {
         Table::Node | Table::RemovedNode | Table::UsageProcess => Common,
         Table::StackExport | Table::StackObject => Common,
         Table::StagingBucket | Table::StagedObject | Table::StagingParameter => Common,
-        Table::TeamObject | Table::TeamControlObject | Table::TeamObjectCount => Hidden,
+        Table::TeamObject | Table::TeamControlObject | Table::TeamObjectCount | Table::TeamUsage => Hidden,
         Table::TeamUpload | Table::TeamReservation | Table::BackupSchedule => Hidden,
         Table::Operator | Table::ManagementGrant | Table::JoinToken | Table::Audit | Table::RefusedCall => Hidden,
         Table::Domain | Table::AcmeAccount | Table::UsageAnswer | Table::Probe | Table::Unspecified => Hidden,
@@ -114,6 +114,19 @@ pub fn owning_object<S: AsRef<str>>(table: Table, key: &[S]) -> Option<(Table, &
 /// Returns whether `team` owns an object or shares it.
 pub fn may_use(ownership: &Ownership, team: &str) -> bool {
     !team.is_empty() && (ownership.team == team || ownership.shared_with.iter().any(|other| other == team))
+}
+
+/// Returns whether the members of `team` see an object of `table`.
+pub fn is_visible_to(table: Table, ownership: &Ownership, team: &str) -> bool {
+    may_use(ownership, team) && (ownership.team == team || matches!(rule(table), OwnershipRule::Shareable(_)))
+}
+
+/// Returns whether the ownership of an object of `table` needs feature level 4.
+pub fn needs_level_4(table: Table, ownership: &Ownership) -> bool {
+    let is_shareable = matches!(rule(table), OwnershipRule::Shareable(_));
+    let shared_with =
+        ownership.shared_with.iter().filter(|other| is_shareable && *other != PLATFORM).cloned().collect();
+    *ownership != Ownership { team: ownership.team.clone(), shared_with, ..Ownership::default() }
 }
 
 /// Returns whether `name` is a valid team name.

@@ -89,7 +89,7 @@ impl Condition {
         }
     }
 
-    fn accepts(&self, found: Option<&str>) -> bool {
+    pub(crate) fn accepts(&self, found: Option<&str>) -> bool {
         let found = found.map(|value| self.kind.normalize(value, Polarity::Restricts));
         match (&self.test, found) {
             (Test::Absent(wanted), found) => found.is_none() == *wanted,

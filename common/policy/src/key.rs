@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use sluice_model::iam::ACCOUNT;
+use sluice_model::iam::{ACCOUNT, TEAM_KEY};
 
 use crate::policy::Polarity;
 
@@ -94,6 +94,7 @@ impl KeyKind {
         match name {
             "aws:principalaccount" | "aws:resourceaccount" => Some(Self::Account),
             "aws:principalarn" => Some(Self::PrincipalArn),
+            TEAM_KEY => Some(Self::Plain),
             _ if SUPPLIED.contains(&name) => Some(Self::Plain),
             _ => ALWAYS_ABSENT.contains(&name).then_some(Self::AlwaysAbsent),
         }

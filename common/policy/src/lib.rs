@@ -17,6 +17,7 @@ mod policy;
 mod principal;
 mod read;
 mod resource;
+mod team;
 mod trust;
 
 pub use aws_managed::aws_managed_document;
@@ -25,3 +26,4 @@ pub use lint::{lint, lint_for_account, lint_trust_policy, management::unchecked_
 pub use path::is_path_char;
 pub use policy::{Asked, Facts, Policy, Ruling, Verdict};
 pub use read::Attached;
+pub use team::{CallerRule, Trust};

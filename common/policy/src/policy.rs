@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, fmt};
 
-use crate::{condition::Condition, path, pattern::Pattern, principal::Callers, resource};
+use crate::{condition::Condition, path, pattern::Pattern, principal::Callers, resource, team::Trust};
 
 /// The actions that data nodes authorize.
 const INVOCATIONS: [&str; 4] =
@@ -60,6 +60,11 @@ pub trait Facts {
     fn resource_aliases(&self) -> &[String] {
         &[]
     }
+
+    /// Returns how far the statement with this [ID](Policy::with_statement_ids) may rely on the caller's name and tags.
+    fn trust(&self, _statement: u64) -> Trust {
+        Trust::Full
+    }
 }
 
 /// An empty context, in which every condition key is absent.
@@ -74,6 +79,8 @@ impl Facts for () {
 pub(crate) struct Statement {
     /// The statement's one-based position in its policy.
     pub(crate) number: usize,
+    /// A digest of the statement's JSON. Zero unless [`Policy::with_statement_ids`] has set it.
+    pub(crate) id: u64,
     /// The statement's optional `Sid`.
     pub(crate) sid: Option<Box<str>>,
     pub(crate) effect: Effect,
@@ -225,6 +232,14 @@ impl Policy {
         })
     }
 
+    /// Widens the `execute-api` ARNs that restrict access to every partition, region and account.
+    pub(crate) fn restricting_in_any_account(self) -> Self {
+        self.map_resources(|pattern, polarity| match polarity {
+            Polarity::Grants => pattern.to_owned(),
+            Polarity::Restricts => resource::bind_to_account(pattern, "arn:*:execute-api:*:*"),
+        })
+    }
+
     fn map_resources(mut self, renamed: impl Fn(&str, Polarity) -> String) -> Self {
         for statement in &mut self.statements {
             let polarity = statement.resources.polarity(statement.effect);
@@ -299,10 +314,11 @@ impl Statement {
     }
 
     fn is_about(&self, asked: &Asked<'_>) -> bool {
-        self.callers.have(self.effect, asked.facts)
+        let trust = self.trust(asked.facts);
+        self.has_principal(trust, asked.facts)
             && self.covers_resource(asked)
             && self.covers_action(asked.action)
-            && self.conditions.iter().all(|condition| condition.holds(asked.facts))
+            && self.conditions.iter().all(|condition| condition.applies(self.effect, trust, asked.facts))
     }
 
     /// Returns whether the statement applies to the request's resource. Patterns that restrict access also match equivalent encodings of

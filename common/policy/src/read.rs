@@ -5,7 +5,7 @@
 mod condition;
 
 use serde_json::{Map, Value};
-use sluice_model::Diagnostics;
+use sluice_model::{Diagnostics, iam::TEAM_KEY};
 
 pub(crate) use self::condition::{reject_empty_operators, values_of};
 use crate::{
@@ -57,12 +57,12 @@ impl Policy {
     }
 
     /// Reads the `policyDocument` of an authorizer's response. A null element counts as absent, and an empty `Action` or `Resource`
-    /// list matches nothing.
+    /// list matches nothing. A resource that restricts access does so whatever partition, region and account it names.
     ///
     /// # Errors
     /// As [`Policy::read`].
     pub fn from_authorizer(document: &Value) -> Result<Self, Diagnostics> {
-        Self::parse(document, Attached::ToCaller, Author::Authorizer)
+        Self::parse(document, Attached::ToCaller, Author::Authorizer).map(Self::restricting_in_any_account)
     }
 
     pub(crate) fn parse(document: &Value, attached: Attached, author: Author) -> Result<Self, Diagnostics> {
@@ -133,12 +133,17 @@ impl Reader<'_> {
         let polarity = Polarity::new(effect.unwrap_or(Effect::Deny));
         let condition = self.author.element(elements, "Condition");
         let conditions = condition::read(condition, polarity, self.problems);
+        if self.attached == Attached::ToCaller && conditions.iter().any(|condition| &*condition.key == TEAM_KEY) {
+            let message = "only resource policies and trust policies can use the condition key sluice:CallerTeam";
+            self.problems.error("not-supported-yet", "Condition", message);
+        }
         // Stored policies must compile, so for them this check is part of `lint`.
         if self.author == Author::Authorizer {
             reject_empty_operators(condition, self.problems);
         }
         Some(Statement {
             number,
+            id: 0,
             sid: elements.get("Sid").and_then(Value::as_str).filter(|sid| !sid.is_empty()).map(Into::into),
             effect: effect?,
             callers: callers?,

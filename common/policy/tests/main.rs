@@ -9,3 +9,4 @@ mod lint;
 mod naive;
 mod paths;
 mod roles;
+mod teams;

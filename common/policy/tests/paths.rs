@@ -64,3 +64,29 @@ fn another_spelling_of_a_path_restricts_access_and_grants_none() {
         }
     }
 }
+
+#[test]
+fn an_authorizer_restricts_access_in_any_account_and_grants_it_as_written() {
+    let resource = "arn:aws:execute-api:eu-west-1:123456789012:abcdef1234/prod/GET/admin";
+    let request = Asked { action: "execute-api:Invoke", resource, facts: &() };
+    for (pattern, is_match) in [
+        ("arn:aws:execute-api:eu-west-1:000000000000:abcdef1234/prod/GET/admin", true),
+        ("arn:aws:execute-api:*:210987654321:*/GET/%61dmin", true),
+        ("arn:aws-cn:execute-api:cn-north-1:123456789012:abcdef1234/*", true),
+        ("arn:aws:execute-api:eu-west-1:000000000000*", true),
+        ("arn:aws:execute-api:eu-west-1:000000000000:abcdef1234/prod/GET/pets", false),
+        ("arn:aws:execute-api:eu-west-1:000000000000:other12345/*", false),
+        ("arn:aws:s3:eu-west-1:000000000000:*", false),
+    ] {
+        for (effect, element, expected) in [
+            ("Deny", "Resource", if is_match { Verdict::Denied } else { Verdict::Silent }),
+            ("Allow", "NotResource", if is_match { Verdict::Silent } else { Verdict::Allowed }),
+            ("Allow", "Resource", Verdict::Silent),
+            ("Deny", "NotResource", Verdict::Denied),
+        ] {
+            let document = json!({"Statement": {"Effect": effect, "Action": "*", element: pattern}});
+            let verdict = Policy::from_authorizer(&document).unwrap().judge(&request);
+            assert_eq!(verdict, expected, "{effect} {element} {pattern}");
+        }
+    }
+}

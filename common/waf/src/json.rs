@@ -214,12 +214,9 @@ fn unescape(text: &[u8]) -> Cow<'_, [u8]> {
     while let Some(start) = memchr(b'\\', rest) {
         output.extend_from_slice(&rest[..start]);
         rest = &rest[start..];
-        if let Some(unit) = code_unit(rest) {
-            let low = code_unit(&rest[6..]).filter(|low| unit & 0xfc00 == 0xd800 && low & 0xfc00 == 0xdc00);
-            let character = char::decode_utf16([unit].into_iter().chain(low)).find_map(Result::ok);
-            let character = character.unwrap_or(char::REPLACEMENT_CHARACTER);
+        if let Some((character, length)) = unicode_escape(rest) {
             output.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-            rest = &rest[if low.is_some() { 12 } else { 6 }..];
+            rest = &rest[length..];
             continue;
         }
         output.push(match rest.get(1) {
@@ -237,6 +234,53 @@ fn unescape(text: &[u8]) -> Cow<'_, [u8]> {
     }
     output.extend_from_slice(rest);
     Cow::Owned(output)
+}
+
+/// Removes the escapes that a JSON body does not need, so that its strings are spelled as a mapping template reads them. Quotes,
+/// backslashes and control characters stay escaped, which preserves the structure. Returns `None` if nothing changes.
+///
+/// Templates also decode `\xXX`, and drop unknown escapes and raw control characters.
+pub(crate) fn without_optional_escapes(body: &[u8]) -> Option<Vec<u8>> {
+    let first = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body).iter().find(|byte| **byte > b' ');
+    if !matches!(first, Some(b'{' | b'[' | b'"' | b'\'')) || memchr(b'\\', body).is_none() {
+        return None;
+    }
+    let (mut output, mut rest) = (Vec::with_capacity(body.len()), body);
+    while let Some(start) = memchr(b'\\', rest) {
+        output.extend_from_slice(&rest[..start]);
+        rest = &rest[start..];
+        let (character, length) = match (unicode_escape(rest).or_else(|| byte_escape(rest)), rest.get(1)) {
+            (Some((character, length)), _) => (Some(character), length),
+            (None, Some(byte @ (b'/' | b'\'' | b'"' | b'\\'))) => (Some(char::from(*byte)), 2),
+            // Any control character will do, because its escape is copied.
+            (None, Some(b'b' | b'f' | b'n' | b'r' | b't')) => (Some('\0'), 2),
+            (None, _) => (None, 2 + rest.iter().skip(2).take_while(|byte| **byte & 0xc0 == 0x80).count()),
+        };
+        match character {
+            Some(character @ ('"' | '\\')) => output.extend([b'\\', character as u8]),
+            Some('\0'..='\x1f') => output.extend_from_slice(&rest[..length]),
+            Some(character) => output.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
+            None => {}
+        }
+        rest = rest.get(length..).unwrap_or_default();
+    }
+    output.extend_from_slice(rest);
+    output.retain(|byte| !byte.is_ascii_control());
+    (output != body).then_some(output)
+}
+
+/// Reads `\xXX`. Returns the character and the length of the escape.
+fn byte_escape(text: &[u8]) -> Option<(char, usize)> {
+    let [b'\\', b'x', high, low, ..] = *text else { return None };
+    Some((char::from_u32(char::from(high).to_digit(16)? * 16 + char::from(low).to_digit(16)?)?, 4))
+}
+
+/// Reads `\uXXXX`, or a surrogate pair of them. Returns the character and the length of the escape.
+fn unicode_escape(text: &[u8]) -> Option<(char, usize)> {
+    let unit = code_unit(text)?;
+    let low = code_unit(&text[6..]).filter(|low| unit & 0xfc00 == 0xd800 && low & 0xfc00 == 0xdc00);
+    let character = char::decode_utf16([unit].into_iter().chain(low)).find_map(Result::ok);
+    Some((character.unwrap_or(char::REPLACEMENT_CHARACTER), if low.is_some() { 12 } else { 6 }))
 }
 
 /// Reads `\uXXXX`.

@@ -82,6 +82,22 @@ fn oversize_bodies_follow_their_handling() {
 }
 
 #[test]
+fn json_escapes_do_not_hide_text_from_a_body_rule() {
+    let post = |value: &str| format!("POST /\n\n{{\"a\": \"{value}\"}}");
+    let hidden = [r"\u0066oo/é", r"\x66oo/é", r"foo\/\u00E9", r"f\qo\éo/é", "f\u{1}oo\\/é"].map(post);
+    let others = [r"\\u0066oo/é", r"\u005cu0066oo/é", r"f\no/é", r"\u00"].map(post);
+    for field in [json!({"Body": {}}), json!({"JsonBody": {"MatchPattern": {"All": {}}, "MatchScope": "VALUE"}})] {
+        let (hidden, others) = (hidden.each_ref().map(String::as_str), others.each_ref().map(String::as_str));
+        check(bytes(field, "CONTAINS", "foo/é"), &hidden, &others);
+    }
+    let body = || json!({"Body": {}});
+    check(bytes(body(), "CONTAINS", "foo"), &["POST /\n\n'\\u0066oo\\"], &["POST /\n\ntext \\u0066oo"]);
+    check(bytes(body(), "CONTAINS", r#"", "b"#), &[&post(r#"", "b"#)], &[&post(r"\u0022, \u0022b")]);
+    let size = json!({"FieldToMatch": body(), "ComparisonOperator": "LT", "Size": 12});
+    check(json!({"SizeConstraintStatement": size}), &[&post("f")], &[&post(r"\u0066")]);
+}
+
+#[test]
 fn json_bodies_are_selected_by_path_and_scope() {
     let field = |pattern: Value, scope: &str, fallback: Option<&str>| {
         let json = json!({"MatchPattern": pattern, "MatchScope": scope, "InvalidFallbackBehavior": fallback});

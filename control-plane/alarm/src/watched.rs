@@ -56,7 +56,7 @@ impl Watched {
         let state = state.map_or(Some(AlarmState::default()), |stored| decode(&stored))?;
         let is_judged = stored.version <= judged.version;
         let judged_ms = if is_judged { judged.up_to_ms / rule.series.period_ms * rule.series.period_ms } else { 0 };
-        let visible = view.for_team(view.owner_of(Table::Alarm, &[&alarm.alarm_name]).as_deref());
+        let visible = view.for_holder(Table::Alarm, &alarm.alarm_name);
         let api_ids = alarm.dimensions.get(API_NAME).map(|name| visible.by_name(Table::RestApi, name).concat());
         Some(Self {
             alarm,

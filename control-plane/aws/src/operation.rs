@@ -111,6 +111,8 @@ pub(crate) struct CallerIdentity {
     pub(crate) arn: String,
     /// The unique IAM ID of the user or role session.
     pub(crate) user_id: String,
+    /// The team to which the access key's grant is limited.
+    pub(crate) team: Option<String>,
     /// The cluster's AWS account. It is included here because a caller without management permissions cannot read it through `Call::admin`.
     pub(crate) account: AwsAccount,
 }

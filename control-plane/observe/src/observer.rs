@@ -256,8 +256,8 @@ impl Inner {
 
     fn schedule_purge(&self) {
         let Some(settled_ms) = self.settled_ms() else { return };
-        let mut retention = self.log_retention(LogPurger::rounded(settled_ms));
-        self.purger.lock().unwrap_or_else(PoisonError::into_inner).schedule(&mut retention, settled_ms);
+        let retention = self.log_retention(LogPurger::rounded(settled_ms));
+        self.purger.lock().unwrap_or_else(PoisonError::into_inner).schedule(&retention, settled_ms);
     }
 
     fn purge_logs(&self) {

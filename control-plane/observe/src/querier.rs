@@ -82,13 +82,14 @@ impl ClusterQuerier {
     pub(crate) fn team_filter<T>(&self, request: &Request<T>, table: Table) -> Option<TeamFilter> {
         let team = request.extensions().get::<TeamMembership>()?.team();
         let view = self.raft.view();
+        let owner_id = view.team_id(team).to_string();
         if table == Table::WebAcl {
-            return Some(TeamFilter { ids: web_acl_metric_names(&view, team) });
+            return Some(TeamFilter { ids: web_acl_metric_names(&view, team), owner_id });
         }
         let mut ids = view.ids_of_team(team, table);
         ids.retain(|id| view.ownership(table, id).team == team);
         ids.sort_unstable();
-        Some(TeamFilter { ids })
+        Some(TeamFilter { ids, owner_id })
     }
 
     /// Returns a client for each control node, starting with this one.

@@ -72,12 +72,14 @@ impl<R: Replica> Store<R> {
     fn audit(&self, stage: &Stage, lines: &[String]) -> AuditCall {
         let subject = format!("stage {} of api {}", stage.stage_name, stage.api_id);
         let lines = [&subject].into_iter().chain(lines);
+        let view = self.replica.view();
+        let team = view.owner_of(Table::RestApi, &[&stage.api_id]);
         AuditCall {
             role: "control".to_owned(),
             taken_by: self.node_id.clone(),
             method: AUDIT_METHOD.to_owned(),
             rows: lines.map(|line| line.chars().take(AUDIT_LINE_CHARS_MAX).collect()).collect(),
-            team: self.replica.view().owner_of(Table::RestApi, &[&stage.api_id]).unwrap_or_default(),
+            team: team.map(|team| view.team_id(&team).to_string()).unwrap_or_default(),
             ..AuditCall::default()
         }
     }

@@ -3,9 +3,13 @@
 //! A command or table that a release adds has a new level, and is proposed only once every node supports that level. An older
 //! node would reject what the others apply, and its state would diverge.
 
-use sluice_model::{LEVEL, catalog::describe, level};
-use sluice_proto::raft::{
-    AuditCall, Change, Command, PutNode, PutRow, RowRef, Table, UseJoinToken, command::Kind, row_change,
+use prost::Message as _;
+use sluice_model::{LEVEL, catalog::describe, level, team};
+use sluice_proto::{
+    model::Ownership,
+    raft::{
+        AuditCall, Change, Command, PutNode, PutRow, RowChange, RowRef, Table, UseJoinToken, command::Kind, row_change,
+    },
 };
 
 use crate::{entry_size::large_puts, stamp::stamp_ref};
@@ -39,7 +43,8 @@ fn level_of_kind(command: &Command) -> u32 {
         Some(Kind::Restore(restore)) if !restore.history_cluster_id.is_empty() => level::SECOND,
         Some(Kind::Change(change)) => {
             let tables = tables_in(change).map(|table| describe(table).level);
-            tables.chain(large_puts(change).map(|_| level::THIRD)).fold(level::FIRST, u32::max)
+            let ownerships = change.rows.iter().filter_map(ownership_level);
+            tables.chain(ownerships).chain(large_puts(change).map(|_| level::THIRD)).fold(level::FIRST, u32::max)
         }
         Some(
             Kind::UploadContent(_)
@@ -71,6 +76,14 @@ fn level_of_kind(command: &Command) -> u32 {
     }
 }
 
+/// An ownership row has no `level` field, unlike a document.
+fn ownership_level(change: &RowChange) -> Option<u32> {
+    let Some(row_change::Kind::Put(put)) = &change.kind else { return None };
+    let row = put.row.as_ref().filter(|row| matches!(row.table(), Table::TeamObject | Table::TeamControlObject))?;
+    let (table, ownership) = (team::table_of_kind(row.key.first()?)?, Ownership::decode(put.document.clone()).ok()?);
+    team::needs_level_4(table, &ownership).then_some(level::FOURTH)
+}
+
 /// Returns every table that `change` modifies or references. An unknown table is returned as `Unspecified`.
 fn tables_in(change: &Change) -> impl Iterator<Item = Table> {
     change.rows.iter().flat_map(|row| {
@@ -86,7 +99,7 @@ fn tables_in(change: &Change) -> impl Iterator<Item = Table> {
 
 #[cfg(test)]
 mod tests {
-    use sluice_proto::raft::{DeleteRow, Deploy, RowChange};
+    use sluice_proto::raft::{DeleteRow, Deploy};
 
     use super::*;
 

@@ -55,8 +55,8 @@ pub use stamp::stamp_mut;
 pub use tables::{Rows, Tables};
 pub use team_scope::{Rescope, TeamScope, Unscoped};
 pub use view::{
-    AuditKey, DailyKeyUsage, Delta, DeltaEntry, EntryPage, Page, RemovedRow, StoredDocument, UsageProcesses, View,
-    VisibleRow,
+    AuditKey, DailyKeyUsage, Delta, DeltaEntry, EntryPage, LogCutoffs, Page, RemovedRow, StoredDocument, TeamCounter,
+    UsageProcesses, View, VisibleRow,
 };
 
 #[cfg(test)]

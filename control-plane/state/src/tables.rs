@@ -17,7 +17,7 @@ pub trait Tables {
     /// The rows from `from` (inclusive) to `to` (exclusive), descending.
     fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a>;
 
-    /// If the store is restricted to a team, returns the team and the unrestricted store.
+    /// If the store is restricted to an owner, returns the owner's name and the unrestricted store.
     fn scope(&self) -> Option<(&str, &dyn Tables)> {
         None
     }

@@ -1,11 +1,12 @@
-//! Restricts the state to what one team may see.
+//! Restricts the state to what one owner may see.
 //!
 //! The filter applies to raw keys, so it covers every typed read and every dry run of the state machine.
 
 use prost::Message;
 use sluice_model::{
     catalog::{TABLES, describe},
-    team::{OwnershipRule, may_use, owning_object, rule},
+    owner::Owner,
+    team::{OwnershipRule, is_visible_to, owning_object, rule},
 };
 use sluice_proto::{
     model::{Account, DomainName},
@@ -19,17 +20,28 @@ use crate::{
     tables::{Rows, Tables, prefix_end},
 };
 
-/// A store without the rows that a team has no access to. Without a team, it hides nothing.
+/// A store without the rows that an owner has no access to.
 #[derive(Clone, Debug)]
 pub struct TeamScope<T> {
     base: T,
-    team: Option<String>,
+    scope: Scope,
+}
+
+#[derive(Clone, Debug)]
+enum Scope {
+    /// Everything in the base: the view of operators without a team. No reference is resolved in it.
+    All,
+    Owner(Owner),
 }
 
 impl<T> TeamScope<T> {
-    /// Restricts `base` to `team`.
+    /// Returns `base` as a caller of `team` sees it. A caller without a team sees every owner's rows.
     pub fn new(base: T, team: Option<&str>) -> Self {
-        Self { base, team: team.map(str::to_owned) }
+        Self { base, scope: team.map_or(Scope::All, |team| Scope::Owner(Owner::Team(team.into()))) }
+    }
+
+    pub(crate) fn for_owner(base: T, owner: Owner) -> Self {
+        Self { base, scope: Scope::Owner(owner) }
     }
 
     /// Returns the unrestricted store.
@@ -54,26 +66,42 @@ impl<T: Tables> Rescope for TeamScope<T> {
 impl<T: Tables> Tables for TeamScope<T> {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         let value = self.base.get(key)?;
-        match self.scope() {
-            Some((team, base)) => TeamFilter { team, base }.entry(key, value),
-            None => Some(value),
-        }
+        let Scope::Owner(owner) = &self.scope else { return Some(value) };
+        entry(owner, &self.base, key, value)
     }
 
     fn scan<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
-        let Some((team, base)) = self.scope() else { return self.base.scan(from, to) };
-        let filter = TeamFilter { team, base };
-        filter.indexed_scan(from, to).unwrap_or_else(|| filter.entries(base.scan(from, to)))
+        let Scope::Owner(owner) = &self.scope else { return self.base.scan(from, to) };
+        let indexed = owner.team().and_then(|team| TeamFilter { team, base: &self.base }.indexed_scan(from, to));
+        indexed.unwrap_or_else(|| entries(owner, &self.base, self.base.scan(from, to)))
     }
 
     fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
-        let Some((team, base)) = self.scope() else { return self.base.scan_back(from, to) };
-        TeamFilter { team, base }.entries(base.scan_back(from, to))
+        let Scope::Owner(owner) = &self.scope else { return self.base.scan_back(from, to) };
+        entries(owner, &self.base, self.base.scan_back(from, to))
     }
 
     fn scope(&self) -> Option<(&str, &dyn Tables)> {
-        Some((self.team.as_deref()?, &self.base as &dyn Tables))
+        let Scope::Owner(owner) = &self.scope else { return self.base.scope() };
+        Some((owner.name(), &self.base as &dyn Tables))
     }
+}
+
+fn entries<'a>(owner: &'a Owner, base: &'a dyn Tables, all: Rows<'a>) -> Rows<'a> {
+    Box::new(all.filter_map(move |(key, value)| entry(owner, base, &key, value).map(|value| (key, value))))
+}
+
+/// Returns the value of a row or index entry as `owner` sees it.
+fn entry(owner: &Owner, base: &dyn Tables, key: &[u8], value: Vec<u8>) -> Option<Vec<u8>> {
+    let Some(id) = keys::subject_of(key, &value) else { return Some(value) };
+    let Some(team) = owner.team() else {
+        // The platform's operators may read everything, so its view lacks only the objects that it cannot refer to.
+        let (view, parts) = (View(base), id.parts());
+        let object = owning_object(id.table, &parts);
+        return object.is_none_or(|(table, id)| view.may_refer(owner, &view.ownership(table, id))).then_some(value);
+    };
+    let filter = TeamFilter { team, base };
+    filter.is_visible(&id).then(|| if keys::row(&id) == key { filter.redacted(id.table, value) } else { value })
 }
 
 /// A store with its team scope, if any, removed. For a draft on a scoped store, it lacks the draft's writes.
@@ -101,10 +129,6 @@ struct TeamFilter<'a> {
 }
 
 impl<'a> TeamFilter<'a> {
-    fn entries(self, all: Rows<'a>) -> Rows<'a> {
-        Box::new(all.filter_map(move |(key, value)| self.entry(&key, value).map(|value| (key, value))))
-    }
-
     /// Scans one table of owned objects through the team's index, so that other teams' objects cost nothing.
     fn indexed_scan(self, from: &[u8], to: &[u8]) -> Option<Rows<'a>> {
         let first = keys::row_of(from).filter(|first| keys::row(first) == from)?;
@@ -112,16 +136,12 @@ impl<'a> TeamFilter<'a> {
         let prefix = keys::team_objects(self.team, table).filter(|_| keys::rows_below(table, &[]).1 == to)?;
         let index = self.base.scan(&[prefix.as_slice(), first.key.as_slice()].concat(), &prefix_end(&prefix));
         Some(Box::new(index.filter_map(move |(entry, _)| {
-            let key = keys::row(&RowId::new(table, &entry[prefix.len()..]));
+            let id = &entry[prefix.len()..];
+            self.can_use(table, &String::from_utf8_lossy(id)).then_some(())?;
+            let key = keys::row(&RowId::new(table, id));
             let value = self.redacted(table, self.base.get(&key)?);
             Some((key, value))
         })))
-    }
-
-    /// Returns the value of a row or index entry as the team sees it.
-    fn entry(self, key: &[u8], value: Vec<u8>) -> Option<Vec<u8>> {
-        let Some(id) = keys::subject_of(key, &value) else { return Some(value) };
-        self.is_visible(&id).then(|| if keys::row(&id) == key { self.redacted(id.table, value) } else { value })
     }
 
     fn is_visible(self, id: &RowId) -> bool {
@@ -143,7 +163,7 @@ impl<'a> TeamFilter<'a> {
     }
 
     fn can_use(self, table: Table, id: &str) -> bool {
-        may_use(&View(self.base).ownership(table, id), self.team)
+        is_visible_to(table, &View(self.base).ownership(table, id), self.team)
     }
 
     /// Knowing a digest is not enough: the team must have uploaded the archive, or have a function or layer that uses it.

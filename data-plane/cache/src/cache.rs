@@ -28,6 +28,11 @@ pub trait ResponseCache: Send + Sync {
     fn find_stale(&self, _key: Key, _epoch: u64, _now: Instant) -> BoxFuture<'_, Option<Arc<Entry>>> {
         Box::pin(ready(None))
     }
+
+    /// Removes the response for `key`, so that [`ResponseCache::find_stale`] no longer returns it. A fetch in flight continues.
+    fn invalidate(&self, _key: Key) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
 }
 
 /// The parameters of a cache lookup.
@@ -123,6 +128,11 @@ impl ResponseCache for Cache {
 
     fn find_stale(&self, key: Key, epoch: u64, now: Instant) -> BoxFuture<'_, Option<Arc<Entry>>> {
         Box::pin(ready(self.0.kept.find_retained(&key, epoch, now)))
+    }
+
+    fn invalidate(&self, key: Key) -> BoxFuture<'_, ()> {
+        self.forget(&key);
+        Box::pin(ready(()))
     }
 }
 

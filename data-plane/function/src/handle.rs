@@ -3,37 +3,45 @@
 use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
-use sluice_compile::LocalFunction;
+use sluice_compile::{LocalFunction, Teams};
 use sluice_pipeline::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
+use sluice_proto::raft::Table;
 use sluice_telemetry::Counter;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::error;
 use crate::events::backlog::{AsyncEvent, Backlog};
 use crate::events::store::EventStore;
-use crate::pool::Call;
+use crate::pool::{Call, OwningTeam};
 
 /// The handle through which traffic threads invoke this node's functions.
 #[derive(Debug, Clone)]
 pub struct Functions {
-    pub(crate) calls: mpsc::Sender<Call>,
+    pub(crate) calls: mpsc::Sender<(Call, OwningTeam)>,
     pub(crate) store: EventStore,
     pub(crate) backlog: Backlog,
     pub(crate) throttled: Counter,
 }
 
 impl Functions {
-    fn admit(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<AsyncEvent, NotQueued> {
+    fn admit(&self, teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<AsyncEvent, NotQueued> {
+        let owner = teams.owner_id(Table::Function, &function.document.function_name);
         let admitted =
-            if self.calls.is_closed() { Err(NotQueued::Closed) } else { self.backlog.admit(function, event) };
+            if self.calls.is_closed() { Err(NotQueued::Closed) } else { self.backlog.admit(owner, function, event) };
         admitted.map_err(|reason| self.backlog.reject(reason))
     }
 }
 
+/// The methods that take no teams act for the platform.
 impl LocalFunctions for Functions {
     fn invoke(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
+        self.invoke_for_owner(&Teams::default(), function, event)
+    }
+
+    fn invoke_for_owner(&self, teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
         let (reply, outcome) = oneshot::channel();
-        let sent = self.calls.try_send(Call { function: Arc::clone(function), event, reply });
+        let team = teams.function_owner(&function.document.function_name).cloned();
+        let sent = self.calls.try_send((Call { function: Arc::clone(function), event, reply }, team));
         let is_sent = sent.inspect_err(|_| self.throttled.increment(1)).is_ok();
         Box::pin(async move {
             if !is_sent {
@@ -44,7 +52,7 @@ impl LocalFunctions for Functions {
     }
 
     fn enqueue(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<(), NotQueued> {
-        self.admit(function, event).map(|event| drop(self.store.write(event)))
+        self.admit(&Teams::default(), function, event).map(|event| drop(self.store.write(event)))
     }
 
     fn enqueue_durably(
@@ -52,7 +60,16 @@ impl LocalFunctions for Functions {
         function: &Arc<LocalFunction>,
         event: LocalEvent,
     ) -> LocalBoxFuture<'static, Result<(), NotQueued>> {
-        let written = self.admit(function, event).map(|event| self.store.write(event));
+        self.enqueue_for_owner(&Teams::default(), function, event)
+    }
+
+    fn enqueue_for_owner(
+        &self,
+        teams: &Teams,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+    ) -> LocalBoxFuture<'static, Result<(), NotQueued>> {
+        let written = self.admit(teams, function, event).map(|event| self.store.write(event));
         Box::pin(async move { written?.await.unwrap_or(Err(NotQueued::Closed)) })
     }
 }

@@ -5,20 +5,20 @@
 //! The node's process limit is never exceeded. If a call needs a new process at the limit, the longest-idle process is stopped. If none is
 //! idle, a busy function gives up a process to a function that has none. See `process` for the life cycle of one process.
 
+mod events;
 mod team_limit;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, hash_map::Entry};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sluice_compile::Teams;
 use sluice_confine::Mechanisms;
-use sluice_model::{Digest, function::LATEST};
+use sluice_model::Digest;
 use sluice_pipeline::{LineSink, Outcome, SnapshotSource};
 use sluice_proto::admin::NodeHealth;
 use sluice_sign::Signer;
 use sluice_telemetry::{Counter, Gauge, Metrics, bound, metric};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -30,14 +30,16 @@ use crate::code::Code;
 use crate::download::{CodeSource, DownloadError};
 use crate::environment::{EnvironmentSources, ExtraEnvironment};
 use crate::error::error;
-use crate::events::backlog::{AsyncEvent, Backlog, EVENTS_MAX};
+use crate::events::backlog::{AsyncEvent, Backlog};
 use crate::events::queue::{EventQueue, Queued};
-use crate::events::record::{Record, unix_time};
+use crate::events::record::Record;
 use crate::events::store::EventStore;
-use crate::handle::{Functions, outcome_of};
+use crate::events::usage::EVENTS_MAX;
+use crate::handle::Functions;
 use crate::isolation::{HiddenPaths, Isolation};
 use crate::logs::Logs;
-use crate::pool::{Call, Pool};
+use crate::output_owner::OutputOwner;
+use crate::pool::{Call, OwningTeam, Pool};
 use crate::printed::Sinks;
 use crate::process::{News, Start};
 use crate::runtime::program::first_missing_runtime;
@@ -55,7 +57,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Host {
     settings: FunctionSettings,
-    calls: mpsc::Receiver<Call>,
+    calls: mpsc::Receiver<(Call, OwningTeam)>,
     events: mpsc::Receiver<AsyncEvent>,
     backlog: Backlog,
     queue: EventQueue,
@@ -78,7 +80,8 @@ pub struct Host {
     running: usize,
     /// Whether the host is waiting for a process to exit, so that another one can start within the node's process limit.
     makes_room: bool,
-    teams: Teams,
+    /// The version of the configuration from which the pools' teams were read.
+    teams_version: Option<u64>,
     /// For each team, the function whose process is being stopped because of the team's limit.
     team_evictions: HashMap<Arc<str>, Digest>,
     counts: Gauge,
@@ -118,7 +121,7 @@ impl Host {
             processes: JoinSet::new(),
             running: 0,
             makes_room: false,
-            teams: Teams::default(),
+            teams_version: None,
             team_evictions: HashMap::new(),
             counts: metrics.gauge(&metric::FUNCTION_PROCESSES, &[]),
             throttled: throttled.clone(),
@@ -181,6 +184,7 @@ impl Host {
 
     /// Runs the functions configured in `source` until `stop` is cancelled, then stops all their processes.
     pub async fn run(mut self, source: Arc<dyn SnapshotSource>, stop: CancellationToken) {
+        self.logs.owner = OutputOwner::new(Arc::clone(&source));
         let _refresh =
             self.environment.role_keys.clone().map(|keys| AbortOnDropHandle::new(tokio::spawn(keys.refresh())));
         let mut looks = interval(LOOK_EVERY);
@@ -188,14 +192,11 @@ impl Host {
         loop {
             // Cancel safe: a cancelled branch leaves its message in the queue.
             tokio::select! {
-                Some(call) = self.calls.recv() => {
-                    if !self.pools.contains_key(&call.function.digest) {
-                        self.isolation.update_directories(&*source);
-                        self.update_teams(&*source);
-                    }
-                    self.take(call);
+                Some((call, team)) = self.calls.recv() => self.take(call, team, &*source),
+                Some((function, news)) = self.news.recv() => {
+                    self.follow_teams(&*source);
+                    self.hear(function, news);
                 }
-                Some((function, news)) = self.news.recv() => self.hear(function, news),
                 Some(_) = self.processes.join_next() => {}
                 Some(event) = self.events.recv() => {
                     self.queue.push(event, Instant::now());
@@ -253,49 +254,17 @@ impl Host {
         });
     }
 
-    fn retry_events(&mut self, source: &dyn SnapshotSource) {
-        if let Some(served) = source.load().filter(|_| !self.recovered.is_empty()) {
-            let functions = served.snapshot.local_functions();
-            let functions: HashMap<_, _> =
-                functions.map(|one| ((one.document.function_name.clone(), one.version.to_string()), one)).collect();
-            let find =
-                |record: &Record| functions.get(&(record.function.clone(), record.version.clone())).copied().cloned();
-            self.queue.restore(&mut self.recovered, find, (&self.backlog, &self.store), (Instant::now(), unix_time()));
-        }
-        if self.backlog.is_draining() {
-            self.queue.release_all();
-        } else {
-            self.queue.release_due(Instant::now());
-        }
-        self.start_events(source);
-    }
-
-    /// Passes asynchronous events to their pools, up to each function's concurrency.
-    fn start_events(&mut self, source: &dyn SnapshotSource) {
-        let served = source.load();
-        let current = |name: &str| {
-            let mut functions = served.as_ref()?.snapshot.local_functions();
-            functions.find(|function| function.document.function_name == name && &*function.version == LATEST).cloned()
-        };
-        for (function, queued) in self.queue.start(current, Instant::now()) {
-            if !self.pools.contains_key(&function.digest) {
-                self.update_teams(source);
-            }
-            let (reply, outcome) = oneshot::channel();
-            self.take(Call { function, event: queued.accepted.event.clone(), reply });
-            self.attempts.spawn(async move { (queued, outcome_of(outcome).await) });
-        }
-    }
-
-    fn take(&mut self, call: Call) {
+    /// Passes a call to its pool. The call's `team` applies until the node's own configuration has the function.
+    fn take(&mut self, call: Call, team: OwningTeam, source: &dyn SnapshotSource) {
         let digest = call.function.digest;
-        let pool = self.pools.entry(digest).or_insert_with(|| {
-            let mut pool = Pool::new(Arc::clone(&call.function));
-            pool.team = team_limit::limited_team(&self.teams, &pool);
-            pool
-        });
-        let is_disabled = pool.team.as_ref().is_some_and(|team| team.processes_max == Some(0));
-        let rejected = if is_disabled { Some(call) } else { pool.take(call) };
+        if let Entry::Vacant(entry) = self.pools.entry(digest) {
+            entry.insert(Pool::new(Arc::clone(&call.function))).team = team;
+            self.isolation.update_directories(source);
+            self.teams_version = None;
+        }
+        self.follow_teams(source);
+        let Some(pool) = self.pools.get_mut(&digest) else { return };
+        let rejected = if pool.is_disabled() { Some(call) } else { pool.take(call) };
         if let Some(refused) = rejected {
             self.throttled.increment(1);
             drop(refused.reply.send(Outcome::Throttled));
@@ -346,6 +315,9 @@ impl Host {
 
     /// Starts the processes that a function needs, up to the node's process limit.
     fn start_wanted(&mut self, digest: Digest) {
+        if let Some(pool) = self.pools.get_mut(&digest).filter(|pool| pool.is_disabled()) {
+            return pool.throttle_waiting();
+        }
         let now = Instant::now();
         while let Some(pool) = self.pools.get(&digest).filter(|pool| pool.wants_process(now)) {
             // Calls wait here, so that a slow download holds none of the node's processes.
@@ -377,9 +349,9 @@ impl Host {
             let (installed, news) = (Arc::clone(&pool.installed), self.telling.clone());
             let (warden, logs) = (self.warden.clone(), self.logs.clone());
             let (folder, user) = (self.settings.folder.clone(), self.settings.user);
-            let isolation = Arc::clone(&self.isolation);
+            let (isolation, environment) = (Arc::clone(&self.isolation), self.environment.clone());
             let start =
-                Start { installed, warden, isolation, logs, folder, user, news, environment: self.environment.clone() };
+                Start { installed, owner: pool.owner(), warden, isolation, logs, folder, user, news, environment };
             self.processes.spawn(start.run());
         }
     }
@@ -412,7 +384,7 @@ impl Host {
         for (digest, function) in &current {
             self.pools.entry(*digest).or_insert_with(|| Pool::new(Arc::clone(*function)));
         }
-        self.update_teams(source);
+        self.update_teams(&served.snapshot);
         self.trim_teams();
         // A replaced function starts a process only for a call that still waits.
         let wanting = self.pools.iter().filter(|(digest, pool)| current.contains_key(*digest) || pool.is_called());

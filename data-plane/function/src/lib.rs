@@ -24,6 +24,7 @@ mod launch;
 mod logs;
 mod memory;
 mod output;
+mod output_owner;
 mod pool;
 mod printed;
 mod process;

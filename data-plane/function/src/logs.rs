@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use sluice_proto::admin::LogEvent;
 
+use crate::output_owner::OutputOwner;
 use crate::printed::Sinks;
 
 /// Maximum bytes of buffered log lines per function.
@@ -21,6 +22,8 @@ const LINE_BYTES: usize = 128;
 pub struct Logs {
     by_function: Arc<Mutex<BTreeMap<String, Log>>>,
     pub(crate) sinks: Sinks,
+    /// The owner of the lines that this clone writes.
+    pub(crate) owner: OutputOwner,
 }
 
 #[derive(Debug, Default)]
@@ -51,11 +54,12 @@ impl Logs {
     pub(crate) fn write(&self, function: &str, request_id: &str, message: &str) -> u64 {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let timestamp = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-        let (message, request_id, node_id) = (message.to_owned(), request_id.to_owned(), String::new());
+        let (message, request_id) = (message.to_owned(), request_id.to_owned());
+        let owner_id = self.owner.id().map(|id| id.to_string()).unwrap_or_default();
         let mut logs = self.lock();
         let log = logs.entry(function.to_owned()).or_default();
         log.bytes += LINE_BYTES + message.len();
-        log.events.push_back(LogEvent { timestamp, message, request_id, node_id, function_name: String::new() });
+        log.events.push_back(LogEvent { timestamp, message, request_id, owner_id, ..LogEvent::default() });
         while log.bytes > LOG_BYTES_MAX
             && let Some(oldest) = log.events.pop_front()
         {

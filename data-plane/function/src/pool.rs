@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use sluice_compile::{CompiledTeam, LocalFunction};
-use sluice_model::{function::all_code, limits};
+use sluice_model::{function::all_code, limits, owner::OwnerId};
 use sluice_pipeline::{LocalEvent, Outcome};
 use sluice_proto::model::Function;
 use tempfile::TempDir;
@@ -23,6 +23,9 @@ const WAITING_MAX: usize = 1_000;
 const REST: Duration = Duration::from_secs(10);
 /// How long a function with no process waits for a free slot before it takes one from a busy function.
 const CLAIM_AFTER: Duration = Duration::from_secs(1);
+
+/// The team that owns a function, according to a snapshot that contains the function. `None` is the platform.
+pub(crate) type OwningTeam = Option<Arc<CompiledTeam>>;
 
 /// A pending invocation, with the channel for its result.
 #[derive(Debug)]
@@ -44,8 +47,10 @@ pub(crate) struct Installed {
 #[derive(Debug)]
 pub(crate) struct Pool {
     pub(crate) installed: Arc<Installed>,
-    /// The function's team, if it has a process limit.
-    pub(crate) team: Option<Arc<CompiledTeam>>,
+    /// The function's team. A deleted function retains its last one.
+    pub(crate) team: OwningTeam,
+    /// Whether the name now belongs to another owner's function. A new process would get that owner's credentials.
+    pub(crate) is_displaced: bool,
     /// Idle processes, longest idle first.
     idle: Vec<Idle>,
     waiting: VecDeque<Call>,
@@ -69,7 +74,35 @@ impl Pool {
     pub(crate) fn new(function: Arc<LocalFunction>) -> Self {
         let installed = Arc::new(Installed { function, code: OnceCell::new() });
         let (idle, waiting) = (Vec::new(), VecDeque::new());
-        Self { installed, team: None, idle, waiting, starting: 0, running: 0, rests_until: None, crowded_since: None }
+        Self {
+            installed,
+            team: None,
+            is_displaced: false,
+            idle,
+            waiting,
+            starting: 0,
+            running: 0,
+            rests_until: None,
+            crowded_since: None,
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.installed.function.document.function_name
+    }
+
+    pub(crate) fn owner(&self) -> OwnerId {
+        self.team.as_ref().map_or_else(OwnerId::platform, |team| team.id.clone())
+    }
+
+    /// Returns whether the function may not run at all.
+    pub(crate) fn is_disabled(&self) -> bool {
+        self.is_displaced || self.team.as_ref().is_some_and(|team| team.processes_max == Some(0))
+    }
+
+    /// Throttles all waiting calls.
+    pub(crate) fn throttle_waiting(&mut self) {
+        self.waiting.drain(..).for_each(|call| drop(call.reply.send(Outcome::Throttled)));
     }
 
     /// Assigns `call` to an idle process or queues it. Returns the call if the queue is full.

@@ -2,16 +2,19 @@
 //!
 //! When the invocation ends, its output is sent as execution log lines, regardless of the stage's logging settings. Output above
 //! [`EVENT_BYTES_MAX`] is cut in the middle, and a marker gives the number of omitted lines. Invocations that belong to no stage are
-//! skipped.
+//! skipped. The lines are stored under the calling stage, but belong to the function's owner.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use http::StatusCode;
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::tally::StageName;
 use sluice_pipeline::{Batch, LineHead, LineSink, LocalEvent, Log};
 use uuid::Uuid;
+
+use crate::logs::Logs;
 
 /// Maximum bytes of log lines retained per invocation.
 const EVENT_BYTES_MAX: usize = 32 * 1024;
@@ -28,7 +31,8 @@ pub(crate) struct Sinks(Arc<Waiting>);
 #[derive(Default)]
 struct Waiting {
     sinks: Vec<Arc<dyn LineSink>>,
-    batch: Mutex<Batch>,
+    /// The pending batch, and the owner of each of its stages.
+    batch: Mutex<(Batch, Vec<OwnerId>)>,
 }
 
 impl fmt::Debug for Sinks {
@@ -44,14 +48,14 @@ impl Sinks {
 
     /// Flushes the pending batch to the sinks.
     pub(crate) fn hand_over(&self) {
-        let batch = std::mem::take(&mut *self.batch());
+        let (batch, owners) = std::mem::take(&mut *self.batch());
         if !batch.heads.is_empty() {
             let batch = Arc::new(Batch { log: Log::Execution, ..batch });
-            self.0.sinks.iter().for_each(|sink| sink.take(Arc::clone(&batch)));
+            self.0.sinks.iter().for_each(|sink| sink.take_stamped(Arc::clone(&batch), &owners));
         }
     }
 
-    fn batch(&self) -> MutexGuard<'_, Batch> {
+    fn batch(&self) -> MutexGuard<'_, (Batch, Vec<OwnerId>)> {
         self.0.batch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -101,14 +105,19 @@ impl Printed {
         }
     }
 
-    /// Moves the buffered lines to `sinks`, tagged with the response `status`.
-    pub(crate) fn hand_over(&mut self, function: &str, status: StatusCode, sinks: &Sinks) {
+    /// Moves the buffered lines to the sinks of `logs`, tagged with the response `status`.
+    pub(crate) fn hand_over(&mut self, function: &str, status: StatusCode, logs: &Logs) {
         let Some((of, id)) = &self.of else { return };
         if self.lines.is_empty() {
             return;
         }
-        let mut batch = sinks.batch();
-        let stage = batch.stages.iter().position(|stage| stage == of).unwrap_or_else(|| {
+        // A line without a stamp would belong to the calling API's owner.
+        let owner = logs.owner.id().unwrap_or_else(OwnerId::platform);
+        let mut pending = logs.sinks.batch();
+        let (batch, owners) = &mut *pending;
+        let stage = batch.stages.iter().zip(owners.iter()).position(|entry| entry == (of, &owner));
+        let stage = stage.unwrap_or_else(|| {
+            owners.push(owner);
             batch.stages.push(of.clone());
             batch.stages.len() - 1
         });
@@ -131,9 +140,9 @@ impl Printed {
             add(line.time_ms, &line.text);
         }
         let is_full = batch.text.len() >= BATCH_BYTES;
-        drop(batch);
+        drop(pending);
         if is_full {
-            sinks.hand_over();
+            logs.sinks.hand_over();
         }
         // Later output still belongs to the same invocation.
         *self = Self { of: self.of.take(), ..Self::default() };
@@ -164,9 +173,10 @@ mod tests {
         let taken = Arc::new(Taken::default());
         let mut printed = Printed::of(&event(stage));
         (0..lines).for_each(|number| printed.add(number, &format!("line {number}")));
-        let sinks = Sinks::new(vec![Arc::clone(&taken) as Arc<dyn LineSink>]);
-        printed.hand_over("shop", StatusCode::OK, &sinks);
-        sinks.hand_over();
+        let mut logs = Logs::default();
+        logs.sinks = Sinks::new(vec![Arc::clone(&taken) as Arc<dyn LineSink>]);
+        printed.hand_over("shop", StatusCode::OK, &logs);
+        logs.hand_over();
         let batches = taken.0.lock().unwrap();
         let text: Vec<u8> = batches.iter().flat_map(|batch| batch.text.clone()).collect();
         let heads: usize = batches.iter().flat_map(|batch| &batch.heads).map(|head| head.bytes as usize).sum();

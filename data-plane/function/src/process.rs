@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use http::StatusCode;
 use nix::unistd::Pid;
-use sluice_model::{Digest, function::arn};
+use sluice_model::{Digest, function::arn, owner::OwnerId};
 use sluice_pipeline::Outcome;
 use tokio::process::Command;
 use tokio::sync::{mpsc, oneshot};
@@ -57,6 +57,8 @@ pub(crate) enum News {
 #[derive(Debug)]
 pub(crate) struct Start {
     pub(crate) installed: Arc<Installed>,
+    /// The function's owner when the process starts.
+    pub(crate) owner: OwnerId,
     pub(crate) warden: Warden,
     pub(crate) isolation: Arc<Isolation>,
     pub(crate) logs: Logs,
@@ -69,7 +71,8 @@ pub(crate) struct Start {
 
 impl Start {
     /// Runs the process until it exits. Dropping the future kills it.
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(mut self) {
+        self.logs.owner.bind(&self.installed.function, self.owner.clone());
         let environment = ProcessEnvironment::new(&self.environment, &self.installed.function).await;
         if let Some(reason) = &environment.missing_key {
             self.log(&format!("the function gets no AWS access key: {reason}"));
@@ -125,7 +128,7 @@ impl Start {
         let (task_root, layer_root) = (sandbox.task_root(), sandbox.layer_root());
         let directories = Directories { node: &self.folder, code: code.folder(), layers, task_root, layer_root };
         let program = program::build(&function, &environment.variables, directories, address).await?;
-        let mut command = sandbox.command(program).map_err(failed)?;
+        let mut command = sandbox.command(program, &self.owner).map_err(failed)?;
         let (output, writer) = Output::new().map_err(failed)?;
         command.stdin(Stdio::null()).stdout(writer.try_clone().map_err(failed)?).stderr(writer);
         let child = Command::from(command).kill_on_drop(true).spawn().map_err(failed)?;

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::join_all;
 use sluice_cache::{Cache, Key};
 use sluice_identity::Channel;
 use sluice_rpc::peer::cache_client::CacheClient;
@@ -79,6 +80,40 @@ impl Asker {
     /// retried until they arrive.
     pub(crate) fn invalidate_remotely(&self, members: &Members, key: Key) {
         members.remote_owners(&key).for_each(|owner| self.leave_alone(owner, Some(key)));
+    }
+
+    /// Removes `key` from the other nodes. Waits for the reachable nodes of this location, but not for other locations.
+    pub(crate) async fn invalidate(self: Arc<Self>, members: Arc<Members>, key: Key) {
+        members.remote_owners(&key).for_each(|owner| self.invalidate_later(owner, key));
+        let Some(owner) = members.owner(&key) else { return };
+        if self.invalidate_at(owner, key).await {
+            return;
+        }
+        // Without its owner, each node caches the key itself.
+        let others: Vec<_> = members
+            .local()
+            .iter()
+            .filter(|member| !Arc::ptr_eq(member, owner))
+            .map(|member| self.invalidate_at(member, key))
+            .collect();
+        join_all(others).await;
+    }
+
+    /// Removes `key` from a peer. Returns false if the peer is unreachable, and the invalidation was queued.
+    async fn invalidate_at(&self, peer: &Arc<Member>, key: Key) -> bool {
+        let Some(Way { channel, absence }) = &peer.way else { return true };
+        let is_done = !absence.is_on() && tell(channel.clone(), &HashSet::from([key])).await.is_ok();
+        if !is_done {
+            self.invalidate_later(peer, key);
+        }
+        is_done
+    }
+
+    /// Queues an invalidation that any client can cause. These fill at most half of the queue, because a full one empties the peer's cache.
+    fn invalidate_later(&self, peer: &Arc<Member>, key: Key) {
+        if peer.way.as_ref().is_some_and(|way| way.absence.missed().len() < MISSED_MAX / 2) {
+            self.leave_alone(peer, Some(key));
+        }
     }
 
     /// Stops sending cache lookups to the peer `owner` until it responds again. If `missed` is given, the peer must first invalidate that

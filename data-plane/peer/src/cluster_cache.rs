@@ -56,6 +56,15 @@ impl ResponseCache for ClusterCache {
             None => self.own.find_stale(key, epoch, now),
         }
     }
+
+    fn invalidate(&self, key: Key) -> BoxFuture<'_, ()> {
+        self.own.forget(&key);
+        self.near.forget(&key);
+        let invalidation = Arc::clone(&self.asker).invalidate(self.members.load_full(), key);
+        // A task, so that it completes even if the client disconnects.
+        let task = self.asker.tasks.spawn_on(invalidation, &self.asker.runtime);
+        Box::pin(async move { drop(task.await) })
+    }
 }
 
 impl ClusterCache {

@@ -80,6 +80,11 @@ impl Members {
         owner_among(&self.local, key)
     }
 
+    /// Returns the nodes that share a cache with this node, including this node.
+    pub(crate) fn local(&self) -> &[Arc<Member>] {
+        &self.local
+    }
+
     /// Returns the node that owns `key` in each other location's cache.
     pub(crate) fn remote_owners(&self, key: &Key) -> impl Iterator<Item = &Arc<Member>> {
         self.remote.values().filter_map(move |members| owner_among(members, key))

@@ -338,6 +338,32 @@ async fn what_was_fetched_while_its_owner_did_not_answer_is_not_followed_by_what
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_invalidation_reaches_the_owner_and_the_copies_of_an_unreachable_one() {
+    let nodes = start(&["a", "b", "c"]).await;
+    know(&nodes, 3).await;
+    let keys = || (0..KEYS).map(|key| question(key, 1).key);
+    let retains_any = async |node: &Node| {
+        join_all(keys().map(|key| node.cache.find_stale(key, 1, Instant::now()))).await.iter().any(Option::is_some)
+    };
+    fetch_old(&nodes).await;
+    nodes[2].is_shut.send_replace(true);
+    nodes[1].renew("copy").await;
+    forget_other_than(&nodes[..1], "copy").await;
+    for node in &nodes {
+        assert!(retains_any(node).await);
+    }
+    join_all(keys().map(|key| nodes[0].cache.invalidate(key))).await;
+    assert!(!retains_any(&nodes[0]).await && !retains_any(&nodes[1]).await);
+    nodes[2].is_shut.send_replace(false);
+    let recovery = async {
+        while retains_any(&nodes[2]).await {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(PATIENCE, recovery).await.expect("the owner receives the invalidations");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn who_comes_back_or_becomes_an_owner_begins_without_answers() {
     let leader = Leader::default();
     let nodes = start_under(leader.clone(), &["a", "b", "c"]).await;

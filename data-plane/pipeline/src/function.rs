@@ -22,7 +22,7 @@ use std::{
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use sluice_compile::{Deadline, HttpProxy, Invocation, LocalFunction};
+use sluice_compile::{Deadline, HttpProxy, Invocation, LocalFunction, Teams};
 use sluice_integrate::{BackendResponse, Body, Call, FaultKind as Failed, FaultOrigin, RequestBody, Upstreams};
 
 use self::{event::Sent, local::Delivery};
@@ -110,13 +110,14 @@ pub(crate) async fn call(
 ) -> Result<BackendResponse, sluice_integrate::Fault> {
     let mut call = call_with(headers, event, routed, values, began);
     note(exchange, invocation, &invocation.backend, &mut call);
+    let teams = &routed.view.snapshot.teams;
     if !routed.route.method.transfer.is_streamed {
-        return invoke(core, invocation, &invocation.backend, call).await;
+        return invoke(core, teams, invocation, &invocation.backend, call).await;
     }
     match local_version(core, invocation) {
         Some(function) => {
-            local::invoke(core, function, invocation.qualifier.clone(), &invocation.backend, call, Delivery::Streamed)
-                .await
+            let qualifier = invocation.qualifier.clone();
+            local::invoke(core, teams, function, qualifier, &invocation.backend, call, Delivery::Streamed).await
         }
         None => Box::pin(stream::invoke_remote(&core.upstreams, &invocation.backend, call)).await,
     }
@@ -133,15 +134,17 @@ pub(crate) fn note(exchange: &Exchange, invocation: &Invocation, backend: &HttpP
 }
 
 /// Invokes a local or remote function and buffers its response. `backend` holds the call's settings, including any overrides from the
-/// request template.
+/// request template. `teams` is from the snapshot that resolved `invocation`.
 pub(crate) async fn invoke(
     core: &Core,
+    teams: &Teams,
     invocation: &Invocation,
     backend: &HttpProxy,
     call: Call<'_>,
 ) -> Result<BackendResponse, sluice_integrate::Fault> {
     if let Some(function) = local_version(core, invocation) {
-        return local::invoke(core, function, invocation.qualifier.clone(), backend, call, Delivery::Buffered).await;
+        let qualifier = invocation.qualifier.clone();
+        return local::invoke(core, teams, function, qualifier, backend, call, Delivery::Buffered).await;
     }
     match answered(&core.upstreams, backend, call).await {
         Err(failed) if failed.kind == Failed::Timeout && invocation.ends_with == Deadline::Function => {

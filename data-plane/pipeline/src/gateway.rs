@@ -18,7 +18,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::{HeaderValue, Response, Version, header, request};
+use http::{HeaderValue, Method, Response, Version, header, request};
 use hyper::body::Incoming;
 use sluice_authorize::{Decisions, KeySets, SigningKeys};
 use sluice_cache::ResponseCache;
@@ -40,8 +40,9 @@ use crate::{
     flow::{Flow, Halt, Reply},
     gateway::response_body::ResponseBody,
     limits::{Limits, address_rate::client_network, protection::BackendGuards},
+    mcp::tool_call::remove_tool_header,
     phases::{
-        pipeline::{Pipeline, mcp::McpRequest},
+        pipeline::{Pipeline, mcp::McpInput},
         respond::{conform, identify, respond},
     },
     reporting::{completion::CompletionGuard, failed_request},
@@ -98,10 +99,8 @@ enum Mode<'a> {
     Client,
     /// A test invocation, whose steps are recorded.
     Test(&'a Trace),
-    /// The API request that an MCP tool call stands for.
-    ToolCall,
-    /// Any other request to an MCP server.
-    Mcp(&'a McpRequest),
+    /// A request to an MCP server, or the API request of its tool call.
+    Mcp(McpInput<'a>),
 }
 
 /// Turns requests into responses. Each CPU core has its own instance.
@@ -221,6 +220,10 @@ impl Gateway {
         connection: &Connection,
         mode: Mode<'_>,
     ) -> Response<ResponseBody> {
+        let mcp = if let Mode::Mcp(input) = mode { Some(input) } else { None };
+        if mcp.is_none() {
+            remove_tool_header(&mut parts.headers);
+        }
         if parts.uri.path().ends_with(MCP_PATH)
             && matches!(mode, Mode::Client)
             && let Some(endpoint) = self.mcp_endpoint(parts, connection)
@@ -228,7 +231,6 @@ impl Gateway {
             // Boxed, to keep the future small for other requests.
             return Box::pin(self.serve_mcp(endpoint, parts, body, connection)).await;
         }
-        let mcp = if let Mode::Mcp(request) = mode { Some(request) } else { None };
         let asked = parts.method.clone();
         let view = self.core.pin.view();
         let client = self.core.settings.trusted_proxies.client(connection.peer, &parts.headers);
@@ -271,7 +273,8 @@ impl Gateway {
             Ok(reply) if reply.status().as_u16() < 400 => reply,
             outcome => self.failure_reply(outcome, parts, exchange, view.as_deref()),
         };
-        conform(&mut reply, &asked);
+        let is_for_message = mcp.and_then(McpInput::tool_call).is_some_and(|message| message.is_rejected.get());
+        conform(&mut reply, &if is_for_message { Method::POST } else { asked });
         if in_doubt {
             // RFC 9112, section 9.6: announce the close. The HTTP/2 engine drops this header.
             reply.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

@@ -48,9 +48,9 @@ impl Collector {
                         self.counted.add(&events, &measurements);
                         continue;
                     }
-                    Some(Message::Lines(batch)) => {
+                    Some(Message::Lines(batch, owners)) => {
                         let spool = self.spool.borrow();
-                        self.lines.add(&batch, |lines| spool.append(Kind::Lines(lines)));
+                        self.lines.add(&batch, &owners, |lines| spool.append(Kind::Lines(lines)));
                         continue;
                     }
                     Some(Message::Finish) | None => true,

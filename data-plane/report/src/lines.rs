@@ -3,6 +3,7 @@
 //! Each stage's lines stay in order, and each record fits in one report.
 
 use ahash::AHashMap;
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::tally::StageName;
 use sluice_pipeline::{Batch, Log as Written};
 use sluice_proto::telemetry::{LineHead, Lines, Log};
@@ -15,9 +16,12 @@ const LINE_BYTES_MAX: usize = 128 * 1024;
 /// The maximum encoded size of a line's metadata.
 const HEAD_BYTES: usize = 40;
 
-/// Log lines that have not been spooled yet, grouped by log type and stage.
+/// The log type, stage and owner that the lines of a record share.
+type RecordKey = (Log, StageName, Option<OwnerId>);
+
+/// Log lines that have not been spooled yet, grouped by record.
 pub(crate) struct LineBuffer {
-    places: AHashMap<(Log, StageName), usize>,
+    places: AHashMap<RecordKey, usize>,
     stages: Vec<StageLines>,
     /// Counts lines that are too long.
     lost: Counter,
@@ -29,12 +33,14 @@ impl LineBuffer {
     }
 
     /// Buffers a batch of log lines by stage. When a stage's buffer reaches `RECORD_BYTES`, passes its lines to `due`.
-    pub(crate) fn add(&mut self, batch: &Batch, mut due: impl FnMut(Lines)) {
+    pub(crate) fn add(&mut self, batch: &Batch, owners: &[OwnerId], mut due: impl FnMut(Lines)) {
         let log = match batch.log {
             Written::Access => Log::Access,
             Written::Execution => Log::Execution,
         };
-        let places: Vec<usize> = batch.stages.iter().map(|stage| self.place((log, stage.clone()))).collect();
+        let stages = batch.stages.iter().enumerate();
+        let places: Vec<usize> =
+            stages.map(|(index, stage)| self.place((log, stage.clone(), owners.get(index).cloned()))).collect();
         let mut rest = batch.text.as_slice();
         for head in &batch.heads {
             let Some((line, after)) = rest.split_at_checked(head.bytes as usize) else { return };
@@ -63,17 +69,16 @@ impl LineBuffer {
         }
     }
 
-    fn place(&mut self, of: (Log, StageName)) -> usize {
+    fn place(&mut self, of: RecordKey) -> usize {
         if let Some(place) = self.places.get(&of) {
             return *place;
         }
         self.places.insert(of.clone(), self.stages.len());
-        let (log, stage) = of;
-        self.stages.push(StageLines { log, stage, heads: Vec::new(), text: Vec::new() });
+        self.stages.push(StageLines { key: of, heads: Vec::new(), text: Vec::new() });
         self.stages.len() - 1
     }
 
-    /// Removes and returns all buffered lines, as one record per log type and stage.
+    /// Removes and returns all buffered lines, as one record per log type, stage and owner.
     pub(crate) fn take(&mut self) -> impl Iterator<Item = Lines> + use<> {
         self.places.clear();
         std::mem::take(&mut self.stages)
@@ -83,21 +88,21 @@ impl LineBuffer {
     }
 }
 
-/// The buffered lines of one stage and log type.
+/// The buffered lines of one record.
 struct StageLines {
-    log: Log,
-    stage: StageName,
+    key: RecordKey,
     heads: Vec<LineHead>,
     text: Vec<u8>,
 }
 
 impl StageLines {
     fn take(&mut self) -> Lines {
-        let (api_id, stage) = &self.stage;
+        let (log, (api_id, stage), owner) = &self.key;
         Lines {
             api_id: api_id.as_ref().to_owned(),
             stage: stage.as_ref().to_owned(),
-            log: self.log.into(),
+            log: (*log).into(),
+            owner_id: owner.as_ref().map(OwnerId::to_string).unwrap_or_default(),
             heads: std::mem::take(&mut self.heads),
             text: std::mem::take(&mut self.text).into(),
             ..Lines::default()

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::{Batch, EventSink, Events, LineSink, Measurements};
 use tokio::sync::mpsc;
 
@@ -16,8 +17,8 @@ pub(crate) const QUEUE: usize = 256;
 pub(crate) enum Message {
     /// Completed requests.
     Events(Events, Measurements),
-    /// A batch of log lines.
-    Lines(Arc<Batch>),
+    /// A batch of log lines, and the owner of each of its stages.
+    Lines(Arc<Batch>, Vec<OwnerId>),
     /// Requests a final flush and shutdown.
     Finish,
 }
@@ -43,8 +44,12 @@ impl EventSink for QueueSender {
 
 impl LineSink for QueueSender {
     fn take(&self, batch: Arc<Batch>) {
+        self.take_stamped(batch, &[]);
+    }
+
+    fn take_stamped(&self, batch: Arc<Batch>, owners: &[OwnerId]) {
         let count = batch.lines();
-        if self.queue.try_send(Message::Lines(batch)).is_err() {
+        if self.queue.try_send(Message::Lines(batch, owners.to_vec())).is_err() {
             self.meters.lost_lines.increment(count);
         }
     }

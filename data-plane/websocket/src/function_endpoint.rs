@@ -1,7 +1,7 @@
 //! The `@connections` endpoint for functions that run on this node.
 //!
 //! It listens on loopback, and stays open during a drain so that `$disconnect` handlers can still post. Each function
-//! gets a URL with a secret of its own, which identifies the function. Signatures are ignored, so a function can use
+//! gets a URL with a secret of its own, which identifies the function and its owner. Signatures are ignored, so a function can use
 //! whatever AWS credentials it needs for other services.
 //!
 //! The bundled runtimes redirect `https://HOST/STAGE/@connections/ID` here. They first send `OPTIONS` with that host, and get 204 if
@@ -23,6 +23,7 @@ use hyper_util::rt::TokioIo;
 use sluice_compile::{CompiledStage, LocalFunction, Snapshot};
 use sluice_function::{ExtraEnvironment, has_own_credentials};
 use sluice_pipeline::{ManagementRequest, Served, connection_id_in_path};
+use sluice_proto::raft::Table;
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -106,10 +107,10 @@ impl FunctionEndpoint {
     async fn respond(&self, request: Request<Incoming>) -> Response<Bytes> {
         let forbidden = |message: &str| error(StatusCode::FORBIDDEN, "ForbiddenException", message);
         let (parts, body) = request.into_parts();
-        let Some((function, connection_id)) = self.authenticate(parts.uri.path()) else {
+        let Some((served, stages)) = self.configuration() else { return gone() };
+        let Some((function, connection_id)) = self.authenticate(&served.snapshot, parts.uri.path()) else {
             return forbidden(&format!("Use the value of {ENDPOINT_VARIABLE} as the endpoint, without a stage name"));
         };
-        let Some((served, stages)) = self.configuration() else { return gone() };
         let cluster_key = &served.lookup_key;
         let stage = ConnectionId::parse(connection_id)
             .and_then(|id| stages.iter().find(|stage| id.belongs_to(cluster_key, &stage.api_id, &stage.name)));
@@ -144,16 +145,18 @@ impl FunctionEndpoint {
     }
 
     /// Returns the function name and the connection ID of `/FUNCTION/SECRET/@connections/ID`, if the secret is valid.
-    fn authenticate<'a>(&self, path: &'a str) -> Option<(&'a str, &'a str)> {
+    fn authenticate<'a>(&self, snapshot: &Snapshot, path: &'a str) -> Option<(&'a str, &'a str)> {
         let (function, rest) = path.strip_prefix('/')?.split_once('/')?;
         let (secret, rest) = rest.split_at(rest.find('/')?);
         // Hashes are compared in constant time.
-        let is_valid = blake3::Hash::from_hex(secret).is_ok_and(|secret| secret == self.secret(function));
+        let is_valid = blake3::Hash::from_hex(secret).is_ok_and(|secret| secret == self.secret(snapshot, function));
         Some((function, connection_id_in_path(rest).filter(|_| is_valid)?))
     }
 
-    fn secret(&self, function: &str) -> blake3::Hash {
-        blake3::keyed_hash(&self.key, function.as_bytes())
+    /// The secret depends on the owner, so that a copied URL does not work for the next owner of the name.
+    fn secret(&self, snapshot: &Snapshot, function: &str) -> blake3::Hash {
+        let owner = snapshot.teams.owner_id(Table::Function, function);
+        blake3::keyed_hash(&self.key, format!("{owner}:{function}").as_bytes())
     }
 
     fn configuration(&self) -> Option<(Served, Stages)> {
@@ -183,7 +186,7 @@ impl ExtraEnvironment for FunctionEndpoint {
         if !stages.iter().any(may_manage) {
             return Vec::new();
         }
-        let url = format!("http://{}/{name}/{}", self.address, self.secret(name));
+        let url = format!("http://{}/{name}/{}", self.address, self.secret(&served.snapshot, name));
         let mut variables = vec![(ENDPOINT_VARIABLE, url.clone()), (REDIRECT_VARIABLE, url)];
         if !has_own_credentials(function) {
             variables.extend(PLACEHOLDER_CREDENTIALS.map(|(name, value)| (name, value.to_owned())));

@@ -373,7 +373,7 @@ async fn the_backup_restores_teams_and_stacks() {
         assert_earlier_export_applies(&lab);
         // A backup contains no grants.
         let grant = ["iam", "grant", "create", "--user", "orders-ci", "--role", "deployer", "--team", "orders"];
-        let member = Member { lab: &lab, key: lab.cli().json(&grant) };
+        let member = Member { lab: &lab, key: lab.cli().json(&[&grant[..], &["--management-only"]].concat()) };
         member.assert_sees_only_its_team();
 
         let node = lab.data_node("new-data").await;

@@ -15,6 +15,7 @@ use sluice_e2e::{
 
 const SET_ACCOUNT_ID: [&str; 4] = ["account", "set", "--account-id", "123456789012"];
 const LEVEL_3_CHANGE: [&str; 4] = ["account", "set", "--additional-account-ids", "210987654321"];
+const LEVEL_4_CHANGE: [&str; 5] = ["team", "create", "shop", "--max-capacity-percent", "10"];
 
 fn data_node(cluster: &Cluster, index: usize, build: Build) -> DataNode {
     let directory = cluster.folder(&format!("data-{index}"));
@@ -45,6 +46,7 @@ fn next_level_change(release: Release) -> Option<&'static [&'static str]> {
     match release {
         Release::V0_1 => Some(&SET_ACCOUNT_ID),
         Release::V0_2 => Some(&LEVEL_3_CHANGE),
+        Release::V0_3 => Some(&LEVEL_4_CHANGE),
         _ => None,
     }
 }

@@ -6,11 +6,14 @@
 
 use std::borrow::Cow;
 
-use sluice_model::AwsAccount;
-use sluice_policy::{Asked, Facts, Verdict};
+use sluice_model::{AwsAccount, iam::TEAM_KEY, owner::PLATFORM};
+use sluice_policy::{Asked, Facts, Trust, Verdict};
 
 use crate::{
-    auth::iam::{Identities, Identity},
+    auth::{
+        caller_trust::OwnedCaller,
+        iam::{Identities, Identity},
+    },
     integration::function::policy::InvokePermission,
     team::crosses_teams,
 };
@@ -40,6 +43,7 @@ pub struct InvocationSource<'a> {
 /// The condition keys of an invocation.
 struct InvocationFacts<'a> {
     source: &'a InvocationSource<'a>,
+    permission: &'a InvokePermission,
     /// The IAM identity that invokes the function, or `None` if the gateway uses its service principal.
     identity: Option<&'a Identity>,
 }
@@ -51,7 +55,18 @@ impl InvocationSource<'_> {
     }
 }
 
+impl InvocationFacts<'_> {
+    fn caller(&self) -> OwnedCaller<'_> {
+        let (team, owner_id) = (self.permission.api_team.as_deref(), self.permission.api_owner_id.as_ref());
+        self.identity.map_or(OwnedCaller { kind: "api", name: self.source.api_id, team, owner_id }, Identity::as_caller)
+    }
+}
+
 impl Facts for InvocationFacts<'_> {
+    fn trust(&self, statement: u64) -> Trust {
+        self.caller().trust(self.permission.function_team.as_deref(), &self.permission.bindings, statement)
+    }
+
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
         let account = self.source.account;
         Some(match (key, self.identity) {
@@ -62,6 +77,7 @@ impl Facts for InvocationFacts<'_> {
                 account.id().into()
             }
             ("aws:principalisawsservice", identity) => identity.is_none().to_string().into(),
+            (TEAM_KEY, _) => self.caller().team.unwrap_or(PLATFORM).into(),
             ("aws:requestedregion", _) => account.region().into(),
             ("aws:securetransport", _) => "true".into(),
             ("aws:currenttime" | "aws:epochtime", _) => self.source.now.to_string().into(),
@@ -80,7 +96,7 @@ impl Identities {
         permission: &InvokePermission,
         source: &InvocationSource<'_>,
     ) -> Result<(), String> {
-        let InvokePermission { invoked_arn, resource, credentials, api_team, function_team } = permission;
+        let InvokePermission { invoked_arn, resource, credentials, api_team, function_team, .. } = permission;
         let identity = match credentials.as_deref() {
             None => None,
             Some(arn) if arn.ends_with(CALLER_CREDENTIALS) && resource.is_none() => return Ok(()),
@@ -89,8 +105,9 @@ impl Identities {
             })?),
             Some(arn) => {
                 let name = arn.rsplit('/').next().unwrap_or_default();
-let role = self.role(name, api_team.as_deref());
-match (role, role.and_then(|_| self.is_assumable(name, &InvocationFacts { source, identity: None }))) {
+                let role = self.role(name, api_team.as_deref());
+                let gateway = InvocationFacts { source, permission, identity: None };
+                match (role, role.and_then(|_| self.is_assumable(name, &gateway))) {
                     // Imported APIs name roles that exist only on AWS, and roles of release 0.1.0 have no trust policy.
                     (_, None) if resource.is_none() => return Ok(()),
                     (Some(role), None | Some(true)) => Some(role),
@@ -98,7 +115,7 @@ match (role, role.and_then(|_| self.is_assumable(name, &InvocationFacts { source
                 }
             }
         };
-        let facts = InvocationFacts { source, identity };
+        let facts = InvocationFacts { source, permission, identity };
         let by_identity =
             identity.map(|identity| identity.judge(&Asked { action: ACTION, resource: invoked_arn, facts: &facts }));
         let by_resource = resource.as_ref().and_then(|resource| {
@@ -118,7 +135,8 @@ match (role, role.and_then(|_| self.is_assumable(name, &InvocationFacts { source
         let principal =
             identity.map_or_else(|| format!("{SERVICE} for {}", source.arn()), |identity| identity.arn.to_string());
         let remedy = if is_foreign {
-            "; the function is outside the team, so its policy must name this API or role"
+            "; the function is outside the team, so its policy must name this team in sluice:CallerTeam, or have named \
+             this API or role while the team owned it"
         } else {
             ""
         };

@@ -7,7 +7,7 @@ use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 
 use ahash::AHashMap;
 use prost::Message;
-use sluice_model::{AwsAccount, CredentialKey, Diagnostics, LEVEL, ids::ACCOUNT_ID, level::Leveled};
+use sluice_model::{AwsAccount, CredentialKey, Diagnostics, LEVEL, ids::ACCOUNT_ID, level::Leveled, owner::OwnerId};
 use sluice_policy::{Asked, Attached, Facts, Policy, Ruling, Verdict, document_for_account};
 use sluice_proto::{
     model::{IamAccessKey, IamPolicy, IamRole, IamUser},
@@ -15,7 +15,7 @@ use sluice_proto::{
 };
 
 use crate::{
-    auth::authorizer::DEFAULT_ARN_SCOPE,
+    auth::{authorizer::DEFAULT_ARN_SCOPE, caller_trust::OwnedCaller},
     input::rows::Rows,
     integration::function::policy::{bind_function_arn, read_trust_policy},
     team::{Teams, crosses_teams},
@@ -46,6 +46,7 @@ pub struct Identity {
     pub id: Box<str>,
     account: AwsAccount,
     team: Option<Arc<str>>,
+    owner_id: Option<OwnerId>,
     tags: BTreeMap<String, String>,
     /// The identity's policies. `None` if any cannot be parsed, which denies every request.
     policies: Option<Box<[NamedPolicy]>>,
@@ -82,8 +83,8 @@ impl fmt::Debug for Identities {
 
 impl Identities {
     /// The tables that identities are built from.
-    pub(crate) const TABLES: [Table; 5] =
-        [Table::Account, Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
+    pub(crate) const TABLES: [Table; 6] =
+        [Table::Account, Table::Team, Table::IamPolicy, Table::IamUser, Table::IamAccessKey, Table::IamRole];
 
     /// Reads the identities in `rows`, and decrypts their secrets with `key`.
     pub(crate) fn of(rows: &dyn Rows, key: &CredentialKey, teams: &Teams) -> Self {
@@ -93,18 +94,23 @@ impl Identities {
             Some((document.policy_name.clone(), (document.policy_name.into(), Arc::new(policy))))
         });
         let policies: AHashMap<String, NamedPolicy> = policies.collect();
-        let identity =
-            |arn: String, team, id: Option<String>, tags, attached: &[String], own: Vec<Option<NamedPolicy>>| {
-                let policies = attached.iter().map(|name| policies.get(name).cloned()).chain(own).collect();
-                Arc::new(Identity {
-                    arn: arn.into(),
-                    id: id.unwrap_or_default().into(),
-                    account: account.clone(),
-                    team,
-                    tags,
-                    policies,
-                })
-            };
+        let identity = |arn: String,
+                        team: Option<Arc<str>>,
+                        id: Option<String>,
+                        tags,
+                        attached: &[String],
+                        own: Vec<Option<NamedPolicy>>| {
+            let policies = attached.iter().map(|name| policies.get(name).cloned()).chain(own).collect();
+            Arc::new(Identity {
+                arn: arn.into(),
+                id: id.unwrap_or_default().into(),
+                account: account.clone(),
+                owner_id: teams.bound_id(team.as_deref()),
+                team,
+                tags,
+                policies,
+            })
+        };
         let users = documents::<IamUser>(rows, Table::IamUser).map(|user| {
             let identity = identity(
                 account.user_arn(&user.user_name),
@@ -202,6 +208,17 @@ impl Identity {
     /// Returns whether a resource of the team `owner` must allow this identity in its own policy, as across AWS accounts.
     pub fn is_foreign_to(&self, owner: Option<&str>) -> bool {
         crosses_teams(self.team.as_deref(), owner)
+    }
+
+    /// Returns the name of the identity's team.
+    pub fn team(&self) -> Option<&str> {
+        self.team.as_deref()
+    }
+
+    pub(crate) fn as_caller(&self) -> OwnedCaller<'_> {
+        let (kind, name) =
+            self.arn.rsplit(':').next().and_then(|resource| resource.split_once('/')).unwrap_or_default();
+        OwnedCaller { kind, name, team: self.team(), owner_id: self.owner_id.as_ref() }
     }
 
     /// Returns the value of a tag. As in IAM, the key's letter case is ignored.

@@ -2,6 +2,7 @@
 //! type of the API.
 
 pub(crate) mod authorizer;
+pub(crate) mod caller_trust;
 pub(crate) mod deployment_check;
 pub(crate) mod function_access;
 pub(crate) mod iam;

@@ -10,7 +10,7 @@ use sluice_policy::{Attached, Policy, document_for_account};
 pub(crate) fn compile(text: &str, arn: &str, account: &AwsAccount, problems: &mut Diagnostics) -> Option<Box<Policy>> {
     let document = document_for_account(text, account);
     match Policy::read(&document, Attached::ToResource) {
-        Ok(policy) => Some(Box::new(policy.bound_to_api(arn))),
+        Ok(policy) => Some(Box::new(policy.with_statement_ids(text).bound_to_api(arn))),
         Err(found) => {
             problems.absorb("policy", found);
             None

@@ -4,22 +4,23 @@
 //! credential of the cluster, which specifies the source of the access key. A role without one uses the default
 //! credential. `sluice-sign` fetches keys and signs requests.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+mod restrictions;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use http::HeaderName;
 use prost::Message as _;
-use sluice_model::{
-    CredentialKey, Diagnostic,
-    aws_account::{dns_suffix, partition_of},
-    check::account::is_region,
-    function::role_name,
-    network::NetworkPolicy,
-};
+use sluice_model::{CredentialKey, Diagnostic, function::role_name, network::NetworkPolicy};
 use sluice_proto::{
     model::{Account, Credential, Function},
     raft::Table,
 };
 
+pub(crate) use self::restrictions::Restrictions;
 use crate::{
     NOT_SUPPORTED_YET,
     expression::stage_variables::{Variables, substitute},
@@ -97,6 +98,8 @@ pub struct Credentials {
     by_name: Arc<BTreeMap<Box<str>, Option<Arc<CompiledCredential>>>>,
     default: Option<Arc<CompiledCredential>>,
     pub(super) scope: ReferenceScope,
+    /// The credentials that another owner has shared, if `scope` has no teams to show that.
+    shared: Arc<BTreeSet<Box<str>>>,
 }
 
 impl fmt::Debug for AccessKey {
@@ -141,45 +144,8 @@ impl CompiledCredential {
         self.is_for_functions
     }
 
-    /// Returns whether only admins control this credential. It must not sign a request to a host that a deployer chooses.
-    pub(crate) fn is_protected(&self) -> bool {
-        self.is_default || self.is_for_functions
-    }
-
     pub(crate) fn is_default(&self) -> bool {
         self.is_default
-    }
-
-    /// Returns the error for a `usage` that a protected credential does not allow.
-    pub(crate) fn restriction(&self, at: &'static str, usage: &str) -> Diagnostic {
-        let kind = if self.is_default { "the default credential" } else { "marked for functions" };
-        let message = format!("the credential {:?} is {kind}, so it does not sign {usage}", self.name);
-        Diagnostic::error("credential-restricted", at, message)
-            .hint("create a separate credential with `sluice credential create`")
-    }
-
-    /// Rejects a malformed region for a protected credential, because regions become part of host names.
-    pub(crate) fn check_region(&self, region: &str) -> Result<(), Diagnostic> {
-        if self.is_protected() && !is_region(region) {
-            let error = self.restriction("uri", &format!("calls in the region {region:?}"));
-            return Err(error.hint("use a region such as eu-west-1"));
-        }
-        Ok(())
-    }
-
-    /// Checks that the credential may sign the invocations of an external function at `url`.
-    ///
-    /// # Errors
-    /// Only admins control the credential, and `url` is neither at AWS Lambda nor at one of the credential's endpoints.
-    pub fn check_function_url(&self, url: &str, at: &'static str) -> Result<(), Diagnostic> {
-        let is_below = |base: &str| url.strip_prefix(base).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        let region = url.split('.').nth(1).filter(|region| is_region(region));
-        let is_aws = region
-            .is_some_and(|region| is_below(&format!("https://lambda.{region}.{}", dns_suffix(partition_of(region)))));
-        if !self.is_protected() || is_aws || self.endpoints().any(|(_, base)| is_below(base)) {
-            return Ok(());
-        }
-        Err(self.restriction(at, "invocations outside AWS Lambda and its own endpoints"))
     }
 
     fn of(document: Credential) -> Option<Self> {
@@ -242,7 +208,7 @@ impl Credentials {
         });
         let by_name: BTreeMap<_, _> = credentials.collect();
         let default = default.and_then(|name| by_name.get(name.as_str())?.clone());
-        Self { by_name: Arc::new(by_name), default, scope: ReferenceScope::without_team(teams) }
+        Self { by_name: Arc::new(by_name), default, scope: ReferenceScope::without_team(teams), shared: Arc::default() }
     }
 
     pub(crate) fn in_scope(&self, scope: ReferenceScope) -> Self {

@@ -37,6 +37,7 @@ use crate::{
         http_proxy::{HttpProxy, ProxyForm},
         transfer::is_streamed,
     },
+    team::ReferenceScope,
 };
 
 /// The prefix and suffix around the function ARN in the path of a Lambda integration URI.
@@ -77,6 +78,8 @@ pub struct Functions {
     by_name: Arc<BTreeMap<Arc<str>, Arc<CompiledFunction>>>,
     /// Records every name that is looked up, whether or not the function exists.
     lookups: Option<Arc<Mutex<FunctionNames>>>,
+    /// A function outside this scope counts as missing.
+    scope: ReferenceScope,
 }
 
 pub(crate) type FunctionNames = BTreeSet<Box<str>>;
@@ -148,7 +151,7 @@ impl Functions {
             let role = function.lambda_settings.and_then(|settings| settings.role);
             Some((name, Arc::new(CompiledFunction { uri, timeout, local, policies, credential, role })))
         });
-        Self { by_name: Arc::new(functions.collect()), lookups: None }
+        Self { by_name: Arc::new(functions.collect()), ..Self::default() }
     }
 
     /// Returns a copy with the functions in `names` removed and the functions in `changed` added.
@@ -158,12 +161,12 @@ impl Functions {
             by_name.remove(&**name);
         }
         by_name.extend((*changed.by_name).clone());
-        Self { by_name: Arc::new(by_name), lookups: None }
+        Self { by_name: Arc::new(by_name), ..Self::default() }
     }
 
-    /// Returns a copy that records which function names are looked up. [`Self::take_lookups`] returns those names.
-    pub(crate) fn recording(&self) -> Self {
-        Self { by_name: Arc::clone(&self.by_name), lookups: Some(Arc::default()) }
+    /// Returns a copy for one API, which records the function names that are looked up. [`Self::take_lookups`] returns those names.
+    pub(crate) fn in_scope(&self, scope: ReferenceScope) -> Self {
+        Self { by_name: Arc::clone(&self.by_name), lookups: Some(Arc::default()), scope }
     }
 
     pub(crate) fn take_lookups(&self) -> FunctionNames {
@@ -189,7 +192,8 @@ impl Functions {
         if let Some(lookups) = &self.lookups {
             lookups.lock().unwrap_or_else(PoisonError::into_inner).insert(name.into());
         }
-        self.by_name.get(name).map(|function| &**function).ok_or_else(|| {
+        let found = self.by_name.get(name).filter(|_| self.scope.includes_function(name));
+        found.map(|function| &**function).ok_or_else(|| {
             let hint = format!(
                 "create it with `sluice function create {name} --endpoint URL`, or use --directory to \
                      supply its code"
@@ -361,8 +365,9 @@ impl StagedFunction {
         let sign = |name: &String| -> Result<_, Diagnostic> {
             let credential = credentials.find(name, "uri")?;
             let region = uri.split(':').nth(3).unwrap_or_default();
-            credential.check_region(region)?;
-            credential.check_function_url(&endpoint, "uri")?;
+            let restrictions = credentials.restrictions(&credential);
+            restrictions.check_region(region)?;
+            restrictions.check_function_url(&endpoint, "uri")?;
             Ok(Arc::new(Signing { credential, service: "lambda".into(), region: region.into() }))
         };
         let signing = function.credential.as_ref().map(sign).transpose()?;

@@ -19,7 +19,7 @@ use sluice_proto::model::Integration;
 use crate::{
     expression::stage_variables::{Variables, substitute},
     integration::{
-        credential::{CompiledCredential, Credentials, Signing, named_with},
+        credential::{Credentials, Restrictions, Signing, named_with},
         function,
         http_proxy::{HttpProxy, ProxyForm},
     },
@@ -103,7 +103,7 @@ impl StagedService {
         // Endpoints are keyed by the last label: `runtime.sagemaker` uses the endpoint of `sagemaker`.
         let endpoint_key = target.service.name.rsplit('.').next().unwrap_or_default();
         let endpoint = credential.endpoint(endpoint_key, target.region);
-        target.check_credential(&credential, endpoint)?;
+        target.check_credential(credentials.restrictions(&credential), endpoint)?;
         // A shared endpoint needs the bucket of BUCKET.s3 in the path. A role's own S3 endpoint may already name its bucket.
         let is_shared = credential.is_default() || endpoint == credential.endpoint("*", target.region);
         let bucket = target.service.subdomain.filter(|_| is_shared && target.service.name == "s3");
@@ -153,16 +153,16 @@ impl<'a> Target<'a> {
     }
 
     /// Rejects a call that could hand a protected credential's rights to a deployer.
-    fn check_credential(&self, credential: &CompiledCredential, endpoint: Option<&str>) -> Result<(), Diagnostic> {
-        credential.check_region(self.region)?;
+    fn check_credential(&self, restrictions: Restrictions<'_>, endpoint: Option<&str>) -> Result<(), Diagnostic> {
+        restrictions.check_region(self.region)?;
         let service = self.service.signing_name().to_ascii_lowercase();
-        if credential.is_default() && matches!(service.trim_end_matches("-fips"), "iam" | "sts") {
-            return Err(credential.restriction("uri", "calls to IAM or STS"));
+        if restrictions.denies_new_keys() && matches!(service.trim_end_matches("-fips"), "iam" | "sts") {
+            return Err(restrictions.error("uri", "calls to IAM or STS"));
         }
         // AWS's customers receive the requests to subdomains of services such as execute-api and elb.
         let is_customer_host = self.service.subdomain.is_some() && !matches!(&*service, "s3" | "iotdata");
-        if credential.is_protected() && endpoint.is_none() && is_customer_host {
-            return Err(credential.restriction("uri", &format!("calls to {}", self.service.host())));
+        if restrictions.is_protected() && endpoint.is_none() && is_customer_host {
+            return Err(restrictions.error("uri", &format!("calls to {}", self.service.host())));
         }
         Ok(())
     }

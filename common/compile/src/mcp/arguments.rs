@@ -8,10 +8,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use serde_json::{Map, Value};
 
 use crate::{
-    mcp::{
-        selection::matches_wildcard,
-        tool::{Argument, McpTool, QueryStyle, Target},
-    },
+    mcp::tool::{Argument, McpTool, QueryStyle, Target},
     routing::dot_segment::has_dot_segment,
 };
 
@@ -56,7 +53,7 @@ impl McpTool {
             }
         }
         let path = percent_decode_str(&request.path).decode_utf8_lossy().to_lowercase();
-        if self.excluded_paths.iter().any(|pattern| matches_wildcard(pattern, &path)) {
+        if self.excluded_paths.iter().any(|excluded| excluded.matches(&path)) {
             return Err("the arguments would select a path that this server does not offer".to_owned());
         }
         if let Ok(accept) = HeaderValue::from_str(&self.accept) {

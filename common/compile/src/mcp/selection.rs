@@ -8,6 +8,7 @@ use crate::{
         deployment::CompiledApi,
         method::{CompiledMethod, SignatureNeed},
     },
+    mcp::exclusion::ExcludedPath,
     routing::verb::{MethodVerb, Verb},
 };
 
@@ -19,7 +20,14 @@ pub(super) const DEFAULT_ROUTE_PATH: &str = "/{proxy+}";
 /// The parsed `mcp.methods` setting.
 pub(super) struct Selection<'a> {
     included: Vec<&'a str>,
-    excluded: Vec<&'a str>,
+    excluded: Vec<Exclusion<'a>>,
+}
+
+/// An entry that starts with `!`.
+struct Exclusion<'a> {
+    entry: &'a str,
+    /// Set for an entry of the form `METHOD PATH`.
+    path: Option<ExcludedPath>,
 }
 
 /// A method that a selection can match.
@@ -36,19 +44,34 @@ pub(super) fn entries(list: &str) -> impl Iterator<Item = &str> {
 
 impl<'a> Selection<'a> {
     pub(super) fn new(setting: &'a str) -> Self {
-        let excluded = entries(setting).filter_map(|entry| entry.strip_prefix('!')).collect();
+        let excluded = entries(setting).filter_map(|entry| entry.strip_prefix('!')).map(Exclusion::new).collect();
         let included: Vec<_> = entries(setting).filter(|entry| !entry.starts_with('!')).collect();
         Self { included: if included.is_empty() { vec!["GET *"] } else { included }, excluded }
     }
 
     pub(super) fn includes(&self, candidate: &Candidate<'_>) -> bool {
-        let matches = |entries: &[&str]| entries.iter().any(|entry| candidate.matches(entry));
-        matches(&self.included) && !matches(&self.excluded)
+        self.included.iter().any(|entry| candidate.matches(entry))
+            && !self.excluded.iter().any(|exclusion| exclusion.covers(candidate))
     }
 
-    /// Returns the patterns of the paths that no request with this HTTP method may have, in lower case.
-    pub(super) fn excluded_paths(&self, verb: Verb) -> Vec<String> {
-        self.excluded.iter().filter_map(|entry| path_pattern(entry, verb)).map(str::to_lowercase).collect()
+    /// Returns the paths that a tool's arguments must not produce.
+    pub(super) fn excluded_paths(&self, candidate: &Candidate<'_>) -> Vec<ExcludedPath> {
+        self.excluded.iter().filter_map(|exclusion| exclusion.path_for(candidate)).cloned().collect()
+    }
+}
+
+impl<'a> Exclusion<'a> {
+    fn new(entry: &'a str) -> Self {
+        Self { entry, path: entry.split_once(' ').map(|(_, path)| ExcludedPath::new(path)) }
+    }
+
+    fn path_for(&self, candidate: &Candidate<'_>) -> Option<&ExcludedPath> {
+        path_pattern(self.entry, candidate.verb).and(self.path.as_ref()).filter(|path| path.applies_to(candidate.path))
+    }
+
+    /// Returns whether the whole method is excluded.
+    fn covers(&self, candidate: &Candidate<'_>) -> bool {
+        candidate.matches(self.entry) || self.path_for(candidate).is_some_and(|path| path.covers(candidate.path))
     }
 }
 
@@ -84,7 +107,7 @@ pub(super) fn safe_name(text: &str) -> String {
     name
 }
 
-pub(super) fn matches_wildcard(pattern: &str, text: &str) -> bool {
+fn matches_wildcard(pattern: &str, text: &str) -> bool {
     let Some((first, pattern)) = pattern.split_once('*') else { return pattern == text };
     let (middle, last) = pattern.rsplit_once('*').unwrap_or(("", pattern));
     let text = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
@@ -101,7 +124,7 @@ pub(crate) fn check(stage: &Stage, api: &CompiledApi, problems: &mut Diagnostics
     let Some(settings) = stage.mcp.as_ref().filter(|settings| settings.enabled()) else { return };
     let Selection { included, excluded } = Selection::new(settings.methods());
     let methods = || api.methods().iter().filter(|method| method.signature == SignatureNeed::NotRequired);
-    let matches = |method: &CompiledMethod, verb: Verb, entry: &str| {
+    let matches = |method: &CompiledMethod, verb: Verb, test: &dyn Fn(&Candidate<'_>) -> bool| {
         let id = match method.verb {
             MethodVerb::Exact(exact) if exact != verb => return false,
             MethodVerb::Exact(_) => method.operation_name.as_deref().map(str::to_owned),
@@ -109,17 +132,20 @@ pub(crate) fn check(stage: &Stage, api: &CompiledApi, problems: &mut Diagnostics
                 method.operation_name.as_ref().map(|id| format!("{id}_{}", verb.as_str().to_ascii_lowercase()))
             }
         };
-        Candidate { operation_id: id.as_deref(), verb, path: reference_path(method) }.matches(entry)
+        test(&Candidate { operation_id: id.as_deref(), verb, path: reference_path(method) })
+    };
+    let matches_none = |test: &dyn Fn(&Candidate<'_>) -> bool| {
+        !methods().any(|method| Verb::ALL.into_iter().any(|verb| matches(method, verb, test)))
     };
     // A greedy variable can stand for any excluded path.
     let has_greedy = methods().any(|method| reference_path(method).ends_with("+}"));
-    let excluded = excluded.into_iter().filter(|entry| !(has_greedy && entry.contains(' ')));
-    for entry in included.into_iter().chain(excluded) {
-        if !methods().any(|method| Verb::ALL.into_iter().any(|verb| matches(method, verb, entry))) {
-            let message = format!("{entry:?} matches no method of the deployment that can be an MCP tool");
-            let hint =
-                "write the operation ID or the resource path as the API defines it; AWS_IAM methods cannot be tools";
-            problems.push(Diagnostic::warning("mcp-no-method", "mcp.methods", message).hint(hint));
-        }
+    let excluded = excluded.iter().filter(|exclusion| {
+        !(has_greedy && exclusion.path.is_some()) && matches_none(&|candidate| exclusion.covers(candidate))
+    });
+    let included = included.into_iter().filter(|entry| matches_none(&|candidate| candidate.matches(entry)));
+    for entry in included.chain(excluded.map(|exclusion| exclusion.entry)) {
+        let message = format!("{entry:?} matches no method of the deployment that can be an MCP tool");
+        let hint = "write the operation ID or the resource path as the API defines it; AWS_IAM methods cannot be tools";
+        problems.push(Diagnostic::warning("mcp-no-method", "mcp.methods", message).hint(hint));
     }
 }

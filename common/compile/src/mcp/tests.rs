@@ -77,6 +77,9 @@ fn the_setting_selects_tools() {
         ("GET *, !files", "get_pets_id pets_list"),
         ("GET /files/{key+}, GET /*s/{i*}", "files_get get_pets_id"),
         ("GET /pets*pets", ""),
+        ("!GET /pets/{name}", "files_get pets_list"),
+        ("!GET /{kind}/{rest+}", "pets_list"),
+        ("!GET /files/{name}, !GET /{kind}, !POST /pets/{name}", "files_get get_pets_id pets_list"),
     ] {
         let names: Vec<_> = tools(selection).into_iter().map(|tool| tool.name).collect();
         assert_eq!(names.join(" "), expected, "{selection}");
@@ -126,6 +129,28 @@ fn an_excluded_path_cannot_be_reached_through_a_variable() {
     let tool = tools("GET /files/*, !GET /files/private/*, !POST /files/a*").remove(0);
     for (key, is_allowed) in [("private/a", false), ("PRIVATE/a", false), ("a/private/a", true)] {
         assert_eq!(tool.request(json!({"key": key}).as_object().unwrap()).is_ok(), is_allowed, "{key}");
+    }
+}
+
+#[test]
+fn a_variable_in_an_exclusion_matches_segments() {
+    for (excluded, key, is_allowed) in [
+        ("/files/{id}/tokens", "7/tokens", false),
+        ("/files/{id}/tokens", "a\nb é/TOKENS", false),
+        ("/files/{id}/tokens", "7/8/tokens", true),
+        ("/files/{id}/tokens", "7/tokens/1", true),
+        ("/files/{id}/tokens", "tokens", true),
+        ("/files/{id}/tokens*", "7/tokens/1", false),
+        ("/files/{id}", "a+}", false),
+        ("/files/{id}.key", "a.key", false),
+        ("/files/{id}.key", "a-key", true),
+        ("/files/a/{rest+}", "a/b/c", false),
+        ("/files/a/{rest+}", "a", true),
+        ("/files/{a/b}", "{a/b}", false),
+        ("/files/{a/b}", "a", true),
+    ] {
+        let tool = tools(&format!("GET /files/*, !GET {excluded}")).remove(0);
+        assert_eq!(tool.request(json!({"key": key}).as_object().unwrap()).is_ok(), is_allowed, "{excluded} {key}");
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     api::method::{CompiledMethod, SignatureNeed},
     mcp::{
+        exclusion::ExcludedPath,
         schema::SchemaConverter,
         selection::{Candidate, NAME_CHARS_MAX, Selection, reference_path, safe_name},
     },
@@ -35,8 +36,8 @@ pub struct McpTool {
     /// The resource path, such as `/files/{key+}`.
     pub(super) path: String,
     pub(super) arguments: Vec<Argument>,
-    /// The patterns of the paths that arguments must not produce, in lower case.
-    pub(super) excluded_paths: Vec<String>,
+    /// The paths that arguments must not produce.
+    pub(super) excluded_paths: Vec<ExcludedPath>,
     /// The `Accept` header. API Gateway decodes a binary response only if its first media type is a binary one.
     pub(super) accept: String,
 }
@@ -101,7 +102,8 @@ pub(super) fn from_openapi(file: &Value, selection: &Selection<'_>) -> Vec<McpTo
             let candidate = Candidate { operation_id: operation["operationId"].as_str(), verb, path: &path };
             if selection.includes(&candidate) {
                 let built = tool(file, operation, &candidate, unique(candidate.tool_name(), &mut names));
-                tools.extend(built.map(|tool| McpTool { excluded_paths: selection.excluded_paths(verb), ..tool }));
+                tools
+                    .extend(built.map(|tool| McpTool { excluded_paths: selection.excluded_paths(&candidate), ..tool }));
             }
         }
     }

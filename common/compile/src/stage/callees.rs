@@ -72,7 +72,7 @@ impl Callees {
         let scope = teams.scope(Table::RestApi, api_id);
         Self {
             links: self.links.in_scope(scope.clone()),
-            functions: self.functions.recording(),
+            functions: self.functions.in_scope(scope.clone()),
             credentials: self.credentials.in_scope(scope),
             pools: self.pools.clone(),
             account: self.account.clone(),

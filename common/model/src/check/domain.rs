@@ -12,9 +12,7 @@ use crate::{
     limits,
 };
 
-/// The maximum number of API mappings per domain. Each mapping and routing rule references a stage, so their sum must stay below
-/// [`limits::ROW_REFS_MAX`].
-const MAPPINGS_MAX: usize = 600;
+/// Each mapping and routing rule references a stage, so their sum must stay below [`limits::ROW_REFS_MAX`].
 const RULES_MAX: usize = 300;
 /// The maximum length of an API mapping's base path. This limit and the following ones match AWS's.
 const MAPPING_PATH_CHARS_MAX: usize = 300;
@@ -110,7 +108,7 @@ fn security_policy(policy: Option<&str>, checker: &mut Checker) {
 }
 
 fn mappings(mappings: &[ApiMapping], checker: &mut Checker) {
-    count("mappings", mappings.len(), MAPPINGS_MAX, checker);
+    count("mappings", mappings.len(), limits::MAPPINGS_MAX, checker);
     let (mut ids, mut paths) = (BTreeSet::new(), BTreeSet::new());
     for (index, mapping) in mappings.iter().enumerate() {
         let at = format!("mappings[{index}]");

@@ -22,6 +22,8 @@ pub fn check(team: &Team) -> Diagnostics {
         checker.error("reserved-name", "name", "`none` stands for no team in commands; use another name");
     }
     checker.description(team.description.as_ref());
+    checker.range("maxCapacityPercent", team.max_capacity_percent, 1, 100);
+    checker.range("maxStoredBytes", team.max_stored_bytes, 0, i64::MAX);
     checker.rate("rateLimit", team.rate_limit);
     checker.burst("burstLimit", team.burst_limit);
     if team.burst_limit.is_some() && team.rate_limit.is_none() {

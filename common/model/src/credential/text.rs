@@ -1,7 +1,7 @@
 //! The `sealed:BASE64` form of a secret.
 //!
-//! A value that a team's member has sealed starts with `sluice-team:NAME:`. That tag is part of the associated data, so the value does not
-//! decrypt if the tag is changed or removed.
+//! A value that a team's member has sealed starts with `sluice-team:OWNER_ID:`. That tag is part of the associated data, so the value does
+//! not decrypt if the tag is changed or removed.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
@@ -10,13 +10,13 @@ use super::{CredentialKey, SEALED, sealed_text};
 const TEAM_TAG: &str = "sluice-team:";
 
 impl CredentialKey {
-    /// Binds the plaintext values that this key seals to `team`. Values that are already sealed retain their team.
+    /// Binds the plaintext values that this key seals to the owner ID `team`. Values that are already sealed retain their team.
     #[must_use]
     pub fn for_team(self, team: Option<&str>) -> Self {
         Self { team: team.map(Into::into), ..self }
     }
 
-    /// Returns the team that a `sealed:` value names. Only decryption authenticates the name.
+    /// Returns the owner ID of the team that a `sealed:` value names. Only decryption authenticates it.
     pub fn sealing_team(&self, value: &str) -> Option<String> {
         let bytes = STANDARD.decode(sealed_text(value)?).ok()?;
         let tag = std::str::from_utf8(split_tag(&bytes).0).ok()?;

@@ -17,12 +17,13 @@ use super::{
 };
 use crate::{
     geo::GeoDatabases,
+    json::without_optional_escapes,
     managed::{
         Check, ContentCache,
         bot_control::{Bot, BotCheck, BotMatch},
         crawlers::CrawlerOperator,
     },
-    rate::counters::RateCounters,
+    rate::{CounterId, counters::RateCounters},
     request::{InspectedBody, RequestHead},
 };
 
@@ -56,6 +57,10 @@ pub(super) struct Context<'a> {
     pub(super) body: Option<InspectedBody>,
     /// The body before decompression, with its own decoding cache. Set only if the backend receives the compressed bytes.
     pub(super) compressed: Option<Box<(InspectedBody, ContentCache)>>,
+    /// The body without optional JSON escapes, if it has any.
+    unescaped: OnceLock<Option<InspectedBody>>,
+    /// The rate counters that the request has incremented, and whether each exceeds its limit. `None` unless they are recorded.
+    rate_results: Option<Vec<(CounterId, bool)>>,
     pub(super) services: Services<'a>,
     pub(super) labels: Vec<Cow<'a, str>>,
     pub(super) cache: ContentCache,
@@ -102,6 +107,8 @@ impl<'a> Evaluation<'a> {
             head,
             body: None,
             compressed: None,
+            unescaped: OnceLock::new(),
+            rate_results: None,
             services,
             labels: Vec::new(),
             cache: ContentCache::default(),
@@ -112,6 +119,17 @@ impl<'a> Evaluation<'a> {
     /// Supplies the body, which is empty if the request has none.
     pub fn set_body(&mut self, body: InspectedBody) {
         self.context.body = Some(body);
+        self.context.unescaped = OnceLock::new();
+    }
+
+    /// Records the results of rate-based rules, for [`Self::inherit_rates`].
+    pub fn record_rates(&mut self) {
+        self.context.rate_results.get_or_insert_default();
+    }
+
+    /// Reuses the rate results that `outer` recorded for the request that contains this one, so that both count as one request.
+    pub fn inherit_rates(&mut self, outer: Evaluation<'_>) {
+        self.context.rate_results = outer.context.rate_results;
     }
 
     /// Supplies the original compressed body, for requests that are forwarded without decompression. Rules then inspect both the compressed
@@ -207,6 +225,27 @@ impl<'a> Evaluation<'a> {
 }
 
 impl<'a> Context<'a> {
+    pub(super) fn unescaped_body(&self) -> Option<&InspectedBody> {
+        let InspectedBody { bytes, is_truncated } = self.body.as_ref()?;
+        let unescape = || {
+            without_optional_escapes(bytes)
+                .map(|bytes| InspectedBody { bytes: bytes.into(), is_truncated: *is_truncated })
+        };
+        self.unescaped.get_or_init(unescape).as_ref()
+    }
+
+    /// Counts the request unless it has been counted already, and returns whether the counter exceeds `limit`.
+    pub(super) fn exceeds_rate(&mut self, id: CounterId, limit: u32) -> bool {
+        if let Some((_, exceeds)) = self.rate_results.iter().flatten().find(|(known, _)| *known == id) {
+            return *exceeds;
+        }
+        let exceeds = self.services.rates.exceeds(id, limit, self.services.now);
+        if let Some(results) = &mut self.rate_results {
+            results.push((id, exceeds));
+        }
+        exceeds
+    }
+
     pub(super) fn add_label(&mut self, label: Cow<'a, str>) {
         if !self.labels.contains(&label) {
             self.labels.push(label);

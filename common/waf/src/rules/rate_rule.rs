@@ -59,7 +59,7 @@ impl RateRule {
         }
         let Some(key) = self.key(context) else { return Truth::NoMatch };
         let id = CounterId { rule: self.id, window_s: self.window_s, key };
-        context.services.rates.exceeds(id, self.limit, context.services.now).into()
+        context.exceeds_rate(id, self.limit).into()
     }
 
     fn key(&self, context: &Context<'_>) -> Option<[u8; 16]> {

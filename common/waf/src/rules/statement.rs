@@ -133,10 +133,7 @@ impl Statement {
     fn evaluate_custom(&self, context: &mut Context<'_>) -> Truth {
         match self {
             Self::Managed(_) => self.evaluate(context),
-            Self::Content(content) => match (&context.body, context.compressed.as_deref()) {
-                (Some(body), Some((compressed, _))) => content.evaluate_both(&context.head, body, compressed),
-                (body, _) => content.evaluate(&context.head, body.as_ref()),
-            },
+            Self::Content(content) => content.evaluate_all_forms(context),
             Self::Address(source, test) => {
                 let head = context.head;
                 source.evaluate(&head, &mut |address| test.matches(address, source, context))
@@ -171,6 +168,22 @@ fn combine(statements: &[Statement], decisive: Truth, neutral: Truth, context: &
 }
 
 impl ContentMatch {
+    /// Matches if any form in which the backend may receive the body does.
+    fn evaluate_all_forms(&self, context: &Context<'_>) -> Truth {
+        let truth = match (&context.body, context.compressed.as_deref()) {
+            (Some(body), Some((compressed, _))) => self.evaluate_both(&context.head, body, compressed),
+            (body, _) => self.evaluate(&context.head, body.as_ref()),
+        };
+        if truth == Truth::NoMatch
+            && matches!(self.field, Field::Body(_) | Field::Json(_))
+            && !matches!(self.test, TextTest::Size(..))
+            && let Some(unescaped) = context.unescaped_body()
+        {
+            return self.evaluate(&context.head, Some(unescaped));
+        }
+        truth
+    }
+
     fn evaluate_both(&self, head: &RequestHead<'_>, body: &InspectedBody, compressed: &InspectedBody) -> Truth {
         let matches = |form: &InspectedBody| self.evaluate(head, Some(form)) == Truth::Match;
         Truth::from(match (&self.field, &self.test) {

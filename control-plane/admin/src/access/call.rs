@@ -50,6 +50,8 @@ pub(crate) struct Call {
     origin: Option<Origin>,
     /// Set if a CloudFormation stack makes the call for the principal.
     pub(crate) stack_step: Option<Arc<StackStep>>,
+    /// The team within which a caller without a team has asked to act.
+    acting_team: Option<String>,
     /// Set if the call is one of several that serve a client request.
     pub(crate) shared_barrier: Option<Arc<SharedBarrier>>,
 }
@@ -65,6 +67,7 @@ impl Call {
             forwarded_id: None,
             origin: None,
             stack_step: None,
+            acting_team: None,
             shared_barrier: None,
         }
     }
@@ -98,9 +101,26 @@ impl Call {
         }
     }
 
-    /// Returns the team to which the caller is limited.
+    /// Returns the team to which the call is limited: the caller's, the one that the request names, or that of the stack that makes it.
     pub(crate) fn team(&self) -> Option<&str> {
-        self.principal.team()
+        self.principal.team().or(self.acting_team.as_deref()).or_else(|| self.stack_step.as_ref()?.team())
+    }
+
+    /// Limits the call to the team that its request names, if any.
+    ///
+    /// # Errors
+    /// The team does not exist, or the caller is a member of another one.
+    pub(crate) fn within(&self, view: &StateView, team: &str) -> Result<Self, AdminError> {
+        match self.team() {
+            own if team.is_empty() || own == Some(team) => Ok(self.clone()),
+            Some(own) => {
+                Err(AdminError::new(Reason::Denied, format!("a member of team {own} cannot act in team {team}")))
+            }
+            None if view.team_settings(team).is_none() => {
+                Err(AdminError::not_found(format!("team {team} does not exist")))
+            }
+            None => Ok(Self { acting_team: Some(team.to_owned()), ..self.clone() }),
+        }
     }
 
     /// Checks that the caller has at least the role `least`, which is needed for `what`.
@@ -149,7 +169,7 @@ impl Call {
     pub(crate) fn audited(&self) -> Option<AuditCall> {
         let Origin { address, taken_by, method } = self.origin.clone()?;
         let role = self.principal.role_name().to_owned();
-        let team = self.team().unwrap_or_default().to_owned();
+        let team = self.principal.audited_team();
         Some(AuditCall { role, team, address, taken_by, method, ..AuditCall::default() })
     }
 

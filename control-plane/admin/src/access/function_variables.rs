@@ -3,7 +3,7 @@
 //! Sealed values never appear in a response. Sealing is in `sluice_model::function`.
 
 use sluice_identity::OperatorRole;
-use sluice_model::function::MASK;
+use sluice_model::{function::MASK, secret_fields::difference_shows_secret};
 use sluice_plan::{
     StateView,
     secrets::{Secrets, VariableReader},
@@ -26,11 +26,10 @@ pub(crate) fn mask_differences(call: &Call, results: &mut [ObjectResult]) {
 
 /// Removes the values of variables from differences.
 pub(crate) fn mask_variables(results: &mut [ObjectResult]) {
-    let functions = results.iter_mut().filter(|result| result.kind == "Function");
-    let has_values =
-        |line: &str| line.starts_with("environment") || (line.starts_with("versions") && line.contains("environment"));
-    for line in functions.flat_map(|result| &mut result.differences).filter(|line| has_values(line)) {
-        *line = masked(line);
+    for ObjectResult { kind, differences, .. } in results {
+        for line in differences.iter_mut().filter(|line| difference_shows_secret(kind, line)) {
+            *line = masked(line);
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use prost::Message as _;
 use sluice_identity::OperatorRole;
-use sluice_model::{AwsAccount, limits::ACTOR_BYTES_MAX};
+use sluice_model::{AwsAccount, limits::ACTOR_BYTES_MAX, owner::OwnerId};
 use sluice_plan::{
     StateView,
     document::read,
@@ -39,6 +39,8 @@ pub(crate) struct IamPrincipal {
     pub(crate) role: Option<OperatorRole>,
     /// The team to which the grant is limited.
     pub(crate) team: Option<String>,
+    /// The ID that `team` had when the caller was authenticated.
+    pub(crate) team_id: Option<OwnerId>,
     /// The IAM user that owns the access key, or `None` for a role session.
     user: Option<IamUser>,
 }
@@ -73,7 +75,8 @@ impl IamPrincipal {
         let actor = format!("{} ({arn})", caller.access_key_id).chars().take(ACTOR_BYTES_MAX).collect();
         let role = grant.as_ref().and_then(|grant| OperatorRole::parse(&grant.role));
         let team = grant.map(|grant| grant.team).filter(|team| !team.is_empty());
-        Ok(Self { arn, user_id, account, actor, caller, role, team, user })
+        let team_id = team.as_deref().map(|team| view.team_id(team));
+        Ok(Self { arn, user_id, account, actor, caller, role, team, team_id, user })
     }
 
     /// Checks that the access key has a grant and that the policies allow every action of the request. Returns the granted role.

@@ -5,11 +5,15 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use serde_json::Value;
-use sluice_model::part::is_entry_table;
+use sluice_model::{
+    Digest,
+    part::{entry_content, is_entry_table, part_of},
+};
 use sluice_plan::{StateView, document::read};
 use sluice_proto::{
-    model::{DomainName, IamRole, MutualTlsAuthentication, RestApi},
+    model::{DomainName, IamRole, MutualTlsAuthentication, RestApi, Stage},
     raft::{IamAction, RowChange, Table, row_change},
 };
 
@@ -51,12 +55,25 @@ impl GuardedObject {
         let (mut actions, mut roles) = (Vec::new(), BTreeSet::new());
         match self {
             Self::Api(id) => {
-                if read::api_exists(after, id) && resource_policy(before, id) != resource_policy(after, id) {
+                let [old, new] = [before, after].map(|view| resource_policy(view, id, &definition(view, id)));
+                if read::api_exists(after, id) && old != new {
                     actions.push(action("UpdateRestApiPolicy", "restapis", id));
                 }
                 roles = passed_roles::added_to_api(before, after, id);
             }
-            Self::Stage(key) => roles = passed_roles::added_to_stage(before, after, key),
+            Self::Stage(key) => {
+                roles = passed_roles::added_to_stage(before, after, key);
+                // Anyone who may deploy can serve the API's definition, whose own changes need these actions.
+                let (id, mut known) = (key[0].as_str(), served_definitions(before, key));
+                known.push(definition(after, id));
+                for parts in served_definitions(after, key).iter().filter(|parts| !known.contains(parts)) {
+                    let policy = resource_policy(after, id, parts);
+                    if known.iter().all(|other| resource_policy(after, id, other) != policy) {
+                        actions.push(action("UpdateRestApiPolicy", "restapis", id));
+                    }
+                    roles.extend(passed_roles::added_by_deployment(after, &known, parts));
+                }
+            }
             Self::Domain(name) => {
                 let (old, new) = (mutual_tls(before, name), mutual_tls(after, name));
                 if old != new {
@@ -77,9 +94,23 @@ impl GuardedObject {
     }
 }
 
-/// Returns an API's resource policy as parsed JSON, so that comparisons ignore formatting.
-fn resource_policy(view: &StateView, api_id: &str) -> Option<Value> {
-    let text = read::by_id::<RestApi>(view, api_id)?.policy.filter(|text| !text.is_empty())?;
+/// Returns the parts of an API's current definition.
+fn definition(view: &StateView, api_id: &str) -> Vec<Bytes> {
+    view.api_row(api_id).map(|(_, row)| row.parts).unwrap_or_default()
+}
+
+/// Returns the parts of the deployments of a stage and its canary.
+fn served_definitions(view: &StateView, key: &[String]) -> Vec<Vec<Bytes>> {
+    let Some(stage) = read::find::<Stage>(view, key).map(|found| found.document) else { return Vec::new() };
+    let ids = stage.canary_settings.iter().map(|canary| &canary.deployment_id).chain([&stage.deployment_id]);
+    ids.filter_map(|id| view.deployment(&stage.api_id, id)).map(|(_, row)| row.parts).collect()
+}
+
+/// Returns the resource policy in an API's `parts` as parsed JSON, so that comparisons ignore formatting.
+fn resource_policy(view: &StateView, api_id: &str, parts: &[Bytes]) -> Option<Value> {
+    let part = view.part(&Digest::from_slice(parts.get(part_of(api_id))?)?)?;
+    let document = view.content(&entry_content(&part, Table::RestApi, &[api_id])?)?;
+    let text = read::decode::<RestApi>(Table::RestApi, &document)?.policy.filter(|text| !text.is_empty())?;
     Some(serde_json::from_str(&text).unwrap_or(Value::String(text)))
 }
 

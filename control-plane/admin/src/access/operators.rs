@@ -52,7 +52,8 @@ pub(crate) fn restrict(
         }
         Role::Operator(_) | Role::Control | Role::Data | Role::Anonymous => None,
     };
-    Some(PeerPrincipal { peer, restriction })
+    let team_id = if let Some(Restriction::Team(team)) = &restriction { Some(view.team_id(team)) } else { None };
+    Some(PeerPrincipal { peer, restriction, team_id })
 }
 
 /// Returns the operator named `actor` if the credential that it presented is still valid.

@@ -25,18 +25,36 @@ pub(crate) fn pass_role(account: &AwsAccount, role: &str) -> IamAction {
 
 /// Returns the IAM roles that a change adds to an API's integrations and authorizers.
 pub(super) fn added_to_api(before: &StateView, after: &StateView, api_id: &str) -> BTreeSet<String> {
-    let old_parts = before.api_row(api_id).map(|(_, row)| row.parts).unwrap_or_default();
-    let new_parts = after.api_row(api_id).map(|(_, row)| row.parts).unwrap_or_default();
-    let replaced = old_parts.iter().filter(|part| !new_parts.contains(part)).flat_map(|part| entries(before, part));
-    let replaced: BTreeMap<_, _> = replaced.map(|entry| ((entry.table, entry.key.clone()), entry)).collect();
+    let [old, new] = [before, after].map(|view| view.api_row(api_id).map(|(_, row)| row.parts).unwrap_or_default());
+    added(after, &[old], &new)
+}
+
+/// Returns the roles that a deployment with these `parts` names, where none of the `known` definitions does.
+///
+/// [`added_to_stage`] covers the roles that contain a stage variable.
+pub(super) fn added_by_deployment(view: &StateView, known: &[Vec<Bytes>], parts: &[Bytes]) -> BTreeSet<String> {
+    added(view, known, parts).into_iter().filter(|role| !role.contains(STAGE_VARIABLE)).collect()
+}
+
+/// Compares a definition with the `known` ones, entry by entry. A change removes no part, so `view` can be the state after it.
+fn added(view: &StateView, known: &[Vec<Bytes>], parts: &[Bytes]) -> BTreeSet<String> {
     let mut added = BTreeSet::new();
-    for entry in new_parts.iter().filter(|part| !old_parts.contains(part)).flat_map(|part| entries(after, part)) {
-        let previous = match replaced.get(&(entry.table, entry.key.clone())) {
-            Some(old) if old.content == entry.content => continue,
-            Some(old) => entry_roles(before, old),
-            None => Vec::new(),
-        };
-        added.extend(entry_roles(after, &entry).into_iter().filter(|role| !previous.contains(role)));
+    for (number, part) in parts.iter().enumerate() {
+        let old_parts: Vec<&Bytes> = known.iter().filter_map(|parts| parts.get(number)).collect();
+        if old_parts.contains(&part) {
+            continue;
+        }
+        let mut replaced: BTreeMap<_, Vec<PartEntry>> = BTreeMap::new();
+        for entry in old_parts.into_iter().flat_map(|part| entries(view, part)) {
+            replaced.entry((entry.table, entry.key.clone())).or_default().push(entry);
+        }
+        for entry in entries(view, part) {
+            let old = replaced.remove(&(entry.table, entry.key.clone())).unwrap_or_default();
+            if !old.contains(&entry) {
+                let previous: Vec<String> = old.iter().flat_map(|old| entry_roles(view, old)).collect();
+                added.extend(entry_roles(view, &entry).into_iter().filter(|role| !previous.contains(role)));
+            }
+        }
     }
     added
 }

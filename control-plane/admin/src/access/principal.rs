@@ -4,6 +4,7 @@ use std::ops::Deref;
 
 use http::Extensions;
 use sluice_identity::{OperatorRole, Peer, Role, TeamMembership};
+use sluice_model::owner::OwnerId;
 
 use super::{
     iam::IamPrincipal,
@@ -27,6 +28,8 @@ pub(crate) enum Principal {
 pub(crate) struct PeerPrincipal {
     pub(crate) peer: Peer,
     pub(crate) restriction: Option<Restriction>,
+    /// The ID that the team of `restriction` had when the caller was authenticated.
+    pub(crate) team_id: Option<OwnerId>,
 }
 
 impl Deref for PeerPrincipal {
@@ -40,7 +43,7 @@ impl Deref for PeerPrincipal {
 impl From<Peer> for Principal {
     /// Returns an unrestricted caller. For a stored operator, use [`super::operators::restrict`].
     fn from(peer: Peer) -> Self {
-        Self::Peer(PeerPrincipal { peer, restriction: None })
+        Self::Peer(PeerPrincipal { peer, restriction: None, team_id: None })
     }
 }
 
@@ -52,6 +55,7 @@ impl Principal {
             None => Self::Peer(PeerPrincipal {
                 peer: extensions.get().cloned().unwrap_or_else(Peer::anonymous),
                 restriction: extensions.get().cloned(),
+                team_id: extensions.get().cloned(),
             }),
         }
     }
@@ -62,8 +66,11 @@ impl Principal {
             extensions.insert(TeamMembership::new(team));
         }
         match self {
-            Self::Peer(PeerPrincipal { peer, restriction }) => {
+            Self::Peer(PeerPrincipal { peer, restriction, team_id }) => {
                 extensions.insert(peer);
+                if let Some(team_id) = team_id {
+                    extensions.insert(team_id);
+                }
                 if let Some(restriction) = restriction {
                     extensions.insert(restriction);
                 }
@@ -87,6 +94,15 @@ impl Principal {
             Self::Peer(_) => None,
             Self::Iam(principal) => principal.team.as_deref(),
         }
+    }
+
+    /// Returns the owner ID of the caller's team for an audit entry, or an empty string without a team.
+    pub(crate) fn audited_team(&self) -> String {
+        let team_id = match self {
+            Self::Peer(peer) => &peer.team_id,
+            Self::Iam(principal) => &principal.team_id,
+        };
+        team_id.as_ref().map(OwnerId::to_string).unwrap_or_default()
     }
 
     pub(crate) fn is_backup_only(&self) -> bool {

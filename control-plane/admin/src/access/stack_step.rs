@@ -1,6 +1,6 @@
 //! The work of a CloudFormation stack on one resource, as the admin services see it.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use sluice_proto::raft::Table;
@@ -44,17 +44,23 @@ pub struct StackStep {
     /// The key of that row, or `None` if the step has to create it.
     pub(crate) key: Option<Vec<String>>,
     result: Mutex<Option<String>>,
+    /// The stack's team, which is set when the step is authorized.
+    pub(crate) team: OnceLock<Option<String>>,
 }
 
 impl StackStep {
     /// Describes a step that can commit only while its stack's lease is `lease`.
     pub fn new(owner: StackOwner, lease: &str, table: Option<Table>, key: Option<Vec<String>>) -> Self {
-        Self { owner, lease: lease.to_owned(), table, key, result: Mutex::default() }
+        Self { owner, lease: lease.to_owned(), table, key, result: Mutex::default(), team: OnceLock::new() }
     }
 
     /// Sets the text to store in the receipt. The caller must have encrypted it.
     pub fn set_result(&self, sealed: String) {
         *self.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(sealed);
+    }
+
+    pub(crate) fn team(&self) -> Option<&str> {
+        self.team.get()?.as_deref()
     }
 
     pub(crate) fn receipt(&self, key: Vec<String>) -> StackReceipt {

@@ -162,14 +162,16 @@ impl Services {
         PeerCalls::server(self.routes(), self.admin.clone())
     }
 
-    /// Syncs this node's keyring with the cluster. On the leader, also completes key rotations, encrypts plaintext function variables and
-    /// deletes unused function code.
+    /// Syncs this node's keyring with the cluster. On the leader, also completes key rotations, encrypts plaintext function variables,
+    /// upgrades teams and deletes unused function code.
     /// Runs until dropped, which is safe at any time.
     pub fn keep_keys(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             // Boxed, because an unoptimized build copies these large futures several times on the caller's stack.
             let collect = Box::pin(crate::services::functions::collect::run(self.admin.clone()));
-            tokio::join!(Box::pin(key_rotation::run(self.admin.clone())), Box::pin(sealing::run(self.admin)), collect);
+            let teams = Box::pin(crate::services::config::team_upgrade::run(self.admin.clone()));
+            let rotation = Box::pin(key_rotation::run(self.admin.clone()));
+            tokio::join!(rotation, Box::pin(sealing::run(self.admin)), collect, teams);
         })
     }
 

@@ -128,7 +128,7 @@ impl AuditedCall {
             return;
         }
         let Origin { address, taken_by, method } = self.origin.clone();
-        let (role, team) = (principal.role_name().to_owned(), principal.team().unwrap_or_default().to_owned());
+        let (role, team) = (principal.role_name().to_owned(), principal.audited_team());
         let call = AuditCall { role, team, address, taken_by, method, rows: attempted, more_rows: more_attempted };
         self.recorder.take(AuditEntry {
             actor,

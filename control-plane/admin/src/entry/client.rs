@@ -20,7 +20,7 @@ use super::{
     stack_caller::{StackCaller, StackCredential},
 };
 use crate::{
-    access::{principal::Principal, shared_barrier::SharedBarrier},
+    access::{principal::Principal, shared_barrier::SharedBarrier, stack_step::StackStep},
     outside::OutsideClient,
 };
 
@@ -107,16 +107,21 @@ impl AdminChannel {
         self.end_shared_barrier();
         let gate = &self.entry_point.outside;
         let mut call = gate.call(self.aws_principal(), self.caller.address);
-        if let ClientCredential::Stack(credential) = &self.caller.credential {
-            call.stack_step = Some(Arc::clone(&credential.step));
-        }
+        call.stack_step = self.stack_step();
         OutsideClient::new(Arc::clone(gate), call)
     }
 
     /// Returns the client of the AWS management API as the caller of a CloudFormation operation.
     pub fn stack_caller(&self) -> StackCaller {
         self.end_shared_barrier();
-        self.entry_point.stacks.caller(self.aws_principal(), self.caller.address)
+        let mut caller = self.entry_point.stacks.caller(self.aws_principal(), self.caller.address);
+        caller.call.stack_step = self.stack_step();
+        caller
+    }
+
+    fn stack_step(&self) -> Option<Arc<StackStep>> {
+        let ClientCredential::Stack(credential) = &self.caller.credential else { return None };
+        Some(Arc::clone(&credential.step))
     }
 
     fn aws_principal(&self) -> Principal {

@@ -275,7 +275,7 @@ impl Verifier {
             method: MANAGEMENT_AUTHORIZE.to_owned(),
             rows,
             more_rows: 0,
-            team: principal.and_then(|iam| iam.team.clone()).unwrap_or_default(),
+            team: principal.and_then(|iam| iam.team_id.as_ref()).map(ToString::to_string).unwrap_or_default(),
         };
         let outcome = DENIED.to_owned();
         self.recorder.take(AuditEntry {

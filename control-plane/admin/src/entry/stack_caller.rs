@@ -1,4 +1,5 @@
-//! The caller of a stack operation. Its identity is stored with the operation, and every step is authorized again as that caller.
+//! The caller of a stack operation. Its identity is stored with the operation, and every step is authorized again as that caller,
+//! within the stack's team.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +14,7 @@ use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
 };
-use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, IamTags, RowChange};
+use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, IamTags, RowChange, Table};
 use tonic::Status;
 
 use super::stack_store::{StackSnapshot, StackStore};
@@ -41,7 +42,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(180);
 #[derive(Debug)]
 pub struct StackCaller {
     store: StackStore,
-    call: Call,
+    pub(super) call: Call,
 }
 
 impl StackStore {
@@ -75,6 +76,8 @@ impl StackStore {
         }
         let address = identity.caller_address.parse().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let (credential, snapshot) = (StackCredential { identity: Arc::new(identity), step }, self.snapshot()?);
+        let step = &credential.step;
+        step.team.get_or_init(|| snapshot.read(|view| view.owner_of(Table::Stack, &[&step.owner.stack])));
         let caller = self.caller(snapshot.read(|view| credential.principal(view, snapshot.now_ms()))?, address);
         caller.reauthorize(&snapshot)?;
         caller.require_write()?;

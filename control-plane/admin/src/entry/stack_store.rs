@@ -30,7 +30,7 @@ use crate::{
         stack_step::{StackOwner, StackReceipt},
     },
     node::replica::{Leader, Replica},
-    proposal::{propose, stack_rows, view::barrier},
+    proposal::{propose, stack_parts, stack_rows, view::barrier},
     services::admin::Admin,
 };
 
@@ -188,6 +188,16 @@ impl StackSnapshot {
     /// Returns the changes that end the ownership of `object` by `resource`.
     pub fn release(&self, resource: &StackOwner, object: &RowRef) -> Vec<RowChange> {
         self.read(|view| stack_rows::release(view, resource, object))
+    }
+
+    /// Returns the changes that end the ownership of parts of documents, such as aliases, by `resource`.
+    pub fn release_parts(&self, resource: &StackOwner) -> Vec<RowChange> {
+        self.read(|view| stack_parts::release(view, resource, RELEASED_CLAIMS_MAX))
+    }
+
+    /// Returns whether a role's inline policy is no longer the one that `resource` added.
+    pub fn is_inline_policy_lost(&self, resource: &StackOwner, role: &str, name: &str) -> bool {
+        self.read(|view| stack_parts::is_inline_policy_lost(view, resource, role, name))
     }
 
     /// Returns the changes that end the ownership of the remaining objects of `stack`.

@@ -8,6 +8,7 @@ use rand::RngExt as _;
 use sluice_identity::{Authority, IdentityError, Keyring, Sealer};
 use sluice_model::{
     CredentialKey, credential,
+    owner::OwnerId,
     part::{LookupHash, lookup_hash},
 };
 use sluice_plan::{
@@ -138,7 +139,10 @@ impl Secrets for ClusterSecrets {
 
     fn credentials(&self, view: &StateView) -> Result<CredentialKey, AdminError> {
         let row = view.get(Table::Setting, &[credential::KEY_ROW]);
-        Ok(self.credential_key(view, row.as_ref().map(|row| &*row.bytes))?.for_team(view.team()))
+        let team_id = view.team().map(|team| view.team_id(team));
+        Ok(self
+            .credential_key(view, row.as_ref().map(|row| &*row.bytes))?
+            .for_team(team_id.as_ref().map(OwnerId::as_str)))
     }
 
     fn generate_client_certificate(&self, common_name: &str, now: i64) -> Result<KeyPairPem, PemError> {

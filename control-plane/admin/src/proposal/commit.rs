@@ -17,7 +17,7 @@ use sluice_plan::{
     planner::Tools,
     team::{self, Author},
 };
-use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, Table, outcome};
+use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, outcome};
 use sluice_state::{Rescope as _, View, entry_bytes_max};
 
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
     proposal::{
         effects,
         propose::{self, Committed},
-        stack_rows,
+        stack_parts, stack_rows,
         view::{barrier, fresh_view},
     },
 };
@@ -204,6 +204,7 @@ where
             let mut intent = plan(View(view.0.clone().rescope(call.team())), &stamp, attempt)?;
             stack_rows::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
             enforce_teams(&view, tools.as_deref(), &call, &stamp, &mut intent)?;
+            stack_parts::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
             effects::authorize(&view, &call.principal, &stamp, &intent.uploads, &intent.rows)?;
             Ok(intent)
         }
@@ -226,12 +227,12 @@ pub(crate) fn enforce_teams<P>(
     stamp: &Stamp,
     intent: &mut Intent<P>,
 ) -> Result<(), AdminError> {
-    let stack_team = call.stack_step.as_ref().and_then(|step| view.owner_of(Table::Stack, &[&step.owner.stack]));
-    let author = match (call.team(), &stack_team) {
-        (Some(team), _) => Author::Member(team),
-        (None, Some(team)) => Author::OnBehalfOf(team),
-        (None, None) if call.principal.operator_role() == Some(OperatorRole::Admin) => Author::Admin,
-        (None, None) => Author::ClusterWide,
+    let author = match call.team() {
+        Some(team) => Author::Member(team),
+        None if call.stack_step.is_some() => Author::PlatformStack,
+        // A dry run only reports what a change would do, so any role may compare a team's settings.
+        None if call.principal.operator_role() == Some(OperatorRole::Admin) || stamp.request.is_none() => Author::Admin,
+        None => Author::ClusterWide,
     };
     team::enforce(view, tools.map(|tools| &*tools.secrets), author, stamp, &intent.uploads, &mut intent.rows)
 }

@@ -113,7 +113,7 @@ pub(crate) fn owner(view: &StateView, object: &RowRef) -> Option<StackOwner> {
     versioned_owner(view, object).map(|(owner, _)| owner)
 }
 
-fn versioned_owner(view: &StateView, object: &RowRef) -> Option<(StackOwner, u64)> {
+pub(super) fn versioned_owner(view: &StateView, object: &RowRef) -> Option<(StackOwner, u64)> {
     let stored = view.get(Table::StackObject, &[object_id(object)])?;
     Some((serde_json::from_slice(&stored.bytes).ok()?, stored.version))
 }
@@ -172,11 +172,11 @@ fn deleted_row(change: &RowChange) -> Option<&RowRef> {
     if let Some(Kind::Delete(delete)) = &change.kind { delete.row.as_ref() } else { None }
 }
 
-fn object_id(object: &RowRef) -> String {
+pub(super) fn object_id(object: &RowRef) -> String {
     hex::encode(&blake3::hash(format!("{}/{}", object.table, object.key.join("/")).as_bytes()).as_bytes()[..20])
 }
 
-fn ownership_row(object_id: String) -> RowRef {
+pub(super) fn ownership_row(object_id: String) -> RowRef {
     row(Table::StackObject, vec![object_id])
 }
 
@@ -188,7 +188,7 @@ pub(crate) fn receipt_row(owner: &StackOwner) -> RowRef {
     record(&owner.stack, "receipt", &owner.instance)
 }
 
-fn record(stack: &str, class: &str, id: &str) -> RowRef {
+pub(super) fn record(stack: &str, class: &str, id: &str) -> RowRef {
     row(Table::StackRecord, [stack, class, id].map(str::to_owned).into())
 }
 
@@ -197,7 +197,7 @@ fn put_lease(stack: &str, lease: &str, version: u64) -> RowChange {
     put_row(PutRow { row, document, expected_version: Some(version), ..PutRow::default() })
 }
 
-fn put(row: RowRef, document: &impl Serialize) -> RowChange {
+pub(super) fn put(row: RowRef, document: &impl Serialize) -> RowChange {
     put_row(PutRow {
         row: Some(row),
         document: serde_json::to_vec(document).unwrap_or_default().into(),

@@ -145,7 +145,7 @@ fn is_team_record(change: &RowChange) -> bool {
 
 fn ownership_in_words(row: Option<&RowRef>, document: &[u8]) -> String {
     let object = row.map(|row| row.key.join(" ")).unwrap_or_default();
-    let Ownership { team, shared_with } = Ownership::decode(document).unwrap_or_default();
+    let Ownership { team, shared_with, .. } = Ownership::decode(document).unwrap_or_default();
     let owner = if team.is_empty() { "no team".to_owned() } else { format!("team {team}") };
     let shared =
         if shared_with.is_empty() { String::new() } else { format!(", shared with {}", shared_with.join(", ")) };

@@ -44,7 +44,7 @@ impl Iterator for Chunks {
 
     fn next(&mut self) -> Option<UploadCodeRequest> {
         let chunk = self.0.split_to(self.0.len().min(CODE_CHUNK_BYTES));
-        (!chunk.is_empty()).then(|| UploadCodeRequest { chunk: chunk.into(), sha256: String::new() })
+        (!chunk.is_empty()).then(|| UploadCodeRequest { chunk: chunk.into(), ..Default::default() })
     }
 }
 

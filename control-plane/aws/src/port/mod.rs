@@ -296,5 +296,5 @@ async fn authorize(
 
 fn describe(identity: &IamIdentity) -> CallerIdentity {
     let (arn, user_id) = (identity.arn().to_owned(), identity.user_id().to_owned());
-    CallerIdentity { arn, user_id, account: identity.account().clone() }
+    CallerIdentity { arn, user_id, team: identity.team().map(str::to_owned), account: identity.account().clone() }
 }

@@ -10,7 +10,7 @@ use std::{
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_model::{check::iam::is_name, limits::ROLE_SESSION_SECONDS};
+use sluice_model::{check::iam::is_name, iam::TEAM_KEY, limits::ROLE_SESSION_SECONDS, owner::PLATFORM};
 use sluice_policy::{Facts, Policy, document_for_account};
 use sluice_proto::{admin::AssumeRoleRequest, model::IamRole};
 use sluice_rpc::admin::iam_client::IamClient;
@@ -58,7 +58,7 @@ async fn caller(call: &Call) -> Result<CallerIdentity> {
     }
     let account = call.admin.account().await?;
     let arn = format!("arn:{}:iam::{}:root", account.partition(), account.id());
-    Ok(CallerIdentity { arn, user_id: account.id().to_owned(), account })
+    Ok(CallerIdentity { arn, user_id: account.id().to_owned(), team: None, account })
 }
 
 async fn get_caller_identity(call: Call) -> Result<Value> {
@@ -144,6 +144,7 @@ impl Facts for ConditionKeys<'_> {
             "aws:currenttime" | "aws:epochtime" => {
                 SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().to_string().into()
             }
+            TEAM_KEY => self.caller.team.as_deref().unwrap_or(PLATFORM).into(),
             "sts:externalid" => self.input.external_id.as_deref()?.into(),
             "sts:rolesessionname" => self.input.role_session_name.as_str().into(),
             // AWS does not set these for a user's access key either.

@@ -170,6 +170,11 @@ impl Context {
         rollout.is_some_and(|rollout| rollout.automatic() && rollout.baseline_deployment_id == deployment_id)
     }
 
+    /// Returns whether a role's inline policy is no longer the one that this resource added.
+    pub(crate) fn is_inline_policy_lost(&self, role: &str, name: &str) -> Result<bool> {
+        Ok(self.engine.state()?.0.is_inline_policy_lost(&self.owner, role, name))
+    }
+
     /// Returns whether this stack created a row.
     pub(crate) fn owns(&self, table: Table, key: &[&str]) -> bool {
         let key: Vec<_> = key.iter().map(|part| (*part).to_owned()).collect();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use sluice_admin::OutsideClient;
-use sluice_cloudformation::{Inputs, Resource, RetentionPolicy, Template, Values};
+use sluice_cloudformation::{Inputs, Marks, Resource, RetentionPolicy, Sensitivity, Template, Values};
 use sluice_model::{
     AwsAccount,
     dynamic_reference::{self, START, Segment},
@@ -17,13 +17,15 @@ use super::{
     record::{Retention, Settings, Stack, Version},
     resource_type::{Physical, Properties, ResourceType, StepError},
     resources,
-    secrets::{Secrets, reads, strings},
+    secrets::{Secrets, strings},
     store::State,
 };
 use crate::error::Result;
 
 /// CloudFormation's limit for a whole template.
 const REFERENCES_MAX: usize = 60;
+/// The attribute of an access key.
+const SECRET_ATTRIBUTE: &str = "SecretAccessKey";
 
 pub(super) fn find_type(name: &str, logical_id: &str, is_mapped: bool) -> Option<&'static dyn ResourceType> {
     if is_mapped {
@@ -33,7 +35,10 @@ pub(super) fn find_type(name: &str, logical_id: &str, is_mapped: bool) -> Option
 }
 
 pub(super) fn inputs(document: &Value, stack: &Stack, version: &Version, account: &AwsAccount) -> Result<Inputs> {
-    let declared = sluice_cloudformation::parameters(document).map_err(template_error)?;
+    let mut declared = sluice_cloudformation::parameters(document).map_err(template_error)?;
+    for parameter in &mut declared {
+        parameter.no_echo |= version.parameters.get(&parameter.name).is_some_and(|value| value.no_echo);
+    }
     let values = version.parameters.iter().map(|(name, value)| (name.clone(), value.effective().to_owned())).collect();
     Ok(Inputs::new(&declared, &values, account, &stack.name, &stack.id))
 }
@@ -54,15 +59,14 @@ pub(super) struct Evaluation {
     pub(super) template: Template,
     pub(super) document: Value,
     pub(super) values: KnownValues,
-    /// The secrets of the whole stack.
-    pub(super) secrets: Secrets,
-    no_echo: Vec<String>,
 }
 
 #[derive(Default)]
 pub(super) struct KnownValues {
     pub(super) resources: BTreeMap<String, Physical>,
-    exports: BTreeMap<String, String>,
+    exports: BTreeMap<String, (String, Sensitivity)>,
+    /// The sensitivity of the attributes that repeat a property, by logical ID and name.
+    repeated_properties: BTreeMap<(String, String), Sensitivity>,
 }
 
 impl Values for KnownValues {
@@ -75,67 +79,78 @@ impl Values for KnownValues {
     }
 
     fn export(&self, name: &str) -> Option<String> {
-        self.exports.get(name).cloned()
+        Some(self.exports.get(name)?.0.clone())
     }
+
+    fn attribute_sensitivity(&self, logical_id: &str, name: &str) -> Sensitivity {
+        if name == SECRET_ATTRIBUTE {
+            return Sensitivity::Secret;
+        }
+        self.repeated_properties.get(&(logical_id.to_owned(), name.to_owned())).copied().unwrap_or_default()
+    }
+
+    fn export_sensitivity(&self, name: &str) -> Sensitivity {
+        self.exports.get(name).map(|(_, sensitivity)| *sensitivity).unwrap_or_default()
+    }
+}
+
+/// Returns the path of a resource's settings in its definition.
+pub(super) fn section(resource: &Resource) -> &'static str {
+    if outside::mapping(resource).is_some() { outside::MAPPING_PATH } else { "Properties" }
+}
+
+fn marks(template: &Template, resource: &Resource, values: &KnownValues) -> Result<Marks> {
+    let field = section(resource).split('.').next().unwrap_or_default();
+    template.marks(resource, field, values).map_err(template_error)
 }
 
 impl Evaluation {
     pub(super) fn new(state: &State, stack: &Stack, version: &Version, document: Value) -> Result<Self> {
         let inputs = inputs(&document, stack, version, &state.account(Some(&stack.region)))?;
         let template = Template::new(&document, inputs).map_err(template_error)?;
-        let (mut values, mut secrets) = (KnownValues::default(), version.secrets());
+        let mut values = KnownValues::default();
         for name in template.imports() {
-            let export = state.export(name)?.filter(|export| export.stack_id != stack.id);
+            let export = state.import(stack, name)?.filter(|export| export.stack_id != stack.id);
             let output =
                 export.ok_or_else(|| invalid(format!("No export named {name} found in another stack")))?.output;
-            secrets.extend(output.is_sensitive.then_some(output.value.as_str()));
-            values.exports.insert(name.clone(), output.value);
+            values.exports.insert(name.clone(), (output.value.clone(), output.sensitivity()));
         }
-        let no_echo =
-            version.parameters.iter().filter(|(_, value)| value.no_echo).map(|(name, _)| name.clone()).collect();
-        Ok(Self { template, document, values, secrets, no_echo })
+        // An attribute with the name of a property has its value, as for an SSM parameter or a mapped resource.
+        for resource in template.resources().iter().filter(|resource| !resource.attributes.is_empty()) {
+            let marks = marks(&template, resource, &values)?;
+            for name in &resource.attributes {
+                let sensitivity = marks.at(&format!("{}.{name}", section(resource)));
+                values.repeated_properties.insert((resource.logical_id.clone(), name.clone()), sensitivity);
+            }
+        }
+        Ok(Self { template, document, values })
     }
 
-    /// Returns whether an expression of the template reads a `NoEcho` parameter.
-    pub(super) fn reads_secret(&self, expression: &Value) -> bool {
-        self.no_echo.iter().any(|name| reads(expression, name))
-    }
-
-    /// Returns a property as the template has it.
-    pub(super) fn expression(&self, resource: &Resource, property: &str) -> &Value {
-        let definition = &self.document["Resources"][&resource.logical_id];
-        match outside::mapping(resource) {
-            Some(_) => &definition["Metadata"]["Sluice"]["Existing"][property],
-            None => &definition["Properties"][property],
-        }
+    /// Returns the sensitive parts of a resource's [`section`].
+    pub(super) fn marks(&self, resource: &Resource) -> Result<Marks> {
+        marks(&self.template, resource, &self.values)
     }
 
     /// Returns the settings of a resource with the evaluated `properties`. Dynamic references are not resolved yet.
-    pub(super) fn settings(&self, resource: &Resource, properties: Properties) -> Settings {
+    pub(super) fn settings(&self, resource: &Resource, properties: Properties) -> Result<Settings> {
         let declared =
             outside::mapping(resource).map_or(properties, |mapping| mapping.as_object().cloned().unwrap_or_default());
-        let mut secrets = Secrets::default();
-        for (name, value) in &declared {
-            let (expression, texts) = (self.expression(resource, name), strings(value));
-            secrets.extend(self.secrets.iter().filter(|secret| texts.iter().any(|text| text.contains(secret))));
-            if self.reads_secret(expression) {
-                let literals: std::collections::BTreeSet<_> = strings(expression).into_iter().collect();
-                secrets.extend(texts.into_iter().filter(|text| !literals.contains(text)));
-            }
-        }
+        let (mut secrets, marks) = (Secrets::default(), self.marks(resource)?);
+        // `Settings::resolve` adds the values of dynamic references.
+        secrets.extend(marks.values().flat_map(strings).filter(|text| !text.contains(START)));
         let retention = |policy| match policy {
             RetentionPolicy::Delete => Retention::Delete,
             RetentionPolicy::RetainExceptOnCreate => Retention::RetainExceptOnCreate,
             _ => Retention::Retain,
         };
-        Settings {
+        Ok(Settings {
             declared,
             resolved: BTreeMap::new(),
             secrets,
             dependencies: resource.dependencies.clone(),
             on_delete: retention(resource.deletion_policy),
             on_replace: retention(resource.update_replace_policy),
-        }
+        })
     }
 }
 

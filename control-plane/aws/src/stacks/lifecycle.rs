@@ -14,7 +14,7 @@ use super::{
 use crate::error::{OperationError, Result};
 
 /// CloudFormation's default quota.
-const STACKS_MAX: usize = 2_000;
+pub(super) const STACKS_MAX: usize = 2_000;
 const NAME_CHARS_MAX: usize = 128;
 pub(super) const USER_INITIATED: &str = "User Initiated";
 
@@ -130,7 +130,7 @@ pub(super) fn deploy(
     options: StackOperation,
 ) -> Result<()> {
     for name in &version.imports {
-        transaction.state.export(name)?.ok_or_else(|| invalid(format!("No export named {name} found")))?;
+        transaction.state.import(stack, name)?.ok_or_else(|| invalid(format!("No export named {name} found")))?;
     }
     let former = std::mem::replace(&mut stack.version, version);
     if stack.status == Status::ReviewInProgress {

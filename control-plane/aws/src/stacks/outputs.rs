@@ -3,12 +3,15 @@
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use regex::{Captures, Regex};
+use sluice_cloudformation::Sensitivity;
+use sluice_model::level;
 use sluice_proto::model::RestApi;
 
 use super::{
     errors::{invalid, template_error},
     evaluation::Evaluation,
     record::{Export, Instance, Output, Stack},
+    secrets::MASK,
     store::{State, Transaction},
 };
 use crate::{error::Result, services::Gateway};
@@ -25,17 +28,13 @@ pub(super) fn evaluate<'a>(
     instances: impl Iterator<Item = &'a Instance>,
     gateway: &Gateway,
 ) -> Result<Vec<Output>> {
-    let (mut secrets, mut variables, mut public) = (evaluation.secrets.clone(), BTreeSet::new(), BTreeSet::new());
+    // A template does not declare function variables as secret, so they have no mark.
+    let (mut variables, mut public) = (BTreeSet::new(), BTreeSet::new());
     for instance in instances {
         variables.extend(instance.settings.variables());
         public.insert(instance.physical_id());
-        let attributes = instance.physical.iter().flat_map(|physical| &physical.attributes);
-        // An SSM parameter's `Value` repeats its property, which can be a resolved secret or derive from a `NoEcho` value.
-        let is_secret = |name: &str, text: &str| {
-            name.contains("Secret") || (name == "Value" && instance.settings.secrets.occur_in(text))
-        };
-        secrets.extend(attributes.filter_map(|(name, value)| value.as_str().filter(|text| is_secret(name, text))));
     }
+    let can_store_mark = state.0.read(|view| view.level()) >= level::FOURTH;
     let rewrite = |url: &Captures<'_>| match state.0.document::<RestApi>(&url[2]) {
         Some(api) if &url[1] == "wss" => gateway.endpoint(&api),
         // The `@connections` URL of a WebSocket API uses HTTP.
@@ -47,11 +46,17 @@ pub(super) fn evaluate<'a>(
         let key = output.key;
         let value =
             output.value.ok_or_else(|| invalid(format!("[Outputs.{key}] reads an attribute that has no value")))?;
-        let is_sensitive = evaluation.reads_secret(&evaluation.document["Outputs"][&key])
-            || secrets.occur_in(&value)
-            || (variables.contains(value.as_str()) && !public.contains(value.as_str()));
-        let value = API_URL.replace_all(&value, rewrite).into_owned();
-        Ok(Output { key, value, description: output.description, export_name: output.export_name, is_sensitive })
+        let sensitivity = output.marks.at("Value");
+        let is_variable = variables.contains(value.as_str()) && !public.contains(value.as_str());
+        let has_public_description = output.marks.at("Description") == Sensitivity::Public;
+        Ok(Output {
+            key,
+            value: API_URL.replace_all(&value, rewrite).into_owned(),
+            description: output.description.map(|text| if has_public_description { text } else { MASK.to_owned() }),
+            export_name: output.export_name,
+            is_sensitive: sensitivity != Sensitivity::Public || is_variable,
+            is_secret: sensitivity == Sensitivity::Secret && can_store_mark,
+        })
     });
     outputs.collect()
 }

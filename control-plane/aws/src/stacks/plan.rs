@@ -4,11 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use sluice_admin::{OutsideClient, StackCaller};
-use sluice_cloudformation::{self as cloudformation, Resource, TEMPLATE_BYTES_MAX};
-use sluice_model::{
-    AwsAccount, Diagnostics,
-    dynamic_reference::{self, Segment},
-};
+use sluice_cloudformation::{self as cloudformation, Marks, Resource, Sensitivity, TEMPLATE_BYTES_MAX};
+use sluice_model::{AwsAccount, Diagnostics, dynamic_reference};
 use tonic::Status;
 
 use super::{
@@ -17,7 +14,7 @@ use super::{
     outputs, outside,
     record::{Change, ChangeAction, Definition, Instance, ParameterValue, Settings, Stack, Version},
     resource_type::ResourceType,
-    resources,
+    resources, secrets,
     store::State,
     transform,
 };
@@ -148,7 +145,7 @@ async fn expand(
         let file = parse(bytes).await.map_err(in_file)?;
         files.insert(location, file);
     }
-    let parameters = inputs.parameters().clone();
+    let mut parameters = inputs.parameters().clone();
     let mut document = blocking(move || {
         cloudformation::expand_includes(&mut document, &inputs, &files).map_err(template_error)?;
         Ok(document)
@@ -160,8 +157,15 @@ async fn expand(
         if let Some(other) = transforms.iter().find(|name| ![SAM_TRANSFORM, "AWS::LanguageExtensions"].contains(name)) {
             return Err(invalid(format!("Sluice does not support the transform {other}; remove it from the template")));
         }
-        let transformed = transform::sam(document, &parameters, account).await;
-        document = transformed.map_err(|error| invalid(format!("Transform {SAM_TRANSFORM} failed with: {error}")))?;
+        let transformed = transform::sam(document.clone(), &parameters, account).await;
+        let mut transformed =
+            transformed.map_err(|error| invalid(format!("Transform {SAM_TRANSFORM} failed with: {error}")))?;
+        parameters.retain(|name, _| version.parameters.get(name).is_some_and(|value| value.no_echo));
+        document = blocking(move || {
+            secrets::restore_references(&document, &mut transformed, &parameters);
+            Ok(transformed)
+        })
+        .await?;
     }
     if document.to_string().len() > EXPANDED_BYTES_MAX { Err(too_large()) } else { Ok(document) }
 }
@@ -208,9 +212,9 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
         if let Some(team) = without_relay.as_ref().filter(|_| !is_mapped && resources::find(name, id).is_none()) {
             report("", format!("{name} belongs to an outside service, and team {team} may not use the relay"));
         }
-        let settings = evaluation.settings(resource, resource.preview.clone());
-        let section = if is_mapped { outside::MAPPING_PATH } else { "Properties" };
-        for (path, problem) in property_problems(evaluation, resource, resource_type, &settings) {
+        let settings = evaluation.settings(resource, resource.preview.clone())?;
+        let section = evaluation::section(resource);
+        for (path, problem) in property_problems(resource, resource_type, &settings, &evaluation.marks(resource)?) {
             report(format!(".{section}.{path}").trim_end_matches('.'), problem);
         }
         for attribute in &resource.attributes {
@@ -222,9 +226,9 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
         }
         needed = needed.max(capability(name, |property| resource.preview.contains_key(property)));
     }
-    for (key, output) in evaluation.document["Outputs"].as_object().into_iter().flatten() {
-        if evaluation.reads_secret(&output["Export"]) {
-            problems.error("unsupported", format!("Outputs.{key}.Export"), SECRET_NAME);
+    for output in evaluation.template.outputs(&evaluation.values).map_err(template_error)? {
+        if output.marks.at("Export") == Sensitivity::Secret {
+            problems.error("unsupported", format!("Outputs.{}.Export", output.key), SECRET_NAME);
         }
     }
     if problems.has_errors() {
@@ -236,26 +240,29 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
 }
 
 fn property_problems(
-    evaluation: &Evaluation,
     resource: &Resource,
     resource_type: &dyn ResourceType,
     settings: &Settings,
+    marks: &Marks,
 ) -> Vec<(String, String)> {
     let mut problems = resource_type.check(&settings.declared);
+    let is_secret = |path: &str| marks.at(&format!("{}.{path}", evaluation::section(resource))) == Sensitivity::Secret;
     for (property, value) in &settings.declared {
-        let mut is_secret = evaluation.reads_secret(evaluation.expression(resource, property));
-        for text in super::secrets::strings(value) {
-            match dynamic_reference::parse(text) {
-                Ok(segments) => {
-                    is_secret |=
-                        segments.iter().any(|segment| matches!(segment, Segment::Reference(one) if one.is_secret()));
-                }
-                Err(error) => problems.push((property.clone(), error.to_string())),
-            }
-        }
+        let errors = secrets::strings(value).into_iter().filter_map(|text| dynamic_reference::parse(text).err());
+        problems.extend(errors.map(|error| (property.clone(), error.to_string())));
         let is_name = NAME_PROPERTIES.contains(&property.as_str()) || resource_type.name_property() == Some(property);
-        if is_secret && is_name {
+        if is_name && is_secret(property) {
             problems.push((property.clone(), SECRET_NAME.to_owned()));
+        }
+    }
+    // An API takes the title of its definition as its name. In a definition that is one string, any secret could be the title.
+    if let Some(body) = settings.declared.get("Body").filter(|_| is_secret("Body.info.title")) {
+        if body["info"].is_object() {
+            problems.push(("Body.info.title".to_owned(), SECRET_NAME.to_owned()));
+        } else if !settings.declared.contains_key("Name") {
+            let problem =
+                "this definition has a secret, which its title could reveal; set Name, or write Body as a mapping";
+            problems.push(("Body".to_owned(), problem.to_owned()));
         }
     }
     problems
@@ -276,7 +283,7 @@ fn compare(
         let properties = evaluation.template.properties(resource, &evaluation.values).map_err(template_error)?;
         artifacts.extend(properties.values().filter_map(artifact));
         let current = removed.remove(&resource.logical_id).filter(|instance| instance.is_usable());
-        let change = change_of(resource, &evaluation.settings(resource, properties), current)?;
+        let change = change_of(resource, &evaluation.settings(resource, properties)?, current)?;
         if let Some(physical) = current.and_then(|instance| instance.physical.clone())
             && !change.as_ref().is_some_and(Change::is_replacement)
         {

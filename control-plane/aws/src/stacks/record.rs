@@ -8,6 +8,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sluice_admin::{StackCaller, StackOwner};
+use sluice_cloudformation::Sensitivity;
 
 use super::{
     resource_type::{Physical, Properties},
@@ -181,9 +182,20 @@ pub(super) struct Output {
     pub(super) export_name: Option<String>,
     /// Whether the value may reveal a secret or a function variable.
     pub(super) is_sensitive: bool,
+    /// Level 4. Whether the value depends on a secret, so that an importing stack cannot use it as a name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_secret: bool,
 }
 
 impl Output {
+    pub(super) fn sensitivity(&self) -> Sensitivity {
+        match (self.is_secret, self.is_sensitive) {
+            (true, _) => Sensitivity::Secret,
+            (_, true) => Sensitivity::Masked,
+            _ => Sensitivity::Public,
+        }
+    }
+
     pub(super) fn value_for(&self, caller: &StackCaller) -> &str {
         if self.is_sensitive && !caller.is_deployer() { MASK } else { &self.value }
     }

@@ -1,9 +1,9 @@
-//! Removes secrets from messages: `NoEcho` values, what a template derives from them, and function variables.
+//! Protects secrets in text that the evaluator cannot mark: the messages of services, and the result of the SAM transform.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 
 /// CloudFormation's replacement for a `NoEcho` value.
 pub(super) const MASK: &str = "****";
@@ -24,10 +24,6 @@ impl<'a> Extend<&'a str> for Secrets {
 impl Secrets {
     pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)
-    }
-
-    pub(super) fn occur_in(&self, text: &str) -> bool {
-        self.redact(text) != text
     }
 
     pub(super) fn redact(&self, text: &str) -> String {
@@ -71,19 +67,63 @@ pub(super) fn strings(value: &Value) -> Vec<&str> {
     found
 }
 
-/// Returns whether an expression of a template reads the parameter `name`.
-pub(super) fn reads(expression: &Value, name: &str) -> bool {
-    match expression {
-        Value::String(text) => text.contains("${") && text.contains(&format!("${{{name}}}")),
-        Value::Array(items) => items.iter().any(|item| reads(item, name)),
-        Value::Object(members) => expression["Ref"] == name || members.values().any(|member| reads(member, name)),
-        _ => false,
+/// Replaces the values of `no_echo` parameters that a transform has copied into resources by references, which the evaluator marks.
+pub(super) fn restore_references(original: &Value, transformed: &mut Value, no_echo: &Map<String, Value>) {
+    let mut references = Vec::new();
+    for (name, value) in no_echo {
+        references.extend(value.as_str().map(|text| (text, json!({"Ref": name}))));
+        for (index, item) in value.as_array().into_iter().flatten().enumerate() {
+            references.extend(item.as_str().map(|text| (text, json!({"Fn::Select": [index, {"Ref": name}]}))));
+        }
+    }
+    references.retain(|(secret, _)| !secret.is_empty());
+    let literals: BTreeSet<_> = strings(&original["Resources"]).into_iter().collect();
+    let resources = transformed.get_mut("Resources").and_then(Value::as_object_mut).into_iter().flatten();
+    let mut pending: Vec<_> = resources.filter_map(|(_, resource)| resource.get_mut("Properties")).collect();
+    while let Some(value) = pending.pop() {
+        if let Some(text) = value.as_str().filter(|text| !literals.contains(text)) {
+            let is_copied = |secret: &str| text == secret || (secret.len() > WORD_BYTES_MAX && text.contains(secret));
+            if let Some((secret, reference)) = references.iter().find(|(secret, _)| is_copied(secret)) {
+                *value = json!({"Fn::Join": [reference, Vec::from_iter(text.split(*secret))]});
+            }
+            continue;
+        }
+        match value {
+            Value::Array(items) => pending.extend(items),
+            Value::Object(members) => {
+                // `Ref`, `Fn::GetAtt` and the first item of `Fn::If` name a part of the template.
+                for (key, member) in members {
+                    match key.as_str() {
+                        "Ref" | "Fn::GetAtt" => {}
+                        "Fn::If" => pending.extend(member.as_array_mut().into_iter().flatten().skip(1)),
+                        _ => pending.push(member),
+                    }
+                }
+            }
+            _ => {}
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_that_a_transform_copies_become_references() {
+        let no_echo = json!({"Long": "password", "List": ["a", "b"], "Empty": ""});
+        let with = |property: &Value| json!({"Resources": {"R": {"Properties": {"P": property}}}});
+        for (property, expected) in [
+            (json!("my password!"), Some(json!({"Fn::Join": [{"Ref": "Long"}, ["my ", "!"]]}))),
+            (json!(["b"]), Some(json!([{"Fn::Join": [{"Fn::Select": [1, {"Ref": "List"}]}, ["", ""]]}]))),
+            (json!(["literal password", "ab", ""]), None),
+            (json!({"Fn::If": ["a", {"Ref": "a"}, "c"]}), None),
+        ] {
+            let mut transformed = with(&property);
+            restore_references(&with(&json!("literal password")), &mut transformed, no_echo.as_object().unwrap());
+            assert_eq!(transformed, with(&expected.unwrap_or(property)));
+        }
+    }
 
     #[test]
     fn quoted_truncated_and_overlapping_secrets_are_masked() {

@@ -158,10 +158,6 @@ impl State {
         self.get(Table::StackRecord, &[&stack.key, DEFINITION, id])
     }
 
-    pub(super) fn export(&self, name: &str) -> Result<Option<Export>> {
-        Ok(self.export_of_any_team(name)?.filter(|export| self.is_visible(export)))
-    }
-
     pub(super) fn export_of_any_team(&self, name: &str) -> Result<Option<Export>> {
         self.get(Table::StackExport, &[&export_key(name)])
     }

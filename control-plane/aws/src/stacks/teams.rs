@@ -1,5 +1,6 @@
 //! The rules for stacks that a team's view of the state does not enforce by itself.
 
+use sluice_model::{owner::Owner, team::may_use};
 use sluice_proto::{model::Team, raft::Table};
 
 use super::{
@@ -29,8 +30,28 @@ impl State {
         self.0.read(|view| view.owner_of(Table::Stack, &[stack_key]))
     }
 
+    /// Returns whether the caller may list an export.
     pub(super) fn is_visible(&self, export: &Export) -> bool {
-        self.0.team().is_none() || self.team_of(export.stack_key()).as_deref() == self.0.team()
+        let exporter = self.0.read(|view| view.ownership(Table::Stack, export.stack_key()));
+        self.0.team().is_none_or(|team| may_use(&exporter, team))
+    }
+
+    /// Returns the export that `stack` gets for `name`: one of its owner, of a stack that is shared with that owner, or one that it already
+    /// imports. An export cannot be deleted while it is imported, so the last case never selects another stack's.
+    pub(super) fn import(&self, stack: &Stack, name: &str) -> Result<Option<Export>> {
+        let is_imported =
+            stack.previous.iter().chain([&stack.version]).flat_map(|one| &one.imports).any(|one| one == name);
+        let is_usable = |export: &Export| {
+            self.0.read(|view| {
+                let exporter = view.ownership(Table::Stack, export.stack_key());
+                // A new stack has no recorded owner yet.
+                match view.team().map_or_else(|| view.owner(Table::Stack, &stack.key), Owner::from_name) {
+                    Owner::Platform => view.may_refer(&Owner::Platform, &exporter),
+                    team => team.may_use(&exporter),
+                }
+            })
+        };
+        Ok(self.export_of_any_team(name)?.filter(|export| is_imported || is_usable(export)))
     }
 
     /// Names another stack in a message about `stack`, unless the team of `stack` may not see it.
@@ -52,8 +73,10 @@ impl State {
             return Err(invalid(format!("All teams share the stack {name}; ask an admin to run `{command}`")));
         }
         let count = self.stack_keys(IDLE).len() + self.stack_keys(RUNNING).len();
-        if team.max_objects.is_some_and(|limit| count >= limit as usize) {
-            let message = format!("Team {} has {count} stacks, which is its limit; delete one first", team.name);
+        let capacity = sluice_model::team_limits::capacity(&team, super::lifecycle::STACKS_MAX as u64);
+        let limit = team.max_objects.map(u64::from).into_iter().chain(capacity).min();
+        if let Some(limit) = limit.filter(|limit| count as u64 >= *limit) {
+            let message = format!("Team {} has {count} stacks, and its limit is {limit}; delete one first", team.name);
             return Err(rejection("LimitExceededException", message));
         }
         Ok(())

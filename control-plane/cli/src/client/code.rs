@@ -21,7 +21,10 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 impl Session {
     /// Returns the archive with this digest, if the cluster has it.
     pub(crate) async fn find_code(&self, sha256: &str) -> Result<Option<FunctionCode>, CliError> {
-        let digest = UploadCodeRequest { sha256: sha256.to_owned(), chunk: Vec::new() };
+        self.find_archive(UploadCodeRequest { sha256: sha256.to_owned(), ..Default::default() }).await
+    }
+
+    async fn find_archive(&self, digest: UploadCodeRequest) -> Result<Option<FunctionCode>, CliError> {
         let look_up = async |channel, request: Request<UploadCodeRequest>| {
             FunctionsClient::new(channel).upload_code(request.map(|message| stream::iter([message]))).await
         };
@@ -33,14 +36,19 @@ impl Session {
     /// # Errors
     /// The cluster rejects the archive, does not support uploads, or cannot be reached.
     pub(crate) async fn upload_code(&self, archive: &Archive) -> Result<FunctionCode, CliError> {
-        let digest = UploadCodeRequest { sha256: archive.sha256.clone(), chunk: Vec::new() };
-        if let Some(code) = self.find_code(&archive.sha256).await? {
+        self.upload_team_code(archive, "").await
+    }
+
+    /// Like [`Session::upload_code`], for `team` unless that is empty.
+    pub(crate) async fn upload_team_code(&self, archive: &Archive, team: &str) -> Result<FunctionCode, CliError> {
+        let digest = UploadCodeRequest { sha256: archive.sha256.clone(), chunk: Vec::new(), team: team.to_owned() };
+        if let Some(code) = self.find_archive(digest.clone()).await? {
             return Ok(code);
         }
         let upload = async |channel, request: Request<()>| {
             let chunks = archive.bytes.chunks(CODE_CHUNK_BYTES).map(|chunk| archive.bytes.slice_ref(chunk));
             let chunks = chunks.collect::<Vec<_>>().into_iter();
-            let messages = chunks.map(|chunk| UploadCodeRequest { chunk: chunk.into(), sha256: String::new() });
+            let messages = chunks.map(|chunk| UploadCodeRequest { chunk: chunk.into(), ..Default::default() });
             let messages = stream::iter([digest.clone()].into_iter().chain(messages));
             FunctionsClient::new(channel).upload_code(request.map(|()| messages)).await
         };

@@ -1,13 +1,14 @@
-//! Teams as a resource kind, and the `--team` flag of operators and grants.
+//! Teams as a resource kind, and the `--team` flags.
 
-use sluice_proto::model::Kind;
+use clap::{Args, builder::NonEmptyStringValueParser};
+use sluice_proto::model::{Kind, document};
 
 use crate::{
     client::{
         resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    error::CliError,
+    error::{CliError, Exit},
     output::table::{column, rate},
 };
 
@@ -25,6 +26,28 @@ pub(crate) const TEAM: ResourceKind = ResourceKind {
     ],
     absent: &[("allowDefaultCredential", false), ("allowRelay", false)],
 };
+
+/// The `--team` flag of the commands for configuration files.
+#[derive(Debug, Args)]
+pub(crate) struct ActingTeam {
+    /// Act within this team, as its members do; for operators without a team
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    team: Option<String>,
+}
+
+impl ActingTeam {
+    /// Returns the request field. An older release would ignore it, so the team must have the ID that feature level 4 gives it.
+    pub(crate) async fn checked(&self, session: &Session) -> Result<String, CliError> {
+        let Some(name) = &self.team else { return Ok(String::new()) };
+        match session.get(&TEAM, &[name], ShowValue::No).await?.document.and_then(|document| document.kind) {
+            Some(document::Kind::Team(team)) if !team.id.is_empty() => Ok(team.name),
+            _ => {
+                let message = "--team needs release 0.4.0 on all nodes; upgrade them, or run the command as a member";
+                Err(CliError::new(Exit::Failed, "level", message))
+            }
+        }
+    }
+}
 
 impl Session {
     /// Returns the request field for a `--team` flag, after checking that the team exists.

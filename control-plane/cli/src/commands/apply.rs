@@ -19,6 +19,7 @@ use crate::{
     client::{
         kinds::ACCOUNT,
         session::{Session, config},
+        team::ActingTeam,
     },
     commands::admin::cluster::cluster_status,
     error::{CliError, Exit, diagnostic_json},
@@ -86,6 +87,8 @@ pub(crate) struct Ownership {
     /// Delete objects that were created with the same --owner name but are no longer in the files
     #[arg(long, requires = "owner")]
     prune: bool,
+    #[command(flatten)]
+    team: ActingTeam,
 }
 
 #[derive(Debug, Args)]
@@ -135,6 +138,8 @@ pub(crate) struct Get {
     /// instead, so that another cluster can apply the output
     #[arg(long, value_name = "DIR")]
     code_dir: Option<PathBuf>,
+    #[command(flatten)]
+    team: ActingTeam,
     #[command(flatten)]
     freshness: Freshness,
 }
@@ -186,13 +191,14 @@ async fn apply(
     commit: Commit,
 ) -> Result<ApplyReply, CliError> {
     let (owner, prune) = (ownership.owner.clone(), ownership.prune);
-    let message = ApplyRequest { objects, owner, prune, ..ApplyRequest::default() };
+    let team = ownership.team.checked(session).await?;
+    let message = ApplyRequest { objects, owner, prune, team, ..ApplyRequest::default() };
     let (client, timeout) = (&session.client, session.timeout);
     let send = async |channel, request| config(channel).apply(request).await;
     let reply = match commit {
         Commit::Yes => {
             for (field, archive) in archives {
-                session.upload_code(archive).await.map_err(|error| at_field(error, field))?;
+                session.upload_team_code(archive, &message.team).await.map_err(|error| at_field(error, field))?;
             }
             client.call(timeout, ApplyRequest { request_id: session.requests.next(), ..message }, send).await
         }
@@ -291,6 +297,7 @@ fn reply_text(reply: &ApplyReply) -> String {
 impl Get {
     /// Prints YAML unless JSON is requested, in the format that `apply` reads.
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
+        let team = self.team.checked(session).await?;
         let mut objects = Vec::new();
         let mut page_token = None;
         loop {
@@ -299,6 +306,7 @@ impl Get {
                 name: self.name.clone(),
                 page_token,
                 stale: self.freshness.stale,
+                team: team.clone(),
                 ..ExportRequest::default()
             };
             let reply: ExportReply = session

@@ -15,7 +15,10 @@ use std::{
 };
 
 use serde_json::{Map, Value};
-use sluice_model::{AwsAccount, Diagnostic, Diagnostics};
+use sluice_model::{
+    AwsAccount, Diagnostic, Diagnostics,
+    secret_fields::{SecretForm, provided_fields},
+};
 use sluice_openapi::{
     source,
     source::{Parameters, Resolver, Substitution, Syntax, Tree, outline},
@@ -34,18 +37,6 @@ use crate::{
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 /// The fields of a document.
 const KEYS: [&str; 3] = ["kind", "name", "spec"];
-/// The fields of a spec that hold a secret, with the Protobuf spellings.
-const SECRET_FIELDS: [&str; 9] = [
-    "value",
-    "privateKey",
-    "secretAccessKey",
-    "secret_access_key",
-    "sessionToken",
-    "session_token",
-    "signingSecret",
-    "signing_secret",
-    "signIn.clientSecret",
-];
 
 /// The text of the files to apply.
 pub(crate) struct SourceFiles {
@@ -221,7 +212,7 @@ impl Reader<'_> {
                 "each object in a configuration file has only the fields kind, name and spec",
             );
         }
-        self.reject_unresolved_secrets(source, &spec);
+        self.reject_unresolved_secrets(source, kind.as_deref().unwrap_or_default(), &spec);
         if let (Some(kind), Some(name)) = (&kind, &name) {
             self.secret_fields.record(kind, name, &spec);
         }
@@ -272,15 +263,15 @@ impl Reader<'_> {
     }
 
     /// Rejects unresolved placeholders in secret fields, because the placeholder text itself would be stored as the secret.
-    fn reject_unresolved_secrets(&mut self, source: &str, spec: &Map<String, Value>) {
+    fn reject_unresolved_secrets(&mut self, source: &str, kind: &str, spec: &Map<String, Value>) {
         let is_unresolved = |text: &str| text.contains("${AWS::") || text.starts_with("${");
-        for field in SECRET_FIELDS {
-            let value =
-                field.split_once('.').map_or_else(|| spec.get(field), |(outer, inner)| spec.get(outer)?.get(inner));
-            self.has_dynamic_secrets |= value.and_then(Value::as_str).is_some_and(|text| text.contains("{{resolve:"));
-            if value.and_then(Value::as_str).is_some_and(is_unresolved) {
+        // A function's variable can be any text.
+        for field in provided_fields(kind).filter(|field| field.form != SecretForm::Variable) {
+            let values = field.values(spec);
+            self.has_dynamic_secrets |= values.iter().any(|(_, text)| text.contains("{{resolve:"));
+            if values.iter().any(|(_, text)| is_unresolved(text)) {
                 let message = "the secret contains an unresolved `${...}` reference";
-                let error = Diagnostic::error("variable-unresolved", format!("{source}.spec.{field}"), message);
+                let error = Diagnostic::error("variable-unresolved", format!("{source}.spec.{}", field.path), message);
                 self.problems
                     .push(error.hint("read the secret with valueFrom: {env: NAME} or valueFrom: {file: PATH}"));
             }

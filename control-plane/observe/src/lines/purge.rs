@@ -1,7 +1,7 @@
 //! Removes the expired and deleted lines of log groups from the disk. Queries omit them in the meantime.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::BTreeSet,
     time::{Duration, Instant},
 };
 
@@ -12,7 +12,7 @@ use sluice_proto::telemetry::Lines;
 use super::{
     ACCESS, EXECUTION, PARTITION_MS, RETENTION_MS, SPAN_MS,
     encoding::decompress,
-    retention::{LogRetention, is_erased},
+    retention::{CutoffTimes, LogRetention, is_erased},
 };
 use crate::store::{Family, Store, StoreError};
 
@@ -22,8 +22,8 @@ const TIME_SLICE: Duration = Duration::from_millis(250);
 /// Removes expired and deleted log lines from disk, one time partition after another. Its progress is not saved across restarts.
 #[derive(Default)]
 pub(crate) struct LogPurger {
-    /// For each log group, the time (Unix milliseconds) before which its lines are already scheduled for removal.
-    scheduled: HashMap<String, u64>,
+    /// The times before which lines are already scheduled for removal.
+    scheduled: CutoffTimes,
     partitions: BTreeSet<u64>,
 }
 
@@ -34,7 +34,7 @@ impl LogPurger {
     }
 
     /// Queues for purging the time partitions whose log lines have expired or been deleted since the previous call.
-    pub(crate) fn schedule(&mut self, retention: &mut LogRetention, settled_ms: u64) {
+    pub(crate) fn schedule(&mut self, retention: &LogRetention, settled_ms: u64) {
         let cutoffs = retention.cutoffs();
         let oldest_ms = settled_ms.saturating_sub(RETENTION_MS);
         let ranges = cutoffs.iter().filter_map(|(group, cutoff_ms)| {

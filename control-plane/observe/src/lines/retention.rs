@@ -13,9 +13,12 @@ use sluice_proto::{
     telemetry::{LineHead, Lines, Log},
 };
 use sluice_raft::StoreSnapshot;
-use sluice_state::View;
+use sluice_state::{LogCutoffs, View};
 
 use super::lost_ms;
+
+/// The time before which lines must be removed, by log group and owner ID. No ID stands for every owner.
+pub(super) type CutoffTimes = HashMap<(String, Option<String>), u64>;
 
 /// Decides which log lines have expired or been deleted, from a snapshot of the log group settings. The default value retains every line.
 #[derive(Default)]
@@ -25,7 +28,7 @@ pub(crate) struct LogRetention {
     expiry_ms: u64,
     now_ms: u64,
     groups: HashMap<(Log, String, String), String>,
-    cutoffs: HashMap<String, u64>,
+    cutoffs: HashMap<String, LogCutoffs>,
 }
 
 impl LogRetention {
@@ -49,26 +52,34 @@ impl LogRetention {
         self.groups.entry((lines.log(), lines.api_id.clone(), lines.stage.clone())).or_insert_with(look_up).clone()
     }
 
-    /// Returns, for each log group that has a retention period or was deleted, the time before which its lines must be removed.
-    pub(super) fn cutoffs(&mut self) -> HashMap<String, u64> {
-        let Some(view) = &self.view else { return HashMap::new() };
+    /// Returns the cutoffs of the log groups that have a retention period or were deleted.
+    pub(super) fn cutoffs(&self) -> CutoffTimes {
+        let mut times = CutoffTimes::new();
+        let Some(view) = &self.view else { return times };
         let rows =
             [Table::LogGroup, Table::LogDeletion].map(|table| view.list::<&str>(table, &[], None, usize::MAX - 1));
-        let names = rows.into_iter().flat_map(|page| page.items).flat_map(|(key, _)| key);
-        names.map(|name| (name.clone(), self.cutoff_ms(name))).filter(|(_, cutoff_ms)| *cutoff_ms > 0).collect()
+        for group in rows.into_iter().flat_map(|page| page.items).flat_map(|(key, _)| key) {
+            let LogCutoffs { all_ms, by_owner, .. } = view.log_cutoffs(&group, self.expiry_ms, self.now_ms);
+            let cutoffs = by_owner.into_iter().map(|(id, cutoff_ms)| (Some(id), cutoff_ms)).chain([(None, all_ms)]);
+            times.extend(
+                cutoffs.filter(|(_, cutoff_ms)| *cutoff_ms > 0).map(|(id, cutoff_ms)| ((group.clone(), id), cutoff_ms)),
+            );
+        }
+        times
     }
 
-    fn cutoff_ms(&mut self, group: String) -> u64 {
+    fn cutoff_ms(&mut self, group: String, owner_id: &str) -> u64 {
         let Some(view) = self.view.as_ref().filter(|_| !group.is_empty()) else { return 0 };
-        *self.cutoffs.entry(group).or_insert_with_key(|group| {
-            view.log_expiry_ms(group, self.expiry_ms).max(view.log_deletion_ms(group, self.now_ms))
-        })
+        let cutoffs =
+            self.cutoffs.entry(group).or_insert_with_key(|group| view.log_cutoffs(group, self.expiry_ms, self.now_ms));
+        cutoffs.for_owner(owner_id)
     }
 
     /// Erases the expired and deleted lines of a record. Returns whether there were any.
     pub(crate) fn apply(&mut self, lines: &mut Lines) -> bool {
         let group = if lines.log_group.is_empty() { self.current_group(lines) } else { lines.log_group.clone() };
-        erase_before(lines, self.cutoff_ms(group))
+        let cutoff_ms = self.cutoff_ms(group, &lines.owner_id);
+        erase_before(lines, cutoff_ms)
     }
 }
 

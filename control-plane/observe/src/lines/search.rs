@@ -92,10 +92,6 @@ impl<'s> Search<'s> {
     }
 
     fn rows(&mut self, api_id: &str, span: Range<u64>, bytes_max: usize) -> Result<(), StoreError> {
-        let team = self.wanted.request.team_filter.as_ref().filter(|_| api_id != ALL_APIS);
-        if team.is_some_and(|team| team.ids.binary_search_by(|id| id.as_str().cmp(api_id)).is_err()) {
-            return Ok(());
-        }
         let direction = match self.wanted.order {
             SortOrder::OldestFirst => Direction::Forward,
             SortOrder::NewestFirst => Direction::Reverse,
@@ -113,15 +109,25 @@ impl<'s> Search<'s> {
             let origin = Origin::of(&row);
             let Some(message) = decompress(row.value) else { continue };
             self.bytes += message.len();
-            let Some(origin) = origin else { continue };
+            let lines = Lines::decode(message).ok().filter(|lines| self.is_visible(lines));
+            let Some((origin, mut lines)) = origin.zip(lines) else { continue };
             let last = self.newest.entry(origin.spool).or_default();
             *last = origin.sequence.max(*last);
-            if let Ok(mut lines) = Lines::decode(message) {
-                self.retention.apply(&mut lines);
-                self.wanted.take(&origin, &lines, &mut self.page);
-            }
+            self.retention.apply(&mut lines);
+            self.wanted.take(&origin, &lines, &mut self.page);
         }
         Ok(())
+    }
+
+    /// Returns whether the caller may read a row. Every read of stored lines passes this check.
+    ///
+    /// If the row or the query comes from a release without owner IDs, the row belongs to the present owner of its API.
+    fn is_visible(&self, lines: &Lines) -> bool {
+        let Some(team) = &self.wanted.request.team_filter else { return true };
+        if lines.owner_id.is_empty() || team.owner_id.is_empty() {
+            return lines.api_id == ALL_APIS || team.ids.binary_search(&lines.api_id).is_ok();
+        }
+        lines.owner_id == team.owner_id
     }
 
     /// Returns the position at which the page must end when the scan stops early. `time_ms` is the timestamp of the first unread row.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use proptest::prelude::*;
-use sluice_proto::telemetry::{GetLinesRequest, KeptLine, LineHead, Lines, Log, Shown};
+use sluice_proto::telemetry::{GetLinesRequest, KeptLine, LineHead, Lines, Log, Shown, TeamFilter};
 use uuid::Uuid;
 
 use super::{
@@ -125,6 +125,35 @@ fn lines_that_were_lost_are_told_once_where_they_stood() {
         shown = answer.shown;
     }
     assert_eq!(told, [("line 0".to_owned(), 0), (String::new(), 7), ("line 1".to_owned(), 0)]);
+}
+
+#[test]
+fn a_team_reads_the_lines_with_its_owner_id_and_the_unstamped_lines_of_its_apis() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(folder.path(), &[ACCESS, EXECUTION], 1 << 30, crate::store::MEMORY_BYTES).unwrap();
+    let rows = [("own", "shop.2"), ("own", "shop.1"), ("own", "none"), ("own", ""), ("other", "shop.2"), ("other", "")];
+    let mut batch = store.batch();
+    for ((api_id, owner_id), sequence) in rows.into_iter().zip(1..) {
+        let heads = vec![LineHead { time_ms: NOON_MS + sequence, bytes: 1, ..LineHead::default() }];
+        let (api_id, owner_id, text) = (api_id.into(), owner_id.into(), sequence.to_string().into());
+        let lines = Lines { api_id, owner_id, heads, text, ..Lines::default() };
+        keep(&mut batch, &[1; 16], "d1", sequence, &lines, RowEncoding::Plain);
+    }
+    batch.write().unwrap();
+    for (api_id, owner_id, expected) in [
+        ("", None, "123456"),
+        ("", Some("shop.2"), "145"),
+        ("own", Some("shop.2"), "14"),
+        ("other", Some("shop.2"), "5"),
+        // A query from release 0.3.0.
+        ("", Some(""), "1234"),
+    ] {
+        let team_filter = owner_id.map(|id| TeamFilter { ids: vec!["own".into()], owner_id: id.into() });
+        let (api_id, from_ms, to_ms) = (api_id.into(), NOON_MS, NOON_MS + 1_000);
+        let request = GetLinesRequest { api_id, from_ms, to_ms, lines_max: 9, team_filter, ..Default::default() };
+        let lines = get(&store, &request, LogRetention::default()).unwrap().lines;
+        assert_eq!(lines.into_iter().map(|line| line.text).collect::<String>(), expected, "{request:?}");
+    }
 }
 
 #[test]

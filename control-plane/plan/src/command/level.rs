@@ -1,6 +1,6 @@
 //! The error for a document or command above the cluster's feature level.
 
-use sluice_model::{LEVEL, level};
+use sluice_model::level;
 
 use crate::{
     StateView,
@@ -46,8 +46,7 @@ pub(crate) fn require_level(feature: &str, level: u32, view: &StateView) -> Resu
     if level <= level::FIRST {
         return Ok(());
     }
-    // Cap at this release's level: a node older than its cluster would drop unknown fields.
-    let supported = view.cluster().map_or(0, |cluster| cluster.level).min(LEVEL);
+    let supported = view.level();
     if level <= supported {
         return Ok(());
     }

@@ -142,6 +142,14 @@ pub fn all<N: ResourceKind>(view: &StateView) -> Vec<N> {
     rows.iter().filter_map(|(_, stored)| decode_row(N::TABLE, &stored.bytes)).collect()
 }
 
+/// Returns the resource policy of a deployment.
+pub fn deployed_policy(view: &StateView, api_id: &str, deployment_id: &str) -> Option<String> {
+    let (_, deployment) = view.deployment(api_id, deployment_id)?;
+    let part = view.part(&Digest::from_slice(deployment.parts.get(part_of(api_id))?)?)?;
+    let entry = part.entries.into_iter().find(|entry| entry.table() == Table::RestApi)?;
+    decode::<RestApi>(Table::RestApi, &view.content(&Digest::from_slice(&entry.content)?)?)?.policy
+}
+
 /// Returns all VPC links.
 pub fn vpc_links(view: &StateView) -> Vec<sluice_proto::model::VpcLink> {
     all(view)

@@ -4,7 +4,7 @@ use sluice_model::ids::ACCOUNT_ID;
 use sluice_proto::model::{Account, Credential, Team, VpcLink};
 
 use super::{
-    document::{FileDocument, adopt_id},
+    document::{FileDocument, SET_BY_SERVER, adopt_id},
     export::json_of,
     names::Names,
     spec::Spec,
@@ -31,7 +31,9 @@ impl FileDocument for Account {
     }
 }
 
-impl FileDocument for Team {}
+impl FileDocument for Team {
+    const SERVER_FIELDS: &[(&str, &str)] = &[("id", SET_BY_SERVER)];
+}
 
 impl FileDocument for Credential {}
 

@@ -22,7 +22,7 @@ use crate::{
     error::{AdminError, fault},
     files::{
         export::json_of,
-        names::{ANY_API, Names},
+        names::{ANY_API, Names, Usage},
         spec::Spec,
     },
 };
@@ -125,8 +125,9 @@ fn name_domain_references(view: &StateView, spec: &mut Value) {
         for target in entries(spec.get_mut(list)) {
             target.shift_remove("id");
             let api = target.get("apiId").and_then(Value::as_str).and_then(|id| read::by_id::<RestApi>(view, id));
-            // An API whose name is not unique retains its ID.
-            if let Some(api) = api.filter(|api| read::ids_by_name(view, Table::RestApi, &api.name).len() == 1) {
+            // An API that its name would not select retains its ID.
+            let selected = |name: &str| super::names::selectable(view, Table::RestApi, name, Usage::Reference);
+            if let Some(api) = api.filter(|api| selected(&api.name) == [api.id.as_str()]) {
                 target.shift_remove("apiId");
                 target.insert("api".to_owned(), api.name.into());
             }

@@ -146,6 +146,7 @@ pub(super) fn stage_spec(view: &StateView, stage: &Stage, protocol: Protocol) ->
         "createdDate",
         "lastUpdatedDate",
         "previousDeploymentId",
+        "earlierDeploymentIds",
         "previousVariables",
         "cacheEpoch",
         "authorizerCacheEpoch",

@@ -18,12 +18,15 @@
 //! ```
 
 use serde_json::Value;
-use sluice_proto::model::{IamAccessKey, IamPolicy, IamRole, IamUser};
+use sluice_proto::{
+    model::{IamAccessKey, IamPolicy, IamRole, IamUser},
+    raft::Table,
+};
 
 use super::{
     document::FileDocument,
     export::{json_of, set},
-    names::Names,
+    names::{Names, check_owner},
     spec::Spec,
 };
 use crate::{StateView, document::read, error::AdminError};
@@ -104,6 +107,12 @@ impl FileDocument for IamAccessKey {
         // A generated secret would appear in the output of `apply`.
         let hint = "write secretAccessKey: {valueFrom: {env: NAME}}, or use `sluice iam access-key create`";
         Err(AdminError::invalid("spec.secretAccessKey", "a new access key requires secretAccessKey", hint))
+    }
+
+    /// A new key gets the owner of its user, so the user's name must be one that the files may select.
+    fn identify(&mut self, name: &str, view: &StateView) -> Result<Option<u64>, AdminError> {
+        name.clone_into(&mut self.access_key_id);
+        check_owner(view, Table::IamUser, &self.user_name, "spec.userName").map(|_| None)
     }
 
     /// Excludes management-only access keys from exports, because configuration files cannot create them.

@@ -173,6 +173,10 @@ pub fn plan_files(
         let mut planner = Planner::new(dry_run.view(), tools, ids, stamp);
         let planned = spec::check_weight(object)
             .and_then(|()| plan_object(&mut planner, kind, object, &names, files))
+            .and_then(|mut planned| {
+                planned.warnings.extend(names::check_owner(planner.view, kind.table, &planned.id, "name")?);
+                Ok(planned)
+            })
             .and_then(|planned| owned(planner.view, owner.as_ref(), object, planned))
             .and_then(|planned| play(&mut dry_run, planned, stamp));
         match planned {

@@ -1,11 +1,18 @@
 //! Resolves the names in configuration files to IDs.
+//!
+//! The platform's files are planned on the view of all owners, but a name that a team has chosen never selects an object for them.
 
 use std::collections::BTreeMap;
 
-use sluice_model::protocol::Protocol;
-use sluice_proto::raft::Table;
+use sluice_model::{owner::Owner, protocol::Protocol};
+use sluice_proto::{model::Diagnostic, raft::Table};
 
-use crate::{StateView, document::read, error::AdminError, protocol::check_unchanged};
+use crate::{
+    StateView,
+    document::read,
+    error::{AdminError, fault},
+    protocol::check_unchanged,
+};
 
 /// The kind under which APIs of all types are referred to and owned.
 pub(super) const ANY_API: &str = "RestApi";
@@ -54,7 +61,7 @@ impl Names {
             return Ok(id.clone());
         }
         let table = if kind == "RestApi" { Table::RestApi } else { Table::ApiKey };
-        match present(view, table, kind, name, at)? {
+        match referenced(view, table, kind, name, at)? {
             Some(id) => Ok(id),
             None => {
                 let message = format!("there is no {kind} named `{name}` in the cluster or in these files");
@@ -75,7 +82,63 @@ pub(super) fn present(
     name: &str,
     at: &str,
 ) -> Result<Option<String>, AdminError> {
-    single(read::ids_by_name(view, table, name), kind, name, at)
+    single(selectable(view, table, name, Usage::Definition), kind, name, at)
+}
+
+/// Like [`present`], for a name that refers to the object instead of defining it.
+pub(super) fn referenced(
+    view: &StateView,
+    table: Table,
+    kind: &str,
+    name: &str,
+    at: &str,
+) -> Result<Option<String>, AdminError> {
+    single(selectable(view, table, name, Usage::Reference), kind, name, at)
+}
+
+/// What a file does with a name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Usage {
+    Definition,
+    Reference,
+}
+
+/// Returns the IDs of the objects that a name selects. The caller's own objects hide those of other owners.
+pub(super) fn selectable(view: &StateView, table: Table, name: &str, usage: Usage) -> Vec<String> {
+    let caller = Owner::from_name(view.team().unwrap_or_default());
+    let ids = read::ids_by_name(view, table, name).into_iter();
+    let (own, mut others): (Vec<_>, Vec<_>) = ids.partition(|id| caller.owns(&view.ownership(table, id)));
+    others.retain(|id| {
+        let ownership = view.ownership(table, id);
+        caller != Owner::Platform
+            || !ownership.named_by_team
+            || (usage == Usage::Reference && caller.may_use(&ownership))
+    });
+    if own.is_empty() { others } else { own }
+}
+
+/// Returns a warning if the platform's files define an object that a team owns.
+///
+/// # Errors
+/// `Invalid` if the team chose the object's name.
+pub(super) fn check_owner(
+    view: &StateView,
+    table: Table,
+    id: &str,
+    at: &str,
+) -> Result<Option<Diagnostic>, AdminError> {
+    let ownership = view.ownership(table, id);
+    let team = &ownership.team;
+    if view.team().is_some() || team.is_empty() {
+        return Ok(None);
+    }
+    let message = format!("the object belongs to team {team}");
+    if ownership.named_by_team {
+        let hint = format!("use another name, or pass --team {team} to change that team's object");
+        return Err(AdminError::faults(vec![fault("team-object", at, message, hint)]));
+    }
+    let hint = format!("its members can read what you apply; pass --team {team} if that is intended");
+    Ok(Some(Diagnostic { severity: "warning".to_owned(), ..fault("team-object", at, message, hint) }))
 }
 
 /// Returns the ID of the stored API with this name and type, if any.
@@ -83,7 +146,7 @@ pub(super) fn present(
 /// # Errors
 /// `Invalid` if the name is ambiguous, or belongs only to an API of another type. An API's type cannot change.
 pub(super) fn present_api(view: &StateView, protocol: Protocol, name: &str) -> Result<Option<String>, AdminError> {
-    let ids = read::ids_by_name(view, Table::RestApi, name).into_iter();
+    let ids = selectable(view, Table::RestApi, name, Usage::Definition).into_iter();
     let (same, others): (Vec<_>, Vec<_>) = ids.partition(|id| read::protocol(view, id) == protocol);
     if let Some(other) = others.first().filter(|_| same.is_empty()) {
         check_unchanged(name, read::protocol(view, other), protocol)?;

@@ -53,7 +53,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
                 faults.push(fault("required", at, format!("the name of the {} is required", named.name_field), ""));
                 continue;
             };
-            match names::present(planner.view, named.table, named.kind, &name, &at) {
+            match names::referenced(planner.view, named.table, named.kind, &name, &at) {
                 Ok(Some(id)) => drop(entry.insert(named.id_field.to_owned(), id.into())),
                 Ok(None) => {
                     let message = format!("there is no {} named `{name}` in the cluster or in these files", named.kind);

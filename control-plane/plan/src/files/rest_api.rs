@@ -20,7 +20,7 @@ use sluice_openapi::{Options, source::Parameters};
 use sluice_proto::{
     admin::Object,
     model::{Authorizer, Diagnostic, GatewayResponse, Method, Model, RequestValidator, Resource, RestApi},
-    raft::{ReplaceParts, RowChange, row_change},
+    raft::{ReplaceParts, RowChange, Table, row_change},
 };
 
 use crate::{
@@ -77,6 +77,8 @@ pub(super) fn plan(
     }
     let found = contents.check_and_seal(planner.view, &*planner.tools.secrets);
     warnings.extend(found.map_err(|error| error.under("spec"))?);
+    let policy = contents.rest_api.policy.as_deref();
+    warnings.extend(crate::team::caller_warnings(planner.view, Table::RestApi, &api_id, policy));
     let parts = Parts::of(contents.entries())?;
 
     let mut differences =

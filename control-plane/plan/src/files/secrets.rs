@@ -16,6 +16,7 @@ use sluice_model::{
     },
     credential::{is_credential, is_secret_mapping},
     match_document,
+    secret_fields::{SecretForm, provided_fields},
 };
 use sluice_proto::{
     admin::Object,
@@ -32,35 +33,11 @@ use crate::{
 };
 
 /// A value that is valid for every kind of secret.
-pub(super) const PLACEHOLDER: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+const PLACEHOLDER: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
-/// The fields that planning encrypts, outside APIs. `*` stands for any key of a map.
-pub(super) const SECRET_FIELDS: &[(Kind, &str)] = &[
-    (Kind::Account, "acmeIssuer.externalAccountKey"),
-    (Kind::Alarm, "signingSecret"),
-    (Kind::ApiKey, "value"),
-    (Kind::Certificate, "acme.issuer.externalAccountKey"),
-    (Kind::Certificate, "privateKey"),
-    (Kind::ClientCertificate, "privateKey"),
-    (Kind::Credential, "secretAccessKey"),
-    (Kind::Credential, "sessionToken"),
-    (Kind::Function, "environment.variables.*"),
-    (Kind::Function, "versions.*.environment.variables.*"),
-    (Kind::IamAccessKey, "secretAccessKey"),
-    (Kind::Portal, "signIn.clientSecret"),
-    (Kind::Portal, "signingSecret"),
-];
-
-fn secret_fields(kind: &str) -> impl Iterator<Item = (Kind, Vec<&'static str>)> {
-    let fields = SECRET_FIELDS.iter().filter(move |(known, _)| format!("{known:?}") == kind);
-    fields.map(|(kind, pattern)| (*kind, pattern.split('.').collect()))
-}
-
-/// Returns whether planning encrypts the field at `path` in an object of this kind.
+/// Returns whether planning encrypts the field at `path` in a document of this kind.
 fn is_secret_field(kind: &str, path: &[String]) -> bool {
-    secret_fields(kind).any(|(_, pattern)| {
-        pattern.len() == path.len() && pattern.iter().zip(path).all(|(step, key)| *step == "*" || *step == key.as_str())
-    })
+    provided_fields(kind).any(|field| field.matches(path))
 }
 
 /// Whether a plan compares the secrets in files with the stored ones.
@@ -75,29 +52,36 @@ pub enum SecretMode {
 
 /// Replaces an object's secrets with stored values or placeholders, and warns that they were not compared. Does not handle APIs.
 pub(super) fn replace_in_object(planner: &Planner<'_>, object: &mut Object) -> Vec<Diagnostic> {
-    let Some((kind, _)) = secret_fields(&object.kind).next() else { return Vec::new() };
-    // Planning reports a spec that is not an object.
-    let Ok(Value::Object(mut spec)) = serde_json::from_str(&object.spec_json) else { return Vec::new() };
-    let mut warnings = Vec::new();
-    if kind == Kind::ApiKey {
-        // Without a value, an existing key retains its own and a new key gets a random one.
-        warnings.extend(spec.shift_remove("value").map(|_| not_compared("spec.value".into())));
+    if provided_fields(&object.kind).next().is_none() {
+        return Vec::new();
     }
-    let (mut spec, stored) = (Value::Object(spec), stored_json(planner, kind, object).unwrap_or_default());
-    for (_, pattern) in secret_fields(&object.kind) {
-        for (at, value, stored) in select("spec".to_owned(), &pattern, &mut spec, &stored) {
-            // A private key cannot be guessed, and must match its certificate.
-            if pattern == ["privateKey"] && *value != PLACEHOLDER {
+    // Planning reports a spec that is not an object.
+    let Ok(mut spec @ Value::Object(_)) = serde_json::from_str(&object.spec_json) else { return Vec::new() };
+    let warnings = replace_fields(&object.kind, "spec", &mut spec, &stored_json(planner, object).unwrap_or_default());
+    object.spec_json = spec.to_string();
+    warnings
+}
+
+/// Replaces the secrets in the document at the path `at`, with a warning for each that may differ from the stored one.
+pub(super) fn replace_fields(kind: &str, at: &str, given: &mut Value, stored: &Value) -> Vec<Diagnostic> {
+    let mut warnings = Vec::new();
+    for field in provided_fields(kind) {
+        if field.form == SecretForm::WriteOnly {
+            // Without a value, an existing key retains its own and a new key gets a random one.
+            let removed = given.as_object_mut().and_then(|fields| fields.shift_remove(field.path));
+            warnings.extend(removed.map(|_| not_compared(format!("{at}.{}", field.path))));
+        }
+        for (at, value, stored) in select(at.to_owned(), &Vec::from_iter(field.path.split('.')), given, stored) {
+            if field.form == SecretForm::PrivateKey && *value != PLACEHOLDER {
                 continue;
             }
             // Stored function variables are decrypted for comparison, so a match would reveal their values.
-            if kind == Kind::Function || *value != *stored {
+            if field.form == SecretForm::Variable || *value != *stored {
                 warnings.push(not_compared(at));
             }
             *value = stored.as_str().unwrap_or(PLACEHOLDER).into();
         }
     }
-    object.spec_json = spec.to_string();
     warnings
 }
 
@@ -193,13 +177,24 @@ fn is_secret(parameter: &str, value: &str) -> bool {
     }
 }
 
-fn stored_json(planner: &Planner<'_>, kind: Kind, object: &Object) -> Option<Value> {
+fn stored_json(planner: &Planner<'_>, object: &Object) -> Option<Value> {
+    let kind = kind_named(&object.kind)?;
     let (mut stored, _) = read::document(planner.view, kind, std::slice::from_ref(&object.name))?;
     VariableReader::unrestricted(&*planner.tools.secrets, planner.view).document(&mut stored);
     Some(match_document!(stored.kind?, document => json_of(&document)))
 }
 
-pub(super) fn not_compared(at: String) -> Diagnostic {
+macro_rules! define_kind_named {
+    ($($kind:ident $fields:tt)+) => {
+        fn kind_named(name: &str) -> Option<Kind> {
+            [$((stringify!($kind), Kind::$kind)),+].into_iter().find_map(|(known, kind)| (known == name).then_some(kind))
+        }
+    };
+}
+
+sluice_model::with_kinds!(define_kind_named);
+
+fn not_compared(at: String) -> Diagnostic {
     let (message, hint) =
         ("this secret was not compared with its stored value", "comparing secrets requires the role deployer");
     Diagnostic { severity: "warning".to_owned(), ..fault("secret-not-compared", at, message, hint) }

@@ -11,10 +11,7 @@ use crate::{
     contents::Parts,
     document::read,
     error::{AdminError, join},
-    files::{
-        secrets::{PLACEHOLDER, not_compared},
-        spec::Spec,
-    },
+    files::{export::json_of, secrets::replace_fields, spec::Spec},
     planner::{
         PENDING, Planner, Served, checked, deploy_planned, newly_closed, no_canary, put_row, removed_protection,
         seconds, stage_row, unserved_settings,
@@ -72,6 +69,7 @@ pub(super) fn read(spec: &mut Spec<'_>, protocol: Protocol) -> Vec<StageSpec> {
             ("lastDeploymentStatusMessage", LEADER),
             ("lastUpdatedDate", LEADER),
             ("previousDeploymentId", LEADER),
+            ("earlierDeploymentIds", LEADER),
             ("previousVariables", LEADER),
             ("cacheEpoch", LEADER),
             ("authorizerCacheEpoch", LEADER),
@@ -221,15 +219,15 @@ fn staged(
 /// Replaces the secrets of `stages` with stored values or placeholders, with a warning for each replacement.
 pub(super) fn replace_secrets(planner: &Planner<'_>, api_id: &str, stages: &mut [StageSpec]) -> Vec<Diagnostic> {
     let replace = |StageSpec { name, stage, .. }: &mut StageSpec| {
-        let given = &mut stage.rollout_webhook.as_mut()?.signing_secret;
         let stored = read::find::<Stage>(planner.view, &[api_id.to_owned(), name.clone()]);
-        let stored = stored.and_then(|found| found.document.rollout_webhook).map(|webhook| webhook.signing_secret);
-        (stored.as_ref() != Some(given)).then(|| {
-            *given = stored.unwrap_or_else(|| PLACEHOLDER.to_owned());
-            not_compared(format!("spec.stages[{name:?}].rolloutWebhook.signingSecret"))
-        })
+        let (mut given, stored) = (json_of(&*stage), json_of(&stored.map(|found| found.document)));
+        let warnings = replace_fields("Stage", &format!("spec.stages[{name:?}]"), &mut given, &stored);
+        if !warnings.is_empty() {
+            *stage = serde_json::from_value(given).expect("only strings were replaced");
+        }
+        warnings
     };
-    stages.iter_mut().filter_map(replace).collect()
+    stages.iter_mut().flat_map(replace).collect()
 }
 
 /// Returns whether two stages differ, ignoring `last_updated_date`.

@@ -1,9 +1,10 @@
 //! Checks that the kinds supported in configuration files match the resource catalog.
 
 use serde_json::json;
+use sluice_model::secret_fields;
 use sluice_proto::{admin::Object, model::Kind, raft::Table};
 
-use super::{FILE_KINDS, secrets::SECRET_FIELDS};
+use super::FILE_KINDS;
 use crate::{
     document::schema::{Schema, Shape},
     secrets::VariableReader,
@@ -88,18 +89,27 @@ fn text_fields(schema: &Schema, shape: &Shape, path: &str, depth: usize) -> Vec<
 }
 
 #[test]
-fn every_field_that_is_named_like_a_secret_is_listed_as_one() {
-    let endings = ["secret", "password", "token", "privatekey", "accesskey", "accountkey", "environment.variables.*"];
+fn every_field_that_is_named_like_a_secret_is_declared_as_one() {
+    let endings = [
+        "secret",
+        "password",
+        "token",
+        "privatekey",
+        "accesskey",
+        "accountkey",
+        "environment.variables.*",
+        "sealedvariables.*",
+    ];
     let schema = Schema::new();
-    let mut found = vec![(Kind::ApiKey, "value".to_owned())];
-    for (kind, _) in CATALOG.iter().filter(|(kind, _)| !WITHOUT_FILE_FORM.contains(kind)) {
-        let mut paths = text_fields(&schema, &Shape::Message(format!("{kind:?}")), "", 6);
-        // Files cannot set the state of an ACME order.
-        paths.retain(|path| {
-            !path.starts_with("acmeStatus") && endings.iter().any(|end| path.to_lowercase().ends_with(end))
-        });
-        found.extend(paths.into_iter().map(|path| (*kind, path)));
+    for (kind, table) in CATALOG {
+        let paths = text_fields(&schema, &Shape::Message(format!("{kind:?}")), "", 6);
+        let fields = secret_fields::in_table(*table).into_iter().flat_map(|secrets| secrets.fields);
+        let declared: Vec<_> = fields.map(|field| field.path.to_owned()).collect();
+        assert!(declared.iter().all(|path| paths.contains(path)), "{kind:?} lacks one of {declared:?}");
+        for path in paths.iter().filter(|path| endings.iter().any(|end| path.to_lowercase().ends_with(end))) {
+            // The token of an ACME challenge is public.
+            let is_public = path.starts_with("acmeStatus") && path.ends_with(".token");
+            assert!(is_public || declared.contains(path), "{kind:?} must declare {path} as a secret");
+        }
     }
-    found.sort_by_key(|(kind, path)| format!("{kind:?} {path}"));
-    assert_eq!(found.iter().map(|(kind, path)| (*kind, path.as_str())).collect::<Vec<_>>(), SECRET_FIELDS);
 }

@@ -167,7 +167,7 @@ impl Planner<'_> {
                         result.rows.extend(deployment_rows(self.view, deployment, (&entries, deployed), api_version)?);
                     }
                     stage.deployment_id.clone_from(id);
-                    stage_stamped(&mut stage, Some(&before), self.now_ms);
+                    stage_stamped(&mut stage, Some(&before), self.now_ms, self.view.level());
                 }
                 stage.last_deployment_status_message = Some(attempt.status_message(&stage.deployment_id));
             }

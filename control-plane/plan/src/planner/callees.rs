@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed, functions_needed};
-use sluice_model::{AwsAccount, CredentialKey, function::has_policy, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, CredentialKey, function::has_policy, ids::ACCOUNT_ID, owner::Owner};
 use sluice_proto::{
     model::{Diagnostic, Function, Stage},
     raft::{RowRef, Table},
@@ -36,21 +36,19 @@ impl Planner<'_> {
         };
         let mut called = needed(stage.clone());
         called.extend(canary_as_stage(stage).map(needed).unwrap_or_default());
-        if read::default_credential(self.view).is_some() {
-            called.retain(|(table, name)| !is_missing_credential(self.view, *table, name));
+        let view: &StateView = &self.view.for_holder(Table::RestApi, &stage.api_id);
+        if read::default_credential(view).is_some() {
+            called.retain(|(table, name)| !is_missing_credential(view, *table, name));
         }
-        // A team cannot prevent the deletion of another team's function.
-        called.retain(|(table, name)| *table != Table::Function || foreign_function(self.view, name).is_none());
+        // A team cannot prevent the deletion of another owner's function.
+        called.retain(|(table, name)| *table != Table::Function || foreign_function(view, name).is_none());
         called.into_iter().map(|(table, id)| row(table, vec![id])).collect()
     }
 }
 
 /// Loads all VPC links and credentials, plus the functions that any of the API `versions` calls on `stage`. `key` decrypts their secrets.
 pub(super) fn callees(view: &StateView, key: &CredentialKey, versions: &[&[Entry]], stage: &Stage) -> Callees {
-    // Data nodes resolve names within the API's team, whoever deploys it.
-    if let Some(team) = view.owner_of(Table::RestApi, &[&stage.api_id]).filter(|_| view.team().is_none()) {
-        return callees(&view.for_team(Some(team.as_str())), key, versions, stage);
-    }
+    let view: &StateView = &view.for_holder(Table::RestApi, &stage.api_id);
     let links = view.list::<&str>(Table::VpcLink, &[], None, usize::MAX - 1).items;
     // Finding the names decodes every method.
     let has_functions = view.team().is_some() || !view.list::<&str>(Table::Function, &[], None, 1).items.is_empty();
@@ -69,9 +67,10 @@ pub(super) fn callees(view: &StateView, key: &CredentialKey, versions: &[&[Entry
     }
 }
 
-/// Returns a function outside the view's team, if it has a policy that could admit the team. Data nodes evaluate the policy.
+/// Returns a function that is shared with the view's team, if it has a policy that could admit the team. Data nodes evaluate the policy.
 fn foreign_function(view: &StateView, name: &str) -> Option<Bytes> {
-    view.team().filter(|_| view.get(Table::Function, &[name]).is_none())?;
+    let team = view.team().filter(|_| view.get(Table::Function, &[name]).is_none())?;
+    view.may_refer(&Owner::from_name(team), &view.ownership(Table::Function, name)).then_some(())?;
     let function = read::by_id::<Function>(&view.unscoped(), name).filter(has_policy)?;
     // The team's view lacks the function's credential.
     Some(Function { credential: None, ..function }.encode_to_vec().into())
@@ -89,6 +88,7 @@ pub(super) fn credentials(view: &StateView, key: &CredentialKey) -> Credentials 
         key,
         account.as_deref(),
     )
+    .with_shared(|name| view.team().is_some_and(|team| view.owner(Table::Credential, name).name() != team))
 }
 
 /// Returns a warning for each role of a deployment that falls back to the default credential.

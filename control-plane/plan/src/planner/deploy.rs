@@ -53,7 +53,7 @@ impl Planner<'_> {
         before.iter().try_for_each(|before| no_canary(&before.document, "stageName"))?;
         let deployment = self.new_deployment(&deploy.api_id, deploy.description.clone())?;
         let is_new_stage = before.is_none() && !deploy.stage_name.is_empty();
-        let (stage, expected) = staged(deploy, &deployment.id, before, self.now_ms)?;
+        let (stage, expected) = staged(deploy, &deployment.id, before, self.now_ms, self.view.level())?;
         reject(stage.iter().flat_map(|stage| check_stage(stage, Protocol::from_api(&api.document))).collect())?;
         let mut planned =
             self.copied(api, deployment, stage.as_ref(), stage.as_ref().map(|stage| (stage, expected)))?;
@@ -76,7 +76,7 @@ impl Planner<'_> {
         let settings = deploy.settings.clone().unwrap_or_default();
         let canary = CanarySettings { deployment_id: deployment.id.clone(), ..settings };
         let mut stage = leveled(Stage { canary_settings: Some(canary), ..before.clone() });
-        stage_stamped(&mut stage, Some(&before), self.now_ms);
+        stage_stamped(&mut stage, Some(&before), self.now_ms, self.view.level());
         checked(&stage)?;
         reject(check_stage(&stage, Protocol::from_api(&api.document)))?;
         let expected = (version != PENDING).then_some(version);
@@ -142,7 +142,7 @@ impl Planner<'_> {
         let key = vec![deploy.api_id.clone(), id.to_owned()];
         let deployment =
             read::find::<Deployment>(self.view, &key).ok_or_else(|| missing(Deployment::KIND, &key))?.document;
-        let (stage, expected) = staged(deploy, id, before, self.now_ms)?;
+        let (stage, expected) = staged(deploy, id, before, self.now_ms, self.view.level())?;
         let Some(stage) = stage else {
             return Err(AdminError::invalid(
                 "stageName",
@@ -184,6 +184,7 @@ fn staged(
     deployment_id: &str,
     before: Option<Found<Stage>>,
     now_ms: u64,
+    cluster_level: u32,
 ) -> Result<(Option<Stage>, Option<u64>), AdminError> {
     if deploy.stage_name.is_empty() {
         return Ok((None, None));
@@ -206,7 +207,7 @@ fn staged(
     // Only a rollback gets here with a canary.
     stage.canary_settings = None;
     stage = leveled(stage);
-    stage_stamped(&mut stage, before.as_ref(), now_ms);
+    stage_stamped(&mut stage, before.as_ref(), now_ms, cluster_level);
     checked(&stage)?;
     Ok((Some(stage), expected))
 }

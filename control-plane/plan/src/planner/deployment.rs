@@ -47,7 +47,8 @@ impl Tools {
         stage: Option<&Stage>,
     ) -> Result<Vec<Diagnostic>, AdminError> {
         let credentials = self.secrets.credentials(view)?;
-        let callees = callees(view, &credentials, &[entries], stage.unwrap_or(&Stage::default()));
+        let unstaged = Stage { api_id: deployment.api_id.clone(), ..Stage::default() };
+        let callees = callees(view, &credentials, &[entries], stage.unwrap_or(&unstaged));
         let staging = stage.map(|stage| Staging { stage, callees: &callees });
         let mut warnings = self.compiler.compile(deployment, entries, &credentials, staging)?;
         warnings.extend(self.function_host_warnings(&callees, entries, stage));

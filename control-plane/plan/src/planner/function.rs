@@ -61,6 +61,8 @@ impl Planner<'_> {
             warnings.push(warning(fault("function-opened", "policy", message, hint)));
         }
         warnings.extend(policies(&function).filter_map(|(_, policy)| self.foreign_account_warning("policy", policy)));
+        let texts = policies(&function).map(|(_, text)| text);
+        warnings.extend(crate::team::caller_warnings(self.view, Table::Function, &function.function_name, texts));
         version::check_immutable(&function, before.as_ref())?;
         version::record_history(&mut function, before.as_ref(), self.now_ms);
         self.leveled(&mut function)?;
@@ -77,10 +79,9 @@ impl Planner<'_> {
                     &hint,
                 )
             })?;
-            if let Some(credential) =
-                super::callees::credentials(self.view, &key).get(name).filter(|_| function.code.is_none())
-            {
-                let allowed = credential.check_function_url(&function.endpoint, "credential");
+            if function.code.is_none() {
+                let credentials = super::callees::credentials(self.view, &key);
+                let allowed = credentials.check_function_url(name, &function.endpoint, "credential");
                 allowed.map_err(|error| AdminError::faults(Diagnostics::from_iter([error]).into_messages()))?;
             }
             refs.push(row_of(&found.document));

@@ -72,9 +72,25 @@ impl Planner<'_> {
             return Ok(Vec::new());
         }
         let mut rows = self.obsolete_log_deletions(key);
-        let document = LogDeletion { time_ms: self.now_ms }.encode_to_vec().into();
+        let document = self.log_deletion(key).encode_to_vec().into();
         rows.push(put_row(PutRow { row: Some(row(Table::LogDeletion, key.to_vec())), document, ..PutRow::default() }));
         Ok(rows)
+    }
+
+    /// Returns a group's deletion marker as of now. It retains the deletions of other owners that had a group of this name.
+    fn log_deletion(&self, key: &[String]) -> LogDeletion {
+        let mut ownership = self.view.ownership(Table::LogGroup, &key.concat());
+        // A group that the same change creates has no recorded owner yet.
+        if ownership.team.is_empty() {
+            self.view.team().unwrap_or_default().clone_into(&mut ownership.team);
+        }
+        let Some(ids) = self.view.log_owner_ids(&ownership).filter(|_| self.view.level() >= level::FOURTH) else {
+            return LogDeletion { time_ms: self.now_ms, ..LogDeletion::default() };
+        };
+        let stored = self.view.get(Table::LogDeletion, key).and_then(|stored| LogDeletion::decode(stored.bytes).ok());
+        let mut deletion = stored.unwrap_or_default();
+        deletion.time_ms_by_owner.extend(ids.into_iter().map(|id| (id, self.now_ms)));
+        deletion
     }
 
     /// Returns removals of deletion markers older than the maximum retention. Skips the log groups of functions, whose output has no age
@@ -85,7 +101,9 @@ impl Planner<'_> {
         let in_use: BTreeSet<_> = functions.iter().map(|function| vec![row_key(&function_group(function))]).collect();
         let mut records = self.view.list::<&str>(Table::LogDeletion, &[], None, usize::MAX - 1).items;
         records.retain(|(key, stored)| {
-            let is_old = LogDeletion::decode(stored.bytes.clone()).is_ok_and(|deletion| deletion.time_ms < oldest_ms);
+            let is_old = LogDeletion::decode(stored.bytes.clone()).is_ok_and(|deletion| {
+                deletion.time_ms_by_owner.values().chain([&deletion.time_ms]).all(|time_ms| *time_ms < oldest_ms)
+            });
             is_old && key != except && !in_use.contains(key)
         });
         records.truncate(CLEANUP_ROWS_MAX);
@@ -94,5 +112,70 @@ impl Planner<'_> {
 
     fn can_delete_events(&self) -> bool {
         level_fits(level::THIRD, self.view).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::{
+        model::{Kind, Team},
+        raft::Stamp,
+    };
+
+    use super::*;
+    use crate::{
+        command::change,
+        team::claim,
+        testing::{TestCluster, delete, new_cluster_at, put},
+    };
+
+    fn cluster_with_teams(level: u32) -> TestCluster {
+        let cluster = new_cluster_at(level);
+        for name in ["shop", "bank"] {
+            cluster.done(put(Team { name: name.into(), ..Team::default() }));
+        }
+        cluster
+    }
+
+    fn create_group(cluster: &TestCluster, team: Option<&str>) {
+        cluster.done(put(LogGroup {
+            log_group_name: "access".into(),
+            retention_in_days: Some(1),
+            ..LogGroup::default()
+        }));
+        if let Some(team) = team {
+            let stamp = Stamp { actor: "local".into(), time_ms: cluster.view().stamp(), ..Stamp::default() };
+            cluster.commit(&change(stamp, vec![claim(Table::LogGroup, "access", team)]));
+        }
+    }
+
+    /// Returns whether a cutoff applies to the lines of `shop`, `bank` and the platform, and to unstamped lines.
+    fn affected(cluster: &TestCluster) -> [bool; 4] {
+        let view = cluster.view();
+        let cutoffs = view.log_cutoffs("access", view.stamp(), view.stamp());
+        let [shop, bank, platform] = ["shop", "bank", "none"].map(|name| view.team_id(name).to_string());
+        [shop, bank, platform, String::new()].map(|id| cutoffs.for_owner(&id) > 0)
+    }
+
+    #[test]
+    fn retention_and_deletion_of_a_teams_group_spare_the_lines_of_other_owners() {
+        let cluster = cluster_with_teams(level::FOURTH);
+        for (team, expected) in
+            [(Some("shop"), [true, false, false, true]), (Some("bank"), [true, true, false, true]), (None, [true; 4])]
+        {
+            create_group(&cluster, team);
+            assert_eq!(affected(&cluster), expected, "retention of {team:?}");
+            cluster.done(delete(Kind::LogGroup, &["access"]));
+            assert_eq!(affected(&cluster), expected, "deletion by {team:?}");
+        }
+    }
+
+    #[test]
+    fn a_deletion_below_level_4_has_the_form_that_older_nodes_read() {
+        let cluster = cluster_with_teams(level::THIRD);
+        create_group(&cluster, Some("shop"));
+        cluster.done(delete(Kind::LogGroup, &["access"]));
+        let deletion = LogDeletion::decode(cluster.view().get(Table::LogDeletion, &["access"]).unwrap().bytes).unwrap();
+        assert!(deletion.time_ms > 0 && deletion.time_ms_by_owner.is_empty(), "{deletion:?}");
     }
 }

@@ -26,12 +26,14 @@ use crate::{
 
 /// AWS's default quota of stages per API.
 const AWS_STAGES_MAX: usize = 10;
+/// With the previous deployment, a stage remembers 20.
+const EARLIER_DEPLOYMENTS_MAX: usize = 19;
 
 impl Planner<'_> {
     /// Creates or replaces a stage. Only the stage of a REST API must have a deployment.
     pub(super) fn put_stage(&mut self, stage: Stage, expected: Option<u64>) -> Result<OperationPlan, AdminError> {
         self.plan_stage(stage, expected, |planner, stage, before| {
-            stage_stamped(stage, before, planner.now_ms);
+            stage_stamped(stage, before, planner.now_ms, planner.view.level());
             Ok(())
         })
     }
@@ -190,7 +192,7 @@ pub(crate) fn no_canary(stage: &Stage, at: &str) -> Result<(), AdminError> {
 
 /// Sets a stage's server-managed fields (dates, rollout, rollback data, deployment status, cache epochs and feature level) and AWS's defaults for
 /// omitted canary settings.
-pub(crate) fn stage_stamped(stage: &mut Stage, before: Option<&Stage>, now_ms: u64) {
+pub(crate) fn stage_stamped(stage: &mut Stage, before: Option<&Stage>, now_ms: u64, cluster_level: u32) {
     if let Some(canary) = &mut stage.canary_settings {
         if canary.deployment_id.is_empty() {
             canary.deployment_id.clone_from(&stage.deployment_id);
@@ -208,17 +210,31 @@ pub(crate) fn stage_stamped(stage: &mut Stage, before: Option<&Stage>, now_ms: u
         Some(before) => before.previous_deployment_id.clone(),
         None => None,
     };
+    let history = before.filter(|_| cluster_level >= level::FOURTH).map(|before| earlier_deployments(before, stage));
+    stage.earlier_deployment_ids = history.unwrap_or_default();
     stage.previous_variables = before.and_then(|before| previous_variables(before, stage));
     let status = before.and_then(|before| before.last_deployment_status_message.clone());
     stage.last_deployment_status_message = status.filter(|_| stage.auto_deploy());
     let authorizer_epoch = before.and_then(|before| before.authorizer_cache_epoch);
     stage.authorizer_cache_epoch = stage.authorizer_cache_epoch.max(authorizer_epoch);
     stage.level = stage.level_needed();
-    // As on AWS, enabling or resizing the cache empties it.
-    let cache = |stage: &Stage| (stage.cache_cluster_enabled == Some(true)).then(|| stage.cache_cluster_size.clone());
+    // As on AWS, enabling or resizing the cache empties it. So does a change of variables, which may select another backend. They are
+    // not in the cache key, because data nodes of different releases must compute the same keys.
+    let cache = |stage: &Stage| {
+        let canary = stage.canary_settings.as_ref().filter(|canary| canary.use_stage_cache());
+        let overrides = canary.map(|canary| canary.stage_variable_overrides.clone()).unwrap_or_default();
+        stage.cache_cluster_enabled().then(|| (stage.cache_cluster_size.clone(), stage.variables.clone(), overrides))
+    };
     let epoch = before.and_then(|before| before.cache_epoch);
     let is_new = cache(stage).is_some() && before.and_then(cache) != cache(stage);
     stage.cache_epoch = if is_new { Some(next_epoch(epoch, now_ms)) } else { epoch };
+}
+
+/// Returns the deployments that a stage has served, other than its current and previous one, most recent first.
+fn earlier_deployments(before: &Stage, after: &Stage) -> Vec<String> {
+    let served = before.previous_deployment_id.iter().chain(&before.earlier_deployment_ids);
+    let earlier = served.filter(|id| **id != after.deployment_id && Some(*id) != after.previous_deployment_id.as_ref());
+    earlier.take(EARLIER_DEPLOYMENTS_MAX).cloned().collect()
 }
 
 /// Records the variables that change together with the deployment, so that a rollback can restore them.
@@ -274,11 +290,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_stage_remembers_a_limited_number_of_its_own_deployments_from_level_4() {
+        let serve = |ids: &[String], cluster_level| {
+            ids.iter().fold(Stage::default(), |before, id| {
+                let mut stage = Stage { deployment_id: id.clone(), ..Stage::default() };
+                stage_stamped(&mut stage, Some(&before), 0, cluster_level);
+                stage
+            })
+        };
+        let ids = ["a", "b", "c", "d", "d", "b"].map(String::from);
+        let stage = serve(&ids, level::FOURTH);
+        assert_eq!((stage.previous_deployment_id.as_deref(), stage.level), (Some("d"), level::FOURTH));
+        assert_eq!(stage.earlier_deployment_ids, ["c", "a"]);
+        let held = serve(&ids, level::THIRD);
+        assert_eq!((held.earlier_deployment_ids.len(), held.level), (0, level::FIRST));
+        let many: Vec<String> = (0..50).map(|number| number.to_string()).collect();
+        assert_eq!(serve(&many, level::FOURTH).earlier_deployment_ids.len(), EARLIER_DEPLOYMENTS_MAX);
+    }
+
+    #[test]
     fn a_cluster_below_level_2_stores_a_stage_without_previous_variables() {
         let before = Stage { deployment_id: "d1".into(), ..Stage::default() };
         let variables = [("v".to_owned(), "2".to_owned())].into();
         let mut stage = Stage { deployment_id: "d2".into(), variables, ..Stage::default() };
-        stage_stamped(&mut stage, Some(&before), 0);
+        stage_stamped(&mut stage, Some(&before), 0, level::FIRST);
         assert_eq!((stage.level, stage.previous_variables.is_some()), (level::SECOND, true));
         let row = stage_row(&View(&MemoryTables::new()), &stage, Vec::new(), None).unwrap();
         let stored = Stage::decode(row.document).unwrap();

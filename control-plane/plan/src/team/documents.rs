@@ -1,25 +1,25 @@
-//! Checks what the documents of a member's change contain and use.
+//! Checks the settings and sealed values in the documents of a member's change.
 //!
-//! A use or secret that an object already has may stay, because an admin has put it there or moved the object with it.
+//! A setting or secret that an object already has may stay, because an admin has put it there or moved the object with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use sluice_model::{
     check::alarm::cloudwatch::{API_NAME, unavailable_reason},
     log_group::{EXECUTION_GROUP_PREFIX, access_group, function_group, row_key},
-    team::may_use,
 };
 use sluice_proto::{
     model::{Alarm, Certificate, Credential, Function, Portal, Stage, Team, VpcLink, WebAcl},
-    raft::{RowChange, RowRef, Table, row_change::Kind},
+    raft::{RowRef, Table},
 };
 
 use super::{
     domain::check_host_name,
-    rows::{ObjectId, denied, part_documents, put_of, stored_documents},
+    references::WrittenDocuments,
+    rows::{ObjectId, denied},
     sealed::{SealedValueCheck, sealed_values},
-    uses::{metric_name, monitored_objects, named_objects, web_acls_with_metric},
+    uses::{metric_name, monitored_objects, web_acls_with_metric},
 };
 use crate::{
     StateView,
@@ -36,76 +36,12 @@ pub(super) struct MemberChange<'a> {
 }
 
 impl MemberChange<'_> {
-    /// Checks every written document, not only the final state: a change can deploy a document and then remove it.
-    pub(super) fn check(&self, secrets: Option<&dyn Secrets>, rows: &[RowChange]) -> Result<(), AdminError> {
-        let mut written: BTreeMap<ObjectId, Vec<(RowRef, Bytes)>> = BTreeMap::new();
-        for change in rows {
-            if let Some(Kind::ReplaceParts(replace)) = &change.kind {
-                let old = self.before.api_row(&replace.api_id).map(|(_, api)| api.parts).unwrap_or_default();
-                let documents = part_documents(self.after, replace.parts.iter().filter(|part| !old.contains(part)));
-                written.entry(ObjectId::new(Table::RestApi, &replace.api_id)).or_default().extend(documents);
-            }
-            let Some((row, put)) = put_of(change) else { continue };
-            let Some(object) = ObjectId::from_row(row) else { continue };
-            for to in &put.refs {
-                if let Some(used) = ObjectId::from_row(to).filter(|used| self.is_foreign(used))
-                    && !self.before.refs_from(row.table(), &row.key).contains(to)
-                {
-                    return Err(self.no_access(row, &used));
-                }
-            }
-            self.check_settings(row, &put.document)?;
-            written.entry(object).or_default().push((row.clone(), put.document.clone()));
-        }
-        for (object, documents) in &written {
-            self.check_named_objects(object, documents)?;
+    pub(super) fn check(&self, secrets: Option<&dyn Secrets>, written: &WrittenDocuments) -> Result<(), AdminError> {
+        for (object, documents) in written {
+            documents.iter().try_for_each(|(row, bytes)| self.check_settings(row, bytes))?;
             self.check_sealed_values(secrets, object, documents)?;
         }
         Ok(())
-    }
-
-    fn is_foreign(&self, object: &ObjectId) -> bool {
-        !may_use(&object.ownership(self.before), &self.team.name) && object.exists(self.before)
-    }
-
-    fn no_access(&self, row: &RowRef, used: &ObjectId) -> AdminError {
-        denied(format!("{} cannot use {used}, which does not belong to team {}", describe_row(row), self.team.name))
-    }
-
-    fn check_named_objects(&self, object: &ObjectId, documents: &[(RowRef, Bytes)]) -> Result<(), AdminError> {
-        let visible = self.after.for_team(Some(self.team.name.as_str()));
-        let mut existing: Option<BTreeSet<ObjectId>> = None;
-        for (row, bytes) in documents {
-            for used in named_objects(&visible, row.table(), bytes) {
-                let is_group = used.table == Table::LogGroup && !used.exists(self.before);
-                if !is_group && !self.is_foreign(&used) {
-                    continue;
-                }
-                let existing = existing.get_or_insert_with(|| {
-                    let stored = stored_documents(self.before, object);
-                    stored.iter().flat_map(|(row, bytes)| named_objects(&visible, row.table(), bytes)).collect()
-                });
-                if !existing.contains(&used) && (!is_group || self.has_foreign_events(&used.id)) {
-                    return Err(self.no_access(row, &used));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns whether another owner's function or stage logs to the group with this row key, which need not be stored.
-    fn has_foreign_events(&self, group: &str) -> bool {
-        let is_foreign = |table: Table, id: &str| self.is_foreign(&ObjectId::new(table, id));
-        let api =
-            [EXECUTION_GROUP_PREFIX, "%2Faws%2Fapigateway%2F"].iter().find_map(|prefix| group.strip_prefix(*prefix));
-        api.and_then(|rest| rest.split("%2F").next()).is_some_and(|id| is_foreign(Table::RestApi, id))
-            || read::all::<Function>(self.before).iter().any(|function| {
-                row_key(&function_group(function)) == group && is_foreign(Table::Function, &function.function_name)
-            })
-            || read::all::<Stage>(self.before).iter().any(|stage| {
-                access_group(stage).is_some_and(|name| row_key(name) == group)
-                    && is_foreign(Table::RestApi, &stage.api_id)
-            })
     }
 
     fn check_sealed_values(
@@ -139,8 +75,13 @@ impl MemberChange<'_> {
                 .then_some("use a profile or the identity of a data node; provide an access key"),
             Table::Function => {
                 let (old, new) = self.versions::<Function>(row, bytes);
+                self.check_log_group(row, Some(&function_group(&old)), Some(&function_group(&new)))?;
                 let is_added = !directories(&new).is_subset(&directories(&old));
                 is_added.then_some("run code from a directory of the data nodes; upload the code")
+            }
+            Table::Stage => {
+                let (old, new) = self.versions::<Stage>(row, bytes);
+                return self.check_log_group(row, access_group(&old), access_group(&new));
             }
             Table::VpcLink => {
                 let (old, new) = self.versions::<VpcLink>(row, bytes);
@@ -161,7 +102,7 @@ impl MemberChange<'_> {
             }
             Table::LogGroup => {
                 let is_new = !read::exists(self.before, Table::LogGroup, &row.key);
-                (is_new && self.has_foreign_events(&row.key.concat()))
+                (is_new && self.has_foreign_writer(&row.key.concat()))
                     .then_some("create a log group that others log to")
             }
             Table::WebAcl => {
@@ -176,6 +117,32 @@ impl MemberChange<'_> {
         };
         forbidden
             .map_or(Ok(()), |action| Err(denied(format!("{}: a team's member cannot {action}", describe_row(row)))))
+    }
+
+    /// A group that is not stored yet is reserved for the owner that logs to it.
+    fn check_log_group(&self, row: &RowRef, old: Option<&str>, new: Option<&str>) -> Result<(), AdminError> {
+        let Some(name) = new.filter(|_| new != old) else { return Ok(()) };
+        let group = ObjectId::new(Table::LogGroup, row_key(name));
+        if group.exists(self.before) || !self.has_foreign_writer(&group.id) {
+            return Ok(());
+        }
+        Err(denied(format!("{} cannot use {group}, which another owner logs to; use another name", describe_row(row))))
+    }
+
+    /// Returns whether another owner's function or stage logs to the group with this row key.
+    fn has_foreign_writer(&self, group: &str) -> bool {
+        let is_foreign = |table: Table, id: &str| self.before.ownership(table, id).team != self.team.name;
+        let api =
+            [EXECUTION_GROUP_PREFIX, "%2Faws%2Fapigateway%2F"].iter().find_map(|prefix| group.strip_prefix(*prefix));
+        let api = api.and_then(|rest| rest.split("%2F").next()).filter(|id| read::api_exists(self.before, id));
+        api.is_some_and(|id| is_foreign(Table::RestApi, id))
+            || read::all::<Function>(self.before).iter().any(|function| {
+                row_key(&function_group(function)) == group && is_foreign(Table::Function, &function.function_name)
+            })
+            || read::all::<Stage>(self.before).iter().any(|stage| {
+                access_group(stage).is_some_and(|name| row_key(name) == group)
+                    && is_foreign(Table::RestApi, &stage.api_id)
+            })
     }
 
     /// An alarm's state reveals its metric. The evaluator resolves `ApiName` within the alarm's team.

@@ -1,13 +1,13 @@
 //! The host names that a team may claim, and domains that serve the APIs of several teams.
 
 use prost::Message as _;
-use sluice_model::team::may_use;
+use sluice_model::{owner::Owner, team::may_use};
 use sluice_proto::{
     model::{DomainName, Team},
     raft::{RowChange, Table, row_change::Kind},
 };
 
-use super::rows::{ObjectId, denied, is_deletion, target};
+use super::rows::{ObjectId, PlannedOwners, denied, is_deletion, put_of, target};
 use crate::{
     StateView,
     document::change::checked,
@@ -61,14 +61,11 @@ pub(super) fn merge(view: &StateView, team: &Team, change: &mut RowChange) -> Re
     }
     let mut hidden = stored.mappings;
     hidden.retain(|mapping| !visible.mappings.contains(mapping));
+    let is_new = |path: &&String| visible.mappings.iter().all(|old| old.base_path != **path);
     let has_portal = !view.refs_to(Table::DomainName, &[&name], 1).is_empty();
-    for path in domain.mappings.iter().map(|mapping| &mapping.base_path) {
-        let is_new = visible.mappings.iter().all(|old| old.base_path != *path);
-        // The longest base path wins, so a mapping below another team's would take its requests.
-        let is_taken = hidden.iter().any(|other| format!("{path}/").starts_with(&format!("{}/", other.base_path)));
-        if is_new && (is_taken || has_portal) {
-            return Err(AdminError::conflict(format!("{name}/{path} is already served outside team {}", team.name)));
-        }
+    let mut new_paths = domain.mappings.iter().map(|mapping| &mapping.base_path).filter(is_new);
+    if let Some(path) = new_paths.find(|path| has_portal || hidden.iter().any(|other| other.base_path == **path)) {
+        return Err(AdminError::conflict(format!("{name}/{path} is already served outside team {}", team.name)));
     }
     domain.mappings.extend(hidden);
     domain.routing_rules.extend(stored.routing_rules.into_iter().filter(|rule| !visible.routing_rules.contains(rule)));
@@ -80,5 +77,31 @@ pub(super) fn merge(view: &StateView, team: &Team, change: &mut RowChange) -> Re
         _ => !is_owner,
     });
     put.refs.extend(refs);
+    Ok(())
+}
+
+/// Rejects a new mapping above or below that of another owner's API. The longest base path wins, so one would take the other's requests.
+///
+/// The domain's owner may map the root, for the paths that no team has.
+pub(super) fn check_overlaps(view: &StateView, owners: &PlannedOwners, rows: &[RowChange]) -> Result<(), AdminError> {
+    for (row, put) in rows.iter().filter_map(put_of).filter(|(row, _)| row.table() == Table::DomainName) {
+        let name = row.key.concat();
+        let domain_owner = owners.owner(&ObjectId::new(Table::DomainName, &name));
+        let paths = |domain: Option<DomainName>| -> Vec<(String, Owner)> {
+            let mappings = domain.unwrap_or_default().mappings.into_iter();
+            let paths = mappings.map(|one| (one.base_path, owners.owner(&ObjectId::new(Table::RestApi, one.api_id))));
+            paths.filter(|(path, owner)| !path.is_empty() || *owner != domain_owner).collect()
+        };
+        let (old, new) = (paths(read::by_id(view, &name)), paths(read::decode(Table::DomainName, &put.document)));
+        let is_within = |path: &str, base: &str| base.is_empty() || format!("{path}/").starts_with(&format!("{base}/"));
+        for (path, owner) in new.iter().filter(|mapping| !old.contains(mapping)) {
+            let mut others = new.iter().filter(|(_, other)| other != owner);
+            if others.any(|(other, _)| is_within(path, other) || is_within(other, path)) {
+                return Err(AdminError::conflict(format!(
+                    "{name}/{path}, or a path above or below it, is already served outside {owner}; use another base path"
+                )));
+            }
+        }
+    }
     Ok(())
 }

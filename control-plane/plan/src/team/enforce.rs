@@ -4,18 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_model::{
     catalog::describe,
-    team::{kind_name, may_use},
+    level::FOURTH,
+    owner::Owner,
+    team::{is_visible_to, kind_name},
 };
 use sluice_proto::{
-    model::Ownership,
+    model::{Ownership, Team},
     raft::{ManagementGrant, Rejected, RowChange, RowRef, Stamp, Table, outcome, rejected::Code, row_change::Kind},
 };
 use sluice_state::{Draft, View};
 
 use super::{
+    callers,
     documents::MemberChange,
-    domain, reservation,
-    rows::{ObjectId, denied, is_deletion, ownership_row, put_of, put_ownership, target},
+    domain, quota,
+    references::{ReferenceCheck, WrittenDocuments},
+    reservation,
+    rows::{
+        ObjectId, PlannedOwners, denied, is_deletion, ownership_row, part_documents, put_of, put_ownership, target,
+    },
 };
 use crate::{
     StateView,
@@ -34,17 +41,19 @@ pub enum Author<'a> {
     Admin,
     /// Any other caller without a team.
     ClusterWide,
-    /// A caller without a team who changes a stack of this team.
+    /// A caller without a team who acts within this team. The rules are those for its members.
     OnBehalfOf(&'a str),
     /// A member of this team.
     Member(&'a str),
+    /// A stack of the platform. Like the platform's files, it selects objects by name.
+    PlatformStack,
 }
 
 /// Checks planned `rows` against the unscoped `view`, and adds the rows that record ownership.
 /// Without `secrets`, a member's rows cannot contain sealed values.
 ///
 /// # Errors
-/// The author may not change or use an object, a name is taken, or the team has reached its limit.
+/// The author may not change an object, an object may not use another, a name is taken, or the team has reached its limit.
 pub fn enforce(
     view: &StateView,
     secrets: Option<&dyn Secrets>,
@@ -57,14 +66,41 @@ pub fn enforce(
         return Ok(());
     }
     check_team_changes(view, author, rows)?;
-    let Author::Member(team) = author else {
-        if !view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() {
-            let team = if let Author::OnBehalfOf(team) = author { Some(team) } else { None };
-            add_ownership(view, team, rows);
-            reservation::reserve_deleted(view, stamp.time_ms, rows);
-        }
-        return Ok(());
+    let team = match author {
+        Author::Member(team) | Author::OnBehalfOf(team) => Some(team),
+        _ if view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() => return Ok(()),
+        _ => None,
     };
+    let settings = team.map(|team| check_member_writes(view, team, stamp, rows)).transpose()?;
+    if matches!(author, Author::PlatformStack) {
+        rows.iter().try_for_each(|change| check_stack_write(view, change))?;
+    }
+    add_ownership(view, team, rows);
+    reservation::reserve_deleted(view, stamp.time_ms, rows);
+    let draft = team.map(|team| dry_run(view, team, stamp, uploads, rows)).transpose()?;
+    let after = draft.as_ref().map(View);
+    let after = after.as_ref().map(|after| after as &StateView);
+    let (owners, written) = (PlannedOwners::new(view, rows), written_documents(view, after, rows));
+    let references = ReferenceCheck { view, owners: &owners, team };
+    references.check_rows(rows)?;
+    domain::check_overlaps(view, &owners, rows)?;
+    if let (Some(team), Some(after)) = (&settings, after) {
+        MemberChange { before: view, after, team }.check(secrets, &written)?;
+        quota::check(view, after, team, rows)?;
+        rows.extend(renamed_objects(view, after, &written));
+    }
+    references.check_names(&written)?;
+    callers::bind(view, uploads, rows);
+    Ok(())
+}
+
+/// Checks that a team may write each row, and returns its settings.
+fn check_member_writes(
+    view: &StateView,
+    team: &str,
+    stamp: &Stamp,
+    rows: &mut Vec<RowChange>,
+) -> Result<Team, AdminError> {
     let settings = view.team_settings(team).ok_or_else(|| denied(format!("team {team} no longer exists")))?;
     // The team's view lacks the functions for which these markers must remain.
     rows.retain(|change| !is_deletion(change) || target(change).is_none_or(|row| row.table() != Table::LogDeletion));
@@ -73,11 +109,26 @@ pub fn enforce(
         reservation::check(view, team, stamp.time_ms, change)?;
         domain::merge(view, &settings, change)?;
     }
-    add_ownership(view, Some(team), rows);
-    reservation::reserve_deleted(view, stamp.time_ms, rows);
-    let stamp = Stamp { request: None, audit: None, ..stamp.clone() };
+    Ok(settings)
+}
+
+/// Applies a member's change to a draft of the whole state.
+fn dry_run<'a>(
+    view: &'a StateView<'a>,
+    team: &str,
+    stamp: &Stamp,
+    uploads: &Uploads,
+    rows: &[RowChange],
+) -> Result<Draft<'a, dyn sluice_state::Tables + 'a>, AdminError> {
+    let (stamp, mut rows) = (Stamp { request: None, audit: None, ..stamp.clone() }, rows.to_vec());
+    for change in &mut rows {
+        // A `diff` names archives that are not uploaded yet.
+        if let Some(Kind::Put(put)) = &mut change.kind {
+            put.refs.retain(|to| to.table() != Table::CodeArchive || read::exists(view, to.table(), &to.key));
+        }
+    }
     let mut commands = upload_commands(uploads.clone(), &stamp);
-    commands.push(crate::command::change(stamp, rows.clone()));
+    commands.push(crate::command::change(stamp, rows));
     let mut draft = Draft::new(&view.0);
     for command in &commands {
         if let Some(outcome::Kind::Rejected(rejected)) = sluice_state::apply(&mut draft, PENDING, command).outcome.kind
@@ -85,8 +136,55 @@ pub fn enforce(
             return Err(without_foreign_names(view, team, rejected));
         }
     }
-    let after = View(&draft);
-    MemberChange { before: view, after: &after, team: &settings }.check(secrets, rows)
+    Ok(draft)
+}
+
+/// Returns every written document, not only the final state: a change can deploy a document and then remove it. The definitions of APIs
+/// are included only with the state `after` the change.
+fn written_documents(before: &StateView, after: Option<&StateView>, rows: &[RowChange]) -> WrittenDocuments {
+    let mut written = WrittenDocuments::new();
+    for change in rows {
+        if let (Some(Kind::ReplaceParts(replace)), Some(after)) = (&change.kind, after) {
+            let old = before.api_row(&replace.api_id).map(|(_, api)| api.parts).unwrap_or_default();
+            let documents = part_documents(after, replace.parts.iter().filter(|part| !old.contains(part)));
+            written.entry(ObjectId::new(Table::RestApi, &replace.api_id)).or_default().extend(documents);
+        }
+        let Some((row, put)) = put_of(change) else { continue };
+        if let Some(object) = ObjectId::from_row(row) {
+            written.entry(object).or_default().push((row.clone(), put.document.clone()));
+        }
+    }
+    written
+}
+
+/// Marks the assigned and older objects that a member renames, so that the platform's files do not select them by the new name.
+fn renamed_objects(before: &StateView, after: &StateView, written: &WrittenDocuments) -> Vec<RowChange> {
+    let marked = written.keys().filter(|_| before.level() >= FOURTH).filter_map(|object| {
+        let ownership = Some(object.ownership(after)).filter(|ownership| !ownership.named_by_team)?;
+        let name = |view: &StateView| view.get(object.table, &[&object.id]).map(|stored| stored.name);
+        (name(before)? != name(after)?).then_some(())?;
+        let row = ownership_row(object.table, &object.id);
+        let version = after.get(row.table(), &row.key).map(|stored| stored.version).filter(|one| *one != PENDING);
+        Some(put_ownership(object.table, &object.id, &Ownership { named_by_team: true, ..ownership }, version))
+    });
+    marked.collect()
+}
+
+/// Keeps the platform's stack away from an object that only has the name that its template or its records use.
+fn check_stack_write(view: &StateView, change: &RowChange) -> Result<(), AdminError> {
+    // A new access key would get the owner of its user.
+    let user =
+        put_of(change).filter(|(row, _)| row.table() == Table::IamAccessKey).and_then(|(_, put)| put.refs.first());
+    let Some(object) = user.or(target(change).as_ref()).and_then(ObjectId::from_row) else { return Ok(()) };
+    let ownership = object.ownership(view);
+    // Those who share a domain add their mappings to it.
+    if !ownership.named_by_team || (object.table == Table::DomainName && Owner::Platform.may_use(&ownership)) {
+        return Ok(());
+    }
+    Err(AdminError::not_found(format!(
+        "{object} belongs to team {}, so the platform's stack cannot change it",
+        ownership.team
+    )))
 }
 
 /// Only admins change teams, and a team with members cannot be deleted: a later team of that name would inherit them.
@@ -138,7 +236,7 @@ fn check_write(view: &StateView, team: &str, change: &RowChange) -> Result<(), A
     let ownership = object.ownership(view);
     if ownership.team == team || !object.exists(view) {
         Ok(())
-    } else if !may_use(&ownership, team) {
+    } else if !is_visible_to(object.table, &ownership, team) {
         // Only a creation gets here, because the plan did not see the object.
         let error =
             AdminError::from(Rejected { code: Code::AlreadyExists.into(), row: Some(row), ..Rejected::default() });
@@ -158,6 +256,7 @@ fn is_written_by_server(table: Table) -> bool {
 
 /// Gives new objects to the author's team. An object that the change deletes and creates again retains its teams.
 fn add_ownership(view: &StateView, team: Option<&str>, rows: &mut Vec<RowChange>) {
+    let named_by_team = team.is_some() && view.level() >= FOURTH;
     let inherited = if team.is_none() { inherited_teams(view, rows) } else { BTreeMap::new() };
     let (mut owners, mut deleted) = (BTreeMap::new(), BTreeSet::new());
     for change in rows.iter_mut() {
@@ -177,14 +276,14 @@ fn add_ownership(view: &StateView, team: Option<&str>, rows: &mut Vec<RowChange>
                 Some(Kind::ReplaceParts(replace)) => replace.expected_version = Some(0),
                 _ => {}
             }
-            owners.insert(object, Ownership { team: team.to_owned(), shared_with: Vec::new() });
+            owners.insert(object, Ownership { team: team.to_owned(), named_by_team, ..Ownership::default() });
         }
     }
     owners.retain(|_, ownership| *ownership != Ownership::default());
     rows.extend(owners.iter().map(|(object, ownership)| put_ownership(object.table, &object.id, ownership, None)));
 }
 
-/// Returns the team of each written access key's user, and of each plan that an API key joins.
+/// Returns the team of each written access key's user, of each plan that an API key joins, and of each domain that gets a trust store.
 fn inherited_teams(view: &StateView, rows: &[RowChange]) -> BTreeMap<ObjectId, String> {
     let team_of_user = |user: &RowRef| {
         let record = ownership_row(Table::IamUser, user.key.first()?);
@@ -197,6 +296,10 @@ fn inherited_teams(view: &StateView, rows: &[RowChange]) -> BTreeMap<ObjectId, S
             Some((ObjectId::new(Table::ApiKey, key), view.owner_of(Table::Plan, &[plan])?))
         }
         (Table::IamAccessKey, [id]) => Some((ObjectId::new(Table::IamAccessKey, id), team_of_user(put.refs.first()?)?)),
+        (Table::DomainName, [name]) => {
+            let store = put.refs.iter().find(|to| to.table() == Table::TrustStore)?;
+            Some((ObjectId::from_row(store)?, view.owner_of(Table::DomainName, &[name])?))
+        }
         _ => None,
     });
     teams.collect()
@@ -204,7 +307,7 @@ fn inherited_teams(view: &StateView, rows: &[RowChange]) -> BTreeMap<ObjectId, S
 
 fn without_foreign_names(view: &StateView, team: &str, rejected: Rejected) -> AdminError {
     let other = rejected.other.as_ref().and_then(ObjectId::from_row);
-    if other.is_none_or(|other| !other.exists(view) || may_use(&other.ownership(view), team)) {
+    if other.is_none_or(|other| !other.exists(view) || is_visible_to(other.table, &other.ownership(view), team)) {
         return rejected.into();
     }
     let row = rejected.row.as_ref().map(describe_row).unwrap_or_default();

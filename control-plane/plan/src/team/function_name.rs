@@ -1,6 +1,9 @@
 //! Keeps a member's new function from receiving the calls of another owner's stage, which may name a function that is missing.
+//!
+//! Only a cluster below feature level 4 needs this check. From that level on, such a call needs a share.
 
 use sluice_compile::functions_needed;
+use sluice_model::level::FOURTH;
 use sluice_proto::{model::Stage, raft::Table};
 
 use super::{reservation, rows::ObjectId};
@@ -10,7 +13,7 @@ use crate::{
 
 /// Checks that the team of `view`, if it has one, may create a function with this name.
 pub(crate) fn check_function_name(view: &StateView, name: &str) -> Result<(), AdminError> {
-    let Some(team) = view.team() else { return Ok(()) };
+    let Some(team) = view.team().filter(|_| view.level() < FOURTH) else { return Ok(()) };
     let (all, function) = (view.unscoped(), ObjectId::new(Table::Function, name));
     // `enforce` reports a name that is taken. A team may replace its own function, which other teams may call.
     if function.exists(&all) || reservation::is_reserved_for(&all, &function, team) {

@@ -1,10 +1,12 @@
-//! Logs, metrics and usage outlive their object and are stored under its ID. Until they expire, other teams cannot reuse that ID.
+//! Metrics, usage and URLs outlive their object, and name its ID but not its owner. Until they expire, other teams cannot reuse that ID.
+
+use std::collections::BTreeSet;
 
 use prost::Message as _;
 use sluice_model::{day::DAY_MS, log_group::RETENTION_DAYS_MAX, team::kind_name};
 use sluice_proto::{
     model::{TeamReservation, WebAcl},
-    raft::{PutRow, RowChange, Table},
+    raft::{BackupRow, PutRow, RowChange, StoredRow, Table},
 };
 
 use super::{
@@ -20,20 +22,33 @@ use crate::{
 
 /// More than the 15 months for which metrics are stored.
 const METRICS_DAYS: u64 = 460;
+/// The kinds whose IDs are reserved, and for how many days.
+const RESERVED_DAYS: [(Table, u64); 5] = [
+    (Table::RestApi, METRICS_DAYS),
+    (Table::Plan, METRICS_DAYS),
+    (Table::VpcLink, METRICS_DAYS),
+    (Table::WebAcl, METRICS_DAYS),
+    (Table::Function, RETENTION_DAYS_MAX + 1),
+];
 /// The number of reservations that a deletion examines for expiry.
 const CLEANUP_ROWS: usize = 4;
 
 /// Returns the key of an object's reservation, and its duration in days.
 fn reservation(object: &ObjectId, document: &[u8]) -> Option<(Vec<String>, u64)> {
-    let (id, days) = match object.table {
-        Table::RestApi | Table::Plan | Table::VpcLink => (object.id.clone(), METRICS_DAYS),
-        Table::WebAcl => {
-            (blake3::hash(metric_name(&WebAcl::decode(document).ok()?).as_bytes()).to_string(), METRICS_DAYS)
-        }
-        Table::Function | Table::LogGroup => (object.id.clone(), RETENTION_DAYS_MAX + 1),
-        _ => return None,
+    let (_, days) = RESERVED_DAYS.into_iter().find(|(table, _)| *table == object.table)?;
+    let id = match object.table {
+        Table::WebAcl => blake3::hash(metric_name(&WebAcl::decode(document).ok()?).as_bytes()).to_string(),
+        _ => object.id.clone(),
     };
     Some((vec![kind_name(object.table)?.to_owned(), id], days))
+}
+
+/// Returns the change that reserves an object's ID for its present owner.
+fn reserve(view: &StateView, object: &ObjectId, (key, days): (Vec<String>, u64), now_ms: u64) -> RowChange {
+    let team = view.owner_of(object.table, &[&object.id]).map(|team| view.team_id(&team).to_string());
+    let reserved = TeamReservation { team: team.unwrap_or_default(), expires_ms: now_ms + days * DAY_MS };
+    let (row, document) = (Some(row(Table::TeamReservation, key)), reserved.encode_to_vec().into());
+    put_row(PutRow { row, document, ..PutRow::default() })
 }
 
 fn changed_object(change: &RowChange) -> Option<ObjectId> {
@@ -43,7 +58,8 @@ fn changed_object(change: &RowChange) -> Option<ObjectId> {
 /// Returns whether `team` was the last to delete an object with this ID. The reservation may have expired.
 pub(super) fn is_reserved_for(view: &StateView, object: &ObjectId, team: &str) -> bool {
     let stored = reservation(object, &[]).and_then(|(key, _)| view.get(Table::TeamReservation, &key));
-    stored.and_then(|stored| TeamReservation::decode(stored.bytes).ok()).is_some_and(|reserved| reserved.team == team)
+    let reserved = stored.and_then(|stored| TeamReservation::decode(stored.bytes).ok());
+    reserved.is_some_and(|reserved| reserved.team == view.team_id(team).as_str())
 }
 
 /// Rejects the creation of an object whose ID is reserved for another owner.
@@ -54,7 +70,7 @@ pub(super) fn check(view: &StateView, team: &str, now_ms: u64, change: &RowChang
     let current = view.get(object.table, &[&object.id]).and_then(|stored| reservation(&object, &stored.bytes));
     let stored = view.get(Table::TeamReservation, &requested.0);
     let reserved = stored.and_then(|stored| TeamReservation::decode(stored.bytes).ok());
-    if reserved.is_some_and(|reserved| reserved.team != team && reserved.expires_ms > now_ms)
+    if reserved.is_some_and(|reserved| reserved.team != view.team_id(team).as_str() && reserved.expires_ms > now_ms)
         && current != Some(requested)
     {
         return Err(AdminError::conflict(format!(
@@ -80,8 +96,41 @@ pub(super) fn reserve_deleted(view: &StateView, now_ms: u64, rows: &mut Vec<RowC
                 next.into_iter().map(|(key, one)| removal(row(Table::TeamReservation, key), Some(one.version))),
             );
         }
-        let reserved = TeamReservation { team: object.ownership(view).team, expires_ms: now_ms + days * DAY_MS };
-        let (row, document) = (Some(row(Table::TeamReservation, key)), reserved.encode_to_vec().into());
-        rows.push(put_row(PutRow { row, document, ..PutRow::default() }));
+        rows.push(reserve(view, &object, (key, days), now_ms));
+    }
+}
+
+/// The IDs in a backup. A restore deletes the objects with any other ID, so it must reserve those.
+#[derive(Debug, Default)]
+pub struct RestoredIds {
+    keys: BTreeSet<Vec<String>>,
+    has_teams: bool,
+}
+
+impl RestoredIds {
+    /// Records a row of the backup.
+    pub fn add(&mut self, row: &BackupRow) {
+        self.has_teams |= row.table() == Table::Team;
+        if RESERVED_DAYS.iter().any(|(table, _)| *table == row.table()) {
+            let object = ObjectId::new(row.table(), String::from_utf8_lossy(&row.key));
+            let stored = StoredRow::decode(row.row.clone()).unwrap_or_default();
+            self.keys.extend(reservation(&object, &stored.document).map(|(key, _)| key));
+        }
+    }
+
+    /// Returns the reservations for the objects of the unscoped `view` that the backup lacks. There are none if neither has a team.
+    pub fn reservations(&self, view: &StateView, now_ms: u64) -> Vec<RowChange> {
+        let mut rows = Vec::new();
+        if !self.has_teams && view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() {
+            return rows;
+        }
+        for (table, _) in RESERVED_DAYS {
+            for (key, stored) in view.list::<&str>(table, &[], None, usize::MAX - 1).items {
+                let object = ObjectId::new(table, key.concat());
+                let removed = reservation(&object, &stored.bytes).filter(|(key, _)| !self.keys.contains(key));
+                rows.extend(removed.map(|removed| reserve(view, &object, removed, now_ms)));
+            }
+        }
+        rows
     }
 }

@@ -1,13 +1,17 @@
 //! Builds the rows that record ownership, and relates rows to their objects.
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use bytes::Bytes;
 use prost::Message as _;
 use sluice_model::{
     Digest,
     catalog::describe,
-    team::{kind_name, ownership_table, owning_object},
+    owner::Owner,
+    team::{kind_name, ownership_table, owning_object, table_of_kind},
 };
 use sluice_proto::{
     model::Ownership,
@@ -21,9 +25,12 @@ use crate::{
     error::{AdminError, Reason},
 };
 
+/// The indexed name of the ownership rows that have an unreviewed share.
+pub(super) const UNREVIEWED: &str = "unreviewed";
+
 /// Returns the change that gives a new object to `team`. It belongs in the command that creates the object.
 pub fn claim(table: Table, id: &str, team: &str) -> RowChange {
-    put_ownership(table, id, &Ownership { team: team.to_owned(), shared_with: Vec::new() }, Some(0))
+    put_ownership(table, id, &Ownership { team: team.to_owned(), ..Ownership::default() }, Some(0))
 }
 
 /// Returns the change that records that `team` has uploaded the code archive with this row key.
@@ -38,14 +45,39 @@ pub(super) fn ownership_row(table: Table, id: &str) -> RowRef {
 
 /// The references to the teams index each team's objects, and prevent the deletion of a team that has any.
 pub(super) fn put_ownership(table: Table, id: &str, ownership: &Ownership, expected_version: Option<u64>) -> RowChange {
-    let teams = ownership.shared_with.iter().chain([&ownership.team]).filter(|team| !team.is_empty());
+    let owners = ownership.shared_with.iter().chain([&ownership.team]).map(|name| Owner::from_name(name));
     put_row(PutRow {
         row: Some(ownership_row(table, id)),
+        name: if ownership.unreviewed.is_empty() { String::new() } else { UNREVIEWED.to_owned() },
         document: ownership.encode_to_vec().into(),
-        refs: teams.map(|team| row(Table::Team, vec![team.clone()])).collect(),
+        refs: owners.filter_map(|owner| Some(row(Table::Team, vec![owner.team()?.to_owned()]))).collect(),
         expected_version,
         ..PutRow::default()
     })
+}
+
+/// The ownership of objects as it is after a planned change.
+pub(super) struct PlannedOwners<'a> {
+    view: &'a StateView<'a>,
+    written: BTreeMap<ObjectId, Ownership>,
+}
+
+impl<'a> PlannedOwners<'a> {
+    pub(super) fn new(view: &'a StateView<'a>, rows: &[RowChange]) -> Self {
+        let puts = rows.iter().filter_map(put_of);
+        let written = puts.filter_map(|(row, put)| {
+            Some((ObjectId::from_ownership_key(row.table(), &row.key)?, Ownership::decode(put.document.clone()).ok()?))
+        });
+        Self { view, written: written.collect() }
+    }
+
+    pub(super) fn ownership(&self, object: &ObjectId) -> Ownership {
+        self.written.get(object).cloned().unwrap_or_else(|| object.ownership(self.view))
+    }
+
+    pub(super) fn owner(&self, object: &ObjectId) -> Owner {
+        Owner::from_name(&self.ownership(object).team)
+    }
 }
 
 /// Identifies an object that has an owner of its own.
@@ -67,6 +99,17 @@ impl ObjectId {
     /// Returns the object that a row is, or is part of.
     pub(super) fn from_row(row: &RowRef) -> Option<Self> {
         owning_object(row.table(), &row.key).map(|(table, id)| Self::new(table, id))
+    }
+
+    /// Returns the object whose ownership a row of `table` records.
+    pub(super) fn from_ownership_key(table: Table, key: &[String]) -> Option<Self> {
+        let (Table::TeamObject | Table::TeamControlObject, [kind, id]) = (table, key) else { return None };
+        Some(Self::new(table_of_kind(kind)?, id))
+    }
+
+    /// Returns the object as the `team` commands name it.
+    pub fn argument(&self) -> String {
+        format!("{}/{}", kind_name(self.table).unwrap_or_default(), self.id.replace("%2F", "/"))
     }
 
     pub(super) fn exists(&self, view: &StateView) -> bool {

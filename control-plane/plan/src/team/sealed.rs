@@ -60,7 +60,7 @@ impl<'a> SealedValueCheck<'a> {
 
     fn accepts(&self, team: &str, value: &str) -> bool {
         let owner = self.key.sealing_team(value);
-        if owner.as_deref() == Some(team) {
+        if owner.as_deref() == Some(self.view.team_id(team).as_str()) {
             return true;
         }
         let stored = self.stored.get_or_init(|| {

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_model::{
     function::has_policy,
+    level::FOURTH,
     limits::DIAGNOSTICS_MAX,
-    team::{OwnershipRule, kinds, may_use, rule},
+    owner::{Owner, PLATFORM},
+    team::{kinds, may_use, needs_level_4},
 };
 use sluice_proto::{
     admin::{AssignObjectsRequest, ShareObjectsRequest},
@@ -14,19 +16,24 @@ use sluice_proto::{
 };
 
 use super::{
+    callers,
     documents::has_node_identity,
+    grants,
+    references::is_permitted,
     rows::{ObjectId, ownership_row, put_ownership, stored_documents},
+    upgrade::is_implicitly_shared,
     uses::{api_backends, named_objects},
 };
 use crate::{
     StateView,
+    command::level::require_level,
     document::change::removal,
     document::read,
     error::{AdminError, Reason, fault},
 };
 
 /// Pairs of an object and an object that it uses.
-type Uses = BTreeSet<(ObjectId, ObjectId)>;
+pub(super) type Uses = BTreeSet<(ObjectId, ObjectId)>;
 
 /// A planned change of ownership.
 #[derive(Debug, Default)]
@@ -36,6 +43,8 @@ pub struct Transfer {
     pub objects: BTreeMap<ObjectId, Ownership>,
     /// Problems that do not prevent the change.
     pub warnings: Vec<Diagnostic>,
+    /// The new ownership of the objects that do not move, but whose policies name a moved caller.
+    rebound: BTreeMap<ObjectId, Ownership>,
 }
 
 impl Transfer {
@@ -67,7 +76,8 @@ impl Transfer {
             }
             objects.extend(companions.into_iter().filter(|other| other.ownership(view).team == ownership.team));
             ownership.team.clone_from(&team.name);
-            ownership.shared_with.retain(|other| *other != team.name);
+            ownership.named_by_team = false;
+            remove_share(&mut ownership, Owner::from_name(&team.name).name());
             transfer.objects.insert(object, ownership);
         }
         let added = transfer.objects.keys().filter(|object| object.table != Table::Stack).count() as u64;
@@ -76,43 +86,46 @@ impl Transfer {
             let message = format!("team {} would own {count} objects, but its limit is {limit}", team.name);
             return Err(AdminError::new(Reason::Capacity, message));
         }
+        grants::check_move(view, &transfer.objects)?;
         transfer.warnings.extend(transfer.default_credential_warning(view, &team));
         uses.append(&mut key_uses);
+        uses.retain(|(user, used)| !transfer.preserve(view, user, used));
+        transfer.rebound = callers::follow_move(view, &mut transfer);
         transfer.checked(view, &uses, request.force)
     }
 
-    /// Plans to change the teams that share `objects`.
+    /// Plans to change the owners that share `objects`. Sharing an object again confirms a share that the upgrade added.
     ///
     /// # Errors
-    /// A team does not exist, a kind cannot be shared, or a removed team still uses an object.
+    /// A team does not exist, the share needs a higher feature level, or a removed owner still uses an object.
     pub fn share(view: &StateView, objects: Vec<ObjectId>, request: &ShareObjectsRequest) -> Result<Self, AdminError> {
-        for name in request.add_teams.iter().chain(&request.remove_teams) {
+        for name in request.add_teams.iter().chain(&request.remove_teams).filter(|name| *name != PLATFORM) {
             existing_team(view, name)?;
         }
-        let is_shareable = |table: Table| matches!(rule(table), OwnershipRule::Shareable(_));
         let mut transfer = Self::default();
         for object in objects {
-            if !is_shareable(object.table) {
-                let names: Vec<&str> =
-                    kinds().filter(|(table, _)| is_shareable(*table)).map(|(_, name)| name).collect();
-                let hint = format!("teams can share these kinds: {}", names.join(", "));
-                return Err(AdminError::invalid("objects", format!("{object} cannot be shared"), hint));
-            }
             let before = object.ownership(view);
-            let mut teams: BTreeSet<String> = before.shared_with.iter().chain(&request.add_teams).cloned().collect();
-            teams.retain(|team| *team != before.team && !request.remove_teams.contains(team));
-            let after = Ownership { team: before.team.clone(), shared_with: teams.into_iter().collect() };
+            let mut after = before.clone();
+            request.add_teams.iter().for_each(|name| add_share(&mut after, &Owner::from_name(name)));
+            request.remove_teams.iter().for_each(|name| remove_share(&mut after, name));
+            if needs_level_4(object.table, &after) {
+                require_level(&format!("share of {object}"), FOURTH, view)?;
+            }
             if after != before {
                 transfer.objects.insert(object, after);
             }
         }
-        let uses = if request.remove_teams.is_empty() { Uses::new() } else { all_uses(view) };
+        let mut uses = if request.remove_teams.is_empty() { Uses::new() } else { all_uses(view) };
+        for key in transfer.objects.keys().filter(|object| object.table == Table::ApiKey) {
+            let plans = read::plans_of_key(view, &key.id).into_iter();
+            uses.extend(plans.map(|plan| (ObjectId::new(Table::Plan, plan), key.clone())));
+        }
         transfer.checked(view, &uses, request.force)
     }
 
     /// Returns the rows to commit. API keys come first, so that a move that stops halfway can be repeated.
     pub fn rows(&self, view: &StateView) -> Vec<RowChange> {
-        let mut objects: Vec<_> = self.objects.iter().collect();
+        let mut objects: Vec<_> = self.objects.iter().chain(&self.rebound).collect();
         objects.sort_by_key(|(object, _)| object.table != Table::ApiKey);
         let rows = objects.into_iter().map(|(object, ownership)| {
             let row = ownership_row(object.table, &object.id);
@@ -135,9 +148,9 @@ impl Transfer {
 
     /// Reports the uses that the change breaks, and node identities that it hands out. With `force`, they are warnings.
     fn checked(mut self, view: &StateView, uses: &Uses, force: bool) -> Result<Self, AdminError> {
-        let (unchanged, mut problems) = (Self::default(), Vec::new());
+        let mut problems = Vec::new();
         for (user, used) in uses {
-            if !self.allows(view, user, used) && unchanged.allows(view, user, used) {
+            if self.breaks(view, user, used) {
                 let hint = "move both objects (--with-related), share the one that is used, or pass --force";
                 problems.push(fault("team-boundary", "", format!("{user} would lose access to {used}"), hint));
             }
@@ -160,18 +173,57 @@ impl Transfer {
         Ok(self)
     }
 
-    /// Returns whether `user` may use `used` after this change.
-    fn allows(&self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
-        let [of_user, of_used] =
-            [user, used].map(|one| self.objects.get(one).cloned().unwrap_or_else(|| one.ownership(view)));
-        let spans_teams = matches!(user.table, Table::Plan | Table::DomainName | Table::Portal | Table::Alarm);
-        of_user.team == of_used.team
-            || may_use(&of_used, &of_user.team)
-            || (spans_teams && of_user.team.is_empty())
-            || ((user.table, used.table) == (Table::DomainName, Table::RestApi) && may_use(&of_user, &of_used.team))
-            || (used.table == Table::Function
-                && read::by_id::<Function>(view, &used.id).as_ref().is_some_and(has_policy))
+    /// Returns the ownership of an object after this change.
+    pub(super) fn ownership(&self, view: &StateView, object: &ObjectId) -> Ownership {
+        self.objects.get(object).cloned().unwrap_or_else(|| object.ownership(view))
     }
+
+    /// Returns whether `user` may use `used` after this change.
+    pub(super) fn allows(&self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
+        is_permitted((user.table, &self.ownership(view, user)), (used.table, &self.ownership(view, used)))
+    }
+
+    /// Returns whether this change ends a use that works.
+    fn breaks(&self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
+        (self.objects.contains_key(user) || self.objects.contains_key(used))
+            && !self.allows(view, user, used)
+            && (Self::default().allows(view, user, used) || is_implicitly_shared(view, user, used))
+    }
+
+    /// Shares `used` if the move separates it from an object that commonly spans owners: the platform's plan, domain, portal or alarm, or the
+    /// caller of a function that has a policy. Returns whether it did.
+    fn preserve(&mut self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
+        if !self.breaks(view, user, used) {
+            return false;
+        }
+        let holder = Owner::from_name(&self.ownership(view, user).team);
+        let spans_teams = matches!(user.table, Table::Plan | Table::DomainName | Table::Portal | Table::Alarm);
+        let is_preserved = (spans_teams && holder == Owner::Platform) || is_function_with_policy(view, used);
+        // Below this level, the upgrade adds the share later.
+        if is_preserved && view.level() >= FOURTH {
+            let mut ownership = self.ownership(view, used);
+            add_share(&mut ownership, &holder);
+            self.objects.insert(used.clone(), ownership);
+        }
+        is_preserved
+    }
+}
+
+pub(super) fn add_share(ownership: &mut Ownership, owner: &Owner) {
+    remove_share(ownership, owner.name());
+    if !owner.owns(ownership) {
+        ownership.shared_with.push(owner.name().to_owned());
+        ownership.shared_with.sort_unstable();
+    }
+}
+
+fn remove_share(ownership: &mut Ownership, name: &str) {
+    ownership.shared_with.retain(|other| other != name);
+    ownership.unreviewed.retain(|other| other != name);
+}
+
+pub(super) fn is_function_with_policy(view: &StateView, object: &ObjectId) -> bool {
+    object.table == Table::Function && read::by_id::<Function>(view, &object.id).as_ref().is_some_and(has_policy)
 }
 
 /// Returns the objects that move with `object` if they have the same owner. Shared objects stay, as do the domains that map an API.
@@ -189,13 +241,14 @@ fn related(view: &StateView, uses: &Uses, object: &ObjectId, request: &AssignObj
 }
 
 /// Returns all uses between existing objects, except those of API keys.
-fn all_uses(view: &StateView) -> Uses {
+pub(super) fn all_uses(view: &StateView) -> Uses {
     let mut uses = Uses::new();
     for (table, _) in kinds().filter(|(table, _)| !matches!(table, Table::ApiKey | Table::Stack)) {
         for (key, _) in view.list::<&str>(table, &[], None, usize::MAX - 1).items {
             let (user, mut used) = (ObjectId::new(table, key.concat()), BTreeSet::new());
+            let visible = view.for_holder(table, &user.id);
             for (row, bytes) in stored_documents(view, &user) {
-                used.extend(named_objects(view, row.table(), &bytes));
+                used.extend(named_objects(&visible, row.table(), &bytes));
                 used.extend(view.refs_from(row.table(), &row.key).iter().filter_map(ObjectId::from_row));
             }
             if table == Table::RestApi {
@@ -204,6 +257,17 @@ fn all_uses(view: &StateView) -> Uses {
             used.retain(|used: &ObjectId| *used != user && used.exists(view));
             uses.extend(used.into_iter().map(|used| (user.clone(), used)));
         }
+    }
+    uses
+}
+
+/// Returns the uses of API keys by the plans of other owners that have no share of them.
+pub(super) fn key_uses(view: &StateView) -> Uses {
+    let mut uses = Uses::new();
+    for (key, _) in view.list::<&str>(Table::Plan, &[], None, usize::MAX - 1).items {
+        let plan = ObjectId::new(Table::Plan, key.concat());
+        let keys = read::keys_of_plan(view, &plan.id).map(|id| ObjectId::new(Table::ApiKey, id));
+        uses.extend(keys.filter(|key| !Transfer::default().allows(view, &plan, key)).map(|key| (plan.clone(), key)));
     }
     uses
 }

@@ -1,4 +1,6 @@
-//! Finds the objects that a document names without a row reference, because they need not exist.
+//! Declares, for each kind, the objects that a document names without a row reference, because they need not exist.
+//!
+//! The check of references, moves, shares and the upgrade all derive from this declaration and from the rows' references.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +11,7 @@ use sluice_model::{
     target::cloud_map::DEFAULT_CREDENTIAL,
 };
 use sluice_proto::{
-    model::{
-        Aggregation, Alarm, Authorizer, Function, Method, PortalSubscription, RouteIntegration, Stage, VpcLink, WebAcl,
-    },
+    model::{self, Aggregation, Alarm, Authorizer, Function, Method, RouteIntegration, Stage, VpcLink, WebAcl},
     raft::Table,
 };
 
@@ -19,42 +19,94 @@ use super::rows::ObjectId;
 use crate::{
     StateView,
     cache::compiler::{uncached_entries, uncached_entries_of_parts},
-    document::{canary::canary_as_stage, read},
+    document::{canary::canary_as_stage, read, resource_kind::ResourceKind},
 };
 
-/// Returns the objects that the document in `bytes` names. `view` resolves names that are not IDs.
-pub(super) fn named_objects(view: &StateView, table: Table, bytes: &[u8]) -> Vec<ObjectId> {
-    let group = |name: &str| ObjectId::new(Table::LogGroup, row_key(name));
-    let (mut roles, mut named) = (document_roles(table, bytes), Vec::new());
-    match table {
-        Table::Function => {
-            let function: Function = read::decode(table, bytes).unwrap_or_default();
-            named.push(group(&function_group(&function)));
-            let versions = function.versions.into_values().filter_map(|version| version.lambda_settings);
-            roles.extend(versions.chain(function.lambda_settings).filter_map(|settings| settings.role));
-            let layers = function.layers.iter().filter_map(|layer| layer.arn.rsplit(':').nth(1));
-            let layers = layers.map(|name| ObjectId::new(Table::Layer, name));
-            named.extend(layers.filter(|layer| layer.exists(view)));
+/// The references by name of one kind. A kind without an implementation does not compile.
+trait NamedReferences {
+    /// Returns the objects that an encoded document names. `view` is that of its owner, and resolves names that are not IDs.
+    fn named(view: &StateView, bytes: &[u8]) -> Vec<ObjectId>;
+}
+
+macro_rules! define_named_objects {
+    ($($kind:ident { table: $table:ident, $($rest:tt)* })+) => {
+        /// Returns the objects that the document in `bytes` names. `view` is that of its owner.
+        pub(super) fn named_objects(view: &StateView, table: Table, bytes: &[u8]) -> Vec<ObjectId> {
+            match table {
+                $(Table::$table => <model::$kind as NamedReferences>::named(view, bytes),)+
+                _ => Vec::new(),
+            }
         }
-        Table::Stage => named.extend(read::decode::<Stage>(table, bytes).as_ref().and_then(access_group).map(group)),
-        Table::VpcLink => {
-            let link: VpcLink = read::decode(table, bytes).unwrap_or_default();
-            let is_discovered = |target: &String| target.starts_with("cloudmap://") || target.starts_with("arn:");
-            let default = link.target_arns.iter().any(is_discovered).then(|| DEFAULT_CREDENTIAL.to_owned());
-            let credential = link.cloud_map.and_then(|settings| settings.credential).or(default);
-            named.extend(credential.map(|name| ObjectId::new(Table::Credential, name)));
+    };
+}
+
+sluice_model::with_kinds!(define_named_objects);
+
+macro_rules! declare_references {
+    ($($($kind:ident),+ => |$view:pat_param, $bytes:pat_param| $named:expr;)+) => {$($(
+        impl NamedReferences for model::$kind {
+            fn named($view: &StateView, $bytes: &[u8]) -> Vec<ObjectId> {
+                $named
+            }
         }
-        Table::PortalSubscription => {
-            let subscription = read::decode::<PortalSubscription>(table, bytes);
-            named.extend(subscription.map(|subscription| ObjectId::new(Table::Plan, subscription.plan_id)));
-        }
-        Table::Alarm => named.extend(monitored_objects(view, &read::decode::<Alarm>(table, bytes).unwrap_or_default())),
-        _ => {}
-    }
-    for name in roles.iter().filter_map(|role| role.rsplit('/').next()) {
-        named.extend([Table::IamRole, Table::Credential].map(|table| ObjectId::new(table, name)));
-    }
+    )+)+};
+}
+
+// An API's backends depend on its stages' variables, so `api_backends` finds them for the whole API.
+declare_references! {
+    Method => |_, bytes| roles(document_roles(Table::Method, bytes));
+    RouteIntegration => |_, bytes| roles(document_roles(Table::RouteIntegration, bytes));
+    Authorizer => |_, bytes| roles(document_roles(Table::Authorizer, bytes));
+    Function => |view, bytes| function_references(view, decoded(bytes));
+    Stage => |_, bytes| stage_references(decoded(bytes));
+    VpcLink => |_, bytes| Vec::from_iter(discovery_credential(decoded(bytes)));
+    Alarm => |view, bytes| monitored_objects(view, &decoded(bytes));
+    PortalSubscription => |_, bytes| vec![ObjectId::new(Table::Plan, decoded::<Self>(bytes).plan_id)];
+    RestApi, Resource, Model, RequestValidator, GatewayResponse, DocumentationVersion, Route, Deployment, ApiKey, UsagePlan,
+    UsagePlanKey, Account, Team, Credential, Layer, IamPolicy, IamUser, IamAccessKey, IamRole, Portal, LogGroup, LogResourcePolicy,
+    DomainName, Certificate, TrustStore, ClientCertificate, WebAcl, IpSet, RegexPatternSet, RuleGroup => |_, _| Vec::new();
+}
+
+/// Returns whether a name of this kind is looked up at each use, among the objects of its holder's owner. Another owner's object then counts
+/// as missing, as it did before shares covered every kind.
+pub(super) fn is_resolved_at_use(table: Table) -> bool {
+    matches!(table, Table::IamRole | Table::Credential | Table::VpcLink | Table::LogGroup)
+}
+
+fn decoded<N: ResourceKind>(bytes: &[u8]) -> N {
+    read::decode(N::TABLE, bytes).unwrap_or_default()
+}
+
+fn log_group(name: &str) -> ObjectId {
+    ObjectId::new(Table::LogGroup, row_key(name))
+}
+
+/// A role's ARN names both a role and the credential that signs for it.
+fn roles(arns: Vec<String>) -> Vec<ObjectId> {
+    let names = arns.iter().filter_map(|arn| arn.rsplit('/').next());
+    names.flat_map(|name| [Table::IamRole, Table::Credential].map(|table| ObjectId::new(table, name))).collect()
+}
+
+fn function_references(view: &StateView, function: Function) -> Vec<ObjectId> {
+    let mut named = vec![log_group(&function_group(&function))];
+    let layers = function.layers.iter().filter_map(|layer| layer.arn.rsplit(':').nth(1));
+    named.extend(layers.map(|name| ObjectId::new(Table::Layer, name)).filter(|layer| layer.exists(view)));
+    let versions = function.versions.into_values().filter_map(|version| version.lambda_settings);
+    named.extend(roles(versions.chain(function.lambda_settings).filter_map(|settings| settings.role).collect()));
     named
+}
+
+fn stage_references(stage: Stage) -> Vec<ObjectId> {
+    let group = access_group(&stage).map(log_group);
+    let policies = stage.rollout.and_then(|rollout| rollout.policy).into_iter().chain(stage.rollout_policy);
+    policies.flat_map(|policy| policy.alarms).map(|name| ObjectId::new(Table::Alarm, name)).chain(group).collect()
+}
+
+fn discovery_credential(link: VpcLink) -> Option<ObjectId> {
+    let is_discovered = |target: &String| target.starts_with("cloudmap://") || target.starts_with("arn:");
+    let default = link.target_arns.iter().any(is_discovered).then(|| DEFAULT_CREDENTIAL.to_owned());
+    let credential = link.cloud_map.and_then(|settings| settings.credential).or(default);
+    credential.map(|name| ObjectId::new(Table::Credential, name))
 }
 
 /// Returns the backends and roles that an API names, in its current definition or in a deployment that it serves.

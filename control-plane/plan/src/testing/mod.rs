@@ -21,8 +21,9 @@ use crate::{
         resource_kind::{KindLayout, ResourceKind},
     },
     error::AdminError,
-    files::{Files, FilesPlan, SecretMode, plan_files},
+    files::{Files, FilesPlan, Owner, SecretMode, plan_files},
     planner::{FunctionHosts, Tools, plan},
+    team::{Author, enforce},
 };
 
 /// The time of the first log entry.
@@ -51,9 +52,8 @@ pub(crate) fn new_cluster() -> TestCluster {
 pub(crate) fn new_cluster_at(level: u32) -> TestCluster {
     let tools = Tools::new(Box::<secrets::TestSecrets>::default(), Box::new(EnabledHosts));
     let cluster = TestCluster { tools, tables: RefCell::default(), log_index: Cell::new(0) };
-    let stamp = Some(cluster.stamp());
     let bootstrap = FoundCluster {
-        stamp: stamp.clone(),
+        stamp: Some(cluster.stamp()),
         cluster_id: "c1".into(),
         generation: "g1".into(),
         sealed_lookup_key: "k1:lookup".into(),
@@ -61,7 +61,7 @@ pub(crate) fn new_cluster_at(level: u32) -> TestCluster {
         ..FoundCluster::default()
     };
     cluster.commit(&Command { kind: Some(command::Kind::FoundCluster(bootstrap)) });
-    cluster.commit(&Command { kind: Some(command::Kind::RaiseLevel(RaiseLevel { stamp, level })) });
+    cluster.raise_level(level);
     cluster
 }
 
@@ -120,6 +120,22 @@ impl TestCluster {
         Ok(planned)
     }
 
+    /// Plans and commits configuration files as the admin service does for `author`. Objects that left the files are pruned.
+    pub(crate) fn apply_as(&self, author: Author<'_>, label: &str, objects: Vec<Object>) -> Result<(), AdminError> {
+        let (view, mut files) = (self.view(), Files::new(objects, SecretMode::Compare));
+        files.owner = Owner::of(Some(label.to_owned()), true)?;
+        let team = if let Author::Member(team) = author { Some(team) } else { None };
+        let mut planned = plan_files(&view.for_team(team), &self.tools, &mut self.ids(), &self.stamp(), &files)?;
+        enforce(&view, Some(&*self.tools.secrets), author, &self.stamp(), &planned.uploads, &mut planned.rows)?;
+        upload_commands(planned.uploads, &self.stamp()).iter().for_each(|upload| self.commit(upload));
+        self.commit_rows(planned.rows)
+    }
+
+    pub(crate) fn raise_level(&self, level: u32) {
+        let raise = RaiseLevel { stamp: Some(self.stamp()), level };
+        self.commit(&Command { kind: Some(command::Kind::RaiseLevel(raise)) });
+    }
+
     pub(crate) fn get(&self, kind: Kind, ids: &[&str]) -> Stored {
         let name = named(kind, ids);
         let (document, version) = read::document(&self.view(), kind, &name.ids).unwrap();
@@ -141,7 +157,7 @@ impl TestCluster {
         Ids::for_request("local", &self.log_index().to_be_bytes())
     }
 
-    fn commit_rows(&self, rows: Vec<RowChange>) -> Result<(), AdminError> {
+    pub(crate) fn commit_rows(&self, rows: Vec<RowChange>) -> Result<(), AdminError> {
         if rows.is_empty() { Ok(()) } else { self.try_commit(&change(self.stamp(), rows)) }
     }
 

@@ -31,8 +31,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
                 rejected
             })?;
         }
-        self.close_apis()?;
-        self.count_team_objects()
+        self.close_apis()
     }
 
     pub(super) fn put(&mut self, put: &PutRow) -> StepResult {

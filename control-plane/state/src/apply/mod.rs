@@ -26,6 +26,7 @@ mod revision;
 mod rotation;
 mod staged;
 mod team;
+mod team_usage;
 mod transaction;
 mod usage;
 
@@ -131,7 +132,7 @@ pub(crate) fn apply_within<T: Tables + ?Sized>(
         Err(rejected) => return unrecorded(rejected),
     };
     let mut run = Transaction::new(bounds, draft, log_index, stamp_ms, progress.clone());
-    let outcome = match execute(&mut run, command) {
+    let outcome = match execute(&mut run, command).and_then(|()| run.count_team_objects()) {
         Ok(()) => {
             run.settle();
             run.audit(stamp);

@@ -42,7 +42,11 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         for table in [Table::Audit, Table::RefusedCall] {
             self.edit_documents(table, |_, _, entry: &mut AuditEntry| entry.time_ms = entry.time_ms.min(now_ms));
         }
-        self.edit_documents(Table::LogDeletion, |_, _, row: &mut LogDeletion| row.time_ms = row.time_ms.min(now_ms));
+        self.edit_documents(Table::LogDeletion, |_, _, row: &mut LogDeletion| {
+            for time_ms in row.time_ms_by_owner.values_mut().chain([&mut row.time_ms]) {
+                *time_ms = now_ms.min(*time_ms);
+            }
+        });
     }
 
     fn redate_requests(&mut self) {

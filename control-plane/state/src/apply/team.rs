@@ -40,7 +40,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         }
     }
 
-    /// Updates the object counts at the end of a change. Rejects a change that raises a count above the team's limit.
+    /// Updates the object counts and usage at the end of a command. Rejects a change that raises a count above the team's limit.
     pub(super) fn count_team_objects(&mut self) -> StepResult {
         let mut differences: BTreeMap<String, i64> = BTreeMap::new();
         for (id, before) in self.before.iter().filter(|(id, _)| is_counted(id)) {
@@ -56,6 +56,9 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
                 let ownership = row.and_then(|row| Ownership::decode(row.document).ok()).unwrap_or_default();
                 *differences.entry(ownership.team).or_default() += difference;
             }
+        }
+        for (team, emptied_layers) in self.measure_teams()? {
+            *differences.entry(team).or_default() -= emptied_layers;
         }
         differences.retain(|team, difference| !team.is_empty() && *difference != 0);
         for (team, difference) in differences {

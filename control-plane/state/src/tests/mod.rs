@@ -18,4 +18,5 @@ mod reset_time;
 mod restore;
 mod restore_history;
 mod rules;
+mod team_usage;
 mod usage;

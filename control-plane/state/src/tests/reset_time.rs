@@ -93,7 +93,10 @@ fn alarms_log_deletions_and_unreferenced_rows_do_not_wait_for_the_future() {
                 Alarm { alarm_configuration_updated_timestamp: updated, ..Alarm::default() }.encode_to_vec(),
             ),
             (Table::AlarmsJudged, AlarmsJudged { up_to_ms: time_ms, version: 1 }.encode_to_vec()),
-            (Table::LogDeletion, LogDeletion { time_ms }.encode_to_vec()),
+            (
+                Table::LogDeletion,
+                LogDeletion { time_ms, time_ms_by_owner: [("shop".to_owned(), time_ms)].into() }.encode_to_vec(),
+            ),
         ]
     };
     cluster.now_ms += JUMP_MS;

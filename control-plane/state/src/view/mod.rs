@@ -7,6 +7,7 @@ mod delta;
 mod encoded_part;
 mod list;
 mod log_groups;
+mod team_usage;
 mod teams;
 mod usage;
 
@@ -23,6 +24,8 @@ use sluice_proto::raft::{
 pub use audit::AuditKey;
 pub use delta::{Delta, DeltaEntry, RemovedRow, VisibleRow};
 pub use list::{EntryPage, Page};
+pub use log_groups::LogCutoffs;
+pub use team_usage::TeamCounter;
 pub use usage::{DailyKeyUsage, UsageProcesses};
 
 use crate::{
@@ -56,6 +59,11 @@ impl<T: Tables + ?Sized> View<T> {
     /// Returns the cluster's identity, keys and feature level, or `None` before initialization.
     pub fn cluster(&self) -> Option<ClusterRow> {
         rows::cluster(&self.0)
+    }
+
+    /// Returns the highest feature level that both the cluster and this release support.
+    pub fn level(&self) -> u32 {
+        self.cluster().map_or(0, |cluster| cluster.level).min(sluice_model::LEVEL)
     }
 
     /// Returns the current configuration revision. Its generation ID changes with each restore, and is empty before the cluster is

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use prost::Message;
 use sluice_model::network::NetworkPolicy;
-use sluice_model::team::{kind_name, ownership_table, owning_object};
+use sluice_model::owner::{Owner, OwnerId, PLATFORM};
+use sluice_model::team::{is_visible_to, kind_name, ownership_table, owning_object};
 use sluice_proto::{
     model::{Ownership, Team},
     raft::{RowRef, Table},
@@ -21,7 +22,7 @@ use crate::{
 impl<T: Tables + ?Sized> View<T> {
     /// Returns the team that this view is restricted to.
     pub fn team(&self) -> Option<&str> {
-        self.0.scope().map(|(team, _)| team)
+        self.0.scope().map(|(owner, _)| owner).filter(|owner| *owner != PLATFORM)
     }
 
     /// Returns a view of all teams' rows.
@@ -32,6 +33,29 @@ impl<T: Tables + ?Sized> View<T> {
     /// Returns the state as `team` sees it.
     pub fn for_team(&self, team: Option<&str>) -> View<TeamScope<Unscoped<'_, T>>> {
         View(TeamScope::new(Unscoped(&self.0), team))
+    }
+
+    /// Returns the objects that `owner` has or shares, whatever this view is restricted to.
+    pub fn for_owner(&self, owner: Owner) -> View<TeamScope<Unscoped<'_, T>>> {
+        View(TeamScope::for_owner(Unscoped(&self.0), owner))
+    }
+
+    /// Returns the view in which the references of an object are resolved: that of its owner, whoever makes the call.
+    ///
+    /// A view that is already restricted stays as it is, because the objects that its change creates have no recorded owner yet.
+    pub fn for_holder(&self, table: Table, id: &str) -> View<TeamScope<&T>> {
+        View(match self.0.scope() {
+            Some(_) => TeamScope::new(&self.0, None),
+            None => TeamScope::for_owner(&self.0, self.owner(table, id)),
+        })
+    }
+
+    /// Returns whether an object of `holder` may refer to an object with the ownership `used`.
+    ///
+    /// Until the upgrade to feature level 4 gives a team its ID, the references from and to that team are not recorded as shares.
+    pub fn may_refer(&self, holder: &Owner, used: &Ownership) -> bool {
+        let lacks_id = |name: &str| !name.is_empty() && self.team_settings(name).is_some_and(|team| team.id.is_empty());
+        holder.may_use(used) || lacks_id(&used.team) || holder.team().is_some_and(lacks_id)
     }
 
     /// Returns the document of a team.
@@ -52,17 +76,36 @@ impl<T: Tables + ?Sized> View<T> {
         Some(self.ownership(table, id).team).filter(|team| !team.is_empty())
     }
 
+    /// Returns the owner of an object. A missing object counts as the platform's.
+    pub fn owner(&self, table: Table, id: &str) -> Owner {
+        Owner::from_name(&self.ownership(table, id).team)
+    }
+
+    /// Returns the ID of an owner, unless it is a team that does not exist.
+    pub fn owner_id(&self, owner: &Owner) -> Option<OwnerId> {
+        match owner.team() {
+            Some(name) => self.team_settings(name).as_ref().map(OwnerId::from_team),
+            None => Some(OwnerId::platform()),
+        }
+    }
+
+    /// Returns the ID of the owner with this name. A team that does not exist gets an ID that no team has.
+    pub fn team_id(&self, name: &str) -> OwnerId {
+        self.owner_id(&Owner::from_name(name)).unwrap_or_else(|| OwnerId::for_new_team(name, ""))
+    }
+
     /// Returns the network limits of the team that owns an object.
     pub fn network_policy(&self, table: Table, id: &str) -> Option<Arc<NetworkPolicy>> {
         Some(Arc::new(NetworkPolicy::from_team(&self.team_settings(&self.owner_of(table, &[id])?)?)))
     }
 
-    /// Returns the sorted IDs of the objects in `table` that `team` owns or shares.
+    /// Returns the sorted IDs of the objects in `table` that the members of `team` see.
     pub fn ids_of_team(&self, team: &str, table: Table) -> Vec<String> {
         let Some(prefix) = keys::team_objects(team, table) else { return Vec::new() };
         let tables = Unscoped(&self.0);
         let index = tables.scan(&prefix, &prefix_end(&prefix));
-        index.map(|(key, _)| String::from_utf8_lossy(&key[prefix.len()..]).into_owned()).collect()
+        let ids = index.map(|(key, _)| String::from_utf8_lossy(&key[prefix.len()..]).into_owned());
+        ids.filter(|id| is_visible_to(table, &self.ownership(table, id), team)).collect()
     }
 
     /// Returns the number of objects that count towards a team's limit.

@@ -3,26 +3,21 @@
 //! An [`AsyncEvent`] reports its own fate when it is dropped, so no code path can lose one silently. Its file is removed only after it has
 //! succeeded or was discarded.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use sluice_compile::LocalFunction;
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::{LocalEvent, NotQueued};
 use sluice_telemetry::{Counter, Gauge, Metrics, metric};
 use tracing::warn;
 
 use super::store::EventFile;
+use super::usage::Usage;
 use crate::logs::Logs;
 
-/// Maximum pending asynchronous events across all functions.
-pub(crate) const EVENTS_MAX: usize = 10_000;
-/// Maximum pending asynchronous events per function.
-const FUNCTION_EVENTS_MAX: usize = 1_000;
-/// Maximum total payload bytes of pending asynchronous events.
-pub(super) const BYTES_MAX: usize = 64 * 1024 * 1024;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The asynchronous events that a node has accepted and not finished. Clones share the state.
@@ -42,18 +37,13 @@ struct Shared {
     dropped: Counter,
 }
 
-#[derive(Debug, Default)]
-struct Usage {
-    by_function: HashMap<String, usize>,
-    events: usize,
-    bytes: usize,
-}
-
 /// An asynchronous invocation. It counts against the backlog limits until it is dropped.
 #[derive(Debug)]
 pub(crate) struct AsyncEvent {
     /// The function as it was when the event was accepted.
     pub(crate) function: Arc<LocalFunction>,
+    /// The function's owner at that time. The event runs for no other.
+    pub(crate) owner: OwnerId,
     pub(crate) event: LocalEvent,
     /// Attempts that have failed.
     pub(crate) failures: usize,
@@ -69,6 +59,8 @@ enum State {
     Accepted,
     Succeeded,
     Discarded(&'static str),
+    /// The event was discarded because its owner no longer has the function.
+    Orphaned,
 }
 
 impl Backlog {
@@ -94,7 +86,7 @@ impl Backlog {
 
     /// Waits until no event is pending. Cancel-safe.
     pub async fn emptied(&self) {
-        while self.usage().events > 0 {
+        while self.usage().events() > 0 {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -103,28 +95,43 @@ impl Backlog {
         self.0.is_draining.load(Ordering::Relaxed)
     }
 
-    /// Reserves room for an event unless a limit is reached.
-    pub(crate) fn admit(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<AsyncEvent, NotQueued> {
-        let (name, bytes) = (&function.document.function_name, event.payload.len());
+    /// Sets the number of teams, which determines each owner's share.
+    pub(crate) fn set_teams(&self, count: usize) {
+        self.usage().teams = count;
+    }
+
+    /// Reserves capacity for an event unless a limit is reached.
+    pub(crate) fn admit(
+        &self,
+        owner: OwnerId,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+    ) -> Result<AsyncEvent, NotQueued> {
         let mut usage = self.usage();
-        let of_function = usage.by_function.get(name).copied().unwrap_or(0);
-        if of_function >= FUNCTION_EVENTS_MAX || usage.events >= EVENTS_MAX || usage.bytes + bytes > BYTES_MAX {
+        if !usage.try_add(&owner, &function.document.function_name, event.payload.len()) {
             return Err(NotQueued::Full);
         }
-        usage.by_function.insert(name.clone(), of_function + 1);
-        (usage.events, usage.bytes) = (usage.events + 1, usage.bytes + bytes);
-        self.0.pending.set(usage.events as f64);
+        self.0.pending.set(usage.events() as f64);
         drop(usage);
         // Copy the payload: the original counts against the memory budget for buffered bodies, which a long queue must not exhaust.
         let event = LocalEvent { payload: Bytes::copy_from_slice(&event.payload), ..event };
         let (function, backlog) = (Arc::clone(function), self.clone());
-        Ok(AsyncEvent { function, event, failures: 0, state: State::Admitted, file: None, backlog })
+        Ok(AsyncEvent { function, owner, event, failures: 0, state: State::Admitted, file: None, backlog })
     }
 
     /// Counts and logs an accepted event that will never run.
     pub(super) fn report_dropped(&self, function: &str, request_id: &str, reason: &str) {
-        self.0.dropped.increment(1);
         self.0.logs.write(function, request_id, &format!("asynchronous event dropped: {reason}"));
+        self.count_dropped(function, request_id, reason);
+    }
+
+    /// Reports an event whose function is gone. The function's log is left alone, because the name may now be another owner's.
+    pub(super) fn report_orphaned(&self, function: &str, request_id: &str) {
+        self.count_dropped(function, request_id, "its function was deleted or has another owner");
+    }
+
+    fn count_dropped(&self, function: &str, request_id: &str, reason: &str) {
+        self.0.dropped.increment(1);
         warn!(%function, %request_id, reason, "asynchronous event dropped");
     }
 
@@ -158,6 +165,10 @@ impl AsyncEvent {
         self.finish(State::Discarded(reason));
     }
 
+    pub(super) fn discard_orphaned(self) {
+        self.finish(State::Orphaned);
+    }
+
     fn finish(mut self, state: State) {
         self.state = state;
         if let Some(file) = self.file.take() {
@@ -185,13 +196,10 @@ impl Drop for AsyncEvent {
             }
             State::Succeeded => shared.succeeded.increment(1),
             State::Discarded(reason) => self.backlog.report_dropped(function, request_id, reason),
+            State::Orphaned => self.backlog.report_orphaned(function, request_id),
         }
         let mut usage = self.backlog.usage();
-        (usage.events, usage.bytes) = (usage.events - 1, usage.bytes - self.event.payload.len());
-        shared.pending.set(usage.events as f64);
-        match usage.by_function.get_mut(function) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => drop(usage.by_function.remove(function)),
-        }
+        usage.remove(&self.owner, function, self.event.payload.len());
+        shared.pending.set(usage.events() as f64);
     }
 }

@@ -4,3 +4,4 @@ pub(crate) mod backlog;
 pub(crate) mod queue;
 pub(crate) mod record;
 pub(crate) mod store;
+pub(crate) mod usage;

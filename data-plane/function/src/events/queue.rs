@@ -3,13 +3,15 @@
 //! AWS, "Asynchronous invocation": a failed event runs again after one minute and once more after two further minutes, and expires after
 //! six hours. No more events are dispatched at once than the function's concurrency limit, so a long queue does not block its synchronous
 //! calls. The caller supplies the time.
+//!
+//! An event runs only while the owner for which it was accepted has its function.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sluice_compile::LocalFunction;
-use sluice_model::function::LATEST;
+use sluice_model::{function::LATEST, owner::OwnerId};
 use sluice_pipeline::Outcome;
 
 use super::backlog::{AsyncEvent, Backlog};
@@ -19,6 +21,8 @@ use crate::pool::processes_max;
 
 const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(120)];
 const AGE_MAX: Duration = Duration::from_secs(6 * 3600);
+/// How long a new event waits for its function. A direct invocation can reach the node before the change that creates or moves it.
+const CONFIGURATION_DELAY_MAX: Duration = Duration::from_secs(60);
 const EXPIRED: &str = "it was queued for more than 6 hours";
 
 /// An asynchronous invocation that is queued or running.
@@ -31,7 +35,7 @@ pub(crate) struct Queued {
 /// The asynchronous events of all functions.
 #[derive(Debug, Default)]
 pub(crate) struct EventQueue {
-    functions: HashMap<String, FunctionQueue>,
+    functions: HashMap<(OwnerId, String), FunctionQueue>,
     /// Failed events, each with the time of its next retry.
     delayed: Vec<(Instant, Queued)>,
 }
@@ -42,6 +46,26 @@ struct FunctionQueue {
     running: usize,
 }
 
+impl FunctionQueue {
+    fn discard_orphaned(&mut self, now: Instant) {
+        while self.ready.front().is_some_and(|next| next.age(now) >= CONFIGURATION_DELAY_MAX)
+            && let Some(next) = self.ready.pop_front()
+        {
+            next.accepted.discard_orphaned();
+        }
+    }
+}
+
+impl Queued {
+    fn age(&self, now: Instant) -> Duration {
+        AGE_MAX.saturating_sub(self.expires.saturating_duration_since(now))
+    }
+
+    fn key(&self) -> (OwnerId, String) {
+        (self.accepted.owner.clone(), self.accepted.function_name().to_owned())
+    }
+}
+
 impl EventQueue {
     pub(crate) fn push(&mut self, accepted: AsyncEvent, now: Instant) {
         self.make_ready(Queued { accepted, expires: now + AGE_MAX });
@@ -49,22 +73,31 @@ impl EventQueue {
 
     /// Queues the events of a previous run, with their attempts and age. `unix_now` is `now` on the system clock.
     ///
-    /// An event stays in `records` while the backlog is full or `find` lacks its function: the node may have started with an old
-    /// configuration.
+    /// `find` returns the function of a record's name and version, with its present owner. An event stays in `records` while the backlog is
+    /// full or its own owner lacks the function: the node may have started with an old configuration.
     pub(crate) fn restore(
         &mut self,
         records: &mut Vec<Record>,
-        find: impl Fn(&Record) -> Option<Arc<LocalFunction>>,
+        find: impl Fn(&Record) -> Option<(OwnerId, Arc<LocalFunction>)>,
         (backlog, store): (&Backlog, &EventStore),
         (now, unix_now): (Instant, Duration),
     ) {
-        for record in std::mem::take(records) {
+        for mut record in std::mem::take(records) {
+            let found = find(&record);
+            if record.owner.is_empty() {
+                // Decided once, so that no team can receive the event by creating a function later.
+                record.owner = found.as_ref().map_or_else(OwnerId::platform, |(owner, _)| owner.clone()).to_string();
+            }
+            let found = found.filter(|(owner, _)| owner.as_str() == record.owner);
             let remaining = AGE_MAX.saturating_sub(unix_now.saturating_sub(record.accepted));
             if remaining.is_zero() {
-                backlog.report_dropped(&record.function, &record.event.request_id, EXPIRED);
+                match found {
+                    Some(_) => backlog.report_dropped(&record.function, &record.event.request_id, EXPIRED),
+                    None => backlog.report_orphaned(&record.function, &record.event.request_id),
+                }
                 store.file(record.path).remove();
             } else if let Some(Ok(mut accepted)) =
-                find(&record).map(|found| backlog.admit(&found, record.event.clone()))
+                found.map(|(owner, function)| backlog.admit(owner, &function, record.event.clone()))
             {
                 accepted.failures = record.failures;
                 accepted.accept(store.file(record.path));
@@ -77,24 +110,26 @@ impl EventQueue {
         }
     }
 
-    /// Dequeues the asynchronous events that can start now, each paired with its function. For `$LATEST`, `current` looks up the newest
-    /// definition. Otherwise the definition stored with the event is used.
+    /// Dequeues the asynchronous events that can start now, each paired with its function. `current` looks up `$LATEST` of a function, with
+    /// its present owner. An event for a published version uses the definition that is stored with it.
     pub(crate) fn start(
         &mut self,
-        current: impl Fn(&str) -> Option<Arc<LocalFunction>>,
+        current: impl Fn(&str) -> Option<(OwnerId, Arc<LocalFunction>)>,
         now: Instant,
     ) -> Vec<(Arc<LocalFunction>, Queued)> {
         let mut started = Vec::new();
-        for (name, queue) in &mut self.functions {
-            let current = current(name);
+        for ((owner, name), queue) in &mut self.functions {
+            let Some((_, current)) = current(name).filter(|(present, _)| present == owner) else {
+                queue.discard_orphaned(now);
+                continue;
+            };
             while let Some(next) = queue.ready.pop_front() {
                 if now >= next.expires {
                     next.accepted.discard(EXPIRED);
                     continue;
                 }
                 let accepted = &next.accepted.function;
-                let function =
-                    Arc::clone(current.as_ref().filter(|_| &*accepted.version == LATEST).unwrap_or(accepted));
+                let function = Arc::clone(if &*accepted.version == LATEST { &current } else { accepted });
                 if queue.running >= processes_max(&function.document) {
                     queue.ready.push_front(next);
                     break;
@@ -109,7 +144,7 @@ impl EventQueue {
 
     /// Records the outcome of an event that [`EventQueue::start`] returned.
     pub(crate) fn finish(&mut self, mut event: Queued, outcome: &Outcome, now: Instant) {
-        if let Some(queue) = self.functions.get_mut(event.accepted.function_name()) {
+        if let Some(queue) = self.functions.get_mut(&event.key()) {
             queue.running -= 1;
         }
         match (outcome, RETRY_DELAYS.get(event.accepted.failures)) {
@@ -136,7 +171,7 @@ impl EventQueue {
     }
 
     fn make_ready(&mut self, event: Queued) {
-        self.functions.entry(event.accepted.function_name().to_owned()).or_default().ready.push_back(event);
+        self.functions.entry(event.key()).or_default().ready.push_back(event);
     }
 }
 

@@ -10,12 +10,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use http::HeaderValue;
 use serde::{Deserialize, Serialize};
-use sluice_model::Digest;
+use sluice_model::{Digest, owner::OwnerId};
 use sluice_pipeline::LocalEvent;
 
 /// An event's metadata. It names the function instead of copying its configuration, which contains secrets.
 #[derive(Debug, Serialize, Deserialize)]
 struct Header {
+    /// The owner's ID. Release 0.3.0 neither writes nor reads it.
+    #[serde(default)]
+    owner: String,
     function: String,
     version: String,
     accepted_ms: u64,
@@ -30,6 +33,8 @@ struct Header {
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) path: PathBuf,
+    /// The ID of the function's owner at the time of acceptance. Empty if release 0.3.0 accepted the event.
+    pub(crate) owner: String,
     pub(crate) function: String,
     pub(crate) version: String,
     pub(crate) event: LocalEvent,
@@ -52,8 +57,15 @@ pub(super) fn path_after_failure(path: &Path, failures: usize, retry: Duration) 
     path.with_extension("").with_extension(format!("{failures}.{}", retry.as_millis()))
 }
 
-pub(super) fn encode(function: &str, version: &str, event: &LocalEvent, now: Duration) -> serde_json::Result<Vec<u8>> {
+pub(super) fn encode(
+    owner: &OwnerId,
+    function: &str,
+    version: &str,
+    event: &LocalEvent,
+    now: Duration,
+) -> serde_json::Result<Vec<u8>> {
     let mut content = serde_json::to_vec(&Header {
+        owner: owner.to_string(),
         function: function.to_owned(),
         version: version.to_owned(),
         accepted_ms: now.as_millis() as u64,
@@ -73,13 +85,14 @@ pub(super) fn decode(path: &Path, bytes: &[u8]) -> Option<Record> {
     let (_, content) =
         bytes.split_first_chunk().filter(|(digest, content)| Digest::of(content).as_bytes() == *digest)?;
     let mut lines = content.splitn(2, |byte| *byte == b'\n');
-    let Header { function, version, accepted_ms, request_id, trace_id, stage, qualifier, client_context } =
+    let Header { owner, function, version, accepted_ms, request_id, trace_id, stage, qualifier, client_context } =
         serde_json::from_slice(lines.next()?).ok()?;
     let payload = Bytes::copy_from_slice(lines.next()?);
     let client_context = client_context.and_then(|context| HeaderValue::from_bytes(&context).ok());
     let mut name = path.file_name()?.to_str()?.split('.').skip(1);
     Some(Record {
         path: path.to_owned(),
+        owner,
         function,
         version,
         event: LocalEvent { payload, request_id, trace_id, stage, qualifier, client_context, chunks: None },
@@ -104,10 +117,11 @@ mod tests {
             client_context: Some(HeaderValue::from_static("{}")),
             chunks: None,
         };
-        let bytes = encode("mail", "7", &event, Duration::from_secs(5)).unwrap();
+        let bytes = encode(&OwnerId::for_new_team("shop", "1"), "mail", "7", &event, Duration::from_secs(5)).unwrap();
         let path = path_after_failure(&new_path(Path::new("a.b")), 2, Duration::from_secs(9));
         let record = decode(&path, &bytes).unwrap();
         assert_eq!(format!("{:?}", record.event), format!("{event:?}"));
+        assert_eq!(record.owner, "shop.1");
         assert_eq!(
             (&*record.version, record.failures, record.accepted.as_secs(), record.retry.as_secs()),
             ("7", 2, 5, 9)

@@ -15,8 +15,9 @@ use sluice_pipeline::NotQueued;
 use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
 
-use super::backlog::{AsyncEvent, BYTES_MAX};
+use super::backlog::AsyncEvent;
 use super::record::{self, Record, unix_time};
+use super::usage::BYTES_MAX;
 
 /// Maximum operations between two syncs of the directory.
 const BATCH_MAX: usize = 128;
@@ -129,7 +130,8 @@ impl Writer {
             self.directory.ancestors().skip(1).take(2).try_for_each(sync)?;
         }
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-        file.write_all(&record::encode(event.function_name(), &event.function.version, &event.event, unix_time())?)?;
+        let (name, version) = (event.function_name(), &event.function.version);
+        file.write_all(&record::encode(&event.owner, name, version, &event.event, unix_time())?)?;
         Ok(file)
     }
 

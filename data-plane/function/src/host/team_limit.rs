@@ -2,38 +2,43 @@
 //!
 //! At its limit, a team's functions take processes from each other, by the rules of the node's limit. They never evict another team's.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use sluice_compile::{CompiledTeam, Teams};
+use sluice_compile::{CompiledTeam, Snapshot};
 use sluice_model::Digest;
 use sluice_pipeline::SnapshotSource;
+use sluice_proto::raft::Table;
 
 use super::Host;
 use crate::pool::Pool;
 
-/// Returns the team of a pool's function, if it has a process limit.
-pub(super) fn limited_team(teams: &Teams, pool: &Pool) -> Option<Arc<CompiledTeam>> {
-    teams
-        .function_owner(&pool.installed.function.document.function_name)
-        .filter(|team| team.processes_max.is_some())
-        .cloned()
-}
-
 fn belongs_to(pool: &Pool, team: &CompiledTeam) -> bool {
-    pool.team.as_ref().is_some_and(|own| own.name == team.name)
+    pool.team.as_ref().is_some_and(|own| own.id == team.id)
 }
 
 impl Host {
-    /// Reads the current teams and their limits.
-    pub(super) fn update_teams(&mut self, source: &dyn SnapshotSource) {
-        let Some(served) = source.load() else { return };
-        self.teams = served.snapshot.teams.clone();
-        for pool in self.pools.values_mut() {
-            // The processes of a deleted function count until they exit.
-            if served.snapshot.has_function(&pool.installed.function.document.function_name) {
-                pool.team = limited_team(&self.teams, pool);
+    /// Applies a changed configuration's owners and limits. Call this before anything that can start a process.
+    pub(super) fn follow_teams(&mut self, source: &dyn SnapshotSource) {
+        let version = Some(source.version());
+        if std::mem::replace(&mut self.teams_version, version) != version
+            && let Some(served) = source.load()
+        {
+            self.update_teams(&served.snapshot);
+        }
+    }
+
+    /// Reads the current teams and their limits. The pool of a deleted function never passes to the next owner of its name.
+    pub(super) fn update_teams(&mut self, snapshot: &Snapshot) {
+        let teams = &snapshot.teams;
+        self.backlog.set_teams(teams.count());
+        let current: HashSet<_> = snapshot.local_functions().map(|function| function.digest).collect();
+        for (digest, pool) in self.pools.iter_mut().filter(|(_, pool)| snapshot.has_function(pool.name())) {
+            pool.is_displaced =
+                !current.contains(digest) && teams.owner_id(Table::Function, pool.name()) != pool.owner();
+            if !pool.is_displaced {
+                pool.team = teams.function_owner(pool.name()).cloned();
             }
         }
     }
@@ -63,11 +68,8 @@ impl Host {
 
     /// Returns a function's team if it has reached its limit.
     pub(super) fn full_team(&self, digest: Digest) -> Option<Arc<CompiledTeam>> {
-        if self.teams.is_empty() {
-            return None;
-        }
         let team = self.pools.get(&digest)?.team.as_ref()?;
-        (self.team_processes(team) >= team.processes_max?).then(|| Arc::clone(team))
+        (team.processes_max? <= self.team_processes(team)).then(|| Arc::clone(team))
     }
 
     /// Returns whether a function cannot start a process because of its team's limit. If a call waits, an idle process is stopped for it.

@@ -10,10 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use sluice_confine::Policy;
+use sluice_model::owner::OwnerId;
 use tempfile::TempDir;
 
 use super::{Isolation, TMP};
 use crate::code::{Code, make_folder};
+use crate::runtime::search_paths;
 
 /// Maximum open files per function process. AWS: 1,024.
 const FILES_MAX: u64 = 1_024;
@@ -114,12 +116,22 @@ impl Sandbox {
     }
 
     /// Builds the command that runs `program` confined, as the leader of a new session.
-    pub(crate) fn command(&self, Program { arguments, environment, readable }: Program) -> io::Result<Command> {
+    ///
+    /// The paths in the arguments and variables of the platform's functions stay visible. A team chooses those, so its functions get only
+    /// the node's own search paths.
+    pub(crate) fn command(&self, program: Program, owner: &OwnerId) -> io::Result<Command> {
+        let Program { arguments, environment, readable } = program;
         let mut policy = self.policy.clone();
         if self.isolation.is_enabled() {
-            let values = arguments.iter().chain(environment.iter().map(|(_, value)| value));
-            let named =
-                values.flat_map(std::env::split_paths).filter(|path| path.is_absolute() && path.to_str().is_some());
+            let values: Vec<OsString> = if *owner == OwnerId::platform() {
+                arguments.iter().chain(environment.iter().map(|(_, value)| value)).cloned().collect()
+            } else {
+                search_paths::INHERITED.into_iter().filter_map(std::env::var_os).collect()
+            };
+            let named = values
+                .iter()
+                .flat_map(std::env::split_paths)
+                .filter(|path| path.is_absolute() && path.to_str().is_some());
             policy.required = named.chain([self.code.clone(), self.isolation.folder.clone()]).collect();
             policy.read_only.extend(readable);
             let others = self.isolation.other_directories(&self.code, &policy);

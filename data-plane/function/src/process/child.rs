@@ -124,7 +124,7 @@ impl Running {
 
     /// Adds the current invocation's output to the next batch for the log sinks.
     pub(super) fn hand_over(&mut self, status: StatusCode) {
-        self.printed.hand_over(&self.function.document.function_name, status, &self.logs.sinks);
+        self.printed.hand_over(&self.function.document.function_name, status, &self.logs);
     }
 
     /// Builds the error payload for an invocation whose process ended.

@@ -5,7 +5,7 @@ mod endpoints;
 pub(crate) mod layers;
 pub(crate) mod program;
 pub(crate) mod role;
-mod search_paths;
+pub(crate) mod search_paths;
 
 use std::path::Path;
 

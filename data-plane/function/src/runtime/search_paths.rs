@@ -12,6 +12,9 @@ use sluice_settings::addons;
 
 use super::{Directories, Language, OPT, variable};
 
+/// The search paths of the node that functions inherit.
+pub(crate) const INHERITED: [&str; 5] = ["PATH", "NODE_PATH", "PYTHONPATH", "RUBYLIB", "GEM_PATH"];
+
 /// Returns the search path variables of a function.
 pub(super) fn variables(function: &Function, directories: Directories<'_>) -> Vec<(&'static str, OsString)> {
     let mut roots = vec![directories.layer_root, Path::new(OPT)];

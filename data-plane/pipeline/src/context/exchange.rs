@@ -69,6 +69,8 @@ pub(crate) struct Exchange {
     received: Option<Rc<Cell<u64>>>,
     integration_status: Option<IntegrationStatus>,
     integrated: Option<Duration>,
+    /// Whether a backend responded with 401 or 403.
+    is_rejected_by_backend: Cell<bool>,
     throttled: Option<ThrottledBy>,
     /// The result of the cache lookup. Set only for methods with caching.
     looked_up: Option<CacheResult>,
@@ -168,6 +170,7 @@ impl Exchange {
             received: None,
             integration_status: None,
             integrated: None,
+            is_rejected_by_backend: Cell::new(false),
             throttled: None,
             looked_up: None,
             authorized: None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::HeaderValue;
-use sluice_compile::LocalFunction;
+use sluice_compile::{LocalFunction, Teams};
 use tokio::sync::mpsc;
 
 use crate::telemetry::counters::StageName;
@@ -72,5 +72,22 @@ pub trait LocalFunctions: Send + Sync {
         event: LocalEvent,
     ) -> Pin<Box<dyn Future<Output = Result<(), NotQueued>>>> {
         Box::pin(std::future::ready(self.enqueue(function, event)))
+    }
+
+    /// Like [`Self::invoke`], on behalf of the function's owner in `teams`.
+    ///
+    /// `teams` must be from the same snapshot as `function`. In any other, the name may be missing or belong to another owner.
+    fn invoke_for_owner(&self, _teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
+        self.invoke(function, event)
+    }
+
+    /// Like [`Self::enqueue_durably`], on behalf of the function's owner in `teams`. The event runs only for that owner.
+    fn enqueue_for_owner(
+        &self,
+        _teams: &Teams,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+    ) -> Pin<Box<dyn Future<Output = Result<(), NotQueued>>>> {
+        self.enqueue_durably(function, event)
     }
 }

@@ -12,6 +12,7 @@ use ahash::AHashMap;
 use sluice_compile::{
     CompiledCertificate, CompiledMethod, CompiledStage, CompiledTeam, RedactedNames, Route, Snapshot, Verb,
 };
+use sluice_model::owner::OwnerId;
 
 use crate::context::logged_stage::LoggedStage;
 use crate::context::per_core::Core;
@@ -59,6 +60,8 @@ pub(crate) struct StageState {
     pub(crate) backend_certificate: Option<Arc<CompiledCertificate>>,
     /// The team that owns the API.
     pub(crate) team: Option<Arc<CompiledTeam>>,
+    /// The ID of the API's owner, with which log lines are stamped.
+    pub(crate) owner_id: OwnerId,
     /// The stage's web ACL, or the reason why this node cannot enforce it.
     pub(crate) web_acl: Option<Result<Rc<WebAclState>, String>>,
     /// The field names that the execution log redacts.
@@ -139,11 +142,13 @@ impl SnapshotView {
             let name = (Arc::clone(&stage.api_id), Arc::clone(&stage.name));
             let logged = core.access_log.as_ref().and_then(|_| LoggedStage::of(stage));
             let certificate_id = stage.client_certificate_id.as_deref();
+            let team = self.snapshot.teams.api_owner(&stage.api_id);
             Rc::new(StageState {
                 tally: core.tally.stage(&name),
                 name,
                 logged,
-                team: self.snapshot.teams.api_owner(&stage.api_id).cloned(),
+                team: team.cloned(),
+                owner_id: team.map_or_else(OwnerId::platform, |team| team.id.clone()),
                 web_acl: (stage.web_acl.as_ref())
                     .map(|id| WebAclState::new(id, &self.snapshot, core.firewall(), &core.tally)),
                 backend_certificate: certificate_id.map(|id| self.snapshot.domains.client_certificate(id)),

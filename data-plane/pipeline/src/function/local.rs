@@ -12,7 +12,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use serde::de::IgnoredAny;
-use sluice_compile::{ContextVariable, HttpProxy, LocalFunction, ValueSource};
+use sluice_compile::{ContextVariable, HttpProxy, LocalFunction, Teams, ValueSource};
 use sluice_integrate::{BackendResponse, Body, Call, Fault, FaultKind, Values};
 use tokio::{sync::mpsc, time::timeout};
 
@@ -44,9 +44,10 @@ pub(super) enum Delivery {
     Streamed,
 }
 
-/// Invokes `function`; `backend` supplies the integration timeout and the invocation's headers.
+/// Invokes `function` for its owner in `teams`; `backend` supplies the integration timeout and the invocation's headers.
 pub(super) async fn invoke(
     core: &Core,
+    teams: &Teams,
     function: &Arc<LocalFunction>,
     qualifier: Option<Arc<str>>,
     backend: &HttpProxy,
@@ -80,8 +81,12 @@ pub(super) async fn invoke(
         // AWS: a reserved concurrency of 0 disables the function.
         _ if function.document.reserved_concurrent_executions == Some(0) => return Ok(throttled()),
         Some("Event") => {
+            let team = teams.function_owner(&function.document.function_name);
+            if team.is_some_and(|team| team.processes_max == Some(0)) {
+                return Ok(throttled());
+            }
             let late = |_| Fault::new(FaultKind::Timeout, "the event was not stored within the integration timeout");
-            return timeout(left, Box::pin(enqueue(core, function, event))).await.map_err(late);
+            return timeout(left, Box::pin(enqueue(core, teams, function, event))).await.map_err(late);
         }
         Some("DryRun") => return Ok(answer(StatusCode::NO_CONTENT, Bytes::new())),
         _ => {}
@@ -90,7 +95,7 @@ pub(super) async fn invoke(
         warn_disabled(function);
         return Ok(failed(format!(r#"{{"errorType":"Sandbox.Unavailable","errorMessage":"{NO_FUNCTIONS}"}}"#).into()));
     };
-    let running = functions.invoke(function, event);
+    let running = functions.invoke_for_owner(teams, function, event);
     let late = |_| Fault::new(FaultKind::Timeout, "the function did not respond within the integration timeout");
     let outcome = match chunks {
         None => timeout(left, running).await.map_err(late)?,
@@ -110,13 +115,13 @@ pub(super) async fn invoke(
 }
 
 /// Queues an asynchronous invocation. Returns a 202 response if it was queued, and an error response otherwise.
-async fn enqueue(core: &Core, function: &Arc<LocalFunction>, event: LocalEvent) -> BackendResponse {
+async fn enqueue(core: &Core, teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> BackendResponse {
     let unavailable = |message| rejection::response(StatusCode::SERVICE_UNAVAILABLE, "ServiceException", message);
     let Some(functions) = &core.functions else {
         warn_disabled(function);
         return unavailable(NO_FUNCTIONS);
     };
-    match functions.enqueue_durably(function, event).await {
+    match functions.enqueue_for_owner(teams, function, event).await {
         Ok(()) => answer(StatusCode::ACCEPTED, Bytes::new()),
         Err(NotQueued::Full) => rejection::response(
             StatusCode::TOO_MANY_REQUESTS,

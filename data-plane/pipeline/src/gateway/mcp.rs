@@ -1,32 +1,39 @@
 //! Serves the requests for `STAGE_URL/@mcp`.
 //!
 //! A tool call becomes the API request that it stands for, and only that request passes the pipeline, so limits and logs count it
-//! once. Any other message passes the pipeline itself, up to the web ACL.
+//! once. The web ACL also inspects its message. Any other message passes the pipeline itself, up to the web ACL.
 
 use std::{
+    cell::Cell,
     rc::Rc,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Response, StatusCode, header, request};
+use http::{Method, Response, StatusCode, header, request};
 use serde_json::{Map, Value};
 use sluice_compile::{Captures, CompiledStage, CompiledVariant, MCP_PATH, McpServer, McpTool};
 use sluice_integrate::RequestBody;
 
 use crate::{
     context::exchange::Exchange,
-    fault::integration::call_fault,
+    fault::{Fault, integration::call_fault},
     gateway::{Gateway, Mode, response_body::ResponseBody},
     limits::address_rate::client_network,
     mcp::{
         json_reply,
         message::{Envelope, INVALID_REQUEST, Message},
         oauth::{METADATA_PREFIX, TokenRequirements, method_of},
-        set_cors_headers, tool_call, tool_result,
+        set_cors_headers,
+        tool_call::{self, ToolCallMessage},
+        tool_result,
     },
-    phases::pipeline::mcp::{McpRequest, McpTask},
+    phases::{
+        authorize::is_denied_by_policy,
+        pipeline::mcp::{McpInput, McpRequest, McpTask},
+        route::Route,
+    },
     request::{connection::Connection, headers::host, received::Received},
 };
 
@@ -83,12 +90,25 @@ impl Gateway {
 
     /// Returns the stage that a request would reach, and its path below that stage. Nothing is counted or logged.
     fn locate<'p>(&self, parts: &'p request::Parts, connection: &Connection) -> Option<(Arc<CompiledStage>, &'p str)> {
-        let (view, proxies) = (self.core.pin.view()?, &self.core.settings.trusted_proxies);
-        let client = proxies.client(connection.peer, &parts.headers);
-        let mut sample = Exchange::new(self.core.ids.draw(0), Instant::now(), client, Rc::clone(&self.core));
+        let (view, mut sample) = (self.core.pin.view()?, self.sample_exchange(parts, connection));
         let resolved = self.pipeline.resolve.run(Received::sample(parts, connection), Some(&view), &mut sample).ok()?;
         let stage = view.snapshot.stage(&resolved.stage.api_id, &resolved.stage.name)?.serving.clone()?;
         Some((stage, &parts.uri.path()[resolved.path_start..]))
+    }
+
+    /// Returns whether the resource policy of the main deployment would deny a request. Nothing is counted or logged.
+    fn is_denied(&self, parts: &request::Parts, connection: &Connection) -> bool {
+        let (view, mut sample) = (self.core.pin.view(), self.sample_exchange(parts, connection));
+        let forwarded = self.core.settings.trusted_proxies.forwarded(connection, parts);
+        let received = Received::sample(parts, forwarded.as_deref().unwrap_or(connection));
+        let Ok(mut resolved) = self.pipeline.resolve.run(received, view.as_deref(), &mut sample) else { return false };
+        resolved.variant = &resolved.stage.main;
+        Route::find(resolved, &mut sample).is_ok_and(|routed| is_denied_by_policy(&routed, &sample))
+    }
+
+    fn sample_exchange(&self, parts: &request::Parts, connection: &Connection) -> Exchange {
+        let client = self.core.settings.trusted_proxies.client(connection.peer, &parts.headers);
+        Exchange::new(self.core.ids.draw(0), Instant::now(), client, Rc::clone(&self.core))
     }
 
     pub(super) async fn serve_mcp(
@@ -101,6 +121,7 @@ impl Gateway {
         let origin = parts.headers.get(header::ORIGIN).cloned();
         let allowed =
             origin.as_ref().filter(|origin| origin.to_str().is_ok_and(|text| endpoint.server.allows_origin(text)));
+        let mut message = Bytes::new();
         let task = match (endpoint.metadata.take(), &parts.method) {
             // Even the server's own origin needs a listing, because a rebound DNS name looks the same.
             _ if origin.is_some() && allowed.is_none() => {
@@ -112,7 +133,13 @@ impl Gateway {
             (None, &Method::POST) => {
                 let client = self.core.settings.trusted_proxies.client(connection.peer, &parts.headers);
                 body = body.map(|body| body.of(client_network(client)));
-                let task = self.read_message(&parts.headers, &mut body).await;
+                let task = match self.read_message(&mut body).await {
+                    Ok(bytes) => {
+                        message = bytes;
+                        Message::parse(&parts.headers, &message).map_or_else(McpTask::Error, McpTask::Message)
+                    }
+                    Err(fault) => McpTask::Fault(fault),
+                };
                 self.wait_for_catalog(&mut endpoint).await;
                 task
             }
@@ -121,11 +148,15 @@ impl Gateway {
         let (mut response, tools) = match self.tool_call(task, &endpoint, parts, connection) {
             Ok(call) => {
                 let tools = std::slice::from_ref(call.tool);
-                (self.call_tool(call, &endpoint, connection).await, tools)
+                let message = ToolCallMessage { parts, body: message, is_rejected: Cell::new(false) };
+                (self.call_tool(call, &message, &endpoint, connection).await, tools)
             }
             Err(task) => {
                 let request = McpRequest { server: Arc::clone(&endpoint.server), task: *task };
-                (self.run(parts, body, connection, Mode::Mcp(&request)).await, endpoint.server.tools())
+                (
+                    self.run(parts, body, connection, Mode::Mcp(McpInput::Request(&request))).await,
+                    endpoint.server.tools(),
+                )
             }
         };
         if needs_token(&response)
@@ -144,23 +175,16 @@ impl Gateway {
         response
     }
 
-    async fn read_message(
-        &self,
-        headers: &HeaderMap,
-        body: &mut Result<RequestBody, sluice_integrate::Fault>,
-    ) -> McpTask {
+    async fn read_message(&self, body: &mut Result<RequestBody, sluice_integrate::Fault>) -> Result<Bytes, Fault> {
         let bytes = match body {
             Ok(body) => self.core.upstreams.hold(body, MESSAGE_BYTES_MAX).await,
             Err(fault) => Err(fault.clone()),
         };
-        match bytes {
-            Ok(bytes) => Message::parse(headers, &bytes).map_or_else(McpTask::Error, McpTask::Message),
-            Err(fault) => {
-                // The web ACL must not read the rest.
-                *body = Ok(RequestBody::empty());
-                McpTask::Fault(call_fault(fault))
-            }
+        if bytes.is_err() {
+            // The web ACL must not read the rest.
+            *body = Ok(RequestBody::empty());
         }
+        bytes.map_err(call_fault)
     }
 
     /// Waits until the leader has published the tools, which it does just after the change that enables the server.
@@ -191,8 +215,17 @@ impl Gateway {
         let Some(index) = index.filter(|index| method_of(&endpoint.stage, &tools[*index]).is_some()) else {
             return Err(task.into());
         };
-        match self.api_request(&tools[index], arguments, &endpoint.stage, (caller, connection)) {
-            Ok((head, body)) => Ok(ToolCall { envelope: envelope.clone(), tool: &tools[index], head, body }),
+        let tool = &tools[index];
+        let request = self.api_request(tool, arguments, &endpoint.stage, (caller, connection));
+        // A tool that the resource policy hides counts as unknown, unless the policy allows these particular arguments.
+        if endpoint.stage.main.api.policy.is_some()
+            && request.as_ref().ok().is_none_or(|(head, _)| self.is_denied(head, connection))
+            && tool_call::sample_head(caller, tool).is_ok_and(|sample| self.is_denied(&sample, connection))
+        {
+            return Err(task.into());
+        }
+        match request {
+            Ok((head, body)) => Ok(ToolCall { envelope: envelope.clone(), tool, head, body }),
             Err(problem) => Err(McpTask::InvalidCall(envelope.clone(), index, problem).into()),
         }
     }
@@ -225,11 +258,15 @@ impl Gateway {
     async fn call_tool(
         &self,
         mut call: ToolCall<'_>,
+        message: &ToolCallMessage<'_>,
         endpoint: &McpEndpoint,
         connection: &Connection,
     ) -> Response<ResponseBody> {
         let body = if call.body.is_empty() { RequestBody::empty() } else { RequestBody::full(call.body) };
-        let response = self.run(&mut call.head, Ok(body), connection, Mode::ToolCall).await;
+        let response = self.run(&mut call.head, Ok(body), connection, Mode::Mcp(McpInput::ToolCall(message))).await;
+        if message.is_rejected.get() {
+            return response;
+        }
         // A client gets or renews a token only after an HTTP error.
         let is_challenge = needs_token(&response)
             && TokenRequirements::new(&endpoint.stage, std::slice::from_ref(call.tool)).is_some();

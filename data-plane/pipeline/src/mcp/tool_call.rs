@@ -1,15 +1,56 @@
 //! Builds the API request of a tool call from the caller's own request, which supplies the host and the credentials.
 
-use http::{HeaderName, HeaderValue, Method, Request, Uri, header, request};
+use std::cell::Cell;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header, request};
 use percent_encoding::percent_decode_str;
 use sluice_compile::{MCP_PATH, McpTool, McpToolRequest};
+use sluice_integrate::RequestBody;
+
+use crate::request::{connection::Connection, received::Received};
 
 /// Names the tool for web ACLs and backends.
-const TOOL_HEADER: HeaderName = HeaderName::from_static("x-sluice-mcp-tool");
+const TOOL_HEADER: &str = "x-sluice-mcp-tool";
 
 /// The caller's headers that describe its MCP message, or that would change the tool's method.
 const DROPPED_HEADERS: &str = "accept accept-encoding expect last-event-id te trailer transfer-encoding upgrade \
     x-http-method x-http-method-override x-method-override";
+
+/// The client's own request with a `tools/call` message. The web ACL inspects it before the API request.
+#[derive(Debug)]
+pub(crate) struct ToolCallMessage<'a> {
+    pub(crate) parts: &'a request::Parts,
+    pub(crate) body: Bytes,
+    /// Set if the web ACL rejects the message. The response is then the message's own, and not a tool result.
+    pub(crate) is_rejected: Cell<bool>,
+}
+
+impl ToolCallMessage<'_> {
+    pub(crate) fn received<'v>(&'v self, connection: &'v Connection) -> Received<'v> {
+        let body = RequestBody::full(self.body.clone());
+        Received { parts: self.parts, body, has_body: true, verb: None, is_sample: false, connection }
+    }
+}
+
+/// Removes a client's `x-sluice-mcp-tool`, also if it is spelled with underscores, which many backends treat as hyphens.
+#[inline]
+pub(crate) fn remove_tool_header(headers: &mut HeaderMap) {
+    let is_tool_header = |name: &HeaderName| {
+        let normalized = name.as_str().bytes().map(|byte| if byte == b'_' { b'-' } else { byte });
+        normalized.len() == TOOL_HEADER.len() && normalized.eq(TOOL_HEADER.bytes())
+    };
+    while let Some(name) = headers.keys().find(|name| is_tool_header(name)).cloned() {
+        headers.remove(name);
+    }
+}
+
+/// Builds the head of a request for `tool` with placeholders as its path arguments.
+pub(crate) fn sample_head(caller: &request::Parts, tool: &McpTool) -> Result<request::Parts, String> {
+    let mut call = McpToolRequest::default();
+    call.path = tool.sample_path();
+    request_head(caller, tool, &call)
+}
 
 /// Builds the request head. `caller` must be addressed to an MCP server.
 ///

@@ -32,6 +32,7 @@ use crate::request::headers::API_KEY;
 use crate::telemetry::phase_name;
 use crate::telemetry::step_recorder::Explanation;
 
+pub(crate) use access::is_denied_by_policy;
 pub(crate) use cache_invalidation::may_invalidate;
 pub(crate) use iam::no_method;
 pub(crate) use web_socket::{KeyCheck, authorize_disconnect, authorize_message};

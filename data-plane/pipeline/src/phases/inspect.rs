@@ -1,12 +1,13 @@
 //! Inspect: evaluates the stage's web ACL.
 //!
 //! As on AWS, it runs before authorization and throttling. It also precedes routing and CORS, so it sees unknown paths and
-//! preflight requests. Of a WebSocket API, it sees only the handshake.
+//! preflight requests. Of a WebSocket API, it sees only the handshake. Of an MCP tool call, it sees both the message and the API request.
 
 mod body;
 mod request;
 
 use std::cell::OnceCell;
+use std::net::IpAddr;
 use std::rc::Rc;
 
 use http::request::Parts;
@@ -21,6 +22,7 @@ use crate::context::web_socket::connection_id_in_path;
 use crate::fault::{ErrorDetails, Fault, FaultKind};
 use crate::flow::Flow;
 use crate::http_api::cors;
+use crate::mcp::tool_call::ToolCallMessage;
 use crate::phases::phase::Phase;
 use crate::phases::resolve::Resolved;
 use crate::phases::route::Route;
@@ -34,19 +36,24 @@ pub(crate) struct Inspect {
 }
 
 impl<'v> Phase<'v> for Inspect {
-    /// The phase's input: the request, and a slot that receives a new request head if the web ACL changes headers.
-    type In = (Resolved<'v>, &'v OnceCell<Box<Parts>>);
+    /// The phase's input: the request, the MCP message that it was built from, and a slot that receives a new request head if the web ACL
+    /// changes headers.
+    type In = (Resolved<'v>, Option<&'v ToolCallMessage<'v>>, &'v OnceCell<Box<Parts>>);
     type Out = Resolved<'v>;
     const NAME: &'static str = phase_name::WAF;
 
-    async fn run(&self, (mut resolved, changed_head): Self::In, exchange: &mut Exchange) -> Flow<Resolved<'v>> {
+    async fn run(
+        &self,
+        (mut resolved, message, changed_head): Self::In,
+        exchange: &mut Exchange,
+    ) -> Flow<Resolved<'v>> {
         // First, so that a rejection has CORS headers.
         let preflight =
             resolved.variant.api.cors.as_ref().map(|cors| cors::begin(cors, resolved.received.parts, exchange));
         if self.applies(&resolved) {
             let state = exchange.web_acl().unwrap_or_else(|| Err("the stage's web ACL is not loaded".to_owned()));
             let state = state.map_err(|reason| Fault::new(FaultKind::ApiBroken, reason))?;
-            match self.inspect(&state, &mut resolved, exchange).await {
+            match self.inspect(&state, &mut resolved, message, exchange).await {
                 Ok(None) => {}
                 Ok(Some(head)) => resolved.received.parts = changed_head.get_or_init(|| head),
                 Err(fault) => {
@@ -81,6 +88,7 @@ impl Inspect {
         &self,
         state: &Rc<WebAclState>,
         resolved: &mut Resolved<'_>,
+        message: Option<&ToolCallMessage<'_>>,
         exchange: &mut Exchange,
     ) -> Result<Option<Box<Parts>>, Fault> {
         let (acl, parts) = (&*state.acl, resolved.received.parts);
@@ -90,6 +98,38 @@ impl Inspect {
         let databases = firewall.databases_for(acl);
         let services = Services { databases: &databases, rates: firewall.rates(), now: exchange.started() };
         let mut evaluation = Evaluation::new(acl, head, services);
+        let mut counted = Vec::new();
+        if let Some(message) = message {
+            // The message and its API request have the same base path.
+            let mut outer = Resolved { received: message.received(resolved.received.connection), ..*resolved };
+            let path = request::path(&outer, exchange);
+            let head = request::head(message.parts, &path, exchange.client());
+            let mut outer_evaluation = Evaluation::new(acl, head, services);
+            outer_evaluation.record_rates();
+            let (outcome, rejection) = self.evaluate(acl, &mut outer_evaluation, &mut outer, head.client).await?;
+            if let Some(fault) = rejection {
+                record(state, &head, &outcome, exchange);
+                message.is_rejected.set(true);
+                return Err(fault);
+            }
+            counted.extend(outcome.counted());
+            evaluation.inherit_rates(outer_evaluation);
+        }
+        let (mut outcome, rejection) = self.evaluate(acl, &mut evaluation, resolved, head.client).await?;
+        counted.retain(|found| !outcome.matches.contains(found));
+        outcome.matches.splice(..0, counted);
+        record(state, &head, &outcome, exchange);
+        rejection.map_or_else(|| Ok(request::with_inserted_headers(parts, acl, &outcome)), Err)
+    }
+
+    /// Completes an evaluation. Returns its outcome, and the rejection if the request is blocked or its body cannot be inspected.
+    async fn evaluate<'a>(
+        &self,
+        acl: &CompiledWebAcl,
+        evaluation: &mut Evaluation<'a>,
+        resolved: &mut Resolved<'_>,
+        client: IpAddr,
+    ) -> Result<(Outcome<'a>, Option<Fault>), Fault> {
         if !resolved.received.has_body {
             evaluation.set_body(InspectedBody::default());
         }
@@ -97,18 +137,17 @@ impl Inspect {
         let outcome = loop {
             match evaluation.run_until_crawler() {
                 Some(Progress::Done(outcome)) => break outcome,
-                None => evaluation.set_address_owner(firewall.address_owner(head.client).await),
+                None => evaluation.set_address_owner(self.core.firewall().address_owner(client).await),
                 Some(Progress::NeedsBody) => {
-                    rejection = body::supply(&self.core, resolved, &mut evaluation, acl.body_bytes_max).await?;
+                    rejection = body::supply(&self.core, resolved, evaluation, acl.body_bytes_max).await?;
                 }
             }
         };
-        record(state, &head, &outcome, exchange);
         if outcome.decision.action == ActionKind::Block {
             let details = ErrorDetails { response: outcome.response.cloned(), ..ErrorDetails::default() };
-            return Err(Fault::new(FaultKind::WafFiltered, describe(acl, &outcome)).with_details(details));
+            rejection = Some(Fault::new(FaultKind::WafFiltered, describe(acl, &outcome)).with_details(details));
         }
-        rejection.map_or_else(|| Ok(request::with_inserted_headers(parts, acl, &outcome)), Err)
+        Ok((outcome, rejection))
     }
 }
 

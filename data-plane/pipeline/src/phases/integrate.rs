@@ -16,7 +16,7 @@ use std::{
 use bytes::Bytes;
 use http::HeaderMap;
 use sluice_cache::Entry;
-use sluice_compile::HttpProxy;
+use sluice_compile::{HttpProxy, Teams};
 use sluice_integrate::{BackendResponse, Body, Call, ForwardingMode, RequestBody, answer_mock};
 use sluice_model::protocol::Protocol;
 
@@ -163,7 +163,7 @@ impl Integrate {
             }
             Target::Prepared(prepared) => {
                 let call = call_with(values.request.headers, body, &mapped.routed, &values, began);
-                Box::pin(self.call_prepared(&prepared.next, call, exchange)).await
+                Box::pin(self.call_prepared(&prepared.next, &mapped.routed.view.snapshot.teams, call, exchange)).await
             }
             Target::Function(invoked) => {
                 Box::pin(function::call(&self.core, invoked, (body, began), (&mapped.routed, &values, exchange))).await
@@ -187,6 +187,7 @@ impl Integrate {
     async fn call_prepared<'a>(
         &self,
         next: &'a Next<'_>,
+        teams: &Teams,
         call: Call<'a>,
         exchange: &'a Exchange,
     ) -> Result<BackendResponse, sluice_integrate::Fault> {
@@ -205,7 +206,7 @@ impl Integrate {
                 let mut call = call(trace_id);
                 function::note(exchange, invocation, proxy, &mut call);
                 // Boxed, to keep the future small for other requests.
-                Box::pin(function::invoke(&self.core, invocation, proxy, call)).await
+                Box::pin(function::invoke(&self.core, teams, invocation, proxy, call)).await
             }
         }
     }

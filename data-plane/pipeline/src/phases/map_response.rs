@@ -44,7 +44,7 @@ impl<'v> Phase<'v> for MapResponse {
             Some(mapped) => Box::pin(finished(&mapped, answer, exchange)).await.map_err(Halt::from),
         };
         if let Some(cached) = cached {
-            cached.end(&mut reply, exchange);
+            Box::pin(cached.end(&mut reply, exchange)).await;
         }
         reply
     }

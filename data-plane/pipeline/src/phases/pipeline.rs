@@ -18,7 +18,7 @@ use crate::phases::integrate::Integrate;
 use crate::phases::map_request::MapRequest;
 use crate::phases::map_response::MapResponse;
 use crate::phases::phase::step;
-use crate::phases::pipeline::mcp::McpRequest;
+use crate::phases::pipeline::mcp::McpInput;
 use crate::phases::resolve::Resolve;
 use crate::phases::route::Route;
 use crate::phases::validate::Validate;
@@ -61,7 +61,7 @@ impl Pipeline {
         &self,
         received: Received<'_>,
         view: Option<&SnapshotView>,
-        mcp: Option<&McpRequest>,
+        mcp: Option<McpInput<'_>>,
         exchange: &mut Exchange,
     ) -> Flow<Reply> {
         let changed_head = OnceCell::new();
@@ -70,10 +70,11 @@ impl Pipeline {
             exchange.measure_request(&mut resolved.received.body);
         }
         if resolved.stage.web_acl.is_some() {
+            let message = mcp.and_then(McpInput::tool_call);
             // Boxed, to keep the future small for other stages.
-            resolved = Box::pin(step(&self.inspect, (resolved, &changed_head), exchange)).await?;
+            resolved = Box::pin(step(&self.inspect, (resolved, message, &changed_head), exchange)).await?;
         }
-        if let Some(request) = mcp {
+        if let Some(McpInput::Request(request)) = mcp {
             return Box::pin(self.serve_mcp(resolved, request, exchange)).await;
         }
         if resolved.variant.api.web_socket.is_some() {

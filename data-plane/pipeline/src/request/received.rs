@@ -32,6 +32,8 @@ pub(crate) struct Received<'v> {
     pub(crate) has_body: bool,
     /// The original HTTP method, if the client overrode it.
     pub(crate) verb: Option<Method>,
+    /// Whether the gateway made the request up; see [`Self::sample`].
+    pub(crate) is_sample: bool,
     pub(crate) connection: &'v Connection,
 }
 
@@ -65,12 +67,12 @@ impl<'v> Received<'v> {
         }
         let has_body = body.exact_len() != Some(0);
         let verb = meant.map(|meant| std::mem::replace(&mut parts.method, meant));
-        Ok(Self { parts, body, has_body, verb, connection })
+        Ok(Self { parts, body, has_body, verb, is_sample: false, connection })
     }
 
     /// Wraps a head without a body, to find out how the pipeline would treat it. Such a request is never sent to a backend.
     pub(crate) fn sample(parts: &'v request::Parts, connection: &'v Connection) -> Self {
-        Self { parts, body: RequestBody::empty(), has_body: false, verb: None, connection }
+        Self { parts, body: RequestBody::empty(), has_body: false, verb: None, is_sample: true, connection }
     }
 
     /// Returns the request's host, including any port; empty for an HTTP/1.0 request without `Host`.

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use http::StatusCode;
+use sluice_model::owner::OwnerId;
 
 use crate::telemetry::batch_index::BatchIndex;
 use crate::telemetry::counters::StageName;
@@ -63,6 +64,11 @@ impl Batch {
 pub trait LineSink: Send + Sync {
     /// Accepts a batch that all sinks share, or counts it as dropped. Runs on the threads that serve requests, so it must not block.
     fn take(&self, batch: Arc<Batch>);
+
+    /// Like [`Self::take`], with the owner of the lines of each entry of [`Batch::stages`]. A stage can have several entries.
+    fn take_stamped(&self, batch: Arc<Batch>, _owners: &[OwnerId]) {
+        self.take(batch);
+    }
 }
 
 /// Buffers the lines that one core writes to one log.
@@ -72,11 +78,13 @@ pub(crate) struct LineBuffer {
     /// The current batch number, starting at 1.
     number: Cell<u64>,
     batch: RefCell<Batch>,
+    /// The owner of each of the batch's stages.
+    owners: RefCell<Vec<OwnerId>>,
 }
 
 impl LineBuffer {
     pub(crate) fn new(log: Log, sinks: Vec<Arc<dyn LineSink>>) -> Self {
-        Self { log, sinks, number: Cell::new(1), batch: RefCell::default() }
+        Self { log, sinks, number: Cell::new(1), batch: RefCell::default(), owners: RefCell::default() }
     }
 
     /// Adds the line that `write` produces.
@@ -94,7 +102,10 @@ impl LineBuffer {
             request_id: origin.request_id,
             status: origin.status,
             bytes: u32::try_from(text.len() - begins).expect("a line has some values of a request's head"),
-            stage: origin.stage_indexes[self.log as usize].within(self.number.get(), stages, || origin.stage.clone()),
+            stage: origin.stage_indexes[self.log as usize].within(self.number.get(), stages, || {
+                self.owners.borrow_mut().push(origin.owner.clone());
+                origin.stage.clone()
+            }),
         });
         let is_full = text.len() >= BATCH_BYTES;
         drop(batch);
@@ -110,9 +121,9 @@ impl LineBuffer {
             return;
         }
         self.number.set(self.number.get() + 1);
-        let batch = Arc::new(Batch { log: self.log, ..batch });
+        let (batch, owners) = (Arc::new(Batch { log: self.log, ..batch }), self.owners.take());
         for sink in &self.sinks {
-            sink.take(Arc::clone(&batch));
+            sink.take_stamped(Arc::clone(&batch), &owners);
         }
     }
 }
@@ -129,6 +140,7 @@ pub(crate) struct LineOrigin<'a> {
     pub(crate) request_id: u128,
     pub(crate) status: Option<StatusCode>,
     pub(crate) stage: &'a StageName,
+    pub(crate) owner: &'a OwnerId,
     /// The stage's cached index in the current batch's stage list, with one entry for each kind of [`Log`].
     pub(crate) stage_indexes: &'a [BatchIndex; 2],
 }

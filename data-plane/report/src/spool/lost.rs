@@ -9,9 +9,9 @@ use sluice_proto::telemetry::{Lines, Record, record::Kind};
 const SECOND_MS: u64 = 1_000;
 const HOUR_MS: u64 = 60 * 60 * SECOND_MS;
 
-/// Counts of lost log lines that have yet to be reported to the control nodes, by log type, API, stage and time bucket.
+/// Counts of lost log lines that have yet to be reported to the control nodes, by log type, API, stage, owner and time bucket.
 #[derive(Debug, Default)]
-pub(super) struct LostLines(BTreeMap<(i32, String, String, u64), LossCount>);
+pub(super) struct LostLines(BTreeMap<(i32, String, String, String, u64), LossCount>);
 
 /// A count of lost lines, and the timestamp of the latest one.
 #[derive(Debug, Default)]
@@ -32,15 +32,23 @@ impl LostLines {
             seconds.entry(lines.lost_ms / HOUR_MS * HOUR_MS).or_default().add(lines.lost, lines.lost_ms);
         }
         for (began_ms, lost) in seconds {
-            let of = (lines.log, lines.api_id.clone(), lines.stage.clone(), began_ms);
+            let of = (lines.log, lines.api_id.clone(), lines.stage.clone(), lines.owner_id.clone(), began_ms);
             self.0.entry(of).or_default().add(lost.lines, lost.last_ms);
         }
     }
 
     /// Drains the counts into records that notify the control nodes of the lost log lines.
     pub(super) fn take(&mut self) -> impl Iterator<Item = Kind> + use<> {
-        let told = |((log, api_id, stage, _), lost): (_, LossCount)| {
-            Kind::Lines(Lines { api_id, stage, log, lost: lost.lines, lost_ms: lost.last_ms, ..Lines::default() })
+        let told = |((log, api_id, stage, owner_id, _), lost): (_, LossCount)| {
+            Kind::Lines(Lines {
+                api_id,
+                stage,
+                log,
+                owner_id,
+                lost: lost.lines,
+                lost_ms: lost.last_ms,
+                ..Lines::default()
+            })
         };
         std::mem::take(&mut self.0).into_iter().map(told)
     }

@@ -1,5 +1,7 @@
 //! Selects how functions are confined, and which of the machine's files are hidden from them.
 
+mod access_log;
+
 use std::{
     env, fs, io,
     path::{Path, PathBuf},
@@ -10,6 +12,7 @@ use sluice_confine::Mechanisms;
 use sluice_function::{FunctionUser, HiddenPaths, Host};
 use tracing::{info, warn};
 
+use self::access_log::AccessLogFiles;
 use crate::settings::{Confinement, Options};
 
 /// Where the packages, systemd and container runtimes put settings, state and secrets.
@@ -50,6 +53,10 @@ pub(super) fn apply(host: Host, options: &Options, user: Option<FunctionUser>) -
     if mode == Confinement::On {
         mechanisms = mechanisms.with_namespaces(user.map(|user| (user.uid, user.gid)), &secrets.data_dir);
     }
+    // Without a namespace, a process cannot open the files that appear beside a hidden one.
+    if mechanisms.mount_namespace && secrets.access_log.as_ref().is_some_and(AccessLogFiles::shares_directory) {
+        warn!("running functions can read the access log after it is rotated; give it a directory of its own");
+    }
     let is_in_tmp = |path: &PathBuf| path.canonicalize().is_ok_and(|path| path.starts_with("/tmp"));
     let gaps = [
         ("files", !mechanisms.protects_files()),
@@ -75,6 +82,7 @@ struct Secrets {
     paths: Vec<PathBuf>,
     /// The CLI's configuration directories.
     cli: Vec<PathBuf>,
+    access_log: Option<AccessLogFiles>,
 }
 
 impl Secrets {
@@ -99,7 +107,8 @@ impl Secrets {
         paths.extend(STANDARD_PATHS.into_iter().map(PathBuf::from).filter(|path| !path.is_file()));
         paths.extend(PATH_VARIABLES.into_iter().filter_map(variable));
         paths.extend(homes.iter().map(|home| home.join(".aws")));
-        Ok(Self { data_dir, paths, cli })
+        let access_log = settings.access_log_file.as_deref().and_then(AccessLogFiles::new);
+        Ok(Self { data_dir, paths, cli, access_log })
     }
 }
 
@@ -115,7 +124,8 @@ impl HiddenPaths for Secrets {
             })
         });
         let credentials = self.cli.iter().filter_map(|directory| context_credentials(directory)).flatten();
-        self.paths.iter().cloned().chain(nodes).chain(credentials).collect()
+        let logs = self.access_log.iter().flat_map(AccessLogFiles::list);
+        self.paths.iter().cloned().chain(nodes).chain(credentials).chain(logs).collect()
     }
 }
 

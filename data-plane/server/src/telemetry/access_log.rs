@@ -25,7 +25,7 @@ const QUEUE: usize = 128;
 /// How long shutdown waits for queued lines to be written.
 const FINISH_WITHIN: Duration = Duration::from_secs(5);
 /// The file name that selects standard output.
-const STANDARD_OUTPUT: &str = "-";
+pub(crate) const STANDARD_OUTPUT: &str = "-";
 
 /// Writes a node's access log to a file or stdout, on a dedicated thread.
 pub(crate) struct AccessLogs {

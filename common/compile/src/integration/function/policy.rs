@@ -9,9 +9,13 @@ use serde_json::Value;
 use sluice_model::{
     AwsAccount, Diagnostics,
     function::{LATEST, arn, has_qualifiers, policies},
+    owner::OwnerId,
 };
 use sluice_policy::{Attached, Policy, disable_foreign_grants, document_for_account};
-use sluice_proto::{model::Function, raft::Table};
+use sluice_proto::{
+    model::{CallerBinding, Function},
+    raft::Table,
+};
 
 use crate::team::{ReferenceScope, crosses_teams};
 
@@ -25,7 +29,11 @@ pub struct InvokePermission {
     /// The IAM ARN in the integration's or authorizer's credentials.
     pub(crate) credentials: Option<Box<str>>,
     pub(crate) api_team: Option<Arc<str>>,
+    /// The ID to which the API's team is bound in policies.
+    pub(crate) api_owner_id: Option<OwnerId>,
     pub(crate) function_team: Option<Arc<str>>,
+    /// The function's bindings that can apply to this invocation.
+    pub(crate) bindings: Box<[CallerBinding]>,
 }
 
 /// The policy of a function, version or alias.
@@ -53,13 +61,14 @@ impl Policies {
         let compiled = policies(function).map(|(qualifier, text)| {
             (qualifier.unwrap_or(LATEST).into(), read_function_policy(text, account).ok().map(Arc::new))
         });
-        let for_other_teams = policies(function).map(|(qualifier, text)| {
-            (qualifier.unwrap_or(LATEST).into(), read_for_other_teams(text, account).map(Arc::new))
+        let by_qualifier: BTreeMap<Box<str>, Option<Arc<Policy>>> = compiled.collect();
+        let for_other_teams = by_qualifier.iter().map(|(qualifier, policy)| {
+            (qualifier.clone(), policy.as_deref().map(|policy| Arc::new(policy.clone().without_account_grants())))
         });
         Self {
             function_arn: arn(account, &function.function_name, None).into(),
-            by_qualifier: compiled.collect(),
             for_other_teams: for_other_teams.collect(),
+            by_qualifier,
             has_qualifiers: has_qualifiers(function),
         }
     }
@@ -85,12 +94,22 @@ impl Policies {
             policy: by_qualifier.get(owner.unwrap_or(LATEST)).cloned().flatten(),
         });
         let is_restricted = resource.is_some() || credentials.is_some();
+        let api_owner_id = scope.teams.bound_id(api_team.as_deref());
+        // With credentials, the caller may be a user or role of any team.
+        let bindings = scope.teams.caller_bindings(Table::Function, function).iter().filter(|binding| {
+            credentials.is_some()
+                || binding.caller.starts_with("team/")
+                || api_owner_id.as_ref().is_some_and(|id| binding.owner_id == id.as_str())
+        });
+        let bindings = bindings.cloned().collect();
         is_restricted.then(|| InvokePermission {
             invoked_arn: qualified(qualifier),
             resource,
             credentials,
             api_team,
+            api_owner_id,
             function_team,
+            bindings,
         })
     }
 }
@@ -100,37 +119,7 @@ impl Policies {
 /// # Errors
 /// Everything that is invalid or cannot be evaluated, with the paths of its elements.
 pub fn read_function_policy(text: &str, account: &AwsAccount) -> Result<Policy, Diagnostics> {
-    read_bound(serde_json::from_str(text).unwrap_or_default(), account)
-}
-
-/// Reads a function's policy without its grants to the whole account. Teams share the account ID, so these apply to the function's own team.
-fn read_for_other_teams(text: &str, account: &AwsAccount) -> Option<Policy> {
-    let mut document: Value = serde_json::from_str(text).ok()?;
-    let element = document.get_mut("Statement")?;
-    let mut statements = one_or_many(element).to_vec();
-    statements.retain(|statement| statement["Effect"] == "Deny" || !is_account_wide(statement));
-    *element = statements.into();
-    read_bound(document, account).ok()
-}
-
-/// Returns whether a statement limits its callers to an account, and not to specific APIs.
-fn is_account_wide(statement: &Value) -> bool {
-    let names_api = |arn: &Value| {
-        let id = arn.as_str().and_then(|arn| arn.splitn(6, ':').nth(5)?.split('/').next());
-        id.is_some_and(|id| !id.contains(['*', '?']))
-    };
-    let mut has_account = false;
-    for (operator, keys) in statement["Condition"].as_object().into_iter().flatten() {
-        for (key, values) in keys.as_object().into_iter().flatten() {
-            let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);
-            match key.to_ascii_lowercase().as_str() {
-                "aws:sourcearn" if !operator.contains("Not") && values.iter().all(names_api) => return false,
-                "aws:sourcearn" | "aws:sourceaccount" | "aws:principalaccount" => has_account = true,
-                _ => {}
-            }
-        }
-    }
-    has_account
+    Ok(read_bound(serde_json::from_str(text).unwrap_or_default(), account)?.with_statement_ids(text))
 }
 
 /// Reads the trust policy of a role that invokes functions. Its statements name no resource.

@@ -220,16 +220,18 @@ fn only_a_role_without_a_credential_uses_the_default() {
 }
 
 #[test]
-fn the_default_signs_nothing_that_could_reveal_a_key() {
-    let default = with_default(None);
+fn a_default_or_shared_credential_signs_nothing_that_could_reveal_a_key() {
+    let (default, shared) = (with_default(None), credentials(&[]).with_shared(|_| true));
     for target in
         ["us-east-1:sts", "us-east-1:IAM", "us-east-1:abc.execute-api", "compute-1:host", "elb.us-east-1:host"]
     {
         let integration = integration(&format!("{target}:path/"));
         assert_eq!(compiled(&integration, &default).unwrap_err(), "credential-restricted", "{target}");
+        assert_eq!(compiled(&integration, &shared).unwrap_err(), "credential-restricted", "{target}");
         assert!(compiled(&integration, &credentials(&[])).is_ok(), "{target}");
     }
     let main = with_default(Some("http://store")).get("main").unwrap();
+    let shared = credentials(&[("*", "http://store")]).with_shared(|_| true);
     for (url, is_allowed) in [
         ("https://lambda.eu-west-1.amazonaws.com/2015-03-31", true),
         ("http://store", true),
@@ -237,5 +239,6 @@ fn the_default_signs_nothing_that_could_reveal_a_key() {
         ("http://store.example", false),
     ] {
         assert_eq!(main.check_function_url(url, "").is_ok(), is_allowed, "{url}");
+        assert_eq!(shared.check_function_url("shop", url, "").is_ok(), is_allowed, "{url}");
     }
 }

@@ -8,16 +8,11 @@ use crate::access::call::Call;
 /// The row name of a bootstrap stack's resource.
 pub(super) const SHARED: &str = "shared";
 
-/// Returns the team of the stack that makes `call`.
-pub(super) fn stack_team(view: &StateView, call: &Call) -> Option<String> {
-    view.owner_of(Table::Stack, &[&call.stack_step.as_ref()?.owner.stack])
-}
-
 /// Returns the row name of a resource that `call` creates.
-pub(super) fn row_name(view: &StateView, call: &Call, is_bootstrap: bool) -> String {
+pub(super) fn row_name(call: &Call, is_bootstrap: bool) -> String {
     let stack = call.stack_step.as_ref().map(|step| step.owner.stack.as_str()).unwrap_or_default();
-    match stack_team(view, call) {
-        None if is_bootstrap && call.team().is_none() => SHARED.to_owned(),
+    match call.team() {
+        None if is_bootstrap => SHARED.to_owned(),
         team => format!("{stack} {}", team.unwrap_or_default()),
     }
 }
@@ -37,6 +32,5 @@ pub(super) fn may_manage(view: &StateView, call: &Call, row_name: &str) -> bool 
 
 /// A stored parameter hides the outside one of its name, so a team's parameter is hidden even from callers without a team.
 pub(super) fn may_read_parameter(view: &StateView, call: &Call, row_name: &str) -> bool {
-    let owner = team(view, row_name);
-    row_name == SHARED || owner.as_deref() == call.team() || (call.team().is_none() && owner == stack_team(view, call))
+    row_name == SHARED || team(view, row_name).as_deref() == call.team()
 }

@@ -76,7 +76,7 @@ impl StagingChange {
     }
 
     /// Returns the name of the resource's row. A member cannot take a name that other teams rely on.
-    fn row_name(&self, view: &StateView, call: &Call) -> Result<String, AdminError> {
+    fn row_name(&self, call: &Call) -> Result<String, AdminError> {
         let resource = call.stack_step.as_ref().map(|step| step.owner.clone()).unwrap_or_default();
         let is_bootstrap = match self {
             Self::CreateBucket { name, .. } => {
@@ -96,7 +96,7 @@ impl StagingChange {
             }
             Self::DeleteBucket { .. } | Self::DeleteParameter { .. } => false,
         };
-        Ok(owner::row_name(view, call, is_bootstrap))
+        Ok(owner::row_name(call, is_bootstrap))
     }
 
     fn plan(&self, view: &StateView, call: &Call, key: &CredentialKey) -> Result<RowChange, AdminError> {
@@ -118,7 +118,7 @@ impl StagingChange {
                 (Table::StagingParameter, parameter_id(name), format!("the parameter {name}"))
             }
         };
-        let (name, stored) = (self.row_name(view, call)?, view.get(table, &[&id]));
+        let (name, stored) = (self.row_name(call)?, view.get(table, &[&id]));
         if stored.as_ref().is_some_and(|stored| !owner::may_manage(view, call, &stored.name)) {
             return Err(AdminError::conflict(format!("{description} already exists outside the team")));
         }

@@ -97,8 +97,8 @@ pub(super) struct Bucket<R> {
 
 impl<R: Replica> Bucket<R> {
     pub(super) fn new(replica: R, key: CredentialKey, name: &str, call: &Call) -> Self {
-        let (actor, team) = (call.actor.clone(), call.team().map(str::to_owned));
-        let stack_team = super::owner::stack_team(&replica.view(), call).filter(|_| team.is_none());
+        let (actor, team) = (call.actor.clone(), call.principal.team().map(str::to_owned));
+        let stack_team = call.team().filter(|_| team.is_none()).map(str::to_owned);
         Self { replica, key, name: name.to_owned(), is_shared: false, actor, team, stack_team }
     }
 

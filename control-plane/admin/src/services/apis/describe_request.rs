@@ -9,7 +9,11 @@ use sluice_proto::{
 use uuid::Uuid;
 
 use super::ask_everywhere;
-use crate::{access::call::Call, node::replica::Replica, services::admin::Admin};
+use crate::{
+    access::call::Call,
+    node::replica::Replica,
+    services::{admin::Admin, functions::logs::may_read},
+};
 
 pub(super) async fn describe_request<R: Replica>(
     admin: &Admin<R>,
@@ -31,7 +35,7 @@ pub(super) async fn describe_request<R: Replica>(
     if let Some(team) = call.team() {
         let view = admin.replica.view();
         reply.story = reply.story.filter(|story| view.ownership(Table::RestApi, &story.api_id).team == team);
-        reply.log_events.retain(|event| view.ownership(Table::Function, &event.function_name).team == team);
+        reply.log_events.retain(|event| may_read(&view, call, &event.function_name, event));
     }
     if reply.story.is_some() || !reply.log_events.is_empty() {
         return Ok(reply);

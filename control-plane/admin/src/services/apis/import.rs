@@ -23,6 +23,7 @@ use sluice_plan::{
     },
     planner::{DryRun, Planner, Tools, changed_apis, seconds},
     protocol::check_unchanged,
+    team::caller_warnings,
 };
 use sluice_proto::{
     admin::{
@@ -30,7 +31,7 @@ use sluice_proto::{
         import_reply, import_request,
     },
     model::{Diagnostic, Kind, RestApi},
-    raft::{ReplaceParts, RowChange, Stamp, row_change},
+    raft::{ReplaceParts, RowChange, Stamp, Table, row_change},
 };
 use sluice_state::{Tables, View};
 use tokio::sync::mpsc;
@@ -377,6 +378,8 @@ fn planned(
         error.diagnostics = warnings;
         return Err(error);
     }
+    // These are not about the file, so they never fail the import.
+    warnings.extend(caller_warnings(view, Table::RestApi, &parsed.api_id, contents.rest_api.policy.as_deref()));
     let parts = Parts::of(contents.entries())?;
     let replace = ReplaceParts {
         api_id: parsed.api_id.clone(),

@@ -27,7 +27,7 @@ use sluice_plan::{
 };
 use sluice_proto::{
     admin::{MatchRouteRequest, RouteLine, TestMethodReply, TestMethodRequest},
-    model::{Kind, Method, RestApi, Route, Stage, VpcLink},
+    model::{Function, Kind, Method, RestApi, Route, Stage, VpcLink},
     raft::{Table, TestRequest},
     sync::{Row, Test, TestEntry, Tested},
 };
@@ -265,11 +265,14 @@ fn opened(entry: &Entry) -> Entry {
     Entry { digest: Digest::of(&bytes), bytes: bytes.into(), ..entry.clone() }
 }
 
-/// Returns the rows in `called`, plus the VPC links, Cloud Map credentials and decryption key that they need.
+/// Returns the rows in `called`, plus the VPC links, credentials and decryption key that they need.
 fn rows(view: &StateView, mut called: BTreeSet<(Table, String)>) -> Vec<Row> {
     let row =
         |table: Table, key: &str, value| Row { table: table.into(), key: join_key(&[key]).into(), number: 0, value };
     let mut rows = Vec::new();
+    let functions = called.iter().filter(|(table, _)| *table == Table::Function);
+    let signers: Vec<_> = functions.filter_map(|(_, name)| read::by_id::<Function>(view, name)?.credential).collect();
+    called.extend(signers.into_iter().map(|name| (Table::Credential, name)));
     for link in usable_links(view, &called) {
         let name = link.cloud_map.as_ref().and_then(|settings| settings.credential.as_deref());
         called.insert((Table::Credential, name.unwrap_or(DEFAULT_CREDENTIAL).to_owned()));

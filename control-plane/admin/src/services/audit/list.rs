@@ -1,7 +1,7 @@
 //! `Audit.List`: the trail, newest first.
 
 use sluice_identity::roles::METHODS;
-use sluice_model::nearest::did_you_mean;
+use sluice_model::{nearest::did_you_mean, owner::OwnerId};
 use sluice_plan::{
     StateView,
     document::read,
@@ -38,7 +38,8 @@ pub(super) async fn list<R: Replica>(
     let before = before.map(|key| AuditKey::new(&key));
     fresh_view(&admin.replica, call, message.stale).await?;
     // A scoped view has no audit trail.
-    let (view, caller_team) = (admin.replica.view(), call.team().map(str::to_owned));
+    let view = admin.replica.view();
+    let caller_team = call.team().map(|team| view.team_id(team));
     let (stale, number) = (message.stale, view.number());
     let reply = run_blocking(move || page(&view, before.as_ref(), &Wanted::new(message, caller_team), size)).await?;
     Ok(admin.answer(stale, number, reply))
@@ -98,12 +99,13 @@ struct Wanted {
     actor: Option<String>,
     method: Option<String>,
     outcome: Option<String>,
+    /// A name, which also selects the deleted teams that had it.
     team: Option<String>,
-    caller_team: Option<String>,
+    caller_team: Option<OwnerId>,
 }
 
 impl Wanted {
-    fn new(message: ListAuditRequest, caller_team: Option<String>) -> Self {
+    fn new(message: ListAuditRequest, caller_team: Option<OwnerId>) -> Self {
         Self {
             since_ms: message.since_ms.unwrap_or(0),
             actor: message.actor,
@@ -123,7 +125,8 @@ impl Wanted {
         let method = entry.call.as_ref().map_or("", |call| call.method.as_str());
         let team = entry.call.as_ref().map_or("", |call| call.team.as_str());
         entry.time_ms >= self.since_ms
-            && self.team.iter().chain(&self.caller_team).all(|required| required == team)
+            && self.caller_team.as_ref().is_none_or(|id| id.as_str() == team)
+            && self.team.as_ref().is_none_or(|name| name == OwnerId::name_in(team))
             && self.actor.as_ref().is_none_or(|actor| is_actor(&entry.actor, actor))
             && self.outcome.as_ref().is_none_or(|outcome| entry.outcome == *outcome)
             && self.method.as_ref().is_none_or(|wanted| method.to_lowercase().contains(wanted))
@@ -141,7 +144,7 @@ fn line(entry: AuditEntry) -> AuditLine {
         time_ms: entry.time_ms,
         actor: entry.actor,
         role: call.role,
-        team: call.team,
+        team: OwnerId::name_in(&call.team).to_owned(),
         address: call.address,
         taken_by: call.taken_by,
         method: call.method,

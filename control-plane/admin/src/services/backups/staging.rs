@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use prost::Message as _;
 use sluice_plan::{
+    command::change,
     document::code::archive_row,
     error::{AdminError, Reason},
+    team::RestoredIds,
 };
 use sluice_proto::raft::{
     BackupRow, CodeArchive, Command, DropRestore, RequestId, Restore, StageRestore, Stamp, StoredRow, Table, command,
@@ -29,6 +31,9 @@ use crate::{
 
 /// Timeout for discarding staged rows, independent of the caller's deadline.
 const DROP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Maximum number of reserved IDs in one command.
+const RESERVATIONS_MAX: usize = 1_000;
 
 /// Stages the rows of one restore through the Raft log.
 pub(super) struct Staging<'a, R: Replica> {
@@ -78,6 +83,21 @@ impl<'a, R: Replica> Staging<'a, R> {
         let archive =
             archive_row(&String::from_utf8_lossy(&row.key), &CodeArchive::decode(document).map_err(malformed)?);
         store_row(&self.admin.replica, self.call, archive).await
+    }
+
+    /// Reserves the IDs of the objects that the restore will remove. A reservation has no effect while its object exists, so the restore
+    /// can still fail.
+    ///
+    /// # Errors
+    /// `Denied` if the caller has lost access, or the proposal's error.
+    pub(super) async fn reserve_removed(&self, restored: &RestoredIds) -> Result<(), AdminError> {
+        let view = fresh_view(&self.admin.replica, self.call, false).await?;
+        let rows = restored.reservations(&view, self.admin.replica.now_ms());
+        drop(view);
+        for batch in rows.chunks(RESERVATIONS_MAX) {
+            anywhere_of(&self.admin.replica, change(self.stamp(None), batch.to_vec()), self.call).await?;
+        }
+        Ok(())
     }
 
     /// Commits the restore: replaces the cluster's rows with the staged ones, as `generation`. `history_cluster_id` is the source of any

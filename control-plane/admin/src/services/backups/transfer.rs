@@ -7,7 +7,10 @@ use std::pin::pin;
 
 use prost::Message as _;
 use sluice_model::{Revision, limits};
-use sluice_plan::error::{AdminError, Reason};
+use sluice_plan::{
+    error::{AdminError, Reason},
+    team::RestoredIds,
+};
 use sluice_proto::{
     admin::{RestoreProgress, RestoreReply, RestoreResult, restore_reply},
     raft::{BackupRow, RequestId, Table},
@@ -45,6 +48,7 @@ pub(super) struct Whole {
     rows: u64,
     resealed: u64,
     history: HistoryImport,
+    ids: RestoredIds,
 }
 
 /// Packs rows into batches on the reader thread.
@@ -52,6 +56,7 @@ pub(super) struct Packer {
     out: mpsc::Sender<Result<Read, AdminError>>,
     resealer: Resealer,
     history: HistoryImport,
+    ids: RestoredIds,
     data: Vec<u8>,
     rows: u64,
     code_rows: u64,
@@ -97,6 +102,7 @@ impl Packer {
             out: out.clone(),
             resealer,
             history,
+            ids: RestoredIds::default(),
             data: Vec::new(),
             rows: 0,
             code_rows: 0,
@@ -116,6 +122,7 @@ impl Packer {
             return Ok(());
         }
         self.rows += 1;
+        self.ids.add(&row);
         self.resealer.row(row)?.map_or(Ok(()), |row| self.pack(&row))
     }
 
@@ -154,12 +161,13 @@ impl Packer {
         // Send even an empty batch, because the commit needs staged data.
         let rest = std::mem::take(&mut self.data);
         self.hand_over(Read::Rows(rest, self.rows))?;
-        let history = std::mem::take(&mut self.history);
+        let (history, ids) = (std::mem::take(&mut self.history), std::mem::take(&mut self.ids));
         self.hand_over(Read::Whole(Box::new(Whole {
             level,
             rows: self.rows,
             resealed: self.resealer.resealed,
             history,
+            ids,
         })))
     }
 
@@ -231,7 +239,7 @@ async fn stage<R: Replica>(
                 let _ = replies.try_send(Ok(RestoreReply { kind: Some(progress) }));
             }
             Some(Ok(Read::Code(row))) => staging.store_code(row).await?,
-            Some(Ok(Read::Whole(whole))) => return Ok(*whole),
+            Some(Ok(Read::Whole(whole))) => return staging.reserve_removed(&whole.ids).await.map(|()| *whole),
             Some(Err(refused)) => return Err(refused),
             None => {
                 return Err(AdminError::new(

@@ -37,6 +37,7 @@ pub(super) async fn apply<R: Replica>(
     message: ApplyRequest,
     secrets: SecretMode,
 ) -> Result<ApplyReply, AdminError> {
+    let call = &call.within(&admin.replica.view(), &message.team)?;
     let request = admin.request_id(call, &message.request_id, &message)?;
     let ids = Ids::for_request(&call.actor, &request.id);
     let mut files = Files::new(message.objects, secrets);
@@ -97,9 +98,7 @@ where
     let (tools, caller) = (admin.tools.clone(), call.clone());
     let planned = run_blocking(move || -> Result<Intent<ApplyOutcome>, AdminError> {
         let mut intent = plan(View(view.0.clone().rescope(caller.team())), &stamp, 0)?;
-        if caller.team().is_some() {
-            enforce_teams(&view, Some(&*tools), &caller, &stamp, &mut intent)?;
-        }
+        enforce_teams(&view, Some(&*tools), &caller, &stamp, &mut intent)?;
         Ok(intent)
     });
     let (mut objects, diagnostics) = planned.await??.told;

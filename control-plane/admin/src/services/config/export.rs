@@ -32,6 +32,7 @@ pub(super) async fn export<R: Replica>(
         let text = format!("expected one of {}, found `{}`", kinds.join(", "), message.kind);
         return Err(AdminError::invalid("kind", text, did_you_mean(&message.kind, kinds)));
     };
+    let call = &call.within(&admin.replica.view(), &message.team)?;
     let size = read::page_size(message.page_size)?;
     let after = PageToken::parse(message.page_token.as_deref())?.map(|token| token.0);
     let view = fresh_view(&admin.replica, call, message.stale).await?;
@@ -68,6 +69,11 @@ fn one(view: &StateView, kind: &str, table: Table, name: &str) -> Result<String,
     }
     let mut ids = read::ids_by_name(view, table, name);
     ids.retain(|id| is_of_kind(id));
+    // As in a file, the caller's own object hides those of other owners.
+    let is_own = |id: &String| view.owner_of(table, &[id]).as_deref() == view.team();
+    if ids.iter().any(is_own) {
+        ids.retain(is_own);
+    }
     match ids.len() {
         1 => Ok(ids.remove(0)),
         0 => Err(AdminError::not_found(format!("there is no {kind} with the ID or name `{name}`"))),

@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// The number of objects that one command moves.
-const BATCH_ROWS: usize = 2_000;
+pub(super) const BATCH_ROWS: usize = 2_000;
 /// The number of changed objects that a response lists.
 const LISTED_OBJECTS_MAX: usize = 1_000;
 
@@ -142,7 +142,7 @@ fn stack_resources(view: &StateView, objects: &[ObjectId]) -> Vec<ObjectId> {
     resources
 }
 
-fn describe(view: &StateView, object: ObjectId, Ownership { team, shared_with }: Ownership) -> TeamObject {
+fn describe(view: &StateView, object: ObjectId, Ownership { team, shared_with, .. }: Ownership) -> TeamObject {
     // A stack's indexed name is its state.
     let stored = view.get(object.table, &[&object.id]).filter(|_| object.table != Table::Stack);
     let (kind, name) = (kind_name(object.table).unwrap_or_default().to_owned(), stored.map(|stored| stored.name));
@@ -163,7 +163,8 @@ fn list(view: &StateView, message: &ListTeamObjectsRequest) -> Result<ListTeamOb
         kinds().filter(|(table, kind)| only.is_none_or(|only| only == *table) && *kind >= first_kind).collect();
     tables.sort_by_key(|(_, kind)| *kind);
     let owned_count = team.map_or(0, |team| view.team_object_count(team));
-    let mut reply = ListTeamObjectsReply { owned_count, ..ListTeamObjectsReply::default() };
+    let stored_bytes = team.map_or(0, |team| view.team_stored_bytes(team));
+    let mut reply = ListTeamObjectsReply { owned_count, stored_bytes, ..ListTeamObjectsReply::default() };
     let mut last_key = None;
     for (table, kind) in tables {
         let after = token.get(1..).filter(|_| kind == first_kind);

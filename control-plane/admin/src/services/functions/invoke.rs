@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use prost::Message;
 use serde_json::{Value, json};
-use sluice_model::{credential, level, limits, part::join_key};
+use sluice_model::{check::account::is_region, credential, ids::ACCOUNT_ID, level, limits, part::join_key};
 use sluice_plan::{
+    StateView,
     document::read,
     error::{AdminError, Reason},
 };
@@ -51,7 +52,9 @@ pub(super) async fn invoke<R: Replica>(
         AdminError::not_found(format!("function {function_name} does not exist"))
             .about(Kind::Function, &[&function_name])
     })?;
-    let key_row = view.get(Table::Setting, &[credential::KEY_ROW]).map(|row| row.bytes.to_vec());
+    // A team that may call another owner's function does not get its output.
+    request.include_log &= call.team().is_none_or(|team| view.ownership(Table::Function, &function_name).team == team);
+    let (rows, region) = (dependencies(&view, &function), region(&function, read::aws_account(&view).region()));
     drop(view);
     let executed_version = qualifier::select(&mut function, &request.qualifier, rand::random())?;
     if request.payload.is_empty() {
@@ -62,7 +65,7 @@ pub(super) async fn invoke<R: Replica>(
         return Ok(InvokeReply { executed_version, ..InvokeReply::default() });
     }
     record_done(admin, call, format!("invoke function {}", qualified_name(&request))).await?;
-    let tested = run_on_data_node(admin, call, test(&function, key_row, request)).await?;
+    let tested = run_on_data_node(admin, call, test(&function, rows, &region, request)).await?;
     let reply = tested.reply.ok_or_else(|| AdminError::faults(tested.diagnostics))?;
     let status = reply.status.to_string();
     if status != RETURNED && status != FAILED {
@@ -130,8 +133,28 @@ fn has_empty_error(reply: &TestMethodReply) -> bool {
         && sluice_model::lossy_json::from_slice::<Value>(&reply.body).is_ok_and(|body| body["errorMessage"] == "")
 }
 
-/// Builds a test invocation of a method that calls the function. `key_row` decrypts the variables of a restored function.
-fn test(function: &Function, key_row: Option<Vec<u8>>, invocation: InvokeRequest) -> Test {
+/// Returns the rows that a data node needs besides the function: the key that decrypts secrets, and the credential that signs the call.
+/// The account shows whether that is the default credential, which has restrictions.
+fn dependencies(view: &StateView, function: &Function) -> Vec<Row> {
+    let mut keys = vec![(Table::Setting, credential::KEY_ROW)];
+    if let Some(name) = &function.credential {
+        keys.extend([(Table::Credential, name.as_str()), (Table::Account, ACCOUNT_ID)]);
+    }
+    keys.into_iter().filter_map(|(table, key)| Some(row(table, key, view.get(table, &[key])?.bytes.to_vec()))).collect()
+}
+
+/// Returns the region for which the call is signed. AWS Lambda accepts only the one in its host name.
+fn region(function: &Function, default: &str) -> String {
+    let in_host = function.endpoint.split('.').nth(1).filter(|label| is_region(label));
+    in_host.or(function.region.as_deref()).unwrap_or(default).to_owned()
+}
+
+fn row(table: Table, key: &str, value: Vec<u8>) -> Row {
+    Row { table: table.into(), key: join_key(&[key]).into(), number: 0, value: value.into() }
+}
+
+/// Builds a test invocation of a method that calls the function.
+fn test(function: &Function, mut rows: Vec<Row>, region: &str, invocation: InvokeRequest) -> Test {
     let (level, id) = (level::FIRST, || NAME.to_owned());
     let answer = |status: &str, selection_pattern: Option<&str>| {
         let selection_pattern = selection_pattern.map(str::to_owned);
@@ -142,7 +165,7 @@ fn test(function: &Function, key_row: Option<Vec<u8>>, invocation: InvokeRequest
     let integration = Integration {
         r#type: "AWS".into(),
         http_method: Some("POST".into()),
-        uri: Some(format!("arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/{name}/invocations")),
+        uri: Some(format!("arn:aws:apigateway:{region}:lambda:path/2015-03-31/functions/{name}/invocations")),
         request_parameters: invoke_headers(&invocation),
         timeout_in_millis: Some(limits::INTEGRATION_TIMEOUT_MS_MAX),
         // The pattern matches any error message.
@@ -164,12 +187,6 @@ fn test(function: &Function, key_row: Option<Vec<u8>>, invocation: InvokeRequest
         key,
         document: document.into(),
     };
-    let row = |table: Table, key: &str, value: Vec<u8>| Row {
-        table: table.into(),
-        key: join_key(&[key]).into(),
-        number: 0,
-        value: value.into(),
-    };
     let headers = vec![TestHeader { name: "content-type".into(), value: "application/json".into() }];
     let request = TestMethodRequest {
         http_method: "POST".into(),
@@ -178,7 +195,7 @@ fn test(function: &Function, key_row: Option<Vec<u8>>, invocation: InvokeRequest
         body: invocation.payload,
         ..Default::default()
     };
-    let key_row = key_row.map(|value| row(Table::Setting, credential::KEY_ROW, value));
+    rows.push(row(Table::Function, &function.function_name, function.encode_to_vec()));
     Test {
         request: Some(request),
         stage: Some(Stage { level, api_id: id(), stage_name: id(), deployment_id: id(), ..Stage::default() }),
@@ -187,12 +204,26 @@ fn test(function: &Function, key_row: Option<Vec<u8>>, invocation: InvokeRequest
             entry(Table::Resource, vec![id(), id()], resource.encode_to_vec()),
             entry(Table::Method, vec![id(), id(), "POST".into()], method.encode_to_vec()),
         ],
-        rows: key_row
-            .into_iter()
-            .chain([row(Table::Function, &function.function_name, function.encode_to_vec())])
-            .collect(),
+        rows,
         is_invocation: function.code.is_some(),
         include_log: invocation.include_log,
         ..Test::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_is_signed_for_the_region_of_the_host_the_function_or_the_account() {
+        for (endpoint, own, expected) in [
+            ("https://lambda.eu-west-1.amazonaws.com", Some("eu-north-1"), "eu-west-1"),
+            ("http://10.0.0.5:9000", Some("eu-north-1"), "eu-north-1"),
+            ("http://10.0.0.5:9000", None, "us-west-2"),
+        ] {
+            let function = Function { endpoint: endpoint.into(), region: own.map(Into::into), ..Function::default() };
+            assert_eq!(region(&function, "us-west-2"), expected);
+        }
     }
 }

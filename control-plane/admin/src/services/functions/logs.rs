@@ -3,10 +3,11 @@
 //! The response names the nodes that did not respond and includes the lines of the others.
 
 use sluice_model::log_group::function_group;
-use sluice_plan::{document::read, error::AdminError};
+use sluice_plan::{StateView, document::read, error::AdminError};
 use sluice_proto::{
     admin::{GetLogEventsReply, GetLogEventsRequest, LogEvent},
     model::{Function, Kind},
+    raft::Table,
     sync::Test,
 };
 
@@ -28,19 +29,31 @@ pub(super) async fn log_events<R: Replica>(
         AdminError::not_found(format!("function {function_name} does not exist"))
             .about(Kind::Function, &[&function_name])
     })?;
-    let cutoff_ms = view.log_cutoff_ms(&function_group(&function.document), admin.replica.clock_ms());
+    let now_ms = admin.replica.clock_ms();
+    let cutoffs = view.log_cutoffs(&function_group(&function.document), now_ms, now_ms);
     drop(view);
     if function.document.code.is_none() {
         let message = format!("function {function_name} runs at an external endpoint, so Sluice has no logs for it");
         return Err(AdminError::invalid("functionName", message, "check the logs of the server behind its endpoint"));
     }
-    let answers = ask_everywhere(admin, call, &Test { logs_of: function_name, ..Test::default() }).await;
+    let answers = ask_everywhere(admin, call, &Test { logs_of: function_name.clone(), ..Test::default() }).await;
     let mut events: Vec<LogEvent> = Vec::new();
     for (node_id, tested) in answers.given {
         events.extend(tested.log_events.into_iter().map(|event| LogEvent { node_id: node_id.clone(), ..event }));
     }
-    events.retain(|event| event.timestamp >= cutoff_ms);
+    let view = admin.replica.view();
+    events.retain(|event| {
+        event.timestamp >= cutoffs.for_owner(&event.owner_id) && may_read(&view, call, &function_name, event)
+    });
     // The stable sort preserves each node's event order.
     events.sort_by_key(|event| event.timestamp);
     Ok(GetLogEventsReply { events, missing: answers.missing })
+}
+
+/// Returns whether the caller may read a line of `function`. A line without an owner ID belongs to the function's present owner.
+pub(crate) fn may_read(view: &StateView, call: &Call, function: &str, event: &LogEvent) -> bool {
+    call.team().is_none_or(|team| match event.owner_id.as_str() {
+        "" => view.ownership(Table::Function, function).team == team,
+        owner_id => owner_id == view.team_id(team).as_str(),
+    })
 }

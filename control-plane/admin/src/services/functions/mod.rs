@@ -3,7 +3,7 @@
 pub(crate) mod collect;
 mod download;
 mod invoke;
-mod logs;
+pub(crate) mod logs;
 mod qualifier;
 pub(crate) mod sealing;
 #[cfg(test)]

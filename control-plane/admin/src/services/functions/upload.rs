@@ -49,7 +49,9 @@ pub(super) async fn upload<R: Replica>(
     require_level(replica, call).await?;
     let mut archive = CodeArchive { chunk_size: CODE_CHUNK_BYTES as u64, ..CodeArchive::default() };
     let (mut hasher, mut buffer, mut expected) = (Context::new(&SHA256), BytesMut::new(), String::new());
-    while let Some(UploadCodeRequest { chunk, sha256 }) = import_limit::next(&mut requests).await? {
+    let mut next = import_limit::next(&mut requests).await?;
+    let call = &call.within(&replica.view(), next.as_ref().map_or("", |first| first.team.as_str()))?;
+    while let Some(UploadCodeRequest { chunk, sha256, .. }) = next {
         archive.size += chunk.len() as u64;
         if archive.size > CODE_ARCHIVE_BYTES_MAX {
             let message = format!("the archive exceeds the limit of {CODE_ARCHIVE_BYTES_MAX} bytes");
@@ -63,6 +65,7 @@ pub(super) async fn upload<R: Replica>(
         while buffer.len() >= CODE_CHUNK_BYTES {
             archive.chunks.push(store_chunk(replica, call, buffer.split_to(CODE_CHUNK_BYTES).freeze()).await?);
         }
+        next = import_limit::next(&mut requests).await?;
     }
     if archive.size == 0 && !expected.is_empty() {
         return reuse(replica, call, expected).await;

@@ -3,40 +3,28 @@
 //! Deployments are included, so that they still equal their API. Encryption is deterministic, so a row is current if sealing it again
 //! changes nothing.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::LazyLock};
 
 use bytes::Bytes;
 use prost::Message;
-use sluice_model::{CredentialKey, Digest, function::has_sealed_variables, limits::ENTRY_BYTES_MAX};
+use sluice_model::{CredentialKey, Digest, catalog::describe, limits::ENTRY_BYTES_MAX, secret_fields};
 use sluice_plan::{StateView, command::uploads::Uploads, document::resource_kind::row};
 use sluice_proto::{
-    model::{Account, AcmeAccount, Certificate, Function, IamAccessKey},
+    model::IamAccessKey,
     raft::{ManagementGrant, ResealedDocument, Table},
 };
 use sluice_state::StoredDocument;
 
 use crate::access::grants;
 
-/// The tables whose rows can hold values that the credential key encrypts.
-pub(super) const TABLES: &[Table] = &[
-    Table::Credential,
-    Table::IamAccessKey,
-    Table::Certificate,
-    Table::ClientCertificate,
-    Table::Account,
-    Table::Portal,
-    Table::Stage,
-    Table::Function,
-    Table::RestApi,
-    Table::Deployment,
-    Table::Alarm,
-    Table::AcmeAccount,
-    Table::ManagementGrant,
-    Table::Stack,
-    Table::StackRecord,
-    Table::StackExport,
-    Table::StagingParameter,
-];
+/// The tables whose rows can hold values that the credential key encrypts. The entries of APIs are reached through their parts.
+pub(super) static TABLES: LazyLock<Vec<Table>> = LazyLock::new(|| {
+    let documents = secret_fields::DOCUMENTS.iter().filter(|secrets| secrets.uses_credential_key());
+    let documents = documents.map(|secrets| secrets.table).filter(|table| !describe(*table).is_api_entry());
+    documents.chain([Table::RestApi, Table::Deployment, Table::ManagementGrant]).chain(STACK_TABLES).collect()
+});
+/// The tables whose rows are encrypted as a whole.
+const STACK_TABLES: [Table; 4] = [Table::Stack, Table::StackRecord, Table::StackExport, Table::StagingParameter];
 pub(super) const PAGE_ROWS: usize = 50;
 const BATCH_BYTES: usize = ENTRY_BYTES_MAX / 2;
 /// The number of remembered parts, about 10 MiB. Successive deployments share most of theirs.
@@ -57,7 +45,7 @@ pub(super) struct Scan {
 impl Scan {
     pub(super) fn new(key: CredentialKey, grant_key: CredentialKey) -> Self {
         let (known_parts, new_contents, new_parts) = (HashMap::new(), Vec::new(), Vec::new());
-        Self { key, grant_key, tables: TABLES, after: None, known_parts, new_contents, new_parts }
+        Self { key, grant_key, tables: TABLES.as_slice(), after: None, known_parts, new_contents, new_parts }
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -119,7 +107,7 @@ impl Scan {
             return *known;
         }
         let (mut part, contents_before) = (view.part(&digest).unwrap_or_default(), self.new_contents.len());
-        for entry in part.entries.iter_mut().filter(|entry| has_integration(entry.table())) {
+        for entry in part.entries.iter_mut().filter(|entry| secret_fields::in_table(entry.table()).is_some()) {
             let content = Digest::from_slice(&entry.content).and_then(|content| view.content(&content));
             if let Some(resealed) = content.and_then(|bytes| self.reseal_document(view, entry.table(), &bytes)) {
                 entry.content = Bytes::copy_from_slice(Digest::of(&resealed).as_bytes());
@@ -138,45 +126,21 @@ impl Scan {
 
     /// Returns the re-encrypted document, or `None` if it is unchanged. A value that does not decrypt stays as it is.
     fn reseal_document(&self, view: &StateView, table: Table, bytes: &[u8]) -> Option<Bytes> {
-        let key = &self.key;
-        match table {
-            Table::Method => edit(bytes, |method| key.seal(method)),
-            Table::RouteIntegration => edit(bytes, |integration| key.seal_integration(integration)),
-            Table::Credential => edit(bytes, |credential| key.seal_secrets(credential)),
-            Table::ClientCertificate => edit(bytes, |certificate| key.seal_client_certificate(certificate)),
-            Table::Portal => edit(bytes, |portal| key.seal_portal(portal)),
-            Table::Stage => edit(bytes, |stage| key.seal_stage(stage)),
-            Table::Alarm => edit(bytes, |alarm| key.seal_alarm(alarm)),
-            Table::Certificate => edit(bytes, |certificate| reseal_certificate(key, certificate)),
-            Table::AcmeAccount => {
-                edit(bytes, |account: &mut AcmeAccount| reseal_acme_key(key, &mut account.private_key))
-            }
-            Table::Account => edit(bytes, |account: &mut Account| {
-                account.acme_issuer.as_mut().map(|issuer| key.seal_acme_issuer(issuer))
-            }),
+        let resealed = match table {
             // A grant, its sessions and its running stack operations are bound to the ciphertext. Every data node had that
             // ciphertext, so replacing it would hide nothing.
-            Table::IamAccessKey => edit(bytes, |access_key: &mut IamAccessKey| {
-                (!has_grant(view, access_key)).then(|| key.seal_access_key(access_key))
-            }),
-            Table::Function => edit(bytes, |function: &mut Function| {
-                if has_sealed_variables(function)
-                    && let Some(plain) = key.open_variables(function.clone())
-                {
-                    *function = key.seal_variables(plain);
-                }
-            }),
-            Table::ManagementGrant => edit(bytes, |grant: &mut ManagementGrant| {
-                if let Some(secret) = self.grant_key.open_management_secret(&grant.access_key_id, &grant.sealed_secret)
-                {
-                    grant.sealed_secret = self.grant_key.seal_management_secret(&grant.access_key_id, &secret);
-                }
-            }),
-            // The tables of stacks encrypt whole rows.
-            _ => Some(key.seal_stack_data(&key.open_stack_data(bytes)?))
-                .filter(|new| new.as_slice() != bytes)
-                .map(Bytes::from),
-        }
+            Table::IamAccessKey if has_grant(view, &IamAccessKey::decode(bytes).ok()?) => return None,
+            Table::ManagementGrant => self.reseal_grant(ManagementGrant::decode(bytes).ok()?)?,
+            _ if STACK_TABLES.contains(&table) => self.key.seal_stack_data(&self.key.open_stack_data(bytes)?),
+            _ => secret_fields::in_table(table)?.reseal(&self.key, bytes)?,
+        };
+        (resealed != bytes).then(|| resealed.into())
+    }
+
+    fn reseal_grant(&self, grant: ManagementGrant) -> Option<Vec<u8>> {
+        let secret = self.grant_key.open_management_secret(&grant.access_key_id, &grant.sealed_secret)?;
+        let sealed_secret = self.grant_key.seal_management_secret(&grant.access_key_id, &secret);
+        (sealed_secret != grant.sealed_secret).then(|| ManagementGrant { sealed_secret, ..grant }.encode_to_vec())
     }
 }
 
@@ -190,35 +154,6 @@ pub(super) fn parts_of(view: &StateView, table: Table, key: &[String]) -> Option
     parts.iter().map(|digest| Digest::from_slice(digest)).collect()
 }
 
-pub(super) fn has_integration(table: Table) -> bool {
-    matches!(table, Table::Method | Table::RouteIntegration)
-}
-
 fn has_grant(view: &StateView, key: &IamAccessKey) -> bool {
     grants::find(view, &key.access_key_id).is_some_and(|grant| grant.key_fingerprint == grants::fingerprint(view, key))
-}
-
-fn edit<M: Message + Default, T>(bytes: &[u8], change: impl FnOnce(&mut M) -> T) -> Option<Bytes> {
-    let mut document = M::decode(bytes).ok()?;
-    let before = document.encode_to_vec();
-    change(&mut document);
-    Some(document.encode_to_vec()).filter(|after| *after != before).map(Bytes::from)
-}
-
-fn reseal_certificate(key: &CredentialKey, certificate: &mut Certificate) {
-    drop(key.seal_certificate(certificate));
-    if let Some(issuer) = certificate.acme.as_mut().and_then(|acme| acme.issuer.as_mut()) {
-        drop(key.seal_acme_issuer(issuer));
-    }
-    if let Some(sealed) =
-        certificate.acme_status.as_mut().and_then(|status| status.order.as_mut()?.private_key.as_mut())
-    {
-        reseal_acme_key(key, sealed);
-    }
-}
-
-fn reseal_acme_key(key: &CredentialKey, sealed: &mut String) {
-    if let Some(pem) = key.open_acme_key(sealed) {
-        *sealed = key.seal_acme_key(&pem);
-    }
 }

@@ -3,16 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use prost::Message as _;
-use serde_json::Value;
-use sluice_model::{Digest, catalog::describe, table::Visibility};
+use sluice_model::{Digest, catalog::describe, secret_fields, table::Visibility};
 use sluice_plan::StateView;
 use sluice_proto::{
     admin::StoredSecrets,
-    model,
     raft::{ManagementGrant, Table},
 };
 
-use super::reseal::{PAGE_ROWS, TABLES, has_integration, parts_of};
+use super::reseal::{PAGE_ROWS, TABLES, parts_of};
 use crate::access::grants;
 
 /// Returns the objects that have secrets, starting with those that data nodes store. An API includes its deployments.
@@ -30,7 +28,7 @@ pub(super) fn list(view: &StateView) -> Vec<StoredSecrets> {
                         let unseen = parts.into_iter().filter(|part| seen_parts.insert(*part));
                         (Table::RestApi, unseen.flat_map(|part| fields_of_part(view, &part)).collect())
                     }
-                    None => (table, secret_fields(table, &stored.bytes)),
+                    None => (table, sealed_names(table, &stored.bytes)),
                 };
                 for field in fields {
                     found.entry((owner, key[0].clone())).or_default().insert(field);
@@ -57,55 +55,20 @@ fn to_message(view: &StateView, table: Table, id: String, fields: BTreeSet<Strin
 }
 
 fn fields_of_part(view: &StateView, digest: &Digest) -> Vec<String> {
-    let entries =
-        view.part(digest).unwrap_or_default().entries.into_iter().filter(|entry| has_integration(entry.table()));
-    entries
-        .filter_map(|entry| Some(secret_fields(entry.table(), &view.content(&Digest::from_slice(&entry.content)?)?)))
-        .flatten()
-        .collect()
+    let names = view.part(digest).unwrap_or_default().entries.into_iter().filter_map(|entry| {
+        let secrets = secret_fields::in_table(entry.table())?;
+        Some(secrets.sealed_names(&view.content(&Digest::from_slice(&entry.content)?)?))
+    });
+    names.flatten().collect()
 }
 
-fn secret_fields(table: Table, bytes: &[u8]) -> Vec<String> {
-    macro_rules! to_json {
-        ($($kind:ident),*) => {
-            match table {
-                $(Table::$kind => model::$kind::decode(bytes).ok().and_then(|document| serde_json::to_value(document).ok()),)*
-                _ => None,
-            }
-        };
-    }
+fn sealed_names(table: Table, bytes: &[u8]) -> Vec<String> {
     match table {
         Table::Stack => vec!["parameters".to_owned()],
         Table::StagingParameter => vec!["value".to_owned()],
         Table::ManagementGrant if ManagementGrant::decode(bytes).is_ok_and(|grant| !grant.sealed_secret.is_empty()) => {
             vec!["secretAccessKey".to_owned()]
         }
-        _ => {
-            let document = to_json!(
-                Method,
-                RouteIntegration,
-                Credential,
-                IamAccessKey,
-                Certificate,
-                ClientCertificate,
-                Account,
-                Portal,
-                Stage,
-                Function,
-                Alarm,
-                AcmeAccount
-            );
-            sealed_members("", &document.unwrap_or_default())
-        }
-    }
-}
-
-/// Returns the names of the members, at any depth, whose value is encrypted.
-fn sealed_members(name: &str, value: &Value) -> Vec<String> {
-    match value {
-        Value::String(text) if text.starts_with("sealed:") => vec![name.to_owned()],
-        Value::Array(items) => items.iter().flat_map(|item| sealed_members(name, item)).collect(),
-        Value::Object(members) => members.iter().flat_map(|(name, member)| sealed_members(name, member)).collect(),
-        _ => Vec::new(),
+        _ => secret_fields::in_table(table).map(|secrets| secrets.sealed_names(bytes)).unwrap_or_default(),
     }
 }

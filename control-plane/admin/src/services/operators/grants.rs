@@ -8,6 +8,7 @@ use sluice_plan::{
     document::{ids::Ids, read, resource_kind::row},
     error::{AdminError, Reason},
     planner::{ACCESS_KEY, DryRun, Planner, put_row, removal},
+    team::grant_fits,
 };
 use sluice_proto::{
     admin::{
@@ -169,12 +170,6 @@ fn grant_row(
         let message = format!("the cluster has the maximum of {GRANTS_MAX} management grants; revoke one first");
         return Err(AdminError::new(Reason::Capacity, message));
     }
-    // The members of the user's team may know the secrets of its keys.
-    if let Some(owner) = view.owner_of(Table::IamUser, &[&key.user_name]).filter(|owner| owner != team) {
-        let message =
-            format!("user {} belongs to team {owner}, so its grants must be limited to that team", key.user_name);
-        return Err(AdminError::invalid("team", message, format!("use --team {owner}, or another user")));
-    }
     let grant = ManagementGrant {
         access_key_id: key.access_key_id.clone(),
         role: role.as_str().to_owned(),
@@ -185,6 +180,20 @@ fn grant_row(
         sealed_secret,
         team: team.to_owned(),
     };
+    let (user, owner) = (&key.user_name, view.owner(Table::IamUser, &key.user_name));
+    if !grant_fits(&grant, &owner) {
+        let (message, hint) = match owner.team() {
+            Some(owner) => (
+                format!("user {user} belongs to team {owner}, so its grants must be limited to that team"),
+                format!("use --team {owner}, or another user"),
+            ),
+            None => (
+                format!("user {user} is outside team {team}, so its key could call the AWS_IAM methods of every team"),
+                format!("create a key with --management-only, or first run `sluice team assign {team} user/{user}`"),
+            ),
+        };
+        return Err(AdminError::invalid("team", message, hint));
+    }
     let membership = if team.is_empty() { String::new() } else { format!(", team {team}") };
     Ok(put_row(PutRow {
         row: Some(row(Table::ManagementGrant, vec![key.access_key_id.clone()])),

@@ -216,7 +216,12 @@ impl InlinePolicy {
         for mut copy in copies {
             let stored = unless_missing(step.call(step.bare_request("GetRolePolicy").members(&copy)).await)?;
             if !desired.contains(&copy) {
-                requests.extend(stored.map(|_| step.bare_request("DeleteRolePolicy").members(&copy)));
+                // Deleting a lost copy would fail the change that deletes the others.
+                if stored.is_some()
+                    && !step.context.is_inline_policy_lost(&text(&copy["RoleName"]), &text(&copy["PolicyName"]))?
+                {
+                    requests.push(step.bare_request("DeleteRolePolicy").members(&copy));
+                }
                 continue;
             }
             if stored.is_some() && !items(owned).any(|own| *own == copy) {

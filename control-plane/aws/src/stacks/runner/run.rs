@@ -134,6 +134,7 @@ impl Run {
                 transaction.delete(stack, INSTANCE, &instance.id);
                 let released = own_row(&instance).map(|row| transaction.state.0.release(&instance.owner(stack), &row));
                 transaction.rows.extend(released.into_iter().flatten());
+                transaction.rows.extend(transaction.state.0.release_parts(&instance.owner(stack)));
             } else {
                 transaction.put(stack, INSTANCE, &instance.id, &instance);
             }

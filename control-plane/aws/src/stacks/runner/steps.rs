@@ -69,7 +69,7 @@ impl Run {
     ) -> Result<bool, StepError> {
         let properties =
             evaluation.template.resolved_properties(resource, &evaluation.values).map_err(template_error)?;
-        new.settings = evaluation.settings(resource, properties);
+        new.settings = evaluation.settings(resource, properties)?;
         // As in CloudFormation, dynamic references are resolved again only when the resource changes.
         if let Some(old) = current.map(|current| &current.settings).filter(|old| old.declared == new.settings.declared)
         {

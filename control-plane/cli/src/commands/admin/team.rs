@@ -4,6 +4,7 @@ mod objects;
 mod settings;
 
 use clap::Subcommand;
+use sluice_model::level::leveled;
 use sluice_proto::model::{Team, document};
 
 use self::{
@@ -67,7 +68,7 @@ Examples:
   sluice team assign shop api/orders function/checkout
   sluice team assign none api/orders")]
     Assign(Assignment),
-    /// Let a team use objects that it does not own, such as a domain or a certificate
+    /// Let a team or the platform use objects that it does not own, such as a domain or a function
     #[command(after_help = "Example:\n  sluice team share shop domain/api.example.com")]
     Share(Sharing),
     /// Stop sharing objects with a team
@@ -88,7 +89,8 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Create { name, settings } => {
-                TEAM.create(session, document::Kind::Team(settings.apply(Team { name, ..Team::default() }))).await
+                TEAM.create(session, document::Kind::Team(leveled(settings.apply(Team { name, ..Team::default() }))))
+                    .await
             }
             Self::Set { team, settings } => set(session, &team, settings).await,
             Self::List(page) => TEAM.list(session, &[], &page).await,
@@ -110,7 +112,8 @@ async fn set(session: &Session, name: &str, settings: Settings) -> Result<(), Cl
     let Some(document::Kind::Team(team)) = stored.document.and_then(|document| document.kind) else {
         return Err(CliError::not_found(format!("team {name} does not exist")));
     };
-    let reply = session.change(vec![put(document::Kind::Team(settings.apply(team)), Some(stored.version))]).await?;
+    let reply =
+        session.change(vec![put(document::Kind::Team(leveled(settings.apply(team))), Some(stored.version))]).await?;
     TEAM.print_changed(session, "changed", reply);
     Ok(())
 }

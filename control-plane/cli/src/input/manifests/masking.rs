@@ -1,7 +1,7 @@
 //! Hides secrets in the differences that `apply` and `diff` print, which often end up in CI logs.
 
 use serde_json::{Map, Value};
-use sluice_model::function::MASK;
+use sluice_model::{function::MASK, secret_fields::difference_shows_secret};
 use sluice_proto::admin::ObjectResult;
 
 /// The text that diff output shows for an absent value.
@@ -37,11 +37,9 @@ impl SecretFields {
             };
             let before = if values.starts_with(NONE) { NONE } else { MASK };
             let after = if values.ends_with(NONE) { NONE } else { MASK };
-            let has_variables =
-                contains("environment", path) || (contains("versions", path) && line.contains("environment"));
             if secrets.iter().any(|secret| contains(path, secret)) {
                 *line = format!("{path}: {before} -> {after}");
-            } else if result.kind == "Function" && has_variables && before != NONE {
+            } else if difference_shows_secret(&result.kind, line) && before != NONE {
                 // With an arrow inside a value, the end of the old value is unknown.
                 let new = values.split_once(" -> ").map(|(_, new)| new).filter(|new| !new.contains(" -> "));
                 *line = format!("{path}: {MASK} -> {}", new.unwrap_or(after));

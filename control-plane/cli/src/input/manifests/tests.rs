@@ -187,8 +187,10 @@ fn an_unresolved_reference_in_a_secret_is_an_error() {
         ("ApiKey", "value", "'key-of-${AWS::StackName}'"),
         ("Credential", "sessionToken", "'${SESSION_TOKEN}'"),
         ("Alarm", "signingSecret", "!Sub '${Secret'"),
+        ("Account", "acmeIssuer.externalAccountKey", "'${ACCOUNT_KEY}'"),
     ] {
-        let file = format!("kind: {kind}\nname: a\nspec:\n  {field}: {value}\n");
+        let spec = field.rsplit('.').fold(value.to_owned(), |inner, name| format!("{{{name}: {inner}}}"));
+        let file = format!("kind: {kind}\nname: a\nspec: {spec}\n");
         let failure = read(&[folder(&[("a.yaml", &file)]).path().into()]).unwrap_err();
         let error = failure.diagnostics.iter().find(|one| one.severity == "error").unwrap();
         assert!(error.code == "variable-unresolved" && error.at.ends_with(field), "{error:?}");

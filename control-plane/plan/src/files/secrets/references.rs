@@ -211,10 +211,10 @@ fn is_sealed(kind: &str, path: &[String], value: &str) -> bool {
     if protocol_of_kind(kind).is_none() {
         return is_secret_field(kind, path);
     }
-    let [parents @ .., map, name] = path else { return false };
-    if matches!(parents, [stages, _] if stages == "stages") && map == "rolloutWebhook" {
-        return name == "signingSecret";
+    if matches!(path, [stages, _, field @ ..] if stages == "stages" && is_secret_field("Stage", field)) {
+        return true;
     }
+    let [parents @ .., map, name] = path else { return false };
     parents.iter().any(|key| key.to_ascii_lowercase().contains("integration"))
         && map == "requestParameters"
         && is_secret_mapping(name, value)

@@ -1,5 +1,6 @@
 //! Plans changes to a team's settings.
 
+use sluice_model::{level::FOURTH, owner::OwnerId};
 use sluice_proto::model::Team;
 
 use crate::{
@@ -8,12 +9,19 @@ use crate::{
 };
 
 impl Planner<'_> {
-    /// Creates or replaces a team.
+    /// Creates or replaces a team. The caller cannot choose its ID.
     pub(crate) fn put_team(&mut self, mut team: Team, expected: Option<u64>) -> Result<OperationPlan, AdminError> {
         team.allowed_domains.iter_mut().for_each(|name| name.make_ascii_lowercase());
+        let (stored, expected) = self.present(&team, expected)?;
+        team.id = match stored {
+            Some(stored) => stored.document.id,
+            None if self.view.level() >= FOURTH => {
+                OwnerId::for_new_team(&team.name, &self.ids.api(|_| false)).to_string()
+            }
+            None => String::new(),
+        };
         self.leveled(&mut team)?;
         let warnings = checked(&team)?;
-        let (_, expected) = self.present(&team, expected)?;
         let rows = vec![self.row(&team, Vec::new(), expected)?];
         Ok(OperationPlan { warnings, ..planned(team, rows) })
     }

@@ -1,13 +1,17 @@
 //! APIs of all types, and documentation versions.
 
 use sluice_model::{ids::documentation_version_id, level::leveled, protocol::Protocol};
-use sluice_proto::model::{DocumentationVersion, Resource, RestApi};
+use sluice_proto::{
+    model::{DocumentationVersion, Resource, RestApi},
+    raft::Table,
+};
 
 use crate::{
     document::read,
     error::AdminError,
     planner::{OperationPlan, Planner, check_id, checked, planned, seconds},
     protocol::{check_compilable, check_unchanged, reject},
+    team::caller_warnings,
 };
 
 impl Planner<'_> {
@@ -29,7 +33,8 @@ impl Planner<'_> {
         check_unchanged(&api.id, Protocol::from_api(&found.document), Protocol::from_api(&api))?;
         api.root_resource_id = found.document.root_resource_id;
         api.created_date = found.document.created_date;
-        let warnings = checked(&api)?;
+        let mut warnings = checked(&api)?;
+        warnings.extend(caller_warnings(self.view, Table::RestApi, &api.id, api.policy.as_deref()));
         let rows = vec![self.row(&api, Vec::new(), expected)?];
         Ok(OperationPlan { warnings, ..planned(api, rows) })
     }
@@ -61,7 +66,8 @@ impl Planner<'_> {
         let is_rest = Protocol::from_api(&api) == Protocol::Rest;
         api.root_resource_id = if is_rest { self.ids.short(|_| false) } else { String::new() };
         api.created_date = Some(seconds(self.now_ms));
-        let warnings = checked(&api)?;
+        let mut warnings = checked(&api)?;
+        warnings.extend(caller_warnings(self.view, Table::RestApi, &api.id, api.policy.as_deref()));
         let root = leveled(Resource {
             id: api.root_resource_id.clone(),
             api_id: api.id.clone(),

@@ -7,7 +7,7 @@ use sluice_proto::{
 };
 use sluice_x509::Purpose;
 
-use super::pem::{Material, PemFields, non_empty, within_team};
+use super::pem::{Material, PemFields, for_owner, non_empty, within_team};
 use crate::{
     document::read,
     error::{AdminError, fault},
@@ -73,10 +73,9 @@ impl Planner<'_> {
         certificate: &mut Certificate,
         before: &Certificate,
     ) -> Result<Vec<Diagnostic>, AdminError> {
-        let owner = self.view.owner_of(Table::Certificate, &[&certificate.id]);
-        let key = self.tools.secrets.credentials(self.view)?.for_team(self.view.team().or(owner.as_deref()));
+        let key = for_owner(self.tools.secrets.credentials(self.view)?, self.view, Table::Certificate, &certificate.id);
         let open = |sealed| key.certificate_key(&Certificate { private_key: Some(sealed), ..Certificate::default() });
-        let open = within_team(self.view.team(), &key, before.private_key.clone(), open);
+        let open = within_team(self.view, &key, before.private_key.clone(), open);
         let materials = (material(certificate), material(before));
         let mut pair = FIELDS.key_pair(materials, Purpose::Server, seconds(self.now_ms), open)?;
         // The tags of an expired certificate can still change.

@@ -3,7 +3,7 @@
 use sluice_proto::{model::ClientCertificate, raft::Table};
 use sluice_x509::Purpose;
 
-use super::pem::{Material, PemFields, within_team};
+use super::pem::{Material, PemFields, for_owner, within_team};
 use crate::{
     document::read,
     error::AdminError,
@@ -29,8 +29,7 @@ impl Planner<'_> {
         let (found, expected) = self.present(&client, expected)?;
         let before = found.map(|found| found.document).unwrap_or_default();
         let (key, now) = (self.tools.secrets.credentials(self.view)?, seconds(self.now_ms));
-        let owner = self.view.owner_of(Table::ClientCertificate, &[&client.id]);
-        let key = key.for_team(self.view.team().or(owner.as_deref()));
+        let key = for_owner(key, self.view, Table::ClientCertificate, &client.id);
         let pair = match client.pem_encoded_certificate.as_ref().or(before.pem_encoded_certificate.as_ref()) {
             None if client.private_key.is_none() => self
                 .tools
@@ -43,7 +42,7 @@ impl Planner<'_> {
                 let open = |sealed| {
                     key.client_certificate_key(&ClientCertificate { private_key: Some(sealed), ..Default::default() })
                 };
-                let open = within_team(self.view.team(), &key, before.private_key.clone(), open);
+                let open = within_team(self.view, &key, before.private_key.clone(), open);
                 FIELDS.key_pair((given, stored_material(&before)), Purpose::Client, now, open)?
             }
         };

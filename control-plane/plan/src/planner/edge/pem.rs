@@ -1,10 +1,13 @@
 //! Reads the PEM of server and client certificates, and reports its problems.
 
-use sluice_model::{CredentialKey, certificate::is_sealed};
-use sluice_proto::model::Diagnostic;
+use sluice_model::{CredentialKey, certificate::is_sealed, owner::OwnerId};
+use sluice_proto::{model::Diagnostic, raft::Table};
 use sluice_x509::{Input, KeyPairPem, PemError, Purpose, has_private_key};
 
-use crate::error::{AdminError, fault};
+use crate::{
+    StateView,
+    error::{AdminError, fault},
+};
 
 /// The JSON fields in which a kind of document has its certificate and its chain.
 #[derive(Clone, Copy)]
@@ -67,16 +70,24 @@ impl PemFields {
     }
 }
 
-/// Limits `open` to private keys that were sealed for the caller's `team` or equal the `stored` one. An opened key is sealed again for the
+/// Binds `key` to the team of an object, or to the caller's team if the object is new.
+pub(super) fn for_owner(key: CredentialKey, view: &StateView, table: Table, id: &str) -> CredentialKey {
+    let owner = view.owner_of(table, &[id]);
+    let team_id = view.team().or(owner.as_deref()).map(|team| view.team_id(team));
+    key.for_team(team_id.as_ref().map(OwnerId::as_str))
+}
+
+/// Limits `open` to private keys that were sealed for the caller's team or equal the `stored` one. An opened key is sealed again for the
 /// team, so the later check of the planned rows cannot detect a copied one.
 pub(super) fn within_team(
-    team: Option<&str>,
+    view: &StateView,
     key: &CredentialKey,
     stored: Option<String>,
     open: impl Fn(String) -> Option<String>,
 ) -> impl FnOnce(String) -> Option<String> {
+    let team_id = view.team().map(|team| view.team_id(team).to_string());
     move |sealed: String| {
-        let is_own = team.is_none() || key.sealing_team(&sealed).as_deref() == team;
+        let is_own = team_id.is_none() || key.sealing_team(&sealed) == team_id;
         let opened = open(sealed);
         if is_own || opened == stored.and_then(open) { opened } else { None }
     }

@@ -11,7 +11,7 @@ use sluice_model::{
 };
 use sluice_proto::{
     model::{Account, Diagnostic, Function, FunctionCode, FunctionLayer, Layer, LayerVersion},
-    raft::RowRef,
+    raft::{RowRef, Table},
 };
 
 use crate::{
@@ -58,6 +58,7 @@ fn newest_version(layer: &Layer) -> Option<i32> {
 
 /// Sets the archive of each layer of a valid function and its versions, and returns the archives' rows. `before` is the stored function.
 pub(super) fn resolve(view: &StateView, function: &mut Function, before: &Function) -> Result<Vec<RowRef>, AdminError> {
+    let usable = view.for_holder(Table::Function, &function.function_name);
     let versions = function.versions.iter_mut().map(|(number, version)| {
         (format!("versions[{number:?}].layers"), &version.code, &mut version.layers, before.versions.get(number))
     });
@@ -67,7 +68,7 @@ pub(super) fn resolve(view: &StateView, function: &mut Function, before: &Functi
         for (index, layer) in layers.iter_mut().enumerate() {
             let at = format!("{at}[{index}]");
             let fixed = published.and_then(|version| version.layers.iter().find(|old| old.arn == layer.arn));
-            let sha256 = fixed.and_then(digest).map_or_else(|| select(view, layer, before), Ok);
+            let sha256 = fixed.and_then(digest).map_or_else(|| select(&usable, layer, before), Ok);
             let sha256 = sha256.map_err(|error| AdminError::faults(vec![error]).under(&at))?;
             let archive = layer.code.insert(FunctionCode { sha256, ..FunctionCode::default() });
             refs.extend(archive_refs(view, [(format!("{at}.code.sha256"), archive)].into_iter())?);

@@ -32,7 +32,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AlarmStatus {
-    /// The alarm does not exist, or belongs to another team than the API.
+    /// The alarm does not exist, or belongs to another owner and is not shared with the API's.
     Missing,
     /// The alarm is in the state `ALARM`.
     Firing,
@@ -40,11 +40,11 @@ pub enum AlarmStatus {
     Quiet,
 }
 
-/// Returns the status of the alarm `name`, as the team of the API sees it.
+/// Returns the status of the alarm `name`, among the alarms that the API may refer to.
 pub fn alarm_status(view: &StateView, api_id: &str, name: &str) -> AlarmStatus {
-    let owner = view.owner_of(Table::RestApi, &[api_id]);
-    let team = view.team().or(owner.as_deref());
-    if view.for_team(team).get(Table::Alarm, &[name]).is_none() {
+    let is_shared = || view.owner(Table::RestApi, api_id).may_use(&view.ownership(Table::Alarm, name));
+    let is_visible = view.for_holder(Table::RestApi, api_id).get(Table::Alarm, &[name]).is_some();
+    if !(is_visible || (view.unscoped().get(Table::Alarm, &[name]).is_some() && is_shared())) {
         return AlarmStatus::Missing;
     }
     let state = view.unscoped().get(Table::AlarmState, &[name]);
@@ -92,7 +92,7 @@ impl Planner<'_> {
             stage_variable_overrides: variables,
             use_stage_cache: None,
         });
-        stage_stamped(stage, Some(before), self.now_ms);
+        stage_stamped(stage, Some(before), self.now_ms, self.view.level());
         let rollout = Rollout {
             deployment_id: deployment_id.to_owned(),
             baseline_deployment_id: stage.deployment_id.clone(),
@@ -129,7 +129,7 @@ impl Planner<'_> {
     /// If the stage's policy is `automatic`, a newer deployment and the variables that change with it become the canary of a rollout.
     pub(crate) fn stamp_declared(&self, stage: &mut Stage, before: Option<&Stage>) -> Result<(), AdminError> {
         let Some(before) = before else {
-            stage_stamped(stage, None, self.now_ms);
+            stage_stamped(stage, None, self.now_ms, self.view.level());
             return Ok(());
         };
         let running = active_automatic(before);
@@ -143,7 +143,7 @@ impl Planner<'_> {
             && (before.canary_settings.is_none() || running.is_some())
             && self.is_newer(before, &stage.deployment_id);
         if !continues && !starts {
-            stage_stamped(stage, Some(before), self.now_ms);
+            stage_stamped(stage, Some(before), self.now_ms, self.view.level());
             return Ok(());
         }
         let deployment_id = std::mem::replace(&mut stage.deployment_id, before.deployment_id.clone());
@@ -153,7 +153,7 @@ impl Planner<'_> {
         if continues {
             let canary = before.canary_settings.clone().unwrap_or_default();
             stage.canary_settings = Some(CanarySettings { stage_variable_overrides: overrides, ..canary });
-            stage_stamped(stage, Some(before), self.now_ms);
+            stage_stamped(stage, Some(before), self.now_ms, self.view.level());
         } else {
             let policy = effective_policy(RolloutPolicy::default(), stage);
             self.begin(stage, before, &deployment_id, overrides, policy);
@@ -221,7 +221,7 @@ impl Planner<'_> {
             _ => stage.canary_settings = None,
         }
         // Without a rollout, the change of the canary does not count as an operator's.
-        stage_stamped(&mut stage, Some(&Stage { rollout: None, ..before.clone() }), self.now_ms);
+        stage_stamped(&mut stage, Some(&Stage { rollout: None, ..before.clone() }), self.now_ms, self.view.level());
         store(&mut stage, next);
         stage.level = stage.level_needed();
         stage

@@ -30,6 +30,29 @@ fn a_cache_has_a_new_epoch_when_it_is_switched_on_resized_or_flushed() {
 }
 
 #[test]
+fn changing_the_variables_that_fill_a_cache_flushes_it() {
+    let cluster = new_cluster();
+    let api = deployed(&cluster);
+    let epoch = || stage_of(&cluster.get(Kind::Stage, &[&api.id, "prod"])).cache_epoch;
+    for (path, value, is_flushed) in [
+        ("variables/color", "red", false),
+        ("cacheClusterEnabled", "true", true),
+        ("variables/color", "red", false),
+        ("variables/color", "blue", true),
+        ("canarySettings/percentTraffic", "10", false),
+        ("canarySettings/stageVariableOverrides/color", "green", false),
+        ("canarySettings/useStageCache", "true", true),
+        ("canarySettings/stageVariableOverrides/color", "black", true),
+        ("canarySettings/percentTraffic", "20", false),
+        ("canarySettings/useStageCache", "false", true),
+    ] {
+        let before = epoch();
+        cluster.done(patch(Kind::Stage, &[&api.id, "prod"], &[("replace", path, value)]));
+        assert_eq!(epoch() > before, is_flushed, "{path}={value}");
+    }
+}
+
+#[test]
 fn what_a_stage_is_warned_of_is_said_when_it_becomes_so_and_not_with_each_change() {
     let cluster = new_cluster();
     let api = deployed(&cluster);

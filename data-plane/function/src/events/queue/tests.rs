@@ -23,6 +23,12 @@ struct Fixture {
     store: EventStore,
     stored: mpsc::Receiver<AsyncEvent>,
     records: Vec<Record>,
+    /// The present owner of all functions, or `None` if they are deleted.
+    owner: Option<OwnerId>,
+}
+
+fn team(name: &str) -> OwnerId {
+    OwnerId::for_new_team(name, "1")
 }
 
 fn function(name: &str, processes: i32) -> Arc<LocalFunction> {
@@ -44,11 +50,15 @@ impl Fixture {
     /// Starts again from the files, `seconds` later on the system clock. Only the function `mail` still exists.
     fn restart(self, seconds: u64) -> Self {
         tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(self.store.close());
-        let mut next = Self::open(self.directory);
-        let find = |record: &Record| (record.function == "mail").then(|| function("mail", 2));
-        let now = (next.began, unix_time() + Duration::from_secs(seconds));
-        next.queue.restore(&mut next.records, find, (&next.backlog, &next.store), now);
+        let mut next = Self { owner: self.owner, ..Self::open(self.directory) };
+        next.restore(seconds);
         next
+    }
+
+    fn restore(&mut self, seconds: u64) {
+        let find = |record: &Record| self.owner.clone().zip((record.function == "mail").then(|| function("mail", 2)));
+        let now = (self.began, unix_time() + Duration::from_secs(seconds));
+        self.queue.restore(&mut self.records, find, (&self.backlog, &self.store), now);
     }
 
     fn open(directory: TempDir) -> Self {
@@ -66,13 +76,15 @@ impl Fixture {
             store,
             stored,
             records,
+            owner: Some(team("shop")),
         }
     }
 
     fn push(&mut self, name: &str, bytes: usize) -> Result<(), NotQueued> {
         let (payload, request_id) = (vec![b'1'; bytes].into(), "id".to_owned());
         let event = LocalEvent { payload, request_id, ..LocalEvent::default() };
-        let event = self.backlog.admit(&function(name, 2), event).map_err(|reason| self.backlog.reject(reason))?;
+        let admitted = self.backlog.admit(self.owner.clone().unwrap(), &function(name, 2), event);
+        let event = admitted.map_err(|reason| self.backlog.reject(reason))?;
         self.store.write(event).blocking_recv().unwrap()?;
         self.queue.push(self.stored.try_recv().unwrap(), self.began);
         Ok(())
@@ -82,7 +94,7 @@ impl Fixture {
     fn run(&mut self, second: u64, outcome: &Outcome) -> usize {
         let now = self.began + Duration::from_secs(second);
         self.queue.release_due(now);
-        let started = self.queue.start(|_| None, now);
+        let started = self.queue.start(|name| Some((self.owner.clone()?, function(name, 2))), now);
         let count = started.len();
         started.into_iter().for_each(|(_, event)| self.queue.finish(event, outcome, now));
         count
@@ -125,7 +137,7 @@ fn events_start_within_the_concurrency_of_the_current_function() {
     let mut fixture = Fixture::new();
     (0..7).for_each(|_| fixture.push("mail", 2).unwrap());
     assert_eq!(fixture.run(0, &RETURNED), 2);
-    let raised = |_: &str| Some(function("mail", 4));
+    let raised = |_: &str| Some((team("shop"), function("mail", 4)));
     let running = fixture.queue.start(raised, fixture.began);
     assert_eq!((running.len(), fixture.queue.start(raised, fixture.began).len()), (4, 0));
     drop((running, std::mem::take(&mut fixture.queue)));
@@ -164,4 +176,54 @@ fn a_full_queue_rejects_events_until_some_finish() {
     assert_eq!(fixture.run(0, &RETURNED), 4);
     assert_eq!(fixture.push("mail", 1), Ok(()));
     assert_eq!(fixture.counts(), [1_003, 2, 0, 4, 0]);
+}
+
+#[test]
+fn an_event_is_dropped_once_its_owner_has_lost_the_function() {
+    for owner in [None, Some(team("bank")), Some(OwnerId::for_new_team("shop", "2")), Some(OwnerId::platform())] {
+        let mut fixture = Fixture::new();
+        fixture.push("mail", 2).unwrap();
+        fixture.owner = owner;
+        assert_eq!([0, 60].map(|second| fixture.run(second, &RETURNED)), [0, 0]);
+        assert_eq!(fixture.counts(), [1, 0, 0, 0, 1]);
+        assert!(fixture.logs.of("mail").is_empty());
+    }
+}
+
+#[test]
+fn a_new_event_waits_for_the_node_to_learn_of_its_function() {
+    let mut fixture = Fixture::new();
+    fixture.push("mail", 2).unwrap();
+    let owner = fixture.owner.take();
+    assert_eq!(fixture.run(59, &RETURNED), 0);
+    fixture.owner = owner;
+    assert_eq!(fixture.run(60, &RETURNED), 1);
+}
+
+#[test]
+fn a_stored_event_is_resumed_only_for_its_owner() {
+    let mut fixture = Fixture::new();
+    fixture.push("mail", 2).unwrap();
+    fixture.owner = Some(team("bank"));
+    let mut fixture = fixture.restart(0);
+    assert_eq!((fixture.run(0, &RETURNED), fixture.records.len()), (0, 1));
+    fixture.owner = Some(team("shop"));
+    fixture.restore(0);
+    assert_eq!(fixture.run(0, &RETURNED), 1);
+}
+
+#[test]
+fn an_event_without_an_owner_is_not_resumed_for_a_team_that_creates_its_function_later() {
+    for (at_start, expected) in [(Some(team("bank")), 1), (None, 0)] {
+        let mut fixture = Fixture::new();
+        fixture.push("mail", 2).unwrap();
+        fixture.owner = None;
+        let mut fixture = fixture.restart(0);
+        fixture.records[0].owner.clear();
+        for owner in [at_start, Some(team("bank"))] {
+            fixture.owner = owner;
+            fixture.restore(0);
+        }
+        assert_eq!(fixture.run(0, &RETURNED), expected);
+    }
 }

@@ -43,6 +43,12 @@ impl Exchange {
     #[inline]
     pub(crate) fn line_origin<'a>(&self, stage_state: &'a StageState) -> LineOrigin<'a> {
         let request_id = self.id.uuid().as_u128();
-        LineOrigin { request_id, status: self.status, stage: stage_state.name(), stage_indexes: &stage_state.in_lines }
+        LineOrigin {
+            request_id,
+            status: self.status,
+            stage: stage_state.name(),
+            owner: &stage_state.owner_id,
+            stage_indexes: &stage_state.in_lines,
+        }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use http::StatusCode;
+
 use super::Exchange;
 use crate::context::snapshot::GuardLookup;
 use crate::limits::protection::{BackendGuard, in_flight::InFlightPermit};
@@ -19,6 +21,17 @@ impl Exchange {
     /// Holds `permit` until the request ends. `None` releases the current one.
     pub(crate) fn set_in_flight_permit(&mut self, permit: Option<InFlightPermit>) {
         self.extras.get_or_insert_default().in_flight_permit = permit;
+    }
+
+    /// Records the status of any of the request's backend calls.
+    pub(crate) fn note_backend_status(&self, status: StatusCode) {
+        if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            self.is_rejected_by_backend.set(true);
+        }
+    }
+
+    pub(crate) fn is_rejected_by_backend(&self) -> bool {
+        self.is_rejected_by_backend.get()
     }
 
     pub(crate) fn count_protection(&self, event: ProtectionEvent) {

@@ -72,7 +72,11 @@ pub(super) fn check<'a>(
     let caller = presented_key(authorizer, routed, exchange);
     let identity = identify(authorizer, routed.variant.api.protocol, &routed.values(&caller, exchange));
     let is_jwt = matches!(authorizer.judge, AuthorizerMechanism::Jwt(_));
-    let identity = identity.map_err(|fault| if is_jwt { jwt::with_bare_challenge(fault) } else { fault })?;
+    let mut identity = identity.map_err(|fault| if is_jwt { jwt::with_bare_challenge(fault) } else { fault })?;
+    if routed.received.is_sample && matches!(authorizer.judge, AuthorizerMechanism::Function(..)) {
+        // A function may return a policy for the sample's ARN only, which must not decide the caller's real requests.
+        identity.add(b"sample");
+    }
     if exchange.trace().is_some() {
         hide_identity(authorizer, routed, exchange);
     }
@@ -107,6 +111,18 @@ pub(super) fn check<'a>(
         access.decide(AuthorizerResult { decision, within: began.elapsed() }, exchange)
     };
     Ok(Some(Box::pin(asking)))
+}
+
+/// Returns whether the resource policy denies an unsigned request, whatever its credentials. Invokes no authorizer.
+pub(crate) fn is_denied_by_policy(routed: &Routed<'_>, exchange: &Exchange) -> bool {
+    let Some(policy) = routed.variant.api.policy.as_deref() else { return false };
+    let reference = routed.route.method.judged.as_deref();
+    let authorizer = reference.and_then(|reference| routed.variant.authorizer(&reference.authorizer).ok());
+    match policy.judge(&PolicyRequest::of(routed, exchange).asked()) {
+        Verdict::Allowed => false,
+        Verdict::Silent => !authorizer.is_some_and(|found| matches!(found.judge, AuthorizerMechanism::Function(..))),
+        Verdict::Denied => true,
+    }
 }
 
 /// Returns the API key to include in a REQUEST authorizer's event. A key is included only if the method requires one and the header holds a

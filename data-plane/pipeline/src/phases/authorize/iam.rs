@@ -13,7 +13,8 @@ use std::time::SystemTime;
 use http::HeaderMap;
 use sluice_authorize::{BodyHash, Request, Signature, Unverified};
 use sluice_compile::{AccessKeyError, Signatory};
-use sluice_policy::{Asked, Facts, Verdict};
+use sluice_model::{iam::TEAM_KEY, owner::PLATFORM};
+use sluice_policy::{Asked, Facts, Trust, Verdict};
 
 use super::access::refused;
 use super::explain;
@@ -85,7 +86,8 @@ fn judge(routed: &Routed<'_>, exchange: &Exchange, signatory: &Signatory) -> Res
     };
     let of_policy = policy.map(|policy| format!("; the resource policy: {}", explain::of_policy(policy, &asked).text));
     let remedy = if is_foreign {
-        "; a caller of another team needs an Allow in its own policies and in the resource policy"
+        "; a caller of another team needs an Allow in its own policies and in the resource policy, which must allow \
+         everyone, name the team in sluice:CallerTeam, or have named the caller while the team owned it"
     } else {
         ""
     };
@@ -135,6 +137,10 @@ impl Facts for Caller<'_> {
         self.invoking.resource_aliases()
     }
 
+    fn trust(&self, statement: u64) -> Trust {
+        self.invoking.teams.api_trust(self.invoking.api_id, &self.signatory.identity, statement)
+    }
+
     fn fact(&self, key: &str) -> Option<Cow<'_, str>> {
         let identity = &*self.signatory.identity;
         match key {
@@ -145,6 +151,7 @@ impl Facts for Caller<'_> {
             "aws:tokenissuetime" => self.signatory.issue_time.map(|seconds| seconds.to_string().into()),
             "aws:principaltype" if self.signatory.session.is_some() => Some("AssumedRole".into()),
             "aws:principaltype" => Some("User".into()),
+            TEAM_KEY => Some(identity.team().unwrap_or(PLATFORM).into()),
             "aws:userid" => Some(self.signatory.id()),
             "aws:username" if self.signatory.session.is_none() => identity.arn.rsplit('/').next().map(Cow::Borrowed),
             _ => match key.strip_prefix("aws:principaltag/") {

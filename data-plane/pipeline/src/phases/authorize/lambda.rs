@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderValue, Method, header};
 use serde_json::Value;
 use sluice_authorize::{Decision, Identity, Outcome, Refusal};
 use sluice_compile::{
-    AuthorizerInput, AuthorizerMechanism, AuthorizerPayload, CompiledAuthorizer, ContextVariable, KeySource,
+    AuthorizerInput, AuthorizerMechanism, AuthorizerPayload, CompiledAuthorizer, ContextVariable, KeySource, Teams,
     ValueSource,
 };
 use sluice_integrate::{Call, Forwarded, ForwardingMode, RequestBody, Values};
@@ -58,6 +58,7 @@ pub(super) async fn ask(
     };
     let asking = AuthorizerCall {
         core: Rc::clone(core),
+        teams: routed.view.snapshot.teams.clone(),
         test: test.map(|trace| (trace.clone(), exchange.started())),
         authorizer: Arc::clone(authorizer),
         api_id: Arc::clone(&routed.stage.api_id),
@@ -87,6 +88,7 @@ fn with_context(event: &str, context: &BTreeMap<String, String>) -> Option<Strin
 /// An authorizer invocation that concurrent requests can share. It owns its data, because it may outlive the request that started it.
 struct AuthorizerCall {
     core: Rc<Core>,
+    teams: Teams,
     /// The recorder for the returned policy, and the request's start time. Set only for a test invocation of the authorizer.
     test: Option<(Trace, Instant)>,
     authorizer: Arc<CompiledAuthorizer>,
@@ -134,7 +136,7 @@ impl Values for RequestIdentifiers {
 
 impl AuthorizerCall {
     async fn run(self, event: String) -> Outcome {
-        let Self { core, authorizer, client, request, headers, api_id, test } = &self;
+        let Self { core, teams, authorizer, client, request, headers, api_id, test } = &self;
         let undecided = |why: String| Refusal::Undecided(why.into());
         let AuthorizerMechanism::Function(shown, invocation) = &authorizer.judge else {
             return Err(undecided("the authorizer is not a Lambda authorizer".to_owned()));
@@ -153,7 +155,7 @@ impl AuthorizerCall {
             forwarded: Forwarded { address: &client.address, port: &client.port, proto: client.proto },
             began: Instant::now(),
         };
-        let answer = function::invoke(core, invocation, &invocation.backend, call).await;
+        let answer = function::invoke(core, teams, invocation, &invocation.backend, call).await;
         let answer = answer.map_err(failed)?;
         match function::error_of(&answer) {
             Ok(None) => {}

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use http::{HeaderMap, header};
 use percent_encoding::percent_decode_str;
-use sluice_compile::{Captures, Exposure, MANAGE_CONNECTIONS, Verb, connections_arn};
+use sluice_compile::{Captures, Exposure, MANAGE_CONNECTIONS, Teams, Verb, connections_arn};
 use sluice_model::protocol::DEFAULT;
 use sluice_policy::{Asked, Facts, is_path_char};
 
@@ -40,6 +40,8 @@ pub(super) struct PolicyRequest<'a> {
     scheme: Scheme,
     /// The VPC identity for condition keys such as `aws:SourceVpc`. `None` unless the API is private.
     network: Option<&'a PrivateNetwork>,
+    pub(super) api_id: &'a str,
+    pub(super) teams: &'a Teams,
 }
 
 impl<'a> PolicyRequest<'a> {
@@ -73,6 +75,8 @@ impl<'a> PolicyRequest<'a> {
             client: exchange.client(),
             scheme: connection.scheme,
             network: connection.network.as_deref().filter(|_| is_private),
+            api_id: &routed.stage.api_id,
+            teams: &routed.view.snapshot.teams,
         };
         // The ARNs of a WebSocket API do not depend on the request path.
         let Some(route) = routed.route.method.web_socket_route() else { return request };

@@ -9,10 +9,12 @@ use crate::context::per_core::Core;
 use crate::fault::integration::call_fault;
 use crate::fault::{Fault, FaultKind};
 use crate::phases::resolve::Resolved;
+use crate::request::charset::hides_ascii;
 
 /// The maximum compressed bytes to read, as a multiple of the web ACL's inspection limit. Only a padded body needs more.
 const READ_FACTOR_MAX: usize = 8;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+const UNREADABLE_CHARSET: &str = "its charset is not compatible with ASCII; use UTF-8";
 
 /// Reads the start of the request body for the web ACL's rules. Returns an error if the body cannot be inspected. The client receives that
 /// error unless a rule blocks the request.
@@ -29,12 +31,15 @@ pub(super) async fn supply(
     let received = &mut resolved.received;
     let mut sent = core.upstreams.peek(&mut received.body, bytes_max).await.map_err(call_fault)?;
     evaluation.set_body(inspected(sent.clone()));
-    let coding = match content_coding::request_coding(&received.parts.headers) {
+    let headers = &received.parts.headers;
+    let charset_problem = |body: &[u8]| hides_ascii(headers, body).then_some(UNREADABLE_CHARSET);
+    let coding = match content_coding::request_coding(headers) {
         _ if sent.is_empty() => return Ok(None),
         // No backend can decompress this.
-        Ok(Some(Coding::Gzip)) if !sent.starts_with(&GZIP_MAGIC) => return Ok(None),
+        Ok(Some(Coding::Gzip)) if !sent.starts_with(&GZIP_MAGIC) => return Ok(charset_problem(&sent).map(rejection)),
         Ok(Some(coding)) => coding,
-        other => return Ok(other.err()),
+        Ok(None) => return Ok(charset_problem(&sent).map(rejection)),
+        Err(fault) => return Ok(Some(fault)),
     };
     let mut read_max = bytes_max;
     let (decoded, problem) = loop {
@@ -48,12 +53,15 @@ pub(super) async fn supply(
         }
         sent = core.upstreams.peek(&mut received.body, read_max).await.map_err(call_fault)?;
     };
+    let problem = problem.or_else(|| charset_problem(&decoded));
     evaluation.set_body(inspected(decoded.into()));
     // A later phase may buffer a body of unknown length, and then find it below the minimum.
     if content_coding::is_below_minimum(resolved.variant, received.body.exact_len().unwrap_or(sent.len() as u64)) {
         evaluation.set_compressed_body(inspected(sent));
     }
-    Ok(problem.map(|problem| {
-        Fault::new(FaultKind::UnsupportedMediaType, format!("the web ACL cannot inspect the request body: {problem}"))
-    }))
+    Ok(problem.map(rejection))
+}
+
+fn rejection(problem: &str) -> Fault {
+    Fault::new(FaultKind::UnsupportedMediaType, format!("the web ACL cannot inspect the request body: {problem}"))
 }

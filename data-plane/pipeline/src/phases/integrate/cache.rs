@@ -66,7 +66,7 @@ pub(crate) struct CacheContext {
     fetching: Option<Fetching>,
     /// Whether to warn the client that its invalidation was ignored.
     is_ignored: bool,
-    /// Set if an expired entry may replace an error.
+    /// Set if the method retains expired entries to replace errors.
     fallback: Option<StaleFallback>,
     /// The age of the expired entry that is served, if any.
     stale_age: Option<Duration>,
@@ -138,10 +138,8 @@ impl Query {
         (caching, stale_for): (&Caching, Option<Duration>),
         exchange: &mut Exchange,
     ) -> (Result<Option<Arc<Entry>>, Fault>, Box<CacheContext>) {
-        // A client that demands a fresh response gets the error instead of a stale one.
-        let fallback = self.question.filter(|question| question.freshness == Freshness::Kept).zip(stale_for);
-        let fallback =
-            fallback.map(|(question, stale_for)| StaleFallback { key: question.key, age_max: caching.ttl + stale_for });
+        let fallback = self.question.zip(stale_for);
+        let fallback = fallback.map(|(query, stale_for)| StaleFallback { query, age_max: caching.ttl + stale_for });
         let mut cached =
             Box::new(CacheContext { fetching: None, is_ignored: self.is_ignored, fallback, stale_age: None });
         let lookup = async {
@@ -319,7 +317,12 @@ impl CacheContext {
 
     /// Caches the backend response, unless `reply` is an error, sets a cookie or has an uncacheable status. Adds a `Warning` header if an
     /// invalidation was ignored.
-    pub(crate) fn end(self, reply: &mut Flow<Reply>, exchange: &Exchange) {
+    pub(crate) async fn end(mut self, reply: &mut Flow<Reply>, exchange: &Exchange) {
+        // A response mapping can turn a backend's response into a rejection.
+        if let (Ok(reply), Some(_), None) = (&*reply, exchange.integration_status(), self.stale_age) {
+            exchange.note_backend_status(reply.status());
+        }
+        self.invalidate_if_rejected(exchange).await;
         if let Some(fetching) = self.fetching {
             let unfit = match reply {
                 Ok(reply) if !is_for_everyone(reply.status()) => Some("the status code is not cacheable"),

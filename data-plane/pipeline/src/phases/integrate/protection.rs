@@ -128,9 +128,12 @@ pub(super) async fn recover(
     protection: &Protection,
     mut result: Result<BackendResponse, Fault>,
     mapped: &Mapped<'_>,
-    cached: Option<&mut CacheContext>,
+    mut cached: Option<&mut CacheContext>,
     exchange: &mut Exchange,
 ) -> Result<BackendResponse, Fault> {
+    if let Some(cached) = &mut cached {
+        cached.invalidate_if_rejected(exchange).await;
+    }
     let may_be_stale = protection.stale_if_error.is_some() && cached.is_some();
     if !may_be_stale && exchange.protection_note().is_none() {
         return result;

@@ -9,7 +9,7 @@ use std::{
 use ahash::AHashMap;
 use http::{HeaderValue, StatusCode, header};
 use serde_json::{Value, json};
-use sluice_compile::{AuthorizerMechanism, KeyNeed, McpCatalog, McpServer, McpTool, McpToolRequest};
+use sluice_compile::{AuthorizerMechanism, KeyNeed, McpCatalog, McpServer, McpTool};
 
 use crate::{
     context::exchange::Exchange,
@@ -19,7 +19,8 @@ use crate::{
         empty_reply, json_reply,
         message::{Envelope, INTERNAL_ERROR, INVALID_PARAMS, Message, RpcError, VERSIONS},
         oauth::method_of,
-        tool_call, tool_result,
+        tool_call::{self, ToolCallMessage},
+        tool_result,
     },
     phases::{guard::Guarded, phase::Phase as _, pipeline::Pipeline, resolve::Resolved, route::Route},
     request::received::Received,
@@ -34,6 +35,21 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client may cache the tool list, in milliseconds.
 const LIST_TTL_MS: u32 = 10_000;
 
+/// The relation of a request in the pipeline to an MCP server.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum McpInput<'a> {
+    /// The API request that this message stands for.
+    ToolCall(&'a ToolCallMessage<'a>),
+    /// Any other request to the server.
+    Request(&'a McpRequest),
+}
+
+impl<'a> McpInput<'a> {
+    pub(crate) fn tool_call(self) -> Option<&'a ToolCallMessage<'a>> {
+        if let Self::ToolCall(message) = self { Some(message) } else { None }
+    }
+}
+
 /// A request to an MCP server that the gateway responds to itself.
 #[derive(Debug)]
 pub(crate) struct McpRequest {
@@ -43,7 +59,7 @@ pub(crate) struct McpRequest {
 
 #[derive(Debug)]
 pub(crate) enum McpTask {
-    /// A valid message. A tool call comes here only if its tool is unknown.
+    /// A valid message. A tool call comes here only if its tool is unknown, or the resource policy hides it from the caller.
     Message(Message),
     /// A call whose arguments are invalid, with the index of its tool and the problem.
     InvalidCall(Envelope, usize, String),
@@ -129,6 +145,8 @@ async fn respond(message: &Message, server: &McpServer, access: &mut AccessCheck
             return Ok(envelope.error(StatusCode::INTERNAL_SERVER_ERROR, INTERNAL_ERROR, text).reply());
         }
         (Message::CallTool(envelope, name, _), _) => {
+            // A caller who may use no tool gets the same rejection as for the list.
+            access.page(server.tools(), 0, 1).await?;
             return Ok(envelope.error(StatusCode::OK, INVALID_PARAMS, format!("unknown tool `{name:.64}`")).reply());
         }
         (Message::Initialize(envelope, version), Some(catalog)) => {
@@ -198,6 +216,10 @@ impl<'v> AccessCheck<'_, 'v> {
             }
             tokio::task::coop::consume_budget().await;
         }
+        if let Some(Fault { kind: FaultKind::AccessDenied, said: Some(details), .. }) = &mut rejection {
+            // A resource policy's message has the path of a hidden tool.
+            details.message = None;
+        }
         let is_denied = start == 0 && page.next.is_none() && page.tools.is_empty();
         rejection.filter(|_| is_denied || self.has_invalid_token).map_or(Ok(page), Err)
     }
@@ -238,9 +260,7 @@ impl<'v> AccessCheck<'_, 'v> {
 
     async fn authorize(&self, tool: &McpTool, sample: &mut Exchange) -> Flow<()> {
         let Resolved { received, view, stage, .. } = self.caller;
-        let mut call = McpToolRequest::default();
-        call.path = tool.sample_path();
-        let parts = tool_call::request_head(received.parts, tool, &call)
+        let parts = tool_call::sample_head(received.parts, tool)
             .map_err(|problem| Fault::new(FaultKind::MalformedRequest, problem))?;
         let mut resolved =
             self.pipeline.resolve.run(Received::sample(&parts, received.connection), Some(view), sample)?;

@@ -42,7 +42,7 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
             ("Usage", _) => keep_usage(&port, path).await,
             ("Functions", "UploadCode") => {
                 let chunk = crate::services::functions::tests::code::zip_of(&[("bootstrap", b"")]);
-                let request = sluice_proto::admin::UploadCodeRequest { chunk, sha256: String::new() };
+                let request = sluice_proto::admin::UploadCodeRequest { chunk, ..Default::default() };
                 drop(port.done(path, &[request]).await);
             }
             ("Functions", _) => invoke(&port, path).await,

@@ -2,16 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use sluice_model::{Diagnostic, Digest, function::policies, part::part_of};
+use sluice_model::{Diagnostic, function::policies};
 use sluice_plan::{
     StateView,
     document::{read, resource_kind::ResourceKind},
 };
 use sluice_policy::foreign_account_warning;
-use sluice_proto::{
-    model::{Function, IamPolicy, IamRole, RestApi, Stage},
-    raft::Table,
-};
+use sluice_proto::model::{Function, IamPolicy, IamRole, RestApi, Stage};
 
 pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
     let (account, mut problems) = (read::aws_account(view), Vec::new());
@@ -37,7 +34,7 @@ pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
         for stage in read::all_of_api::<Stage>(view, &api.id).into_iter().map(|found| found.document) {
             let deployments =
                 stage.canary_settings.map(|canary| canary.deployment_id).into_iter().chain([stage.deployment_id]);
-            documents.extend(deployments.filter_map(|id| deployed_policy(view, &api.id, &id)));
+            documents.extend(deployments.filter_map(|id| read::deployed_policy(view, &api.id, &id)));
         }
         documents.iter().for_each(|policy| check("api", &api.id, policy));
     }
@@ -48,11 +45,4 @@ pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
 fn all<N: ResourceKind>(view: &StateView) -> impl Iterator<Item = N> {
     let rows = view.list::<&str>(N::TABLE, &[], None, usize::MAX - 1).items;
     rows.into_iter().filter_map(|(_, stored)| read::decode(N::TABLE, &stored.bytes))
-}
-
-fn deployed_policy(view: &StateView, api_id: &str, deployment_id: &str) -> Option<String> {
-    let (_, deployment) = view.deployment(api_id, deployment_id)?;
-    let part = view.part(&Digest::from_slice(deployment.parts.get(part_of(api_id))?)?)?;
-    let entry = part.entries.into_iter().find(|entry| entry.table() == Table::RestApi)?;
-    read::decode::<RestApi>(Table::RestApi, &view.content(&Digest::from_slice(&entry.content)?)?)?.policy
 }

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use sluice_model::Diagnostic;
-use sluice_plan::{StateView, document::read};
-use sluice_proto::model::{IamAccessKey, IamPolicy, IamUser};
+use sluice_model::{Diagnostic, owner::PLATFORM};
+use sluice_plan::{StateView, document::read, team::grant_fits};
+use sluice_proto::{
+    model::{IamAccessKey, IamPolicy, IamUser},
+    raft::Table,
+};
 
 use crate::access::grants;
 
@@ -20,11 +23,19 @@ pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
             continue;
         };
         policy_names.extend(read::by_id::<IamUser>(view, user).unwrap_or_default().attached_policies);
+        let owner = view.owner(Table::IamUser, user);
+        if !grant_fits(&grant, &owner) {
+            let message = format!("the key's grant does not match its user {user}, which belongs to {owner}");
+            let team = if grant.team.is_empty() { PLATFORM } else { &grant.team };
+            let hint = format!("run `sluice team assign {team} user/{user}`, or `sluice iam grant revoke {id}`");
+            problems.push(Diagnostic::warning("grant-team-mismatch", format!("access key {id}"), message).hint(hint));
+        }
         if !key.management_only() {
+            let team = if grant.team.is_empty() { String::new() } else { format!(" --team {}", grant.team) };
             let message = format!("the key may manage the cluster as {role}, and every data node has its secret");
             let hint = format!(
-                "replace it: run `sluice iam grant create --user {user} --role {role} --management-only`, then `sluice \
-                 iam grant revoke {id}`"
+                "replace it: run `sluice iam grant create --user {user} --role {role}{team} --management-only`, then \
+                 `sluice iam grant revoke {id}`"
             );
             problems.push(
                 Diagnostic::warning("grant-secret-on-data-nodes", format!("access key {id}"), message).hint(hint),

@@ -10,7 +10,9 @@ mod foreign_accounts;
 mod log_groups;
 mod management_grants;
 mod nodes;
+mod shares;
 mod stages;
+mod team_limits;
 mod waf;
 
 use std::time::{Duration, Instant};
@@ -55,6 +57,9 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(crate::services::backups::schedule::problems(view, admin.replica.clock_ms()));
     problems.extend(cluster_time::detect(&admin.replica));
     problems.extend(management_grants::detect(view));
+    problems.extend(sluice_plan::team::unreviewed_callers(view));
+    problems.extend(team_limits::detect(view));
+    problems.extend(shares::detect(view));
     problems.extend(nodes::detect(admin, view));
     problems
 }

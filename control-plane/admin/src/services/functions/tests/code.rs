@@ -53,7 +53,7 @@ pub(crate) fn large_zip(seed: &str) -> Vec<u8> {
 
 async fn send(admin: &Admin<MemoryReplica>, archive: &[u8], sha256: &str) -> Result<Option<FunctionCode>, AdminError> {
     let first = UploadCodeRequest { sha256: sha256.into(), ..UploadCodeRequest::default() };
-    let chunks = archive.chunks(100_000).map(|chunk| UploadCodeRequest { chunk: chunk.into(), sha256: String::new() });
+    let chunks = archive.chunks(100_000).map(|chunk| UploadCodeRequest { chunk: chunk.into(), ..Default::default() });
     let requests: Vec<_> = [first].into_iter().chain(chunks).map(Ok).collect();
     upload::upload(&admin.replica, &Call::from_request(&as_admin(())), stream::iter(requests)).await
 }

@@ -7,9 +7,11 @@ use sluice_admin::OutsideError;
 use sluice_model::{
     domain::trust_store_matches, limits::DOCUMENT_BYTES_MAX, text::decode_pem, trust_store::VERSION_TAG,
 };
+use sluice_plan::document::read;
 use sluice_proto::{
     admin::Operation,
     model::{DomainName, MutualTlsAuthentication, TrustStore},
+    raft::Table,
 };
 use tonic::Status;
 
@@ -36,7 +38,7 @@ fn copy_name(copy_uri: &str) -> String {
 /// Reads the object if `domain` selects another URI or version than `before`, and makes the domain refer to its copy. Returns
 /// the operation that stores the copy.
 ///
-/// Nothing is read if an operator has created a trust store with the URI, or if S3 is not relayed.
+/// Nothing is read if the domain's owner has a trust store with the URI, or if S3 is not relayed.
 pub(super) async fn load(call: &Call, domain: &mut DomainName, before: &DomainName) -> Result<Option<Operation>> {
     let requested = requested_settings(domain);
     if requested == requested_settings(before) {
@@ -45,7 +47,10 @@ pub(super) async fn load(call: &Call, domain: &mut DomainName, before: &DomainNa
     }
     let Some(MutualTlsAuthentication { truststore_uri: uri, truststore_version }) = requested else { return Ok(None) };
     let Some((bucket, key)) = uri.strip_prefix("s3://").and_then(|path| path.split_once('/')) else { return Ok(None) };
-    if call.admin.list::<TrustStore>(&[]).await?.iter().any(|store| trust_store_matches(store, &uri)) {
+    let snapshot = call.admin.channel().stack_caller().snapshot().await?;
+    let name = domain.domain_name.to_ascii_lowercase();
+    let usable = snapshot.read(|view| read::all::<TrustStore>(&view.for_holder(Table::DomainName, &name)));
+    if usable.iter().any(|store| trust_store_matches(store, &uri)) {
         domain.mutual_tls_authentication = requested_settings(domain);
         return Ok(None);
     }
@@ -57,7 +62,7 @@ pub(super) async fn load(call: &Call, domain: &mut DomainName, before: &DomainNa
         Err(error @ (OutsideError::Denied(_) | OutsideError::Unavailable(_))) => return Err(Status::from(error).into()),
         Err(error) => return Err(bad_request(format!("Cannot read the trust store {uri}: {error}")).into()),
     };
-    let copy_uri = format!("{uri}#{}", domain.domain_name.to_ascii_lowercase());
+    let copy_uri = format!("{uri}#{name}");
     let name = copy_name(&copy_uri);
     // An earlier copy retains its revocation lists.
     let earlier = find_versioned::<TrustStore>(&call.admin, &[&name]).await?;

@@ -5,7 +5,10 @@ use clap::{
     builder::{NonEmptyStringValueParser, PossibleValuesParser},
 };
 use serde_json::{Value, json};
-use sluice_model::team::{kinds, table_of_kind};
+use sluice_model::{
+    owner::Owner,
+    team::{kinds, table_of_kind},
+};
 use sluice_proto::admin::{
     AssignObjectsRequest, ListTeamObjectsRequest, ShareObjectsRequest, TeamObject, TeamObjectRef, TeamObjectsReply,
 };
@@ -67,7 +70,7 @@ impl Assignment {
 
 #[derive(Debug, Args)]
 pub(crate) struct Sharing {
-    /// Name of the team that uses the objects
+    /// Name of the team that uses the objects, or none for the platform
     team: String,
     /// Kind and name or ID of each object, such as certificate/wildcard
     #[arg(required = true, value_parser = parse_object, value_name = "KIND/NAME")]
@@ -91,7 +94,7 @@ impl Sharing {
             .client
             .call(session.timeout, message, async |channel, request| TeamsClient::new(channel).share(request).await)
             .await?;
-        print_change(session, verb, &format!("with team {}", self.team), reply);
+        print_change(session, verb, &format!("with {}", Owner::from_name(&self.team)), reply);
         Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! The flags of `team create` and `team set`.
 
-use clap::Args;
+use clap::{Args, value_parser};
 use sluice_proto::model::Team;
+use sluice_settings::bytes_within;
 
 use crate::args::rate::{Limit, parse_burst, parse_rate};
 
@@ -13,6 +14,13 @@ pub(crate) struct Settings {
     /// Maximum number of objects that the team owns, or none
     #[arg(long, value_parser = parse_count, value_name = "N")]
     max_objects: Option<Limit<u32>>,
+    /// Percentage that the team may use of each maximum that all teams have in common, such as the number of alarms; a
+    /// new team has 20
+    #[arg(long, value_parser = value_parser!(u32).range(1..=100), value_name = "PERCENT")]
+    max_capacity_percent: Option<u32>,
+    /// Maximum size of the team's configuration and code; a new team has 4GiB
+    #[arg(long, value_parser = bytes_within(0..=1 << 50), value_name = "BYTES")]
+    max_stored_bytes: Option<u64>,
     /// Maximum number of processes of the team's functions on each data node, or none
     #[arg(long, value_parser = parse_count, value_name = "N")]
     max_function_processes: Option<Limit<u32>>,
@@ -50,6 +58,8 @@ impl Settings {
         Team {
             description: self.description.or(team.description),
             max_objects: self.max_objects.map_or(team.max_objects, Limit::value),
+            max_capacity_percent: self.max_capacity_percent.or(team.max_capacity_percent),
+            max_stored_bytes: self.max_stored_bytes.map(u64::cast_signed).or(team.max_stored_bytes),
             max_function_processes: self.max_function_processes.map_or(team.max_function_processes, Limit::value),
             rate_limit: self.rate.map_or(team.rate_limit, Limit::value),
             burst_limit: self.burst.map_or(burst_limit, Limit::value),

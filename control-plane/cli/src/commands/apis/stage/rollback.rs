@@ -1,7 +1,6 @@
 //! `stage rollback`: points a stage at an earlier deployment.
 //!
-//! Repeated rollbacks end at the first deployment and never return to one that was rolled back. The cluster stores only
-//! the previous deployment of each stage.
+//! Repeated rollbacks go back through the stage's own history, and never return to a deployment that was rolled back.
 
 mod variables;
 
@@ -32,10 +31,10 @@ use crate::{
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Without --to, the stage returns to the deployment that it served before. Each further rollback goes to the
-next older deployment; use --to to move forward again. If the stage has a canary, the first rollback only
-removes the canary. A rollback never leaves a canary in place, and it fails if another client changes the
-stage's deployment at the same time.
+Without --to, the stage returns to the deployment that it served before. Each further rollback goes to an
+older deployment that this stage has served; use --to to select any other. If the stage has a canary, the
+first rollback only removes the canary. A rollback never leaves a canary in place, and it fails if another
+client changes the stage's deployment at the same time.
 
 Stage variables keep their values. Use --restore-variables to undo those that changed together with the
 current deployment, such as the variables of a promoted canary.
@@ -176,13 +175,13 @@ async fn ends(
         return Ok(Ends { from, to, canary });
     }
     let deployments: Vec<_> = session.every(&DEPLOYMENT, api_id).await?.iter().map(stored_json).collect();
-    match before(&deployments, &from, text("previousDeploymentId")) {
+    match before(&deployments, &from, stored) {
         Some(to) => Ok(Ends { from, to: to.clone(), canary }),
         None => {
             let stage = text("stageName").unwrap_or_default();
             let hint = "choose one from `sluice deployment list` and pass it with --to";
             Err(CliError::failed(format!(
-                "stage {stage} serves deployment {from}, and there is no earlier deployment; {hint}"
+                "stage {stage} serves deployment {from}, and there is no earlier deployment in its history; {hint}"
             )))
         }
     }
@@ -197,12 +196,13 @@ fn in_words(deployment: &Value) -> String {
     [text("id").map(str::to_owned), created, description].into_iter().flatten().collect()
 }
 
-/// Returns the rollback target among `deployments` (newest first): the previously served one if it is older than
-/// `present`, otherwise the next older one.
-fn before<'a>(deployments: &'a [Value], present: &str, served_before: Option<&str>) -> Option<&'a Value> {
-    let place = deployments.iter().position(|deployment| deployment["id"] == present)?;
-    let older = &deployments[place + 1..];
-    older.iter().find(|deployment| served_before.is_some_and(|id| deployment["id"] == id)).or(older.first())
+/// Returns the rollback target among `deployments` (newest first): of those older than `present`, the one that `stage` served last.
+fn before<'a>(deployments: &'a [Value], present: &str, stage: &Value) -> Option<&'a Value> {
+    let position = deployments.iter().position(|deployment| deployment["id"] == present)?;
+    let older = &deployments[position + 1..];
+    let earlier = stage["earlierDeploymentIds"].as_array().into_iter().flatten();
+    let mut served = std::iter::once(&stage["previousDeploymentId"]).chain(earlier);
+    served.find_map(|id| older.iter().find(|deployment| deployment["id"] == *id))
 }
 
 #[cfg(test)]
@@ -210,14 +210,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn going_back_again_and_again_ends_at_the_first_deployment() {
+    fn a_rollback_selects_only_older_deployments_that_the_stage_served() {
         let made = [json!({"id": "v3"}), json!({"id": "v2"}), json!({"id": "v1"})];
-        let back = |present, served_before| before(&made, present, served_before).map(|found| found["id"].clone());
-        assert_eq!(back("v3", Some("v2")), Some("v2".into()));
-        assert_eq!(back("v2", Some("v3")), Some("v1".into()), "not to the one that it has left");
-        assert_eq!(back("v1", Some("v2")), None);
-        assert_eq!(back("v3", Some("v1")), Some("v1".into()), "v2 was another stage's");
-        assert_eq!(back("v3", Some("gone")), Some("v2".into()));
+        let back = |present: &str, previous: &str, earlier: &[&str]| {
+            let stage = json!({"previousDeploymentId": previous, "earlierDeploymentIds": earlier});
+            before(&made, present, &stage).map(|found| found["id"].clone())
+        };
+        assert_eq!(back("v3", "v2", &["v1"]), Some("v2".into()));
+        assert_eq!(back("v2", "v3", &["v1"]), Some("v1".into()), "not to the one that it has left");
+        assert_eq!(back("v1", "v2", &["v3"]), None);
+        assert_eq!(back("v3", "v1", &[]), Some("v1".into()), "v2 was another stage's");
+        assert_eq!(back("v2", "v3", &[]), None, "v1 was another stage's");
+        assert_eq!(back("v3", "gone", &["v1"]), Some("v1".into()));
+        assert_eq!(before(&made, "v3", &json!({})), None, "a new stage has no history");
     }
 
     #[test]

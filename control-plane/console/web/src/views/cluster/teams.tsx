@@ -25,6 +25,8 @@ import { OperatorList } from "./operators";
 const DESCRIPTION = "The members of a team see and change only that team's objects.";
 
 const limit = (value?: number) => (value === undefined ? "No limit" : count(value));
+/** A team that is older than the default limits has no ID, or its name as its ID. */
+const hasDefaults = ({ id, name }: Team) => id !== "" && id !== name;
 const kindOf = (object: TeamObject) => OBJECT_KINDS.find((kind) => kind.name === object.kind);
 const objectsOf = ({ kind, id }: JsonObject) => [{ kind: String(kind), id: String(id) }];
 
@@ -70,10 +72,10 @@ function ObjectActions({ team, object: { kind, id, name, team: owner } }: { team
 
 function Objects({ item: { value: { name: team, maxObjects } } }: { item: Item<"team"> }) {
   const [kind, setKind] = useParameter("kind");
-  const [owned, setOwned] = useState<bigint>();
+  const [usage, setUsage] = useState<{ ownedCount: bigint; storedBytes: bigint }>();
   const load = async (pageToken: string | undefined, signal: AbortSignal) => {
     const reply = await call(TeamService.method.listObjects, { team, kind, pageToken }, signal);
-    setOwned(reply.ownedCount);
+    setUsage(reply);
     return { items: reply.objects, nextPageToken: reply.nextPageToken };
   };
   const share = async (values: JsonObject) => report("Shared", await call(TeamService.method.share, { objects: objectsOf(values), addTeams: [team] }));
@@ -90,7 +92,7 @@ function Objects({ item: { value: { name: team, maxObjects } } }: { item: Item<"
     <Card flush title="Objects" actions={actions}>
       <div class="toolbar">
         <Dropdown aria-label="Filter by kind" options={[["", "All kinds"], ...OBJECT_KINDS.map((one) => [one.name, one.label] as const)]} value={kind} onChange={setKind} />
-        {owned !== undefined && <span class="muted">The team owns {plural(Number(owned), "object")}{maxObjects !== undefined && ` of at most ${count(maxObjects)}`}.</span>}
+        {usage && <span class="muted">The team owns {plural(Number(usage.ownedCount), "object")}{maxObjects !== undefined && ` of at most ${count(maxObjects)}`}. It stores {plural(Number(usage.storedBytes), "byte")}.</span>}
       </div>
       <PagedTable
         cards
@@ -120,6 +122,8 @@ const fields = (
     </Section>
     <Section title="Limits">
       <Numeric path="maxObjects" label="Objects" placeholder="No limit" />
+      <Numeric path="maxCapacityPercent" label="Percentage of cluster capacity" placeholder="20 for a new team" hint="Of each maximum that all teams have in common, such as alarms." />
+      <Numeric path="maxStoredBytes" label="Stored bytes" placeholder="4 GiB for a new team" hint="Configuration and code." />
       <Numeric path="maxFunctionProcesses" label="Function processes" placeholder="No limit" hint="On each data node." />
       <Numeric path="rateLimit" label="Requests per second" decimal placeholder="No limit" hint="To all of the team's APIs." />
       <Numeric path="burstLimit" label="Burst" placeholder="One second of the rate" />
@@ -137,6 +141,8 @@ const fields = (
 
 function ReadOnlyTeam({ name }: { name: string }) {
   const facts = (team: Team) => ({
+    "Percentage of cluster capacity": limit(team.maxCapacityPercent ?? (hasDefaults(team) ? 20 : undefined)),
+    "Stored bytes": team.maxStoredBytes === undefined ? (hasDefaults(team) ? "4 GiB" : "No limit") : count(team.maxStoredBytes),
     "Function processes per node": limit(team.maxFunctionProcesses),
     "Requests per second": limit(team.rateLimit),
     Burst: team.burstLimit,

@@ -52,6 +52,7 @@ pub(super) async fn run(request: &AggregateRequest<'_>, index: usize) -> Result<
             return Err(unusable(CallFailure::Skipped, format!("it depends on the failed call {name}")));
         }
         let response = send(request, index).await?;
+        request.exchange.note_backend_status(response.0);
         report.responded(response.0, &response.1, response.2.as_ref());
         validate(request, &request.aggregate.plan.calls[index], response)
     };
@@ -89,7 +90,8 @@ async fn send(request: &AggregateRequest<'_>, index: usize) -> Result<Buffered, 
         }
         Some(invocation) => {
             function::note(exchange, invocation, &proxy, &mut call);
-            Box::pin(function::invoke(exchange.core(), invocation, &proxy, call)).await.map_err(function::fault)
+            let (core, teams) = (exchange.core(), &routed.view.snapshot.teams);
+            Box::pin(function::invoke(core, teams, invocation, &proxy, call)).await.map_err(function::fault)
         }
     };
     hide_session_token(request, &proxy).await;

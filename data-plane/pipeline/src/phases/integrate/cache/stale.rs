@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use sluice_cache::{Key, UncacheableScope};
+use sluice_cache::{CacheQuery, Freshness, UncacheableScope};
 use sluice_integrate::BackendResponse;
 
 use super::{CacheContext, LOOKUP_PHASE, matches_variant, response};
@@ -15,7 +15,7 @@ const CACHE_STATUS: HeaderName = HeaderName::from_static("cache-status");
 /// The entry that may replace an error.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct StaleFallback {
-    pub(super) key: Key,
+    pub(super) query: CacheQuery,
     /// The method's TTL plus its `staleIfErrorSeconds`.
     pub(super) age_max: Duration,
 }
@@ -23,9 +23,11 @@ pub(super) struct StaleFallback {
 impl CacheContext {
     /// Returns the expired response for this request, if the cache still has one.
     pub(crate) async fn stale_response(&mut self, mapped: &Mapped<'_>, exchange: &Exchange) -> Option<BackendResponse> {
-        let StaleFallback { key, age_max } = self.fallback?;
+        // A client that demands a fresh response gets the error instead of a stale one.
+        let StaleFallback { query, age_max } =
+            self.fallback.filter(|fallback| fallback.query.freshness == Freshness::Kept)?;
         let cache = exchange.core().answers.as_deref()?;
-        let entry = cache.find_stale(key, mapped.routed.stage.cache_epoch, Instant::now()).await?;
+        let entry = cache.find_stale(query.key, query.epoch, Instant::now()).await?;
         let age = entry.age(Instant::now());
         if age >= age_max || entry.epoch < current_epoch(mapped, exchange)? || !matches_variant(&entry, mapped) {
             return None;
@@ -35,6 +37,16 @@ impl CacheContext {
         }
         self.stale_age = Some(age);
         Some(response(&entry))
+    }
+
+    /// Removes the retained entry if a backend has rejected the caller. Otherwise a later failure would restore the caller's access.
+    pub(crate) async fn invalidate_if_rejected(&mut self, exchange: &Exchange) {
+        if exchange.is_rejected_by_backend()
+            && let Some(fallback) = self.fallback.take()
+            && let Some(cache) = exchange.core().answers.as_deref()
+        {
+            cache.invalidate(fallback.query.key).await;
+        }
     }
 }
 

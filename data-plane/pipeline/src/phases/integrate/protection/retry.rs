@@ -66,6 +66,9 @@ pub(super) async fn call(
         let attempt_began = Instant::now();
         let result = phase.call(request, body, began, exchange).await;
         let outcome = Outcome::new(&result, request.mapped);
+        if let Outcome::Status(status) = outcome {
+            exchange.note_backend_status(status);
+        }
         let Some((policy, next_body)) = next.filter(|(policy, _)| is_retriable(policy, outcome, &result)) else {
             return RetryResult { result, outcome, note };
         };

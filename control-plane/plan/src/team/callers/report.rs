@@ -1,0 +1,103 @@
+//! Reports the other teams that policies admit.
+
+use std::collections::BTreeSet;
+
+use sluice_model::{limits::DIAGNOSTICS_MAX, owner::Owner};
+use sluice_policy::Policy;
+use sluice_proto::{model::Diagnostic, raft::Table};
+
+use super::policies::{all_holders, ids, named_object, owner_of_caller, parse, rules, saved_policies};
+use crate::{StateView, document::read, error::fault, team::rows::ObjectId};
+
+const ADMITS_TEAM: &str = "policy-admits-team";
+const NAME_THE_TEAM: &str = "to admit only one team's callers, add a condition on sluice:CallerTeam";
+
+/// Returns warnings about the statements that `policies` add to the API or function `id`. `view` is the caller's, before the change.
+pub fn caller_warnings<'a>(
+    view: &StateView,
+    table: Table,
+    id: &str,
+    policies: impl IntoIterator<Item = &'a str>,
+) -> Vec<Diagnostic> {
+    let (policies, mut warnings) = (Vec::from_iter(policies), Vec::new());
+    if policies.is_empty() {
+        return warnings;
+    }
+    let (all, holder) = (view.unscoped(), ObjectId::new(table, id));
+    let own =
+        if holder.exists(&all) { view.owner(table, id) } else { Owner::from_name(view.team().unwrap_or_default()) };
+    if ids(&all, Table::Team).iter().all(|team| team == own.name()) {
+        return warnings;
+    }
+    let (account, old) = (read::aws_account(view), rules(view, table, &saved_policies(view, &holder)));
+    let parsed = policies.into_iter().filter_map(|text| parse(table, text, &account));
+    let parsed = parsed.map(|policy| if table == Table::Function { policy.without_account_grants() } else { policy });
+    for rule in parsed.flat_map(Policy::into_caller_rules).filter(|rule| !old.contains_key(&rule.id())) {
+        let statement = format!("statement {} of the policy", rule.number());
+        if rule.is_open() {
+            let message = format!("{statement} applies to the callers of every team");
+            warnings.push(warning(ADMITS_TEAM, "policy", message, NAME_THE_TEAM));
+        }
+        for name in rule.names() {
+            match (owner_of_caller(&all, &name), named_object(&name)) {
+                (Some(owner), _) if owner == own || owner == Owner::Platform => {}
+                (Some(owner), caller) => {
+                    let callers = if caller.is_some() { name.as_str() } else { "callers" };
+                    warnings.push(warning(
+                        ADMITS_TEAM,
+                        "policy",
+                        format!("{statement} admits {callers} of {owner}"),
+                        "",
+                    ));
+                }
+                // The same change may have created the caller.
+                (None, Some(caller)) if !caller.exists(view) => {
+                    let message = format!(
+                        "{statement} names {name}, which does not exist; it will not match if another team creates it"
+                    );
+                    let hint =
+                        "to admit another team's caller, create it first, or add a condition on sluice:CallerTeam";
+                    warnings.push(warning("policy-caller-missing", "policy", message, hint));
+                }
+                (None, _) => {}
+            }
+        }
+    }
+    warnings.truncate(DIAGNOSTICS_MAX);
+    warnings
+}
+
+/// Returns a warning for each user or role of another team that a policy trusts only because an earlier release admitted it.
+pub fn unreviewed_callers(view: &StateView) -> Vec<sluice_model::Diagnostic> {
+    let mut problems = Vec::new();
+    for holder in all_holders(view) {
+        let mut bindings = holder.ownership(view).callers;
+        bindings.retain(|binding| binding.unreviewed);
+        if bindings.is_empty() {
+            continue;
+        }
+        let current = rules(view, holder.table, &saved_policies(view, &holder));
+        let admitted = bindings.iter().filter_map(|binding| {
+            let owner = owner_of_caller(view, &binding.caller)?;
+            view.owner_id(&owner).filter(|id| id.as_str() == binding.owner_id)?;
+            Some((current.get(&binding.statement)?.number(), &binding.caller, owner))
+        });
+        for (number, caller, owner) in admitted.collect::<BTreeSet<_>>() {
+            let message = format!("statement {number} of the policy admits {caller} of {owner}, as before the upgrade");
+            let hint =
+                "if that is intended, add a condition on sluice:CallerTeam to the statement; otherwise remove it";
+            let problem = sluice_model::Diagnostic::warning("policy-caller-unreviewed", holder.to_string(), message);
+            problems.push(problem.hint(hint));
+        }
+    }
+    problems
+}
+
+/// Returns the warning for a named caller that belongs to another team than the policy after a move.
+pub(super) fn moved(holder: &ObjectId, caller: &str, owner: &Owner) -> Diagnostic {
+    warning(ADMITS_TEAM, "", format!("the policy of {holder} still admits {caller}, which belongs to {owner}"), "")
+}
+
+fn warning(code: &str, at: &str, message: String, hint: &str) -> Diagnostic {
+    Diagnostic { severity: "warning".to_owned(), ..fault(code, at, message, hint) }
+}

@@ -1,0 +1,69 @@
+//! Stops a team from exhausting a maximum that all teams have in common, or the control nodes' disks.
+//!
+//! Only growth is rejected, so a team above a lowered limit retains its objects and can reduce them.
+
+use sluice_model::{
+    limits::{ALARMS_MAX, CHECKED_TARGETS_MAX, MAPPINGS_MAX, RESTORE_BYTES_MAX},
+    team_limits::{capacity, stored_bytes_max},
+};
+use sluice_proto::{
+    model::{DomainName, Team},
+    raft::{RowChange, Table},
+};
+use sluice_state::TeamCounter;
+
+use super::rows::{ObjectId, is_deletion, target};
+use crate::{
+    StateView,
+    document::read,
+    error::{AdminError, Reason},
+};
+
+const CAPACITY_FLAG: &str = "--max-capacity-percent";
+
+/// The cluster's maxima that have a counter. The stack service checks the number of stacks.
+const MAXIMA: [(TeamCounter, u64, &str); 3] = [
+    (TeamCounter::Alarms, ALARMS_MAX as u64, "alarms"),
+    (TeamCounter::CheckedTargets, CHECKED_TARGETS_MAX as u64, "health-checked targets"),
+    // A larger configuration could not be restored.
+    (TeamCounter::ConfigurationBytes, RESTORE_BYTES_MAX, "bytes of configuration"),
+];
+
+/// Checks the `rows` of a change within `team`. Both views are unscoped.
+pub(super) fn check(before: &StateView, after: &StateView, team: &Team, rows: &[RowChange]) -> Result<(), AdminError> {
+    let writes = rows.iter().filter(|change| !is_deletion(change)).filter_map(target);
+    let written: Vec<ObjectId> = writes.filter_map(|row| ObjectId::from_row(&row)).collect();
+    // Deleting from a deployed API stores a new version of its definition, which must not prevent the deletion.
+    if written.iter().all(|object| object.table == Table::Stack) {
+        return Ok(());
+    }
+    let check = |limit: Option<u64>, unit: &str, flag: &str, measure: &dyn Fn(&StateView) -> u64| {
+        let Some(limit) = limit else { return Ok(()) };
+        let used = measure(after);
+        if used <= limit || used <= measure(before) {
+            return Ok(());
+        }
+        let name = &team.name;
+        let message = format!(
+            "team {name} would have {used} {unit}, but its limit is {limit}; delete some, or ask an admin to raise the \
+             team's {flag}"
+        );
+        Err(AdminError::new(Reason::Capacity, message))
+    };
+    for (counter, maximum, unit) in MAXIMA {
+        check(capacity(team, maximum), unit, CAPACITY_FLAG, &|view| view.team_usage(&team.name, counter))?;
+    }
+    for domain in written.iter().filter(|object| object.table == Table::DomainName) {
+        if !domain.ownership(after).shared_with.is_empty() {
+            let (limit, unit) = (capacity(team, MAPPINGS_MAX as u64), format!("mappings on the shared {domain}"));
+            check(limit, &unit, CAPACITY_FLAG, &|view| mapping_count(view, team, &domain.id))?;
+        }
+    }
+    let unit = "bytes of configuration and code";
+    check(stored_bytes_max(team), unit, "--max-stored-bytes", &|view| view.team_stored_bytes(&team.name))
+}
+
+fn mapping_count(view: &StateView, team: &Team, domain: &str) -> u64 {
+    let mappings = read::by_id::<DomainName>(view, domain).unwrap_or_default().mappings;
+    mappings.iter().filter(|mapping| view.ownership(Table::RestApi, &mapping.api_id).team == team.name).count() as u64
+}

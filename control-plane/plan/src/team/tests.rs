@@ -1,0 +1,196 @@
+//! Random sequences of changes by three owners who compete for the same few names.
+
+use proptest::prelude::*;
+use serde_json::{Value, json};
+use sluice_model::{
+    catalog::TABLES,
+    level::{FOURTH, THIRD},
+    team::owning_object,
+};
+use sluice_proto::{
+    admin::{AssignObjectsRequest, Object, ShareObjectsRequest},
+    raft::Table,
+};
+
+use super::{Author, ObjectId, Transfer, upgrade};
+use crate::testing::{TestCluster, new_cluster_at};
+
+const OWNERS: [&str; 3] = ["none", "shop", "bank"];
+const KINDS: [(&str, Table); 8] = [
+    ("Function", Table::Function),
+    ("WebAcl", Table::WebAcl),
+    ("RestApi", Table::RestApi),
+    ("ApiKey", Table::ApiKey),
+    ("UsagePlan", Table::Plan),
+    ("DomainName", Table::DomainName),
+    ("IamPolicy", Table::IamPolicy),
+    ("IamRole", Table::IamRole),
+];
+
+#[derive(Clone, Copy, Debug)]
+enum Action {
+    Define,
+    Delete,
+    Assign,
+    Share,
+    Unshare,
+}
+
+/// An action of an owner, or of an admin for that owner, on the object of a kind. `variant` selects its name and its references.
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    action: Action,
+    owner: &'static str,
+    kind: usize,
+    variant: usize,
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let action = prop_oneof![
+        12 => Just(Action::Define),
+        1 => Just(Action::Delete),
+        2 => Just(Action::Assign),
+        2 => Just(Action::Share),
+        1 => Just(Action::Unshare),
+    ];
+    let step = (action, proptest::sample::select(&OWNERS[..]), 0..KINDS.len(), 0..8_usize);
+    proptest::collection::vec(step.prop_map(|(action, owner, kind, variant)| Step { action, owner, kind, variant }), 60)
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Object {
+    Object { kind: kind.into(), name: name.into(), spec_json: spec.to_string(), ..Object::default() }
+}
+
+fn spec(kind: &str, used: &str, is_first_field: bool) -> Value {
+    let stages = json!([{"api": used, "stage": "prod"}]);
+    let api = |integration: Value, stage: Value| json!({"resources": {"/": {"methods": {"GET": {"methodIntegration": integration}}}}, "stages": {"prod": stage}});
+    let arn = format!("arn:aws:lambda:us-east-1:000000000000:function:{used}");
+    let uri = format!("arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/{arn}/invocations");
+    match kind {
+        "Function" => json!({"endpoint": "http://127.0.0.1:9"}),
+        "WebAcl" => json!({"defaultAction": {"Allow": {}}}),
+        "RestApi" if is_first_field => {
+            api(json!({"type": "AWS_PROXY", "httpMethod": "POST", "uri": uri}), json!({"deploy": true}))
+        }
+        "RestApi" => api(
+            json!({"type": "HTTP_PROXY", "httpMethod": "GET", "uri": "http://127.0.0.1:9"}),
+            json!({"deploy": true, "webAclArn": used}),
+        ),
+        "UsagePlan" if is_first_field => json!({"apiStages": stages}),
+        "UsagePlan" => json!({"keys": [used]}),
+        "DomainName" => json!({"mappings": stages}),
+        "IamPolicy" => {
+            let statement = json!({"Effect": "Allow", "Action": "execute-api:Invoke", "Resource": "*"});
+            json!({"policyDocument": {"Version": "2012-10-17", "Statement": [statement]}})
+        }
+        "IamRole" => json!({"attachedPolicies": [used]}),
+        _ => json!({}),
+    }
+}
+
+/// Runs a step. Many are rejected, which is the point.
+fn run(cluster: &TestCluster, Step { action, owner, kind, variant }: Step) {
+    let ((kind, table), view) = (KINDS[kind], cluster.view());
+    let [name, used] = [variant & 1, variant >> 1 & 1].map(|index| ["a", "b"][index]);
+    let name = if table == Table::DomainName { format!("{name}.test") } else { name.to_owned() };
+    let author = if owner == "none" { Author::ClusterWide } else { Author::Member(owner) };
+    let label = format!("{kind} {name}");
+    let anchor = object("IamUser", owner, &json!({}));
+    let stored = view.list::<&str>(table, &[], None, 100).items;
+    let objects =
+        Vec::from_iter(stored.get(variant % stored.len().max(1)).map(|(key, _)| ObjectId::new(table, key.concat())));
+    let transfer = match action {
+        Action::Define => {
+            return drop(cluster.apply_as(author, &label, vec![object(kind, &name, &spec(kind, used, variant < 4))]));
+        }
+        Action::Delete => return drop(cluster.apply_as(author, &label, vec![anchor])),
+        Action::Assign => {
+            let team = if owner == "none" { String::new() } else { owner.to_owned() };
+            Transfer::assign(
+                &view,
+                objects,
+                &AssignObjectsRequest { team, with_related: variant < 4, ..Default::default() },
+            )
+        }
+        Action::Share => Transfer::share(
+            &view,
+            objects,
+            &ShareObjectsRequest { add_teams: vec![owner.into()], ..Default::default() },
+        ),
+        Action::Unshare => Transfer::share(
+            &view,
+            objects,
+            &ShareObjectsRequest { remove_teams: vec![owner.into()], ..Default::default() },
+        ),
+    };
+    if let Ok(transfer) = transfer {
+        cluster.commit_rows(transfer.rows(&view)).unwrap();
+    }
+}
+
+fn cluster_with_teams(level: u32) -> TestCluster {
+    let cluster = new_cluster_at(level);
+    let teams = ["shop", "bank"].map(|name| object("Team", name, &json!({"allowedDomains": ["a.test", "b.test"]})));
+    cluster.apply(teams.into()).unwrap();
+    cluster
+}
+
+/// Returns every stored reference between two objects, and whether the holder's owner has the used object or a share of it.
+fn references(cluster: &TestCluster) -> Vec<(String, bool)> {
+    let (view, mut found) = (cluster.view(), Vec::new());
+    for table in TABLES {
+        for (key, _) in view.list::<&str>(*table, &[], None, 1_000).items {
+            let Some((holder_table, holder_id)) = owning_object(*table, &key) else { continue };
+            for to in view.refs_from(*table, &key) {
+                let Some((used_table, used_id)) = owning_object(to.table(), &to.key) else { continue };
+                let has = |(table, id): (Table, &str), (other_table, other_id): (Table, &str)| {
+                    view.owner(table, id).may_use(&view.ownership(other_table, other_id))
+                };
+                let (holder, used) = ((holder_table, holder_id), (used_table, used_id));
+                let is_allowed = has(holder, used) || (holder_table == Table::DomainName && has(used, holder));
+                found.extend((holder != used).then(|| (format!("{table:?} {key:?} -> {to:?}"), is_allowed)));
+            }
+        }
+    }
+    found
+}
+
+fn violations(cluster: &TestCluster) -> Vec<String> {
+    references(cluster).into_iter().filter(|(_, is_allowed)| !is_allowed).map(|(reference, _)| reference).collect()
+}
+
+#[test]
+fn the_steps_create_every_kind_of_reference() {
+    let cluster = cluster_with_teams(FOURTH);
+    for (kind, variant) in (0..KINDS.len()).flat_map(|kind| [(kind, 0), (kind, 5)]) {
+        run(&cluster, Step { action: Action::Define, owner: "shop", kind, variant });
+    }
+    let found: String = references(&cluster).into_iter().map(|(reference, _)| reference).collect();
+    for used in ["Function", "WebAcl", "ApiKey", "Stage", "IamPolicy"] {
+        assert!(found.contains(&format!("table: {used},")), "{used}: {found}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn every_reference_has_the_holders_owner_or_a_share(steps in steps()) {
+        let cluster = cluster_with_teams(FOURTH);
+        for step in steps {
+            run(&cluster, step);
+            prop_assert_eq!(violations(&cluster), Vec::<String>::new(), "after {:?}", step);
+        }
+    }
+
+    #[test]
+    fn the_upgrade_gives_every_reference_a_share(steps in steps()) {
+        let cluster = cluster_with_teams(THIRD);
+        steps.into_iter().for_each(|step| run(&cluster, step));
+        prop_assert!(upgrade(&cluster.view()).is_empty());
+        cluster.raise_level(FOURTH);
+        cluster.commit_rows(upgrade(&cluster.view())).unwrap();
+        prop_assert_eq!(violations(&cluster), Vec::<String>::new());
+        prop_assert!(upgrade(&cluster.view()).is_empty());
+    }
+}

@@ -1,0 +1,59 @@
+//! Passes queued asynchronous events to the process pools.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use sluice_compile::{LocalFunction, Teams};
+use sluice_model::{function::LATEST, owner::OwnerId};
+use sluice_pipeline::SnapshotSource;
+use sluice_proto::raft::Table;
+use tokio::sync::oneshot;
+
+use super::Host;
+use crate::events::record::{Record, unix_time};
+use crate::handle::outcome_of;
+use crate::pool::Call;
+
+fn with_owner(teams: &Teams, function: &Arc<LocalFunction>) -> (OwnerId, Arc<LocalFunction>) {
+    (teams.owner_id(Table::Function, &function.document.function_name), Arc::clone(function))
+}
+
+impl Host {
+    /// Queues the events of the previous run and those whose retry is due.
+    pub(super) fn retry_events(&mut self, source: &dyn SnapshotSource) {
+        if let Some(served) = source.load().filter(|_| !self.recovered.is_empty()) {
+            let functions = served.snapshot.local_functions();
+            let functions: HashMap<_, _> =
+                functions.map(|one| ((one.document.function_name.clone(), one.version.to_string()), one)).collect();
+            let find = |record: &Record| {
+                let function = functions.get(&(record.function.clone(), record.version.clone()))?;
+                Some(with_owner(&served.snapshot.teams, function))
+            };
+            self.queue.restore(&mut self.recovered, find, (&self.backlog, &self.store), (Instant::now(), unix_time()));
+        }
+        if self.backlog.is_draining() {
+            self.queue.release_all();
+        } else {
+            self.queue.release_due(Instant::now());
+        }
+        self.start_events(source);
+    }
+
+    /// Passes asynchronous events to their pools, up to each function's concurrency.
+    pub(super) fn start_events(&mut self, source: &dyn SnapshotSource) {
+        let Some(served) = source.load() else { return };
+        let teams = &served.snapshot.teams;
+        let current = |name: &str| {
+            let mut functions = served.snapshot.local_functions();
+            let latest = functions.find(|one| one.document.function_name == name && &*one.version == LATEST)?;
+            Some(with_owner(teams, latest))
+        };
+        for (function, queued) in self.queue.start(current, Instant::now()) {
+            let team = teams.function_owner(&function.document.function_name).cloned();
+            let (reply, outcome) = oneshot::channel();
+            self.take(Call { function, event: queued.accepted.event.clone(), reply }, team, source);
+            self.attempts.spawn(async move { (queued, outcome_of(outcome).await) });
+        }
+    }
+}

@@ -1,0 +1,86 @@
+"""Teams in a cluster that is held at feature level 3, and their references across owners when the level rises."""
+
+import contextlib
+import subprocess
+
+import pytest
+from files_support import document, rest_api
+from harness import eventually, request
+from lambda_support import definition, deploy
+from ownership_support import (
+    MOCK,
+    Caller,
+    calls_function,
+    function,
+    function_arn,
+    start_gateway,
+)
+from secure_cluster import start_control_nodes
+
+HOLD = ("--max-feature-level", "3")
+
+
+@pytest.fixture(scope="module")
+def held(tmp_path_factory):
+    with start_control_nodes(tmp_path_factory.mktemp("held"), *HOLD) as nodes:
+        yield Caller(nodes), Caller(nodes, "shop"), Caller(nodes, "bank")
+
+
+@contextlib.contextmanager
+def restarted_without_the_hold(process):
+    process.terminate()
+    process.wait()
+    with subprocess.Popen([one for one in process.args if one not in (*HOLD, "--bootstrap")], stderr=subprocess.DEVNULL) as restarted:
+        try:
+            yield
+        finally:
+            restarted.kill()
+
+
+def test_a_new_function_cannot_take_the_calls_of_another_owners_stage(held):
+    admin, shop, bank = held
+    no_team = admin.nodes.client("apigateway", admin.nodes.create_user("no-team", "deployer"))
+    for owner, client in [("platform", no_team), ("bank", bank.client("apigateway"))]:
+        api = deploy(client, definition("${stageVariables.f}", function_arn(f"{owner}-authorizer")), f=f"{owner}-backend")
+        canary = {"percentTraffic": 10, "stageVariableOverrides": {"f": f"{owner}-canary"}}
+        client.create_deployment(restApiId=api, stageName="prod", canarySettings=canary)
+        for use in ["backend", "authorizer", "canary"]:
+            assert "a stage outside team shop" in shop.rejection(function(f"{owner}-{use}"))
+    assert bank.apply(function("bank-backend")) == admin.apply(function("platform-backend")) == ["created"]
+
+
+def test_references_across_owners_become_shares_for_review(held, tmp_path):
+    admin, shop, bank = held
+    bank.apply(function("prices"), function("closed"), rest_api("ledger", MOCK))
+    bank.client("lambda").add_permission(FunctionName="prices", StatementId="all", Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com")
+    shop.apply(rest_api("store", calls_function("prices")))
+    deploy(shop.client("apigateway"), definition("closed"))
+    files = [rest_api("report", calls_function("prices")), document("UsagePlan", "gold", apiStages=[{"api": "ledger", "stage": "prod"}])]
+    admin.apply(*files)
+    assert "feature level 4" in admin.failure("team", "share", "none", "function/prices")
+    assert "release 0.4.0" in admin.failure("get", "Function", "--team", "bank")
+    apis, ledger = [shop.api_id("store"), admin.api_id("report")], bank.api_id("ledger")
+    admin.cli("cluster", "backup", tmp_path / "backup")
+
+    def both_apis_reach_the_function():
+        assert [request(f"{gateway}/prod/", headers={"Host": f"{api}.execute-api.localhost"}).status for api in apis] == [200, 200]
+
+    def is_upgraded():
+        assert [team.get("id") for team in admin.cli("team", "list")["items"]] == ["bank", "shop"]
+        shares = {item["id"]: item["sharedWith"] for item in admin.cli("team", "objects", "--all")["items"] if item["sharedWith"]}
+        assert shares == {"prices": ["none", "shop"], ledger: ["none"]}
+        assert len(admin.nodes.problems("share-unreviewed")) == 3
+
+    with start_gateway(admin.nodes) as gateway:
+        eventually(both_apis_reach_the_function)
+        with restarted_without_the_hold(admin.nodes.processes[0]):
+            eventually(is_upgraded, timeout=60)
+            assert admin.apply(*files) == ["unchanged"] * 2
+            admin.cli("api", "deploy", "report", "--stage", "prod")
+            both_apis_reach_the_function()
+            admin.cli("team", "share", "shop", "function/prices")
+            assert len(admin.nodes.problems("share-unreviewed")) == 2
+
+            admin.cli("cluster", "restore", tmp_path / "backup", "--yes")
+            eventually(is_upgraded, timeout=60)
+            eventually(both_apis_reach_the_function)
