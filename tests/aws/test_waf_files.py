@@ -103,6 +103,7 @@ def test_a_large_ip_set_is_written_in_every_way_and_restored(waf, tmp_path, coun
 
 
 @pytest.mark.slow
+@pytest.mark.timed
 def test_a_list_of_100_000_revocations_is_replicated_and_enforced(tmp_path):
     with start_cluster(tmp_path / "dev.log", "--control-nodes", "3", "--data-nodes", "1") as cluster:
         edge, now = Edge(cluster, tmp_path), datetime.datetime.now(datetime.UTC)
