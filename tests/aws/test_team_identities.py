@@ -76,3 +76,14 @@ def test_a_function_does_not_trust_an_api_id_that_was_missing(nodes):
         assert status() == 500
         permit("late")
         assert status() == 200
+
+
+def test_a_members_api_id_does_not_hide_the_platforms_name(nodes):
+    admin_client = pytest.importorskip("admin_grpc").AdminClient
+    token = nodes.directory / "other.token"
+    nodes.cli("operator", "create", "other", "--role", "deployer", "--team", "other", "--token-file-out", token)
+    admin_client(nodes, token).ok("Config/Change", {"operations": [{"put": {"document": {"restApi": {"id": "production", "name": "mine"}}}}]})
+    assert nodes.cli("api", "get", "production")["name"] == "mine"
+    own = nodes.cli("api", "create", "production")["id"]
+    assert own in failure(nodes, "api", "get", "production")
+    assert "select one of them by ID" in failure(nodes, "team", "assign", "shop", "api/production")

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 from files_support import document, rest_api
-from harness import eventually, request
-from lambda_support import definition, deploy
+from harness import REGION, archive, eventually, request
+from lambda_support import create_function, definition, deploy
 from ownership_support import (
     MOCK,
     Caller,
@@ -16,6 +16,7 @@ from ownership_support import (
     start_gateway,
 )
 from secure_cluster import start_control_nodes
+from stack_support import Stack, api_keys, resource
 
 HOLD = ("--max-feature-level", "3")
 
@@ -84,3 +85,24 @@ def test_references_across_owners_become_shares_for_review(held, tmp_path):
             admin.cli("cluster", "restore", tmp_path / "backup", "--yes")
             eventually(is_upgraded, timeout=60)
             eventually(both_apis_reach_the_function)
+
+
+def test_imports_mapped_layers_and_previous_deployments_become_shares(tmp_path):
+    with start_control_nodes(tmp_path, *HOLD) as nodes:
+        admin, shop, key = Caller(nodes), Caller(nodes, "shop"), nodes.create_user("no-team", "deployer")
+        exporter = Stack(shop.client("cloudformation"), Outputs={"Url": {"Value": "text", "Export": {"Name": "url"}}}).create(api_keys(1, "key"))
+        Stack(nodes.client("cloudformation", key)).create({"Key": resource("ApiGateway::ApiKey", Description={"Fn::ImportValue": "url"})})
+        public = f"arn:aws:lambda:{REGION}:017000801446:layer:public"
+        admin.cli("account", "set", "--layer-mapping", f"{public}=tools")
+        shop.client("lambda").publish_layer_version(LayerName="tools", Content={"ZipFile": archive({"bin/tool": ""})})
+        create_function(nodes.client("lambda", key), Layers=[f"{public}:1"])
+        shop.apply(function("earlier"))
+        for integration in (calls_function("earlier"), MOCK):
+            admin.apply(rest_api("report", integration))
+
+        def is_upgraded():
+            shared = {item["id"] for item in admin.cli("team", "objects", "--all")["items"] if item["sharedWith"] == ["none"]}
+            assert shared == {exporter.id.rsplit("/", 1)[1], "tools", "earlier"}
+
+        with restarted_without_the_hold(nodes.processes[0]):
+            eventually(is_upgraded, timeout=60)

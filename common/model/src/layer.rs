@@ -1,6 +1,6 @@
 //! Names and ARNs of Lambda layers.
 
-use sluice_proto::model::Layer;
+use sluice_proto::model::{Account, Layer};
 
 use crate::{AwsAccount, function::version_number, limits::LAYER_NAME_CHARS_MAX};
 
@@ -43,4 +43,10 @@ pub fn arn(account: &AwsAccount, layer: &Layer, version: Option<i32>) -> String 
     let (partition, region, id) = (account.partition(), account.region(), account.id());
     let version = version.map(|number| format!(":{number}")).unwrap_or_default();
     format!("arn:{partition}:lambda:{region}:{id}:layer:{}{version}", layer.layer_name)
+}
+
+/// Returns the local layer to which the account maps a version's ARN, or all versions of its layer.
+pub fn mapped_layer<'a>(account: &'a Account, arn: &str) -> Option<&'a str> {
+    let unversioned = arn.rsplit_once(':').map_or(arn, |(layer, _)| layer);
+    [arn, unversioned].into_iter().find_map(|key| account.layer_mappings.get(key)).map(String::as_str)
 }

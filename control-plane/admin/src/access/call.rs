@@ -51,7 +51,7 @@ pub(crate) struct Call {
     /// Set if a CloudFormation stack makes the call for the principal.
     pub(crate) stack_step: Option<Arc<StackStep>>,
     /// The team within which a caller without a team has asked to act.
-    acting_team: Option<String>,
+    pub(crate) acting_team: Option<String>,
     /// Set if the call is one of several that serve a client request.
     pub(crate) shared_barrier: Option<Arc<SharedBarrier>>,
 }

@@ -126,7 +126,7 @@ impl StackSnapshot {
 
     /// Returns the change that gives a new stack to that team.
     pub fn claim_stack(&self, stack: &str) -> Option<RowChange> {
-        self.team().map(|team| sluice_plan::team::claim(Table::Stack, stack, team))
+        self.team().map(|team| self.read(|view| sluice_plan::team::claim_named(view, Table::Stack, stack, team)))
     }
 
     /// Returns the document with the ID `id`.

@@ -83,6 +83,13 @@ impl OutsideClient {
         self
     }
 
+    /// Limits the calls of a caller without a team to what `team` may do.
+    #[must_use]
+    pub fn within(mut self, team: Option<&str>) -> Self {
+        Arc::make_mut(&mut self.call).acting_team = team.map(str::to_owned);
+        self
+    }
+
     /// Sends `request` to the service with the signing name `service`, and returns its response, whatever the status.
     ///
     /// The request's host and signature headers are ignored. S3 requests must be path-style. Redirects are not followed.

@@ -54,6 +54,8 @@ pub(crate) struct Page<D> {
 pub(crate) struct AdminClient {
     channel: AdminChannel,
     draft: Option<Draft>,
+    /// The value of `GetRequest.for_upsert`.
+    for_upsert: bool,
 }
 
 /// Returns a new UUIDv7 request ID from the system clock. `Uuid::now_v7` is avoided because it is monotonic: its timestamps would remain in
@@ -64,12 +66,17 @@ pub(crate) fn new_request_id() -> Vec<u8> {
 
 impl AdminClient {
     pub(crate) fn new(channel: AdminChannel) -> Self {
-        Self { channel, draft: None }
+        Self { channel, draft: None, for_upsert: false }
     }
 
     /// Returns a client that writes documents to `draft` instead of committing them.
     pub(crate) fn with_draft(&self, draft: Draft) -> Self {
-        Self { channel: self.channel(), draft: Some(draft) }
+        Self { draft: Some(draft), ..self.clone() }
+    }
+
+    /// Returns a client for an operation that creates or replaces an object. Its reads fail if a team has taken the object's name.
+    pub(crate) fn for_upserts(&self) -> Self {
+        Self { for_upsert: true, ..self.clone() }
     }
 
     /// Returns the channel for a generated client of any admin service.
@@ -92,7 +99,8 @@ impl AdminClient {
         {
             return Versioned::from_stored(Some(stored));
         }
-        let request = GetRequest { r#ref: Some(reference::<D>(ids)), ..GetRequest::default() };
+        let request =
+            GetRequest { r#ref: Some(reference::<D>(ids)), for_upsert: self.for_upsert, ..GetRequest::default() };
         Versioned::from_stored(self.config().get(request).await?.into_inner().stored)
     }
 

@@ -35,9 +35,18 @@ impl AdminClient {
         }
     }
 
-    /// Creates or replaces the configuration object `name`, and returns it as stored. `build` computes the new value from the current one,
-    /// and runs again after a write conflict.
+    /// Creates or replaces the configuration object `name`, and returns it as stored. Fails if a team has taken the name.
     pub(crate) async fn upsert_named<D: Document>(
+        &self,
+        name: &str,
+        build: impl FnMut(Option<D>) -> Result<D> + Send,
+    ) -> Result<D> {
+        self.for_upserts().edit_named(name, build).await
+    }
+
+    /// Stores the configuration object `name`, and returns it as stored. `build` computes the new value from the current one, and runs
+    /// again after a write conflict.
+    pub(crate) async fn edit_named<D: Document>(
         &self,
         name: &str,
         mut build: impl FnMut(Option<D>) -> Result<D> + Send,

@@ -75,15 +75,18 @@ pub(super) async fn parse(bytes: impl AsRef<[u8]> + Send + 'static) -> Result<Va
 
 pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stack, proposal: Proposal) -> Result<Plan> {
     let Proposal { text, document, parameters, inherited_secrets, allowed_types, mut version } = proposal;
-    let client = admin.channel().outside().in_region(Some(&stack.region));
+    let state = State::read_as(caller).await?.within(stack);
+    let client = admin.channel().outside().in_region(Some(&stack.region)).within(state.0.team());
+    let account = state.account(Some(&stack.region));
+    drop(state);
     version.definition = uuid::Uuid::new_v4().to_string();
     version.parameters = parameter_values(&client, &document, &parameters).await?;
     version.parameters.iter_mut().for_each(|(name, value)| value.no_echo |= inherited_secrets.contains(name));
     let secrets = version.secrets();
     let planned = Box::pin(async move {
-        let account = State::read_as(caller).await?.account(Some(&stack.region));
         let processed = expand(&client, document, stack, &version, &account).await?;
-        let (gateway, state, stack) = (Gateway::find(admin).await?, State::read_as(caller).await?, stack.clone());
+        let (gateway, state) = (Gateway::find(admin).await?, State::read_as(caller).await?.within(stack));
+        let stack = stack.clone();
         blocking(move || {
             let evaluation = Evaluation::new(&state, &stack, &version, processed)?;
             check(&state, &evaluation, &version, allowed_types.as_deref())?;

@@ -66,6 +66,24 @@ impl State {
         if is_bootstrap(name) { Self(self.0.for_team(None)) } else { self }
     }
 
+    /// Keeps the platform's deployment tools, which create or update a stack by its name, away from a stack that a team has named.
+    pub(super) fn check_selected(&self, stack: &Stack, name: &str) -> Result<()> {
+        let ownership = self.0.read(|view| view.ownership(Table::Stack, &stack.key));
+        if self.0.team().is_some() || name == stack.id || !ownership.named_by_team {
+            return Ok(());
+        }
+        let team = ownership.team;
+        Err(invalid(format!("Stack [{name}] belongs to team {team}; use another name, or its ID to change that stack")))
+    }
+
+    /// Restricts the state to the team of `stack`, if it has one.
+    pub(super) fn within(self, stack: &Stack) -> Self {
+        match self.team_of(&stack.key) {
+            Some(team) => Self(self.0.for_team(Some(&team))),
+            None => self,
+        }
+    }
+
     /// Checks that the caller's team, if any, may create a stack with this name.
     pub(super) fn check_team_may_create(&self, name: &str) -> Result<()> {
         let Some(team) = self.team() else { return Ok(()) };

@@ -146,6 +146,12 @@ impl Session {
         Ok(self.get_by(resource_kind, ids, message).await?.0)
     }
 
+    /// Fetches a document that the command would otherwise create. Fails if a team has taken its name.
+    pub(crate) async fn get_for_upsert(&self, resource_kind: &ResourceKind, id: &str) -> Result<Stored, CliError> {
+        let message = GetRequest { for_upsert: true, ..GetRequest::default() };
+        Ok(self.get_by(resource_kind, &[id], message).await?.0)
+    }
+
     /// Fetches one document, if it exists.
     pub(crate) async fn find(
         &self,
@@ -216,9 +222,12 @@ impl Session {
     /// # Errors
     /// `Exit::Failed` if there is no match, `Exit::Usage` if the name is ambiguous.
     pub(crate) async fn id_of(&self, resource_kind: &ResourceKind, named: &str) -> Result<String, CliError> {
+        let mut ids = Vec::new();
         if resource_kind.is_id(named) {
-            match self.get(resource_kind, &[named], ShowValue::No).await {
+            match self.get_for_upsert(resource_kind, named).await {
                 Ok(_) => return Ok(named.to_owned()),
+                // A team can choose an ID, which must not hide another owner's name.
+                Err(failure) if failure.code == "conflict" => ids.push(named.to_owned()),
                 Err(failure) if failure.code == "not-found" => {}
                 Err(failure) => return Err(failure),
             }
@@ -226,7 +235,8 @@ impl Session {
         let message =
             ListRequest { kind: resource_kind.kind.into(), name: Some(named.to_owned()), ..ListRequest::default() };
         let found = self.list(message).await?.items;
-        let ids = found.iter().filter_map(id_of_stored).collect::<Vec<_>>();
+        let has_id = !ids.is_empty();
+        ids.extend(found.iter().filter_map(id_of_stored).filter(|id| !has_id || id != named));
         match ids.as_slice() {
             [] => {
                 let word = resource_kind.word;

@@ -6,7 +6,7 @@ use sluice_model::{
     catalog::describe,
     level::FOURTH,
     owner::Owner,
-    team::{is_visible_to, kind_name},
+    team::{is_visible_to, kind_name, owning_object},
 };
 use sluice_proto::{
     model::{Ownership, Team},
@@ -185,6 +185,21 @@ fn check_stack_write(view: &StateView, change: &RowChange) -> Result<(), AdminEr
         "{object} belongs to team {}, so the platform's stack cannot change it",
         ownership.team
     )))
+}
+
+/// Keeps a caller without a team from replacing a team's object where it meant to create its own.
+///
+/// # Errors
+/// `Conflict` if a team has chosen the name of the row's object, and no admin has shared that object with the platform.
+pub fn check_upsert(view: &StateView, table: Table, key: &[String]) -> Result<(), AdminError> {
+    let Some((table, id)) = owning_object(table, key).filter(|_| view.team().is_none()) else { return Ok(()) };
+    let (object, ownership) = (ObjectId::new(table, id), view.ownership(table, id));
+    if !ownership.named_by_team || Owner::Platform.may_use(&ownership) {
+        return Ok(());
+    }
+    let (team, argument) = (&ownership.team, object.argument());
+    let hint = format!("use another name, or run `sluice team share none {argument}` to change that team's object");
+    Err(AdminError::new(Reason::Conflict, format!("{object} already exists in team {team}; {hint}")))
 }
 
 /// Only admins change teams, and a team with members cannot be deleted: a later team of that name would inherit them.

@@ -22,11 +22,11 @@ mod upgrade;
 mod uses;
 
 pub use callers::{caller_warnings, unreviewed_callers};
-pub use enforce::{Author, enforce};
+pub use enforce::{Author, check_upsert, enforce};
 pub(crate) use function_name::check_function_name;
 pub use grants::grant_fits;
 pub use reservation::RestoredIds;
-pub use rows::{ObjectId, claim, claim_upload};
+pub use rows::{ObjectId, claim, claim_named, claim_upload};
 pub(crate) use sealed::SealedValueCheck;
 pub use transfer::Transfer;
 pub use upgrade::{unreviewed_shares, upgrade};

@@ -10,6 +10,7 @@ use prost::Message as _;
 use sluice_model::{
     Digest,
     catalog::describe,
+    level::FOURTH,
     owner::Owner,
     team::{kind_name, ownership_table, owning_object, table_of_kind},
 };
@@ -31,6 +32,12 @@ pub(super) const UNREVIEWED: &str = "unreviewed";
 /// Returns the change that gives a new object to `team`. It belongs in the command that creates the object.
 pub fn claim(table: Table, id: &str, team: &str) -> RowChange {
     put_ownership(table, id, &Ownership { team: team.to_owned(), ..Ownership::default() }, Some(0))
+}
+
+/// Like [`claim`], for an object whose name the team has chosen.
+pub fn claim_named(view: &StateView, table: Table, id: &str, team: &str) -> RowChange {
+    let ownership = Ownership { team: team.to_owned(), named_by_team: view.level() >= FOURTH, ..Ownership::default() };
+    put_ownership(table, id, &ownership, Some(0))
 }
 
 /// Returns the change that records that `team` has uploaded the code archive with this row key.

@@ -187,10 +187,10 @@ proptest! {
     fn the_upgrade_gives_every_reference_a_share(steps in steps()) {
         let cluster = cluster_with_teams(THIRD);
         steps.into_iter().for_each(|step| run(&cluster, step));
-        prop_assert!(upgrade(&cluster.view()).is_empty());
+        prop_assert!(upgrade(&cluster.view(), Vec::new).is_empty());
         cluster.raise_level(FOURTH);
-        cluster.commit_rows(upgrade(&cluster.view())).unwrap();
+        cluster.commit_rows(upgrade(&cluster.view(), Vec::new)).unwrap();
         prop_assert_eq!(violations(&cluster), Vec::<String>::new());
-        prop_assert!(upgrade(&cluster.view()).is_empty());
+        prop_assert!(upgrade(&cluster.view(), Vec::new).is_empty());
     }
 }

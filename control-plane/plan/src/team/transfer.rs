@@ -99,6 +99,19 @@ impl Transfer {
     /// # Errors
     /// A team does not exist, the share needs a higher feature level, or a removed owner still uses an object.
     pub fn share(view: &StateView, objects: Vec<ObjectId>, request: &ShareObjectsRequest) -> Result<Self, AdminError> {
+        Self::share_with_imports(view, objects, request, Vec::new())
+    }
+
+    /// Like [`Transfer::share`], and also protects `imports`: pairs of a stack and a stack whose export it imports.
+    ///
+    /// # Errors
+    /// As for [`Transfer::share`].
+    pub fn share_with_imports(
+        view: &StateView,
+        objects: Vec<ObjectId>,
+        request: &ShareObjectsRequest,
+        imports: Vec<(ObjectId, ObjectId)>,
+    ) -> Result<Self, AdminError> {
         for name in request.add_teams.iter().chain(&request.remove_teams).filter(|name| *name != PLATFORM) {
             existing_team(view, name)?;
         }
@@ -116,6 +129,7 @@ impl Transfer {
             }
         }
         let mut uses = if request.remove_teams.is_empty() { Uses::new() } else { all_uses(view) };
+        uses.extend(imports);
         for key in transfer.objects.keys().filter(|object| object.table == Table::ApiKey) {
             let plans = read::plans_of_key(view, &key.id).into_iter();
             uses.extend(plans.map(|plan| (ObjectId::new(Table::Plan, plan), key.clone())));

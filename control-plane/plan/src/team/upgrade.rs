@@ -16,7 +16,7 @@ use super::{
     callers,
     rows::{ObjectId, UNREVIEWED},
     transfer::{Transfer, add_share, all_uses, is_function_with_policy, key_uses},
-    uses::is_resolved_at_use,
+    uses::{is_resolved_at_use, rollback_uses},
 };
 use crate::{
     StateView,
@@ -24,14 +24,15 @@ use crate::{
 };
 
 /// Returns the rows that upgrade the teams without an ID. They may be committed in several batches, in order.
-pub fn upgrade(view: &StateView) -> Vec<RowChange> {
+/// `imports` pairs each stack with those whose exports it imports, which only the sealed records of stacks reveal.
+pub fn upgrade(view: &StateView, imports: impl FnOnce() -> Vec<(ObjectId, ObjectId)>) -> Vec<RowChange> {
     let stored = view.list::<&str>(Table::Team, &[], None, usize::MAX - 1).items.into_iter();
     let teams = stored.filter_map(|(_, row)| Some((read::decode::<Team>(Table::Team, &row.bytes)?, row.version)));
     let teams: Vec<_> = teams.filter(|(team, _)| team.id.is_empty()).collect();
     if teams.is_empty() || view.level() < FOURTH {
         return Vec::new();
     }
-    let mut transfer = implicit_shares(view);
+    let mut transfer = implicit_shares(view, imports());
     callers::bind_existing(view, &mut transfer);
     let mut rows = transfer.rows(view);
     rows.extend(teams.into_iter().map(|(team, version)| {
@@ -42,9 +43,9 @@ pub fn upgrade(view: &StateView) -> Vec<RowChange> {
     rows
 }
 
-fn implicit_shares(view: &StateView) -> Transfer {
+fn implicit_shares(view: &StateView, imports: Vec<(ObjectId, ObjectId)>) -> Transfer {
     let mut transfer = Transfer::default();
-    for (user, used) in all_uses(view).into_iter().chain(key_uses(view)) {
+    for (user, used) in all_uses(view).into_iter().chain(key_uses(view)).chain(rollback_uses(view)).chain(imports) {
         if !transfer.allows(view, &user, &used) && is_implicitly_shared(view, &user, &used) {
             let (holder, mut ownership) = (view.owner(user.table, &user.id), transfer.ownership(view, &used));
             add_share(&mut ownership, &holder);

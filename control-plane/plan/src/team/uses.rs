@@ -7,11 +7,15 @@ use std::collections::BTreeSet;
 use sluice_compile::callees_named;
 use sluice_model::{
     check::alarm::cloudwatch::API_NAME,
+    ids::ACCOUNT_ID,
+    layer::{LayerRef, mapped_layer},
     log_group::{access_group, function_group, row_key},
     target::cloud_map::DEFAULT_CREDENTIAL,
 };
 use sluice_proto::{
-    model::{self, Aggregation, Alarm, Authorizer, Function, Method, RouteIntegration, Stage, VpcLink, WebAcl},
+    model::{
+        self, Account, Aggregation, Alarm, Authorizer, Function, Method, RouteIntegration, Stage, VpcLink, WebAcl,
+    },
     raft::Table,
 };
 
@@ -89,7 +93,9 @@ fn roles(arns: Vec<String>) -> Vec<ObjectId> {
 
 fn function_references(view: &StateView, function: Function) -> Vec<ObjectId> {
     let mut named = vec![log_group(&function_group(&function))];
-    let layers = function.layers.iter().filter_map(|layer| layer.arn.rsplit(':').nth(1));
+    let account = read::by_id::<Account>(view, ACCOUNT_ID).filter(|_| !function.layers.is_empty()).unwrap_or_default();
+    let layers = function.layers.iter().map(|layer| mapped_layer(&account, &layer.arn).unwrap_or(&layer.arn));
+    let layers = layers.filter_map(LayerRef::parse).map(|layer| layer.name);
     named.extend(layers.map(|name| ObjectId::new(Table::Layer, name)).filter(|layer| layer.exists(view)));
     let versions = function.versions.into_values().filter_map(|version| version.lambda_settings);
     named.extend(roles(versions.chain(function.lambda_settings).filter_map(|settings| settings.role).collect()));
@@ -125,6 +131,19 @@ pub(super) fn api_backends(view: &StateView, api_id: &str) -> Vec<ObjectId> {
         named.extend(callees_named(&uncached_entries(view, api_id, &stage.deployment_id), stage));
     }
     named.into_iter().map(|(table, id)| ObjectId::new(table, id)).collect()
+}
+
+/// Returns the uses that the stages would have after a rollback to their previous deployments.
+pub(super) fn rollback_uses(view: &StateView) -> Vec<(ObjectId, ObjectId)> {
+    let mut uses = Vec::new();
+    for mut stage in read::all::<Stage>(view) {
+        let Some(previous) = stage.previous_deployment_id.take() else { continue };
+        stage.variables.extend(stage.previous_variables.take().unwrap_or_default().values);
+        let named = callees_named(&uncached_entries(view, &stage.api_id, &previous), &stage).into_iter();
+        let used = named.map(|(table, id)| ObjectId::new(table, id)).filter(|used| used.exists(view));
+        uses.extend(used.map(|used| (ObjectId::new(Table::RestApi, &stage.api_id), used)));
+    }
+    uses
 }
 
 /// Returns the objects that an alarm's dimensions select.

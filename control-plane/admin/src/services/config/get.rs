@@ -5,6 +5,7 @@ use sluice_plan::{
     document::{read, resource_kind::ResourceKind as _},
     error::AdminError,
     planner::{described, without_secrets},
+    team,
 };
 use sluice_proto::{
     admin::{GetReply, GetRequest, Stored},
@@ -32,7 +33,7 @@ pub(super) async fn get<R: Replica>(
     let method_detail = message.methods();
     let name =
         message.r#ref.ok_or_else(|| AdminError::invalid("ref", "the kind and IDs of the resource are required", ""))?;
-    let (kind, _) = read::named(&name, "ref")?;
+    let (kind, layout) = read::named(&name, "ref")?;
     if message.show_value && kind == Kind::Method {
         call.require(OperatorRole::Deployer, "the backend credentials of a method")?;
     } else if message.show_value && kind == Kind::RouteIntegration {
@@ -47,6 +48,9 @@ pub(super) async fn get<R: Replica>(
     let (document, version) = read::document(&view, kind, &name.ids).ok_or_else(|| {
         AdminError::not_found(format!("{} does not exist", described(kind, &name.ids))).about(kind, &name.ids)
     })?;
+    if message.for_upsert {
+        team::check_upsert(&view, layout.table, &name.ids)?;
+    }
     let document = match document.kind {
         Some(document::Kind::ApiKey(key)) => {
             let value = match (message.show_value, &key.sealed_value) {

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use sluice_plan::{command::change, error::AdminError, team};
-use sluice_proto::raft::Stamp;
+use sluice_proto::raft::{Stamp, Table};
 use tracing::{info, warn};
 
-use super::teams::BATCH_ROWS;
+use super::teams::{BATCH_ROWS, stack_imports};
 use crate::{
     node::{
         blocking::run_blocking,
@@ -33,7 +33,12 @@ pub(crate) async fn run<R: Replica>(admin: Admin<R>) {
 
 async fn upgrade<R: Replica>(admin: &Admin<R>) -> Result<(), AdminError> {
     let view = admin.replica.view();
-    let rows = run_blocking(move || team::upgrade(&view)).await?;
+    // A cluster without teams may not have its keys yet.
+    if view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() {
+        return Ok(());
+    }
+    let key = admin.tools.secrets.credentials(&view)?;
+    let rows = run_blocking(move || team::upgrade(&view, || stack_imports(&view, &key))).await?;
     for batch in rows.chunks(BATCH_ROWS) {
         let actor = format!("node:{}", admin.about.node_id);
         let stamp = Stamp { actor, time_ms: admin.replica.now_ms(), ..Stamp::default() };

@@ -1,6 +1,7 @@
 //! The `Teams` service: moves, shares and lists the objects of teams.
 
 use sluice_model::{
+    CredentialKey,
     log_group::row_key,
     team::{kind_name, kinds, table_of_kind},
 };
@@ -53,8 +54,10 @@ impl<R: Replica> teams_server::Teams for Admin<R> {
         let call = Call::from_request(&request);
         let message = request.into_inner();
         let id = self.request_id(&call, &message.request_id, &message)?;
+        let tools = self.tools.clone();
         let reply = transfer(self, &call, Some(id), move |view| {
-            Transfer::share(view, resolve(view, &message.objects)?, &message)
+            let imports = stack_imports(view, &tools.secrets.credentials(view)?);
+            Transfer::share_with_imports(view, resolve(view, &message.objects)?, &message, imports)
         });
         Ok(Response::new(reply.await?))
     }
@@ -111,7 +114,14 @@ fn resolve(view: &StateView, objects: &[TeamObjectRef]) -> Result<Vec<ObjectId>,
     let find = |TeamObjectRef { kind, id }: &TeamObjectRef| -> Result<ObjectId, AdminError> {
         let table = table_named(kind)?;
         let ids = match table {
-            _ if read::exists(view, table, &[row_key(id)]) => vec![row_key(id)],
+            _ if read::exists(view, table, &[row_key(id)]) => {
+                // A team can choose an ID, which must not hide another owner's name.
+                let may_hide = table != Table::Stack && view.ownership(table, &row_key(id)).named_by_team;
+                let mut ids = if may_hide { read::ids_by_name(view, table, id) } else { Vec::new() };
+                ids.retain(|other| *other != row_key(id));
+                ids.push(row_key(id));
+                ids
+            }
             Table::Stack => view.by_unique(table, blake3::hash(id.as_bytes()).as_bytes()).unwrap_or_default(),
             _ => read::ids_by_name(view, table, id),
         };
@@ -140,6 +150,20 @@ fn stack_resources(view: &StateView, objects: &[ObjectId]) -> Vec<ObjectId> {
         }
     }
     resources
+}
+
+/// Pairs each stack with the stacks whose exports it imports.
+pub(super) fn stack_imports(view: &StateView, key: &CredentialKey) -> Vec<(ObjectId, ObjectId)> {
+    let mut imports = Vec::new();
+    for (export_key, stored) in view.list::<&str>(Table::StackExport, &[], None, usize::MAX - 1).items {
+        let json = key.open_stack_data(&stored.bytes).unwrap_or_default();
+        let export: serde_json::Value = serde_json::from_slice(&json).unwrap_or_default();
+        let Some((_, exporter)) = export["stack_id"].as_str().and_then(|id| id.rsplit_once('/')) else { continue };
+        let importers = view.refs_to(Table::StackExport, &export_key, usize::MAX - 1).into_iter();
+        let stack = |id: &str| ObjectId::new(Table::Stack, id);
+        imports.extend(importers.map(|(_, importer)| (stack(&importer.concat()), stack(exporter))));
+    }
+    imports
 }
 
 fn describe(view: &StateView, object: ObjectId, Ownership { team, shared_with, .. }: Ownership) -> TeamObject {

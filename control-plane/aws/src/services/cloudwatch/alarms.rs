@@ -224,7 +224,7 @@ async fn edit(call: &Call, change: impl Fn(&mut Alarm, &TagsInput) + Send + Sync
         change(&mut alarm, &input);
         Ok(alarm)
     };
-    call.admin.upsert_named(input.alarm_name()?, build).await.map(drop)
+    call.admin.edit_named(input.alarm_name()?, build).await.map(drop)
 }
 
 async fn tag(call: Call) -> Result<()> {

@@ -117,7 +117,7 @@ async fn edit(call: &Call, change: impl Fn(&mut LogGroup) + Send + Sync) -> Resu
         change(&mut group);
         Ok(group)
     };
-    call.admin.upsert_named(&name, build).await.map(drop)
+    call.admin.edit_named(&name, build).await.map(drop)
 }
 
 async fn delete(call: Call) -> Result<()> {

@@ -96,7 +96,9 @@ async fn create(call: Call) -> Result<Value> {
 
 fn target_stack(request: &Request, state: &State) -> Result<Stack> {
     let name = request.stack_name()?;
-    match (request.members.change_set_type.as_deref().unwrap_or("UPDATE"), state.find(&request.caller, name)?) {
+    let found = state.find(&request.caller, name)?;
+    found.iter().try_for_each(|stack| state.check_selected(stack, name))?;
+    match (request.members.change_set_type.as_deref().unwrap_or("UPDATE"), found) {
         ("CREATE", None) => lifecycle::new_stack(state, name, request.region.as_deref()),
         ("CREATE", Some(stack)) if stack.status == Status::ReviewInProgress => Ok(stack),
         ("CREATE", Some(_)) => Err(invalid(format!("Stack [{name}] already exists and cannot be created again"))),

@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use sluice_model::function::version_number;
-use sluice_proto::model::{Kind, Layer, LayerVersion, document};
+use sluice_proto::{
+    admin::Stored,
+    model::{Kind, Layer, LayerVersion, document},
+};
 
 use crate::{
     args::{Confirmation, Page, freshness::Freshness},
@@ -88,9 +91,9 @@ impl Command {
     }
 }
 
-/// Returns a layer and the version of its row, or an empty layer and 0.
-async fn read(session: &Session, name: &str) -> Result<(Layer, u64), CliError> {
-    let stored = match session.get(&LAYER, &[name], ShowValue::No).await {
+/// Returns the layer that was read and the version of its row, or an empty layer and 0.
+fn layer_or_default(name: &str, found: Result<Stored, CliError>) -> Result<(Layer, u64), CliError> {
+    let stored = match found {
         Err(error) if error.code == "not-found" => Default::default(),
         stored => stored?,
     };
@@ -102,7 +105,7 @@ async fn read(session: &Session, name: &str) -> Result<(Layer, u64), CliError> {
 
 async fn publish(session: &Session, name: &str, version: LayerVersion) -> Result<(), CliError> {
     let account = aws_account(session).await?;
-    let (mut layer, row_version) = read(session, name).await?;
+    let (mut layer, row_version) = layer_or_default(name, session.get_for_upsert(&LAYER, name).await)?;
     let number = layer.last_version().saturating_add(1);
     let arn = sluice_model::layer::arn(&account, &layer, Some(number));
     layer.versions.insert(number.to_string(), version);
@@ -113,7 +116,7 @@ async fn publish(session: &Session, name: &str, version: LayerVersion) -> Result
 }
 
 async fn delete_version(session: &Session, name: &str, number: &str, consent: Confirmation) -> Result<(), CliError> {
-    let (mut layer, row_version) = read(session, name).await?;
+    let (mut layer, row_version) = layer_or_default(name, session.get(&LAYER, &[name], ShowValue::No).await)?;
     let what = format!("layer {name}:{number}");
     if layer.versions.remove(number).is_none() {
         return Err(CliError::not_found(format!("{what} does not exist; see `sluice layer list`")));

@@ -3,7 +3,10 @@
 use clap::Args;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use sluice_proto::{admin::ChangeReply, model::document};
+use sluice_proto::{
+    admin::{ChangeReply, Stored},
+    model::document,
+};
 use sluice_x509::{CertificateInfo, RevocationListInfo};
 
 use crate::{
@@ -54,19 +57,23 @@ pub(super) async fn read<D: DeserializeOwned>(
         "not-found" => CliError { message: format!("{}; see `sluice {} list`", error.message, kind.word), ..error },
         _ => error,
     })?;
-    let document = serde_json::from_value(kind.json(&stored)).map_err(|error| CliError::failed(error.to_string()))?;
+    decode(kind, &stored)
+}
+
+fn decode<D: DeserializeOwned>(kind: &ResourceKind, stored: &Stored) -> Result<(D, u64), CliError> {
+    let document = serde_json::from_value(kind.json(stored)).map_err(|error| CliError::failed(error.to_string()))?;
     Ok((document, stored.version))
 }
 
-/// Reads a document and its version. Returns a default document and version 0 if it does not exist.
+/// Reads a document that the command creates or replaces, and its version. Returns a default document and version 0 if it does not exist.
 pub(super) async fn read_or_default<D: DeserializeOwned + Default>(
     session: &Session,
     kind: &ResourceKind,
     id: &str,
 ) -> Result<(D, u64), CliError> {
-    match read(session, kind, id).await {
+    match session.get_for_upsert(kind, id).await {
         Err(error) if error.code == "not-found" => Ok((D::default(), 0)),
-        found => found,
+        stored => decode(kind, &stored?),
     }
 }
 

@@ -151,8 +151,9 @@ impl Target {
         Ok(true)
     }
 
+    /// Returns a document, if it exists. Fails if a team has taken its name, because the copy would then belong to that team.
     pub(super) async fn find(&self, kind: Kind, ids: &[&str]) -> Result<Option<document::Kind>, CliError> {
-        let message = GetRequest { r#ref: Some(reference(kind, ids)), ..GetRequest::default() };
+        let message = GetRequest { r#ref: Some(reference(kind, ids)), for_upsert: true, ..GetRequest::default() };
         let send = async |channel, request| config(channel).get(request).await;
         match self.session.client.read(self.session.timeout, message, send).await {
             Err(error) if error.code == "not-found" => Ok(None),

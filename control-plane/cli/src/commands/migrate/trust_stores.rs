@@ -60,6 +60,10 @@ async fn download(
         .filter_map(|found| if let document::Kind::TrustStore(store) = found { Some(store) } else { None })
         .collect();
     let existing = stores.iter().find(|store| trust_store_matches(store, reference));
+    if let Some(store) = existing {
+        // This fails if the store is a team's.
+        migration.target.find(Kind::TrustStore, &[&store.name]).await?;
+    }
     if let Some(store) = existing.filter(|store| store.chain_source() != STORE) {
         let message =
             "unlike on AWS, this cluster's trust store accepts intermediate authorities that only the client presents";

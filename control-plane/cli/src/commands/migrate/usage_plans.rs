@@ -96,6 +96,8 @@ async fn read_and_remove_keys(
     item: &mut Item,
 ) -> Result<SourcePlan, CliError> {
     let plan: UsagePlan = to_document(object, item)?;
+    // This fails if a team has taken the ID.
+    migration.target.find(Kind::UsagePlan, &[&plan.id]).await?;
     let keys = migration.aws.list(&["usageplans", &plan.id, "keys"], &[]).await?;
     let key_ids: BTreeSet<_> = keys.iter().map(|key| text(key, "id").to_owned()).collect();
     let mut local_key_ids = BTreeSet::new();

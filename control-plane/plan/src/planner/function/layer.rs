@@ -6,7 +6,7 @@ use sluice_model::{
     AwsAccount,
     function::{all_layers, version_number},
     ids::ACCOUNT_ID,
-    layer::LayerRef,
+    layer::{LayerRef, mapped_layer},
     limits::CODE_UNPACKED_BYTES_MAX,
 };
 use sluice_proto::{
@@ -101,8 +101,8 @@ fn select(view: &StateView, layer: &FunctionLayer, before: &Function) -> Result<
 fn find_version(view: &StateView, arn: &str) -> Result<String, Diagnostic> {
     let account = read::by_id::<Account>(view, ACCOUNT_ID).unwrap_or_default();
     let unversioned = arn.rsplit_once(':').map_or(arn, |(layer, _)| layer);
-    let mapping = [arn, unversioned].into_iter().find_map(|key| account.layer_mappings.get(key));
-    let target = mapping.map_or(arn, String::as_str);
+    let mapping = mapped_layer(&account, arn);
+    let target = mapping.unwrap_or(arn);
     let is_own = |id: &str| AwsAccount::from_document(&account).own_ids().any(|own| own == id);
     let Some(local) = LayerRef::parse(target).filter(|layer| layer.account.is_none_or(is_own)) else {
         let message = format!("the layer {arn} belongs to another account, and Sluice does not download layers");

@@ -106,7 +106,7 @@ fn the_upgrade_binds_every_caller_that_a_policy_admits() {
 
     let raise = RaiseLevel { stamp: Some(stamp(&cluster)), level: FOURTH };
     cluster.commit(&Command { kind: Some(command::Kind::RaiseLevel(raise)) });
-    cluster.commit(&change(stamp(&cluster), upgrade(&cluster.view())));
+    cluster.commit(&change(stamp(&cluster), upgrade(&cluster.view(), Vec::new)));
     assert_eq!(bound(&cluster), ["role/ci-1", "role/named", "role/tagged"]);
     assert_eq!(unreviewed_callers(&cluster.view()).len(), 3);
 

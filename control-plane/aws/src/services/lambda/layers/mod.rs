@@ -90,6 +90,6 @@ impl LayerTarget {
             edit(&mut layer)?;
             Ok(layer)
         };
-        self.admin.upsert_named(&self.name, build).await
+        self.admin.edit_named(&self.name, build).await
     }
 }

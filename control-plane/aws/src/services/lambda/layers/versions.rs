@@ -108,6 +108,7 @@ async fn publish(call: Call) -> Result<Value> {
         layer.versions.insert(layer.last_version().to_string(), version.clone());
         Ok(())
     };
+    let target = LayerTarget { admin: admin.for_upserts(), ..target };
     let layer = target.update(edit).await?;
     describe(&target, &layer, layer.last_version())
 }
