@@ -199,3 +199,15 @@ def test_a_restore_reserves_the_ids_that_it_removes(admin, shop, bank, call):
     create_api(bank, lost)
     admin.cli("team", "assign", "shop", f"api/{lost}")
     assert reads(admin, marker, "logs", "query", lost) and not reads(shop, marker, "logs", "query", lost)
+
+
+def test_a_restore_does_not_give_a_teams_objects_to_the_members_of_its_successor(admin):
+    backup = admin.nodes.directory / "with-first-team"
+    admin.cli("team", "create", "heir")
+    admin.apply_in("heir", rest_api("legacy", MOCK))
+    admin.cli("cluster", "backup", backup)
+    admin.cli("api", "delete", "legacy", "--yes")
+    admin.cli("team", "delete", "heir", "--yes")
+    successor = Caller(admin.nodes, "heir")
+    assert "a different team named heir" in admin.failure("cluster", "restore", backup, "--yes")
+    assert successor.objects() == []

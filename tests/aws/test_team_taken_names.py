@@ -1,10 +1,12 @@
 """On a production cluster, the platform neither writes to nor uses an object whose name a member chose."""
 
 import json
+import os
+import subprocess
 
 import pytest
 from aws_proxy import aws_proxy
-from harness import ACCOUNT, REGION, archive, error_of
+from harness import ACCOUNT, REGION, SLUICE, archive, error_of
 from lambda_support import create_function, definition, deploy, unique
 from stack_support import Stack, api_keys, resource
 from tls_support import Identity
@@ -60,7 +62,10 @@ def test_a_migration_does_not_copy_into_a_teams_function(production, shop, clust
     name, api_id = source["FunctionName"], deploy(cluster.client("apigateway"), definition(source["FunctionArn"]))
     create_function(shop.client("lambda"), FunctionName=name, Tags={"sluice:migrated-from": source["FunctionArn"]})
     with aws_proxy(cluster.endpoint) as proxy:
-        assert_taken(production.run("migrate", "aws", "--endpoint-url", proxy.url, "--api", api_id), shop)
+        # The source account has the tests' usual key, not the production cluster's.
+        environment = os.environ | {name: value for name, value in production.environment.items() if name.startswith("SLUICE")}
+        command = [SLUICE, "migrate", "aws", "--endpoint-url", proxy.url, "--api", api_id]
+        assert_taken(subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False), shop)
     assert "Environment" not in shop.client("lambda").get_function_configuration(FunctionName=name)
 
 

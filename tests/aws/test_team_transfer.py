@@ -313,3 +313,25 @@ def test_secrets_and_alarms_of_teams_under_traffic_and_after_a_key_rotation(tmp_
         for copy in [exported | {"name": "old"}, busy.export("RestApi", "site") | {"name": "new"}]:
             assert "not encrypted for team idle" in idle.rejection(copy)
             assert busy.apply(copy) == ["created"]
+
+
+def test_the_platforms_file_of_a_shared_domain_leaves_the_teams_mappings(admin):
+    member, domain = Caller(admin.nodes, "mapper"), document("DomainName", "common.test")
+    admin.apply(domain)
+    admin.cli("team", "share", "mapper", "domain/common.test")
+    member.apply(rest_api("mapped", MOCK))
+    member.cli("domain", "map", "common.test", "mapped", "prod", "--base-path", "mapper")
+    assert admin.apply(domain) == admin.apply(admin.export("DomainName", "common.test")) == ["unchanged"]
+    assert [mapping["basePath"] for mapping in member.export("DomainName", "common.test")["spec"]["mappings"]] == ["mapper"]
+
+
+def test_the_platform_selects_its_own_object_among_those_of_one_name(admin):
+    member = Caller(admin.nodes, "namesake")
+    member.apply(rest_api("twin", MOCK), rest_api("only-theirs", MOCK))
+    admin.apply(rest_api("twin", MOCK))
+    own = admin.api_id("twin")
+    assert own != member.api_id("twin")
+    exported = [item["name"] for item in admin.cli("get", "RestApi", "--team", "none")["items"]]
+    assert exported.count("twin") == 1 and "only-theirs" not in exported
+    listed = [item["id"] for item in admin.cli("team", "objects", "none", "--all")["items"]]
+    assert own in listed and member.api_id("twin") not in listed

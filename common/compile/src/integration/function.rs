@@ -196,7 +196,7 @@ impl Functions {
         found.map(|function| &**function).ok_or_else(|| {
             let hint = format!(
                 "create it with `sluice function create {name} --endpoint URL`, or use --directory to \
-                     supply its code"
+                     supply its code; another owner's function needs `sluice team share`, and for a team's API also a policy"
             );
             Diagnostic::error(
                 "function-missing",

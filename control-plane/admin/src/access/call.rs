@@ -6,6 +6,7 @@ use std::{
 };
 
 use sluice_identity::{OperatorRole, roles};
+use sluice_model::owner::PLATFORM;
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
@@ -116,6 +117,7 @@ impl Call {
             Some(own) => {
                 Err(AdminError::new(Reason::Denied, format!("a member of team {own} cannot act in team {team}")))
             }
+            None if team == PLATFORM => Ok(self.clone()),
             None if view.team_settings(team).is_none() => {
                 Err(AdminError::not_found(format!("team {team} does not exist")))
             }

@@ -237,6 +237,17 @@ impl Session {
         let found = self.list(message).await?.items;
         let has_id = !ids.is_empty();
         ids.extend(found.iter().filter_map(id_of_stored).filter(|id| !has_id || id != named));
+        if !has_id && ids.len() > 1 {
+            // As in a file, a team's choice of the same name does not concern the platform.
+            let mut selectable = Vec::new();
+            for id in &ids {
+                match self.get_for_upsert(resource_kind, id).await {
+                    Err(failure) if failure.code == "conflict" => {}
+                    _ => selectable.push(id.clone()),
+                }
+            }
+            ids = if selectable.is_empty() { ids } else { selectable };
+        }
         match ids.as_slice() {
             [] => {
                 let word = resource_kind.word;

@@ -1,6 +1,7 @@
 //! Teams as a resource kind, and the `--team` flags.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
+use sluice_model::owner::PLATFORM;
 use sluice_proto::model::{Kind, document};
 
 use crate::{
@@ -30,7 +31,7 @@ pub(crate) const TEAM: ResourceKind = ResourceKind {
 /// The `--team` flag of the commands for configuration files.
 #[derive(Debug, Args)]
 pub(crate) struct ActingTeam {
-    /// Act within this team, as its members do; for operators without a team
+    /// Act within this team, as its members do, or `none` for the platform's own objects; for operators without a team
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     team: Option<String>,
 }
@@ -39,6 +40,9 @@ impl ActingTeam {
     /// Returns the request field. An older release would ignore it, so the team must have the ID that feature level 4 gives it.
     pub(crate) async fn checked(&self, session: &Session) -> Result<String, CliError> {
         let Some(name) = &self.team else { return Ok(String::new()) };
+        if name == PLATFORM {
+            return Ok(name.clone());
+        }
         match session.get(&TEAM, &[name], ShowValue::No).await?.document.and_then(|document| document.kind) {
             Some(document::Kind::Team(team)) if !team.id.is_empty() => Ok(team.name),
             _ => {

@@ -9,7 +9,7 @@
 //! ```
 
 use serde_json::{Map, Value};
-use sluice_model::{certificate::id_from_reference, trust_store};
+use sluice_model::{certificate::id_from_reference, owner::Owner, trust_store};
 use sluice_proto::{
     model::{Certificate, ClientCertificate, DomainName, RestApi, TrustStore},
     raft::Table,
@@ -38,8 +38,9 @@ impl FileDocument for DomainName {
         resolve_apis(view, spec, names)
     }
 
-    fn identify(&mut self, name: &str, _: &StateView) -> Result<Option<u64>, AdminError> {
+    fn identify(&mut self, name: &str, view: &StateView) -> Result<Option<u64>, AdminError> {
         self.domain_name = name.to_ascii_lowercase();
+        retain_mappings_of_teams(view, self);
         Ok(None)
     }
 
@@ -83,6 +84,20 @@ impl FileDocument for TrustStore {
             self.chain_source = Some(trust_store::chain_source(&self).to_owned());
         }
         json_of(&self)
+    }
+}
+
+/// Adds the stored mappings of the teams that share a domain, which the file of its owner does not list. A member's view lacks them.
+fn retain_mappings_of_teams(view: &StateView, domain: &mut DomainName) {
+    let shared_with = view.ownership(Table::DomainName, &domain.domain_name).shared_with;
+    let stored = read::by_id::<DomainName>(view, &domain.domain_name).filter(|_| view.team().is_none());
+    for mapping in stored.unwrap_or_default().mappings {
+        let of_api = view.ownership(Table::RestApi, &mapping.api_id);
+        let is_listed =
+            domain.mappings.iter().any(|one| (&one.base_path, &one.api_id) == (&mapping.base_path, &mapping.api_id));
+        if !is_listed && shared_with.contains(&of_api.team) && !Owner::Platform.may_use(&of_api) {
+            domain.mappings.push(mapping);
+        }
     }
 }
 

@@ -230,7 +230,7 @@ fn check_team_changes(view: &StateView, author: Author<'_>, rows: &mut Vec<RowCh
     Ok(())
 }
 
-fn first_member(view: &StateView, team: &str) -> Option<String> {
+pub(super) fn first_member(view: &StateView, team: &str) -> Option<String> {
     if let Some(operator) = view.operators().into_iter().find(|operator| operator.team == team) {
         return Some(format!("the operator {}", operator.name));
     }

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 use sluice_model::{day::DAY_MS, log_group::RETENTION_DAYS_MAX, team::kind_name};
 use sluice_proto::{
-    model::{TeamReservation, WebAcl},
+    model::{Team, TeamReservation, WebAcl},
     raft::{BackupRow, PutRow, RowChange, StoredRow, Table},
 };
 
 use super::{
+    enforce::first_member,
     rows::{ObjectId, is_deletion, put_of, target},
     uses::metric_name,
 };
@@ -17,7 +18,7 @@ use crate::{
     StateView,
     document::change::{put_row, removal},
     document::resource_kind::row,
-    error::AdminError,
+    error::{AdminError, Reason},
 };
 
 /// More than the 15 months for which metrics are stored.
@@ -104,13 +105,15 @@ pub(super) fn reserve_deleted(view: &StateView, now_ms: u64, rows: &mut Vec<RowC
 #[derive(Debug, Default)]
 pub struct RestoredIds {
     keys: BTreeSet<Vec<String>>,
-    has_teams: bool,
+    teams: Vec<Team>,
 }
 
 impl RestoredIds {
     /// Records a row of the backup.
     pub fn add(&mut self, row: &BackupRow) {
-        self.has_teams |= row.table() == Table::Team;
+        if row.table() == Table::Team {
+            self.teams.extend(StoredRow::decode(row.row.clone()).and_then(|stored| Team::decode(stored.document)));
+        }
         if RESERVED_DAYS.iter().any(|(table, _)| *table == row.table()) {
             let object = ObjectId::new(row.table(), String::from_utf8_lossy(&row.key));
             let stored = StoredRow::decode(row.row.clone()).unwrap_or_default();
@@ -118,10 +121,31 @@ impl RestoredIds {
         }
     }
 
+    /// Checks that the restore hands no team's objects to the members of a later team of the same name. Members are not part of a backup.
+    ///
+    /// # Errors
+    /// `Conflict` if such a team has an operator or a grant.
+    pub fn check_members(&self, view: &StateView) -> Result<(), AdminError> {
+        // A team from before level 4 gets its name as its ID.
+        let id = |team: &Team| if team.id.is_empty() { team.name.clone() } else { team.id.clone() };
+        for team in &self.teams {
+            let is_other = view.team_settings(&team.name).is_some_and(|present| id(&present) != id(team));
+            if let Some(member) = first_member(view, &team.name).filter(|_| is_other) {
+                let message = format!(
+                    "the backup has a different team named {}, whose objects {member} would get; delete this team's operators and \
+                     grants, and create the right ones after the restore; nothing was changed",
+                    team.name
+                );
+                return Err(AdminError::new(Reason::Conflict, message));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the reservations for the objects of the unscoped `view` that the backup lacks. There are none if neither has a team.
     pub fn reservations(&self, view: &StateView, now_ms: u64) -> Vec<RowChange> {
         let mut rows = Vec::new();
-        if !self.has_teams && view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() {
+        if self.teams.is_empty() && view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() {
             return rows;
         }
         for (table, _) in RESERVED_DAYS {

@@ -165,7 +165,11 @@ impl Transfer {
         let mut problems = Vec::new();
         for (user, used) in uses {
             if self.breaks(view, user, used) {
-                let hint = "move both objects (--with-related), share the one that is used, or pass --force";
+                let is_move = [user, used].iter().any(|one| self.ownership(view, one).team != one.ownership(view).team);
+                let hint = match is_move {
+                    true => "move both objects (--with-related), share the one that is used, or pass --force",
+                    false => "remove that use first, or pass --force",
+                };
                 problems.push(fault("team-boundary", "", format!("{user} would lose access to {used}"), hint));
             }
         }

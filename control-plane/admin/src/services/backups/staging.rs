@@ -92,6 +92,7 @@ impl<'a, R: Replica> Staging<'a, R> {
     /// `Denied` if the caller has lost access, or the proposal's error.
     pub(super) async fn reserve_removed(&self, restored: &RestoredIds) -> Result<(), AdminError> {
         let view = fresh_view(&self.admin.replica, self.call, false).await?;
+        restored.check_members(&view)?;
         let rows = restored.reservations(&view, self.admin.replica.now_ms());
         drop(view);
         for batch in rows.chunks(RESERVATIONS_MAX) {

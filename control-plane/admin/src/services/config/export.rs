@@ -1,6 +1,7 @@
 //! `Config.Export`: exports configuration objects in the format that `Apply` accepts.
 
 use sluice_model::nearest::did_you_mean;
+use sluice_model::owner::PLATFORM;
 use sluice_plan::{
     StateView,
     document::read,
@@ -38,7 +39,7 @@ pub(super) async fn export<R: Replica>(
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     let (stale, number) = (message.stale, view.number());
     let variables = variable_reader(call, &admin.secrets, &view);
-    let reply = run_blocking(move || page(&view, &variables, kind, message.name, after, size)).await??;
+    let reply = run_blocking(move || page(&view, &variables, kind, message, after, size)).await??;
     Ok(admin.answer(stale, number, reply))
 }
 
@@ -46,18 +47,30 @@ fn page(
     view: &StateView,
     variables: &VariableReader,
     kind: &FileKind,
-    name: Option<String>,
+    ExportRequest { name, team, .. }: ExportRequest,
     after: Option<Vec<String>>,
     size: usize,
 ) -> Result<ExportReply, AdminError> {
+    let is_selected = |id: &str| team != PLATFORM || view.owner_of(kind.table, &[id]).is_none();
     if let Some(name) = name {
         let id = one(view, kind.name, kind.table, &name)?;
+        if !is_selected(&id) {
+            return Err(AdminError::not_found(format!(
+                "the platform has no {} with the ID or name `{name}`",
+                kind.name
+            )));
+        }
         let object = kind.export(view, variables, &id);
         return Ok(ExportReply { objects: object.into_iter().collect(), next_page_token: String::new() });
     }
     let page = view.list::<&str>(kind.table, &[], after.as_deref(), size);
     let next = page.items.last().filter(|_| page.more).map(|(key, _)| PageToken(key.clone()).to_text());
-    let objects = page.items.iter().filter_map(|(key, _)| kind.export(view, variables, &key[0])).collect();
+    let objects = page
+        .items
+        .iter()
+        .filter(|(key, _)| is_selected(&key[0]))
+        .filter_map(|(key, _)| kind.export(view, variables, &key[0]))
+        .collect();
     Ok(ExportReply { objects, next_page_token: next.unwrap_or_default() })
 }
 

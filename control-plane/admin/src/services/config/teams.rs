@@ -3,6 +3,7 @@
 use sluice_model::{
     CredentialKey,
     log_group::row_key,
+    owner::{Owner, PLATFORM},
     team::{kind_name, kinds, table_of_kind},
 };
 use sluice_plan::{
@@ -175,7 +176,8 @@ fn describe(view: &StateView, object: ObjectId, Ownership { team, shared_with, .
 
 /// Lists a page of objects by kind and ID. `view` is the caller's.
 fn list(view: &StateView, message: &ListTeamObjectsRequest) -> Result<ListTeamObjectsReply, AdminError> {
-    let team = Some(message.team.as_str()).filter(|team| !team.is_empty()).or(view.team());
+    let is_platform = message.team == PLATFORM;
+    let team = Some(message.team.as_str()).filter(|team| !team.is_empty() && !is_platform).or(view.team());
     if let Some(team) = team.filter(|team| view.get(Table::Team, &[team]).is_none()) {
         return Err(AdminError::not_found(format!("team {team} does not exist")));
     }
@@ -197,6 +199,9 @@ fn list(view: &StateView, message: &ListTeamObjectsRequest) -> Result<ListTeamOb
         for (key, _) in page.items.into_iter().filter(|(_, stored)| table != Table::Stack || stored.name != "deleted") {
             let object = ObjectId::new(table, key.concat());
             let mut ownership = view.ownership(table, &object.id);
+            if is_platform && !Owner::Platform.may_use(&ownership) {
+                continue;
+            }
             ownership.shared_with.retain(|other| view.team().is_none_or(|own| own == other.as_str()));
             reply.objects.push(describe(view, object, ownership));
         }

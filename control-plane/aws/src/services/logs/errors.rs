@@ -41,6 +41,9 @@ pub(super) fn checked_limit(limit: Option<i64>, max: usize) -> Result<usize, Aws
 pub(super) fn from_admin(error: AdminError) -> AwsError {
     match error.code {
         Code::NotFound => group_not_found(),
+        Code::AlreadyExists if error.message.contains("already exists in team") => {
+            client_error("ResourceAlreadyExistsException", error.message)
+        }
         Code::AlreadyExists => client_error("ResourceAlreadyExistsException", "The specified log group already exists"),
         Code::Aborted => client_error("OperationAbortedException", error.message),
         Code::ResourceExhausted => client_error("LimitExceededException", error.message),
