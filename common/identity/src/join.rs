@@ -23,15 +23,16 @@ use tracing::info;
 use uuid::Uuid;
 
 use crate::{
-    Channel, ClusterKey, Credentials, Dialer, Identity, IdentityError, JoinToken, Keyring, NodeRole, Plaintext,
-    Purpose, Secret, Trust, ca_bundle, certificate_request, files, status_text, unused_token::TOKEN_ID_FILE,
+    Backoff, Channel, ClusterKey, Credentials, Dialer, Identity, IdentityError, JoinToken, Keyring, NodeRole,
+    Plaintext, Purpose, Secret, Trust, ca_bundle, certificate_request, files, status_text, unused_token::TOKEN_ID_FILE,
     write_secret,
 };
 
 /// The timeout of one call to a control node.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delay before trying all control nodes again.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The first and the longest delay before trying all control nodes again.
+const BACKOFF_FIRST: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The file that stores an unfinished join attempt.
 pub(crate) const JOINING_FILE: &str = "joining.json";
 
@@ -227,6 +228,7 @@ async fn ask<T, F: Future<Output = Result<T, Status>>>(
     give_up: Instant,
     call: impl Fn(Channel) -> F,
 ) -> Result<T, CallError> {
+    let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
     loop {
         let mut last = String::new();
         for channel in channels {
@@ -239,7 +241,7 @@ async fn ask<T, F: Future<Output = Result<T, Status>>>(
         if Instant::now() >= give_up {
             return Err(CallError::Unreachable(last));
         }
-        tokio::time::sleep(RETRY_DELAY).await;
+        backoff.wait().await;
     }
 }
 

@@ -20,6 +20,7 @@
 
 mod address;
 mod authority;
+mod backoff;
 mod bootstrap;
 pub mod ca_bundle;
 mod channel;
@@ -54,6 +55,7 @@ mod unused_token;
 
 pub use address::is_loopback;
 pub use authority::{Authority, NodeNames, SignedCertificate, certificate_request};
+pub use backoff::Backoff;
 pub use bootstrap::{BootstrapOptions, ClusterBootstrap, found, new_node_id, reseal_cluster};
 pub use channel::{Channel, status_text};
 #[doc(hidden)]

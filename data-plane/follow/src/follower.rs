@@ -9,7 +9,7 @@ use std::{
 };
 
 use rand::{RngExt, seq::SliceRandom};
-use sluice_identity::{Channel, Dialer, Renewal};
+use sluice_identity::{Backoff, Channel, Dialer, Renewal};
 use sluice_model::Revision;
 use sluice_proto::admin::NodeHealth;
 use sluice_telemetry::Metrics;
@@ -369,7 +369,7 @@ impl<W: SyncTransport> Connector<W> {
     }
 
     async fn chase(&self, incarnation: &str) {
-        let mut pause = BACKOFF_INITIAL;
+        let mut backoff = Backoff::new(BACKOFF_INITIAL, BACKOFF_MAX);
         let (mut outage, mut elsewhere) = (Outage::default(), Outage::default());
         loop {
             let mut asked = 0;
@@ -378,7 +378,7 @@ impl<W: SyncTransport> Connector<W> {
                 asked += 1;
                 let (ended, welcomed) = self.follow(address, incarnation, &mut outage).await;
                 if welcomed {
-                    pause = BACKOFF_INITIAL;
+                    backoff.reset();
                     elsewhere.over();
                 }
                 match ended {
@@ -399,7 +399,7 @@ impl<W: SyncTransport> Connector<W> {
                         }
                         if welcomed {
                             // All data nodes lose a control node at once, so spread their reconnections over half a second.
-                            tokio::time::sleep(jitter(Duration::from_millis(500))).await;
+                            tokio::time::sleep(Duration::from_millis(rand::random_range(250..500))).await;
                             // Reshuffle: the list may have grown, and the lost node should not be next.
                             break;
                         }
@@ -407,8 +407,7 @@ impl<W: SyncTransport> Connector<W> {
                 }
             }
             if asked == candidates.len() {
-                tokio::time::sleep(jitter(pause)).await;
-                pause = (pause * 2).min(BACKOFF_MAX);
+                backoff.wait().await;
             }
         }
     }
@@ -464,9 +463,4 @@ impl<W: SyncTransport> Connector<W> {
             }
         }
     }
-}
-
-/// Returns a random duration between 50 % and 100 % of `pause`.
-fn jitter(pause: Duration) -> Duration {
-    pause.mul_f64(rand::rng().random_range(0.5..1.0))
 }

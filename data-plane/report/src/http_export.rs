@@ -10,11 +10,11 @@ use std::{
 };
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
-use rand::RngExt as _;
 use sluice_follow::Outage;
+use sluice_identity::Backoff;
 use sluice_integrate::Poster;
 use sluice_proto::telemetry::{Log, record::Kind};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::meters::Meters;
@@ -98,7 +98,7 @@ pub(crate) struct HttpExporter {
 impl HttpExporter {
     /// Posts lines until the future is dropped.
     pub(crate) async fn run(self) {
-        let (mut pause, mut outage) = (BACKOFF_INITIAL, Outage::default());
+        let (mut backoff, mut outage) = (Backoff::new(BACKOFF_INITIAL, BACKOFF_MAX), Outage::default());
         loop {
             let taken = self.spool.next(self.reader).await;
             match self.post(&taken).await {
@@ -106,7 +106,7 @@ impl HttpExporter {
                     if outage.over() > 0 {
                         info!("sending access logs to their URL works again");
                     }
-                    pause = BACKOFF_INITIAL;
+                    backoff.reset();
                     self.spool.done(self.reader, &taken);
                 }
                 Err(error) => {
@@ -114,8 +114,7 @@ impl HttpExporter {
                     if let Some(tries) = outage.lost(Instant::now()) {
                         warn!(%error, tries, "cannot send access logs to their URL; buffering them on disk");
                     }
-                    sleep(pause.mul_f64(rand::rng().random_range(0.5..1.0))).await;
-                    pause = (pause * 2).min(BACKOFF_MAX);
+                    backoff.wait().await;
                 }
             }
         }

@@ -10,12 +10,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rand::{RngExt as _, seq::IndexedRandom as _};
+use rand::seq::IndexedRandom as _;
 use sluice_follow::{ControlNodes, Outage};
-use sluice_identity::{Channel, IdentityError, status_text};
+use sluice_identity::{Backoff, Channel, IdentityError, status_text};
 use sluice_proto::telemetry::ReportRequest;
 use sluice_rpc::telemetry::telemetry_client::TelemetryClient;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::Status;
 use tracing::{info, warn};
 
@@ -46,7 +46,7 @@ pub(crate) struct Shipper {
     /// The cached channel and its control node's address.
     connection: Option<(String, Channel)>,
     outage: Outage,
-    pause: Duration,
+    backoff: Backoff,
     defers_idle: bool,
 }
 
@@ -76,7 +76,7 @@ impl Shipper {
             meters: meters.clone(),
             connection: None,
             outage: Outage::default(),
-            pause: BACKOFF_INITIAL,
+            backoff: Backoff::new(BACKOFF_INITIAL, BACKOFF_MAX),
             defers_idle: false,
         }
     }
@@ -98,7 +98,7 @@ impl Shipper {
                 // The cluster may grow meanwhile.
                 Target::Shared(other) => match timeout(BACKOFF_MAX, self.spool.passed(other, taken.last)).await {
                     Ok(true) => {
-                        self.pause = BACKOFF_INITIAL;
+                        self.backoff.reset();
                         self.spool.done(self.reader, &taken);
                     }
                     Ok(false) => self.wait().await,
@@ -158,7 +158,7 @@ impl Shipper {
         if self.outage.over() > 0 {
             info!(control = %address, "sending metrics and logs to the control nodes works again");
         }
-        self.pause = BACKOFF_INITIAL;
+        self.backoff.reset();
         self.meters.reported.increment(taken.records.len() as u64);
         self.spool.done(self.reader, taken);
     }
@@ -174,7 +174,6 @@ impl Shipper {
 
     async fn wait(&mut self) {
         self.spool.is_stuck(self.reader);
-        sleep(self.pause.mul_f64(rand::rng().random_range(0.5..1.0))).await;
-        self.pause = (self.pause * 2).min(BACKOFF_MAX);
+        self.backoff.wait().await;
     }
 }

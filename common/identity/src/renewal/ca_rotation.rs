@@ -10,6 +10,7 @@ use tokio::{sync::Mutex, time::timeout};
 use tracing::{info, warn};
 
 use super::{BACKOFF_MIN, Renewal, RenewalOutcome, Renewer};
+use crate::Backoff;
 use crate::{Identity, IdentityError, ca_bundle, status_text, tls, write_public};
 
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
@@ -24,14 +25,14 @@ impl Renewal {
         let mut confirmed = 0;
         loop {
             self.credentials.cas.wait_for_offer().await;
-            let mut backoff = BACKOFF_MIN;
+            let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
             while let Err(reason) = self.adopt_bundle(renewer, lock, &mut confirmed).await {
+                let delay = backoff.next_delay();
                 // The first failures are normal during startup and elections.
-                if backoff == BACKOFF_MAX {
+                if delay >= BACKOFF_MAX / 2 {
                     warn!(reason, "cannot follow the rotation of the cluster's CA; will retry");
                 }
-                let _ = timeout(backoff, self.credentials.cas.wait_for_offer()).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                let _ = timeout(delay, self.credentials.cas.wait_for_offer()).await;
             }
         }
     }

@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use sluice_identity::Backoff;
 use sluice_plan::{
     command::level::above,
     error::{AdminError, Reason, status::has_reason},
@@ -134,7 +135,7 @@ async fn until_answered<R: Replica>(
     asked: &AtomicBool,
 ) -> Result<Committed, AdminError> {
     let leave = leave_by(deadline);
-    let mut pause = BACKOFF_FIRST;
+    let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
     loop {
         let (leader, asked_before) = (replica.leader(), asked.load(Ordering::Relaxed));
         // Set before sending, so that a timeout reports an unknown outcome.
@@ -154,11 +155,11 @@ async fn until_answered<R: Replica>(
             Tried::Elsewhere => asked.store(asked_before, Ordering::Relaxed),
             Tried::Lost => {}
         }
-        if Instant::now() + pause >= leave {
+        let delay = backoff.next_delay();
+        if Instant::now() + delay >= leave {
             return Err(no_answer(asked.load(Ordering::Relaxed)));
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(BACKOFF_MAX);
+        tokio::time::sleep(delay).await;
         if let Some(call) = known {
             let view = fresh_view(replica, call, false).await;
             view.map_err(|refused| without_outcome(refused, asked.load(Ordering::Relaxed)))?;

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use sluice_identity::Backoff;
 use sluice_proto::raft::{SessionReport, SessionReportReply};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -44,6 +45,7 @@ pub(super) async fn run<S: Source>(fleet: Fleet<S>) {
     let mut leadership = inner.source.leadership();
     // The leader and term that have received all reports so far.
     let mut told = None;
+    let mut backoff = Backoff::new(inner.timing.report_retry, inner.timing.report_every);
     loop {
         let now = *leadership.borrow_and_update();
         let Some(leader) = now.leader else {
@@ -60,9 +62,10 @@ pub(super) async fn run<S: Source>(fleet: Fleet<S>) {
         let taken = reply.is_some();
         if let Some(reply) = reply {
             inner.heard.taken(sent, &reply);
+            backoff.reset();
         }
         told = taken.then_some((leader, now.term));
-        let pause = if taken { inner.timing.report_every } else { inner.timing.report_retry };
+        let pause = if taken { inner.timing.report_every } else { backoff.next_delay() };
         // Cancel safe: notifications are retained, and leadership is read again.
         tokio::select! {
             () = inner.own.news(), if taken => {}

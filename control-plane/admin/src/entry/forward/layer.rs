@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use http::{Request, Response, request::Parts};
 use sluice_identity::{
-    OperatorRole, Role,
+    Backoff, OperatorRole, Role,
     roles::{self, Message, Method, MethodRouting},
 };
 use sluice_plan::error::{AdminError, Reason, status::NOT_LEADER};
@@ -199,7 +199,7 @@ where
     let changes = roles::find(parts.uri.path()).is_some_and(Method::changes);
     // Whether a write was sent to a leader whose response was lost.
     let mut is_lost = false;
-    let mut backoff = BACKOFF_FIRST;
+    let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
     loop {
         match replica.leader() {
             Leader::This => {
@@ -219,11 +219,11 @@ where
             }
             Leader::Unknown => {}
         }
-        if Instant::now() + backoff >= deadline {
+        let delay = backoff.next_delay();
+        if Instant::now() + delay >= deadline {
             return Ok(Status::from(no_answer(is_lost)).into_http());
         }
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
+        tokio::time::sleep(delay).await;
     }
 }
 

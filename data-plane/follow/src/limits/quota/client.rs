@@ -6,7 +6,7 @@
 
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
-use sluice_identity::Channel;
+use sluice_identity::{Backoff, Channel};
 use sluice_model::limits::SETTLEMENTS_MAX;
 use sluice_proto::limit::{SettleRequest, Settled, Usage};
 use sluice_rpc::limit::coordinator_client::CoordinatorClient;
@@ -32,8 +32,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How often requests that wait for quota credits are re-evaluated while the leader is not responding.
 const WAITER_CHECK_INTERVAL: Duration = Duration::from_millis(400);
-/// The delay before a batch is retried.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The first and the longest delay before a batch is sent to the same leader again.
+const BACKOFF_FIRST: Duration = Duration::from_millis(50);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The timeout for sending the final batches at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -263,6 +264,7 @@ impl SettleClient {
     /// # Errors
     /// Fails if the leader rejects the batch permanently.
     async fn settle(&mut self, sequence: &BatchSequence, usages: &[Usage]) -> Result<Settled, Status> {
+        let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
         loop {
             let leader = self.leader.borrow_and_update().clone();
             if let Some(leader) = leader {
@@ -278,8 +280,10 @@ impl SettleClient {
                 }
             }
             // Retry at once if the leader changes. During shutdown the channel is closed, so sleep instead.
-            if let Ok(Err(_)) = timeout(RETRY_DELAY, self.leader.changed()).await {
-                sleep(RETRY_DELAY).await;
+            match timeout(backoff.next_delay(), self.leader.changed()).await {
+                Ok(Ok(())) => backoff.reset(),
+                Ok(Err(_)) => backoff.wait().await,
+                Err(_) => {}
             }
         }
     }
