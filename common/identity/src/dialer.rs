@@ -213,15 +213,30 @@ impl Dialer {
     /// # Errors
     /// `Address`, `Scheme` or `PlaintextOffLoopback`.
     pub fn channel(&self, address: &str, role: NodeRole, purpose: Purpose) -> Result<Channel, IdentityError> {
+        self.channel_with_tls_delay(address, role, purpose, Duration::ZERO)
+    }
+
+    /// Like [`Dialer::channel`], for a server that may be overloaded: the TLS handshake may take `delay` longer.
+    ///
+    /// # Errors
+    /// As for [`Dialer::channel`].
+    pub fn channel_with_tls_delay(
+        &self,
+        address: &str,
+        role: NodeRole,
+        purpose: Purpose,
+        delay: Duration,
+    ) -> Result<Channel, IdentityError> {
         let target = Address::parse(address)?;
         let tls = self.tls_for(address, &target)?;
         let wanted = tls.map(|tls| tls.of(role)).transpose()?;
         let metadata = if tls.is_some() { self.proof.clone() } else { self.stated.clone() };
-        let endpoint = endpoint(&target, purpose)?;
+        let (endpoint, tcp_timeout) = endpoint(&target, purpose)?;
+        let endpoint = endpoint.connect_timeout(tcp_timeout + delay);
         let (plaintext, revoked) = (self.plaintext, self.revoked.clone());
         let connect = tower::service_fn(move |_| {
             let (target, wanted, revoked) = (target.clone(), wanted.clone(), revoked.clone());
-            async move { connect(&target, wanted, plaintext, &revoked).await.map(TokioIo::new) }
+            async move { connect(&target, tcp_timeout, wanted, plaintext, &revoked).await.map(TokioIo::new) }
         });
         let runtime = tokio::runtime::Handle::current();
         let open = move || {
@@ -277,7 +292,8 @@ fn headers(pairs: &[(&'static str, &str)]) -> Result<Arc<HeaderMap>, IdentityErr
     Ok(Arc::new(headers))
 }
 
-fn endpoint(target: &Address, purpose: Purpose) -> Result<Endpoint, IdentityError> {
+/// Returns the settings of a channel, and its connect timeout.
+fn endpoint(target: &Address, purpose: Purpose) -> Result<(Endpoint, Duration), IdentityError> {
     // tonic always sees `http`, because the custom connector handles TLS.
     let endpoint = Endpoint::from_shared(format!("http://{}", target.authority))
         .map_err(|_| IdentityError::Address { found: target.authority.to_string() })?;
@@ -292,23 +308,24 @@ fn endpoint(target: &Address, purpose: Purpose) -> Result<Endpoint, IdentityErro
     let (stream_window_bytes, connection_window_bytes) = (1024 * 1024, 4 * 1024 * 1024);
     // An error's trailers can contain up to 1,000 validation faults, which exceeds h2's default limit of 16 KiB.
     let trailers_bytes_max = 2 * 1024 * 1024;
-    Ok(endpoint
-        .connect_timeout(Duration::from_millis(connect_ms))
+    let endpoint = endpoint
         .http2_keep_alive_interval(Duration::from_millis(ping_ms))
         .keep_alive_timeout(Duration::from_millis(pong_ms))
         .keep_alive_while_idle(true)
         .http2_max_header_list_size(trailers_bytes_max)
         .initial_stream_window_size(stream_window_bytes)
-        .initial_connection_window_size(connection_window_bytes))
+        .initial_connection_window_size(connection_window_bytes);
+    Ok((endpoint, Duration::from_millis(connect_ms)))
 }
 
 async fn connect(
     target: &Address,
+    tcp_timeout: Duration,
     wanted: Option<ExpectedServer>,
     plaintext: Plaintext,
     revoked: &RevocationList,
 ) -> io::Result<Connection> {
-    let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
+    let stream = tokio::time::timeout(tcp_timeout, TcpStream::connect((target.host.as_str(), target.port))).await??;
     stream.set_nodelay(true)?;
     let address = stream.peer_addr()?;
     let Some(ExpectedServer { settings: Tls { config, cas, own, cluster_id }, role, name }) = wanted else {

@@ -197,6 +197,8 @@ pub const METHODS: &[Method] = &[
     row("/sluice.raft.v1.Raft/InstallSnapshot", CONTROL, MethodRouting::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Raft/TransferLeader", CONTROL, MethodRouting::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Raft/ReadIndex", CONTROL, MethodRouting::Peer, AS_IT_COMES),
+    row("/sluice.limit.v1.Relay/Share", CONTROL, MethodRouting::Peer, AS_IT_COMES),
+    row("/sluice.limit.v1.Relay/Settle", CONTROL, MethodRouting::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Peer/Forward", CONTROL, MethodRouting::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Peer/Propose", CONTROL, MethodRouting::Peer, AS_IT_COMES),
     row("/sluice.raft.v1.Peer/ReportSessions", CONTROL, MethodRouting::Peer, AS_IT_COMES),

@@ -75,7 +75,7 @@ pub(crate) async fn assemble(
     let report = Arc::new(Report::new(raft.clone(), metrics.clone(), fleet.orders(), stops.all_but_peers.clone()));
 
     let mut wiring = Wiring::new(raft.clone(), identity.cluster_id.clone(), revoked, metrics.clone(), stops.clone());
-    wiring.serve_peers(listeners.peer, &services, &observer);
+    wiring.serve_peers(listeners.peer, &services, &observer, of_data_nodes.limits.clone());
     if let Some(first) = founding {
         found(&raft, first, level).await?;
         data.founded()?;

@@ -80,7 +80,13 @@ impl Wiring {
     }
 
     /// Serves the peer port (7101). Raft RPCs run on Raft's threads, and forwarded calls on the node's main runtime.
-    pub(crate) fn serve_peers(&mut self, listener: Listener, services: &Services, observer: &Observer) {
+    pub(crate) fn serve_peers(
+        &mut self,
+        listener: Listener,
+        services: &Services,
+        observer: &Observer,
+        limits: LimitServer,
+    ) {
         let carried = OnRuntime::new(services.peer_service(), Handle::current());
         let kept = OnRuntime::new(observer.kept_service(), Handle::current());
         let router = grpc_server()
@@ -88,7 +94,8 @@ impl Wiring {
             .layer(RolesLayer)
             .add_service(self.raft.peer_service())
             .add_service(carried)
-            .add_service(kept);
+            .add_service(kept)
+            .add_service(OnRuntime::new(limits.into_relay_service(), Handle::current()));
         let stop = self.stops.peers.clone().cancelled_owned();
         let serving = async move { router.serve_with_incoming_shutdown(listener.incoming(), stop).await };
         self.start_on(&self.raft.runtime(), "the peer port", async {

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use sluice_identity::Channel;
 use sluice_proto::raft::{Command, Outcome, SessionReport, SessionReportReply};
 use sluice_raft::{Leadership, ProposeError, Raft, StoreSnapshot};
 use sluice_rpc::raft::peer_client::PeerClient;
@@ -63,6 +64,11 @@ pub trait Source: Clone + Send + Sync + 'static {
 
     /// Waits until this node has applied everything that was committed before the call. Returns false at the deadline.
     fn caught_up(&self, deadline: Instant) -> impl Future<Output = bool> + Send;
+
+    /// Returns a channel to the peer port of another control node, or `None` if its address is unknown.
+    fn peer_channel(&self, _to: u64) -> impl Future<Output = Option<Channel>> + Send {
+        std::future::ready(None)
+    }
 
     /// Sends this node's report of connected data nodes to another control node.
     fn report(
@@ -133,6 +139,10 @@ impl Source for Raft {
 
     async fn caught_up(&self, deadline: Instant) -> bool {
         self.read_barrier(deadline).await.is_ok()
+    }
+
+    async fn peer_channel(&self, to: u64) -> Option<Channel> {
+        Raft::peer_channel(self, to).await
     }
 
     async fn report(&self, to: u64, report: SessionReport, timeout: Duration) -> Result<SessionReportReply, Status> {

@@ -135,11 +135,13 @@ impl Follower {
         follower.tasks.spawn(counter.run(follower.stop.clone(), settlement.clone()));
         follower.control = Some(ControlNodes::learned(cluster_id.clone(), dialer.clone(), follower.holds.clone()));
         let rate_task = RateTask {
-            connector: LeaderConnector::new(cluster_id, dialer, control, follower.holds.clone()),
-            purses: Arc::clone(&purses),
-            refill_requests: needing.tokens,
+            connector: LeaderConnector::new(cluster_id, dialer, control, follower.holds.clone(), rand::random()),
+            buckets: Arc::clone(&purses),
+            refills: needing.tokens,
             leader,
-            folder,
+            directory: folder,
+            status: follower.status(),
+            health: follower.health(),
             meters: limits::RateMetrics::register(metrics),
         };
         follower.tasks.spawn(limits::run(rate_task, stop_sharing.clone()));

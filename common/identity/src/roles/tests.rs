@@ -146,6 +146,8 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "raft.v1.Raft/InstallSnapshot",
             "raft.v1.Raft/TransferLeader",
             "raft.v1.Raft/ReadIndex",
+            "limit.v1.Relay/Share",
+            "limit.v1.Relay/Settle",
             "raft.v1.Peer/Forward",
             "raft.v1.Peer/Propose",
             "raft.v1.Peer/ReportSessions",

@@ -9,12 +9,12 @@ use std::{
 
 use sluice_limit::{
     Node,
-    timing::{SHARE_EVERY, heartbeat_pause},
+    timing::{HEARTBEAT_PAUSE_MAX, SHARE_EVERY, heartbeat_pause},
 };
 use sluice_proto::limit::{FromCoordinator, Hello, Welcome, Words, from_coordinator};
 use tokio::{
     sync::mpsc,
-    time::{Instant, MissedTickBehavior, interval},
+    time::{Instant, MissedTickBehavior, interval, sleep},
 };
 use tracing::{debug, info};
 
@@ -26,6 +26,13 @@ const RELEASE_EVERY: Duration = Duration::from_secs(1);
 /// The maximum number of data nodes that store the rate limiter's member list for the next leader. One surviving copy is enough, and
 /// sending it to every node would take quadratic traffic.
 const LIST_HOLDERS_MAX: usize = 16;
+
+/// The interval at which a leader whose lease has lapsed checks it again.
+const LEASE_CHECK_EVERY: Duration = Duration::from_millis(5);
+/// The weight of one tick in the average delay of ticks.
+const DELAY_WEIGHT: f64 = 0.05;
+/// The heartbeat pause that an overloaded leader offers, as a multiple of the average delay beyond one tick.
+const PAUSE_PER_DELAY: f64 = 8.0;
 
 /// Runs a coordinator for each term in which this node is the leader. The future may be dropped at any time.
 pub(super) async fn run<S: Source>(source: S, mut events: mpsc::Receiver<Event>) {
@@ -66,13 +73,15 @@ struct Coordinator<'s, S> {
     /// stale copy.
     list_holders: BTreeSet<Node>,
     epoch: Instant,
+    /// The average seconds by which a tick is late, which measures the leader's queue.
+    delay: f64,
 }
 
 impl<'s, S: Source> Coordinator<'s, S> {
     fn new(source: &'s S, (previous, number): (u64, u64), epoch: Instant) -> Self {
         let joined = source.view().nodes().into_iter().filter(|node| node.role == "data").map(|node| node.id);
         let term = TermState::new(epoch.elapsed().as_secs_f64(), previous, joined.collect());
-        Self { source, number, term, streams: HashMap::new(), list_holders: BTreeSet::new(), epoch }
+        Self { source, number, term, streams: HashMap::new(), list_holders: BTreeSet::new(), epoch, delay: 0.0 }
     }
 
     /// Handles data nodes' messages and periodically redistributes rate limits among the nodes, until the event channel closes.
@@ -85,10 +94,19 @@ impl<'s, S: Source> Coordinator<'s, S> {
             // All branches are cancel-safe.
             tokio::select! {
                 event = events.recv() => match event {
-                    Some(event) => self.handle(event),
+                    Some(event) => {
+                        // The streams stay open meanwhile, because a lease also lapses when the leader is only slow.
+                        while !matches!(event, Event::Query { .. }) && !self.source.leads_for_sure() {
+                            sleep(LEASE_CHECK_EVERY).await;
+                        }
+                        self.handle(event);
+                    }
                     None => return,
                 },
-                _ = ticks.tick() => self.tick(),
+                due = ticks.tick() => {
+                    self.delay += DELAY_WEIGHT * (due.elapsed().as_secs_f64().min(HEARTBEAT_PAUSE_MAX) - self.delay);
+                    self.tick();
+                }
                 _ = releases.tick() => {
                     let view = self.source.view();
                     self.term.release(|node_id| view.is_removed(node_id));
@@ -104,8 +122,6 @@ impl<'s, S: Source> Coordinator<'s, S> {
     fn handle(&mut self, event: Event) {
         let now = self.now();
         match event {
-            // Dropping the stream makes the data node reconnect and resend its inventory.
-            Event::Joined { .. } if !self.source.leads_for_sure() => {}
             Event::Joined { node_id, hello, out, number } => {
                 if let Some(node) = self.join(now, node_id, hello, out) {
                     let _ = number.send(node);
@@ -116,13 +132,10 @@ impl<'s, S: Source> Coordinator<'s, S> {
                 let _ = held.send(limits.into_iter().map(|limit| self.term.allocations(now, limit)).collect());
             }
             Event::Batch { stream, .. } if stream.strong_count() == 0 => {}
-            Event::Batch { node, batch, permit, .. } => {
-                let words = if self.source.leads_for_sure() { self.term.handle_batch(now, node, batch) } else { None };
-                match words {
-                    Some(words) => self.send(now, node, Words { words, ..Words::default() }, Some(permit)),
-                    None => drop(self.streams.remove(&node)),
-                }
-            }
+            Event::Batch { node, batch, permit, .. } => match self.term.handle_batch(now, node, batch) {
+                Some(words) => self.send(now, node, Words { words, ..Words::default() }, Some(permit)),
+                None => drop(self.streams.remove(&node)),
+            },
         }
     }
 
@@ -178,8 +191,9 @@ impl<'s, S: Source> Coordinator<'s, S> {
     fn send(&mut self, now: f64, node: Node, words: Words, permit: Option<ResponsePermit>) {
         let Some(out) = self.streams.get(&node) else { return };
         let nodes = self.term.nodes();
+        let pause = (PAUSE_PER_DELAY * (self.delay - SHARE_EVERY)).clamp(heartbeat_pause(nodes), HEARTBEAT_PAUSE_MAX);
         #[expect(clippy::cast_possible_truncation, reason = "a fraction of a second")]
-        let words = Words { sent: now, nodes, heartbeat_pause_max: heartbeat_pause(nodes) as f32, ..words };
+        let words = Words { sent: now, nodes, heartbeat_pause_max: pause as f32, ..words };
         let kind = Some(from_coordinator::Kind::Words(words));
         // Close the stream of a node that has stopped reading. It will reconnect.
         if out.try_send((Ok(FromCoordinator { kind }), permit)).is_err() {

@@ -5,6 +5,7 @@
 //! algorithm.
 
 mod coordinator;
+mod relay;
 mod settle;
 mod stream;
 mod term;
@@ -78,6 +79,8 @@ type QueuedMessage = (Result<FromCoordinator, Status>, Option<ResponsePermit>);
 
 type Outgoing = mpsc::Sender<QueuedMessage>;
 
+type ResponseStream = Map<ReceiverStream<QueuedMessage>, fn(QueuedMessage) -> Result<FromCoordinator, Status>>;
+
 /// The gRPC service from which data nodes obtain rate limit tokens and quota credits. Clones share their state.
 #[derive(Clone)]
 pub struct LimitServer<S: Source = Raft> {
@@ -117,24 +120,30 @@ impl<S: Source> LimitServer<S> {
     pub fn into_service(self) -> CoordinatorServer<Self> {
         CoordinatorServer::from_arc(Arc::new(self))
     }
+
+    fn open_stream(&self, node_id: String, incoming: Streaming<FromNode>) -> Response<ResponseStream> {
+        let (out, outgoing) = mpsc::channel(OUTGOING_MAX);
+        let serving = stream::serve(self.clone(), incoming, out, node_id);
+        let inner = &self.fleet.inner;
+        inner.tasks.spawn(inner.stop.clone().run_until_cancelled_owned(serving));
+        let release_permit: fn(QueuedMessage) -> _ = |(message, _permit)| message;
+        Response::new(ReceiverStream::new(outgoing).map(release_permit))
+    }
 }
 
 #[tonic::async_trait]
 impl<S: Proposer> Coordinator for LimitServer<S> {
-    type ShareStream = Map<ReceiverStream<QueuedMessage>, fn(QueuedMessage) -> Result<FromCoordinator, Status>>;
+    type ShareStream = ResponseStream;
 
     async fn share(&self, request: Request<Streaming<FromNode>>) -> Result<Response<Self::ShareStream>, Status> {
-        let node_id = Peer::data_node(&request)?;
-        let (out, outgoing) = mpsc::channel(OUTGOING_MAX);
-        let serving = stream::serve(self.clone(), request.into_inner(), out, node_id);
-        let inner = &self.fleet.inner;
-        inner.tasks.spawn(inner.stop.clone().run_until_cancelled_owned(serving));
-        let release_permit: fn(QueuedMessage) -> _ = |(message, _permit)| message;
-        Ok(Response::new(ReceiverStream::new(outgoing).map(release_permit)))
+        Ok(self.open_stream(Peer::data_node(&request)?, request.into_inner()))
     }
 
     async fn settle(&self, request: Request<SettleRequest>) -> Result<Response<SettleReply>, Status> {
-        let node_id = Peer::data_node(&request)?;
-        settle::settle(&self.fleet, &self.reachable, node_id, request.into_inner()).await.map(Response::new)
+        let (node_id, source) = (Peer::data_node(&request)?, &self.fleet.inner.source);
+        if !source.leadership().borrow().this {
+            return relay::settle(source, &node_id, request.into_inner()).await.map(Response::new);
+        }
+        settle::settle(self, node_id, request.into_inner()).await.map(Response::new)
     }
 }

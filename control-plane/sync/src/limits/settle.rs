@@ -20,7 +20,7 @@ use sluice_raft::ProposeError;
 use sluice_state::{Tables, UsageProcesses, View};
 use tonic::Status;
 
-use super::stream::check_cluster_id;
+use super::{LimitServer, stream::check_cluster_id};
 use crate::{
     fleet::Fleet,
     source::{BlockingMode, Proposer},
@@ -65,8 +65,7 @@ type Planned = (Vec<Settlement>, Vec<Option<u64>>);
 /// # Errors
 /// `Unavailable` if the outcome is unknown or credits cannot be granted yet. `FailedPrecondition` if the batch can never be committed.
 pub(super) async fn settle<S: Proposer>(
-    fleet: &Fleet<S>,
-    reachable: &ReachableProcesses,
+    LimitServer { fleet, reachable, .. }: &LimitServer<S>,
     node_id: String,
     request: SettleRequest,
 ) -> Result<SettleReply, Status> {
@@ -86,14 +85,14 @@ pub(super) async fn settle<S: Proposer>(
     let (of_node, of_process) = (node_id.clone(), incarnation.clone());
     let batch = SettleUsage { stamp: Some(stamp), node_id, incarnation, number, settlements, keeps_names: true };
     let command = Command { kind: Some(command::Kind::SettleUsage(batch)) };
-    match source.propose(command, Instant::now() + COMMIT_TIMEOUT).await {
-        Ok(outcome) => {
-            if let Some(outcome::Kind::Rejected(rejected)) = outcome.kind {
-                return Err(Status::failed_precondition(rejected.message));
-            }
+    // A leader whose commits take longer than the timeout would otherwise never respond, and would commit every retry.
+    if source.view().usage_answer(&of_node, &of_process, number).is_none() {
+        match source.propose(command, Instant::now() + COMMIT_TIMEOUT).await.map(|outcome| outcome.kind) {
+            Ok(Some(outcome::Kind::Rejected(rejected))) => return Err(Status::failed_precondition(rejected.message)),
+            Ok(_) => {}
+            Err(ProposeError::NotLeader { .. }) => return Ok(SettleReply::default()),
+            Err(failure) => return Err(Status::unavailable(failure.to_string())),
         }
-        Err(ProposeError::NotLeader { .. }) => return Ok(SettleReply::default()),
-        Err(failure) => return Err(Status::unavailable(failure.to_string())),
     }
     let granted = source.view().usage_answer(&of_node, &of_process, number);
     let granted = granted.ok_or_else(|| {

@@ -10,14 +10,14 @@ use tokio::{
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::{Event, LimitServer, Outgoing, RESPONSES_MAX};
+use super::{Event, LimitServer, Outgoing, RESPONSES_MAX, relay};
 use crate::source::Source;
 
 /// Forwards a data node's messages to the coordinator task until the stream ends or this node loses leadership.
 pub(super) async fn serve<S, I>(server: LimitServer<S>, mut incoming: I, out: Outgoing, node_id: String)
 where
     S: Source,
-    I: Stream<Item = Result<FromNode, Status>> + Send + Unpin,
+    I: Stream<Item = Result<FromNode, Status>> + Send + Unpin + 'static,
 {
     let source = &server.fleet.inner.source;
     let mut leadership = source.leadership();
@@ -34,7 +34,16 @@ where
     if let Err(status) = check_cluster_id(source, &hello.cluster_id) {
         return reject(&out, status);
     }
-    if !term.this {
+    if hello.relay && !term.this {
+        // All branches are cancel-safe. The data node searches again when the stream ends.
+        tokio::select! {
+            _ = relay::share(source, &node_id, hello, incoming, &out) => {}
+            _ = leadership.wait_for(|now| (now.leader, now.term) != (term.leader, term.term)) => {}
+            () = out.closed() => {}
+        }
+        return;
+    }
+    if !term.this || hello.connected_term == Some(term.term) {
         let leader = NotCoordinator { leader: leader_address(source, term.leader) };
         let kind = Some(from_coordinator::Kind::NotCoordinator(leader));
         // A closed stream needs no response.

@@ -1,73 +1,86 @@
 //! The task that exchanges rate limit messages with the leader.
 //!
-//! It sends token requests immediately, batched with any queued reports. It reconnects if the leader stops responding. At shutdown it
-//! notifies the leader, which releases this node's shares.
+//! It sends token requests immediately, batched with any queued reports. A leader that stops responding may only be slow, so the stream
+//! stays open while the node looks for a successor. At shutdown the task notifies the leader, which releases this node's shares.
 
-use std::{
-    path::PathBuf,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
 
-use sluice_identity::Channel;
 use sluice_limit::timing::{REPORT_EVERY, request_timeout};
-use sluice_proto::limit::{Batch, FromCoordinator, FromNode, from_coordinator, from_node};
+use sluice_proto::{
+    admin::NodeHealth,
+    limit::{Batch, FromCoordinator, FromNode, Words, from_coordinator, from_node},
+};
 use tokio::{
     sync::{
         mpsc::{self, error::TrySendError},
         watch,
     },
-    time::{MissedTickBehavior, interval, timeout},
+    time::{Instant, MissedTickBehavior, interval, timeout},
 };
 use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::{
-    connector::{LeaderConnector, Stream},
+    connector::{LeaderConnector, Route, Stream},
     node_count::SavedNodeCount,
+    round_trip::MessageAge,
     tracker::{LeaseTracker, RateMetrics},
+    transport::LimitTransport,
 };
-use crate::limits::buckets::registry::{BucketEntry, BucketRegistry};
+use crate::{
+    follower::FollowStatus,
+    limits::buckets::registry::{BucketEntry, BucketRegistry},
+};
 
 /// The interval between checks for token requests that have timed out.
 const WATCH_EVERY: Duration = Duration::from_millis(15);
-/// Seconds without a message after which the node reconnects. A live leader responds to every report.
+/// Seconds without a message after which the node looks for another leader. A message that took longer renews no lease.
 const SILENCE_MAX: f64 = 1.0;
+/// Seconds without a message after which a node that has a control node reports a problem. An election takes less.
+const PROBLEM_AFTER: f64 = 10.0;
 /// The timeout for notifying the leader that this node is shutting down.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(200);
 /// The most bucket entries in one message.
 const ENTRIES_MAX: usize = 128;
 
 /// The inputs of the rate limit task, [`run`].
-pub(crate) struct RateTask {
-    pub(crate) connector: LeaderConnector,
-    pub(crate) purses: Arc<BucketRegistry>,
-    pub(crate) refill_requests: mpsc::Receiver<Arc<BucketEntry>>,
+pub(crate) struct RateTask<T: LimitTransport> {
+    pub(crate) connector: Arc<LeaderConnector<T>>,
+    pub(crate) buckets: Arc<BucketRegistry>,
+    pub(crate) refills: mpsc::Receiver<Arc<BucketEntry>>,
     /// Publishes the connection to the leader, or `None` while disconnected.
-    pub(crate) leader: watch::Sender<Option<Channel>>,
+    pub(crate) leader: watch::Sender<Option<T::Connection>>,
     /// The data directory, where the number of data nodes is saved.
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) meters: RateMetrics,
+    pub(crate) status: watch::Receiver<FollowStatus>,
+    pub(crate) health: watch::Sender<NodeHealth>,
 }
 
 /// Coordinates this node's rate limits with the leader until `stop` is cancelled.
-pub(crate) async fn run(task: RateTask, stop: CancellationToken) {
-    let RateTask { mut connector, purses: buckets, refill_requests: refills, leader, folder, meters } = task;
+pub(crate) async fn run<T: LimitTransport>(task: RateTask<T>, stop: CancellationToken) {
+    let RateTask { connector, buckets, refills, leader, directory, meters, status, health } = task;
     let clock = Clock(Arc::clone(&buckets));
-    let node_count = SavedNodeCount::read(&folder).await;
+    let node_count = SavedNodeCount::read(&directory).await;
     let tracker = LeaseTracker::new(buckets, node_count.count, meters, clock.now());
-    let mut node = RateClient { tracker, refills, clock, node_count };
+    let health = HealthReporter { status, health, excused: clock.now() };
+    let mut node = RateClient { connector, tracker, refills, clock, node_count, health };
+    let mut next = None;
     loop {
-        let Some(stream) = stop.run_until_cancelled(node.run_disconnected(&mut connector)).await else { return };
+        if next.is_none() {
+            leader.send_replace(None);
+            next = stop.run_until_cancelled(node.run_disconnected()).await;
+        }
+        let Some(stream) = next else { return };
         let mut sender = BatchSender { out: stream.out.clone(), has_attached: false };
         leader.send_replace(Some(stream.leader.clone()));
-        if stop.run_until_cancelled(node.run_connected(stream, &mut sender, &mut connector)).await.is_none() {
+        let Some(successor) = stop.run_until_cancelled(node.run_connected(stream, &mut sender)).await else {
             return sender.leave().await;
-        }
-        leader.send_replace(None);
-        node.tracker.disconnected();
-        debug!("the rate limit coordinator has stopped");
+        };
+        next = successor;
+        node.tracker.closed();
+        debug!("the stream to the rate limit coordinator has ended");
     }
 }
 
@@ -76,75 +89,127 @@ struct Clock(Arc<BucketRegistry>);
 
 impl Clock {
     fn now(&self) -> f64 {
-        self.0.now_ns(Instant::now()) as f64 / 1e9
+        self.0.now_ns(Instant::now().into_std()) as f64 / 1e9
     }
 }
 
+/// Publishes the state of the stream for `sluice cluster problems`.
+struct HealthReporter {
+    status: watch::Receiver<FollowStatus>,
+    health: watch::Sender<NodeHealth>,
+    /// When the node last had no control node at all, which is a different problem.
+    excused: f64,
+}
+
+impl HealthReporter {
+    fn update(&mut self, now: f64, silence: f64, route: Option<&Route>) {
+        if self.status.borrow().control.is_none() {
+            self.excused = now;
+        }
+        let is_unshared = silence.min(now - self.excused) > PROBLEM_AFTER;
+        let relay = if let Some(Route::Relayed(follower)) = route { follower.as_str() } else { "" };
+        self.health.send_if_modified(|health| {
+            let is_modified = (health.limits_unshared, health.limits_relay.as_str()) != (is_unshared, relay);
+            if is_modified {
+                (health.limits_unshared, health.limits_relay) = (is_unshared, relay.to_owned());
+            }
+            is_modified
+        });
+    }
+}
+
+type Search<T> = Pin<Box<dyn Future<Output = Stream<T>> + Send>>;
+
 /// The state of the rate limit task that survives a change of leader.
-struct RateClient {
+struct RateClient<T: LimitTransport> {
+    connector: Arc<LeaderConnector<T>>,
     tracker: LeaseTracker,
     refills: mpsc::Receiver<Arc<BucketEntry>>,
     clock: Clock,
     node_count: SavedNodeCount,
+    health: HealthReporter,
 }
 
-impl RateClient {
+impl<T: LimitTransport> RateClient<T> {
+    fn search(&self, current: Option<&Route>) -> Search<T> {
+        Box::pin(Arc::clone(&self.connector).search(self.node_count.count, current.cloned()))
+    }
+
     /// Maintains the buckets without a leader while searching for one. Returns the stream to the leader once connected.
-    async fn run_disconnected(&mut self, connector: &mut LeaderConnector) -> Stream {
-        let mut found = std::pin::pin!(connector.connect(self.node_count.count));
+    async fn run_disconnected(&mut self) -> Stream<T> {
+        let mut search = self.search(None);
         // A process that has just started tries to connect before it falls back to its equal share.
         let startup = Duration::from_secs_f64((request_timeout(0.0) - self.clock.now()).max(0.0));
-        if let Ok(stream) = timeout(startup, &mut found).await {
+        if let Ok(stream) = timeout(startup, &mut search).await {
             return stream;
         }
         let mut ticks = every(Duration::from_secs_f64(REPORT_EVERY));
         loop {
-            // All branches are cancel-safe; `found` is pinned outside the loop.
+            // All branches are cancel-safe; the search is pinned outside the loop.
             tokio::select! {
-                stream = &mut found => return stream,
+                stream = &mut search => return stream,
                 Some(handle) = self.refills.recv() => self.tracker.request_refill(self.clock.now(), handle),
                 _ = ticks.tick() => {
-                    self.tracker.tick(self.clock.now());
+                    self.tick(None);
                 }
             }
         }
     }
 
-    /// Exchanges messages with the leader until the stream ends or times out.
-    async fn run_connected(&mut self, stream: Stream, sender: &mut BatchSender, connector: &mut LeaderConnector) {
-        let Self { tracker, refills, clock, node_count } = self;
-        let mut incoming = stream.incoming;
-        let mut ticks = every(Duration::from_secs_f64(REPORT_EVERY));
-        let mut watches = every(WATCH_EVERY);
-        tracker.set_round_trip(stream.handshake.as_secs_f64());
-        tracker.connected(clock.now());
-        while tracker.silence(clock.now()) < SILENCE_MAX {
+    /// Exchanges messages with the leader until the stream ends, or until a search has found a better one, which is returned.
+    async fn run_connected(&mut self, stream: Stream<T>, sender: &mut BatchSender) -> Option<Stream<T>> {
+        let Stream { mut incoming, handshake, route, .. } = stream;
+        let (mut ticks, mut watches) = (every(Duration::from_secs_f64(REPORT_EVERY)), every(WATCH_EVERY));
+        let (mut search, mut age): (Option<Search<T>>, _) = (None, MessageAge::default());
+        self.tracker.set_round_trip(handshake.as_secs_f64());
+        self.tracker.connected(self.clock.now());
+        loop {
+            let is_needed = matches!(route, Route::Relayed(_)) || self.tracker.silence(self.clock.now()) >= SILENCE_MAX;
+            search = is_needed.then(|| search.take().unwrap_or_else(|| self.search(Some(&route))));
             // All branches are cancel-safe.
             let is_due = tokio::select! {
-                Some(handle) = refills.recv() => {
-                    tracker.request_refill(clock.now(), handle);
-                    while let Ok(handle) = refills.try_recv() {
-                        tracker.request_refill(clock.now(), handle);
+                Some(successor) = async { Some(search.as_mut()?.await) } => return Some(successor),
+                Some(handle) = self.refills.recv() => {
+                    self.tracker.request_refill(self.clock.now(), handle);
+                    while let Ok(handle) = self.refills.try_recv() {
+                        self.tracker.request_refill(self.clock.now(), handle);
                     }
                     false
                 }
                 message = incoming.next() => {
-                    let Some(Ok(FromCoordinator { kind: Some(from_coordinator::Kind::Words(words)) })) = message else { return };
-                    tracker.handle_messages(clock.now(), &words);
-                    node_count.set(tracker.nodes());
-                    connector.set_members(words.members);
+                    let Some(Ok(FromCoordinator { kind: Some(from_coordinator::Kind::Words(words)) })) = message else { return None };
+                    self.receive(words, &mut age);
                     false
                 }
-                _ = watches.tick(), if tracker.has_requests_in_flight() => {
-                    tracker.check_timeouts(clock.now());
+                _ = watches.tick(), if self.tracker.has_requests_in_flight() => {
+                    self.tracker.check_timeouts(self.clock.now());
                     false
                 }
                 // A heartbeat is a batch, which may be empty.
-                _ = ticks.tick() => tracker.tick(clock.now()),
+                _ = ticks.tick() => self.tick(Some(&route)),
             };
-            if (is_due || !tracker.is_quiet()) && !sender.flush(clock.now(), tracker) {
-                return;
+            if (is_due || !self.tracker.is_quiet()) && !sender.flush(self.clock.now(), &mut self.tracker) {
+                return None;
             }
+        }
+    }
+
+    fn tick(&mut self, route: Option<&Route>) -> bool {
+        let now = self.clock.now();
+        self.health.update(now, self.tracker.silence(now), route);
+        self.tracker.tick(now)
+    }
+
+    fn receive(&mut self, words: Words, age: &mut MessageAge) {
+        let now = self.clock.now();
+        self.tracker.handle_messages(now, &words);
+        if let Some(age) = Some(age.measure(now, words.sent)).filter(|age| *age > SILENCE_MAX) {
+            self.tracker.backdate(now - age);
+        }
+        self.node_count.set(self.tracker.nodes());
+        // An empty list means "unchanged".
+        if !words.members.is_empty() {
+            self.connector.edit_hello(|hello| hello.members = words.members);
         }
     }
 }

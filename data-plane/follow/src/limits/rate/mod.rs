@@ -4,4 +4,7 @@ pub(super) mod client;
 pub(super) mod connector;
 mod node_count;
 mod round_trip;
+#[cfg(test)]
+mod simulation;
 pub(super) mod tracker;
+mod transport;

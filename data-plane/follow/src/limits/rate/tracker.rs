@@ -26,6 +26,8 @@ pub(super) struct LeaseTracker {
     /// Buckets with a token request in flight.
     in_flight: HashSet<ThrottleId>,
     link: LeaderLink,
+    /// Whether a stream is open, even if the leader is late.
+    has_stream: bool,
     round_trip: RoundTrip,
     /// The send time of the oldest heartbeat to which the leader has not responded.
     heartbeat_sent: Option<f64>,
@@ -50,7 +52,7 @@ pub(super) struct LeaseTracker {
 
 /// The metrics of rate limit coordination.
 pub(crate) struct RateMetrics {
-    /// 1 while the leader is responding, otherwise 0.
+    /// 1 while a stream is open and its leases are valid, otherwise 0.
     shared: Gauge,
     asks: Counter,
     overdraft: Gauge,
@@ -83,6 +85,7 @@ impl LeaseTracker {
             keys: HashMap::new(),
             in_flight: HashSet::new(),
             link,
+            has_stream: false,
             round_trip: RoundTrip::default(),
             heartbeat_sent: None,
             pause_max: 0.0,
@@ -124,15 +127,16 @@ impl LeaseTracker {
         }
         let may_pause = self.may_pause();
         let is_due = now >= self.paused_until || self.heartbeat_sent.is_some() || !may_pause;
-        // In a large fleet, repeating a heartbeat that has no response yet would multiply the load on a leader that is already late.
-        let is_redundant = self.pause_max > 0.0 && self.heartbeat_sent.is_some();
+        let is_repeated = self.heartbeat_sent.is_some();
         // Silence counts from a heartbeat, so a pause of this process is not mistaken for a lost leader.
         let timeout = request_timeout(self.round_trip.seconds());
         if is_due {
             self.link.is_up &= now - *self.heartbeat_sent.get_or_insert(now) <= timeout;
             self.paused_until = if may_pause { self.reports_due } else { now };
         }
-        self.meters.shared.set(f64::from(u8::from(self.link.is_up)));
+        // Repeating a heartbeat that has no response yet would multiply the load on a leader that is already late.
+        let is_redundant = is_repeated && (self.pause_max > 0.0 || !self.link.is_up);
+        self.meters.shared.set(f64::from(u8::from(self.has_stream && self.silence(now) < LEASE)));
         let (link, nodes) = (self.link, self.nodes);
         self.ticks = self.ticks.wrapping_add(1);
         for handle in self.buckets.sweep(self.ticks, now, nanos(now)) {
@@ -207,6 +211,7 @@ impl LeaseTracker {
     pub(super) fn connected(&mut self, now: f64) {
         let heard = std::mem::replace(&mut self.link, LeaderLink { is_up: true, heard: now }).heard;
         (self.heartbeat_sent, self.pause_max, self.paused_until, self.reports_due) = (None, 0.0, now, now);
+        self.has_stream = true;
         self.outgoing.clear();
         self.in_flight.clear();
         let left = self.levels.for_successor(now, heard).map(|(id, level, isolation)| {
@@ -231,10 +236,24 @@ impl LeaseTracker {
         self.in_flight.clear();
     }
 
+    /// Records the end of the stream.
+    pub(super) fn closed(&mut self) {
+        self.has_stream = false;
+        self.disconnected();
+    }
+
+    /// Records that the last message was delayed. It shows only that the leader was reachable at the time `sent`.
+    pub(super) fn backdate(&mut self, sent: f64) {
+        (self.link.heard, self.silence_starts) = (sent, sent);
+        self.disconnected();
+    }
+
     /// Applies a batch of messages from the leader, and wakes the waiting requests.
     pub(super) fn handle_messages(&mut self, now: f64, words: &Words) {
         self.link = LeaderLink { is_up: true, heard: now };
-        self.heartbeat_sent = None;
+        if let Some(sent) = self.heartbeat_sent.take() {
+            self.round_trip.heartbeat(now - sent);
+        }
         (self.pause_max, self.silence_starts) = (words.heartbeat_pause_max.max(0.0), self.paused_until);
         self.nodes = words.nodes.max(1);
         self.buckets.nodes.store(self.nodes, Relaxed);

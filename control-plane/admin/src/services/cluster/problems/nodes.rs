@@ -121,6 +121,18 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
             "correct the domain, its certificate or its trust store",
         ),
         health.low_disk_mib.map(|mib| low_disk(at, mib)),
+        health.limits_unshared.then(|| {
+            let message =
+                "the leader does not respond to the node, which therefore enforces only its own share of each limit";
+            Diagnostic::error("limits-not-shared", at, message)
+                .hint("check the leader's CPU, and the network between the nodes")
+        }),
+        (!health.limits_relay.is_empty()).then(|| {
+            let message =
+                format!("the node cannot reach the leader, and shares limits through {}", health.limits_relay);
+            Diagnostic::warning("limits-relayed", at, message)
+                .hint("let the node reach the admin port of every control node")
+        }),
     ];
     faults.into_iter().flatten().collect()
 }

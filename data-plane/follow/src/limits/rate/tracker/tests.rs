@@ -211,7 +211,7 @@ fn an_idle_node_detects_a_silent_leader() {
 }
 
 #[test]
-fn a_large_fleet_does_not_repeat_heartbeats_to_a_late_leader() {
+fn heartbeats_to_a_late_leader_stop_at_the_timeout_and_in_a_large_fleet_at_once() {
     let unanswered = |heartbeat_pause_max| {
         let mut node = Node::new();
         heartbeats(&mut node, 0.0, heartbeat_pause_max);
@@ -220,7 +220,7 @@ fn a_large_fleet_does_not_repeat_heartbeats_to_a_late_leader() {
         assert!((111..117).any(|tick| node.tracker.tick(f64::from(tick) / 10.0)), "heartbeats resume");
         count
     };
-    assert_eq!([0.0, 0.45].map(unanswered), [10, 1]);
+    assert_eq!([0.0, 0.45].map(unanswered), [3, 1]);
 }
 
 /// Returns the number of batches that a node with a lease and steady traffic sends in ten seconds, after a warm-up.
