@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::{
-    bucket::local::LocalBucket,
+    bucket::local::{LocalBucket, Shortage},
     timing::{IDLE, nanos},
 };
 
@@ -52,6 +52,10 @@ pub struct QuotaAccount {
     /// The number of requests that were waiting for a credit when the last report was built.
     needed: u64,
     fails_open: bool,
+    /// The credits that the node has lent itself since the leader's last response.
+    loan: u64,
+    /// Lent credits that were spent and are not reported yet. The next grant must cover them.
+    debt: u64,
 }
 
 /// One API key's usage report and credit request, sent from a data node to the leader.
@@ -103,12 +107,16 @@ impl QuotaAccount {
             reserve_max: None,
             needed: 0,
             fails_open,
+            loan: 0,
+            debt: 0,
         }
     }
 
     /// Returns the next report for the leader, or `None` if there is nothing to report or request. The reported usage and returned credits
     /// leave the account, so the caller must deliver the report.
     pub fn settle(&mut self, now: f64) -> Option<QuotaReport> {
+        self.end_loan(now);
+        self.debt = 0;
         let used = self.bucket.take_unreported();
         let arrived = f64::from(self.bucket.take_arrivals());
         if used > 0 || arrived > 0.0 {
@@ -142,6 +150,8 @@ impl QuotaAccount {
 
     /// Returns a final report with all unreported usage and all unused credits, if there are any.
     pub fn close(&mut self, now: f64) -> Option<QuotaReport> {
+        self.end_loan(now);
+        self.debt = 0;
         let back = self.withdraw(now, self.bucket.level(nanos(now)));
         let report =
             QuotaReport { used: self.bucket.take_unreported(), back, period: self.period, ..QuotaReport::default() };
@@ -161,7 +171,10 @@ impl QuotaAccount {
         let before = if is_same { None } else { self.close(now) };
         (self.period, self.until, self.until_day) = (credits.period, credits.until, credits.until_day);
         self.bucket.set_expiry(nanos(credits.until));
-        self.bucket.put(nanos(now), credits.count as f64);
+        self.end_loan(now);
+        let repaid = self.debt.min(credits.count);
+        self.debt -= repaid;
+        self.bucket.put(nanos(now), (credits.count - repaid) as f64);
         self.bucket.set_low_watermark(LOW_WATERMARK * credits.count as f64);
         self.set_watermark();
         // An empty grant for the reserve alone is not a denial: the leader may still have credits for a waiting request.
@@ -204,6 +217,32 @@ impl QuotaAccount {
         } else {
             self.bucket.complete_request(nanos(now + TIMEOUT_BACKOFF));
         }
+    }
+
+    /// Lends an empty bucket credits while the leader does not respond, so that its unreported usage reaches at most `allowance`. Returns
+    /// whether it did, and the final report of a period that has ended.
+    pub fn lend(&mut self, now: f64, allowance: u64) -> (bool, Option<QuotaReport>) {
+        let has_ended = self.period != 0 && now >= self.until;
+        let last = if has_ended { self.close(now) } else { None };
+        if has_ended {
+            (self.period, self.until, self.until_day) = (0, 0.0, 0);
+            self.bucket.set_exhausted(false);
+            self.bucket.set_expiry(u64::MAX);
+        }
+        let credits = allowance.saturating_sub(self.loan.max(self.bucket.unreported())).min(CREDITS_MAX as u64);
+        let is_spent = self.bucket.shortage(nanos(now)) == Shortage::UsedUp;
+        let is_lent = credits > 0 && !is_spent && self.bucket.level(nanos(now)) < 1.0;
+        if is_lent {
+            self.loan += credits;
+            self.bucket.put(nanos(now), credits as f64);
+        }
+        (is_lent, last)
+    }
+
+    /// Takes back the lent credits that are unspent.
+    pub fn end_loan(&mut self, now: f64) {
+        let loan = std::mem::take(&mut self.loan);
+        self.debt += loan - self.withdraw(now, loan as f64);
     }
 
     /// Returns whether the account has no credits, no waiting requests, and no traffic in the last [`IDLE`] seconds.
@@ -250,7 +289,7 @@ impl QuotaAccount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bucket::local::{Shortage, TakeOutcome, TakeResult};
+    use crate::bucket::local::{TakeOutcome, TakeResult};
 
     fn account() -> (QuotaAccount, Arc<LocalBucket>) {
         let bucket = Arc::new(LocalBucket::new(0));
@@ -398,6 +437,35 @@ mod tests {
         assert_eq!(account.settle(1.0).map(|report| report.back), Some(489), "ten seconds of one a second stay");
         assert_eq!(account.settle(12.0).map(|report| report.back), Some(10));
         assert!(account.is_idle(12.0));
+    }
+
+    fn admitted(bucket: &LocalBucket, now: f64, requests: usize) -> usize {
+        let admitted = (0..requests).filter(|_| bucket.take(nanos(now)).fate == TakeOutcome::Admitted).count();
+        (0..bucket.waiting()).for_each(|_| bucket.leave());
+        admitted
+    }
+
+    #[test]
+    fn a_loan_includes_the_credits_spent_in_the_outage_and_is_repaid_from_the_next_grant() {
+        let (mut account, bucket) = account();
+        account.given(0.0, credits(2, 7, 100.0));
+        assert!(!account.lend(1.0, 10).0, "the bucket is not empty");
+        assert_eq!((admitted(&bucket, 1.0, 5), account.lend(1.0, 10).0, admitted(&bucket, 1.0, 5)), (2, true, 5));
+        account.given(2.0, credits(6, 7, 100.0));
+        assert_eq!(admitted(&bucket, 2.0, 20), 1, "five credits repay the loan");
+        assert_eq!((account.lend(3.0, 10).0, admitted(&bucket, 3.0, 20), account.lend(3.0, 10).0), (true, 2, false));
+        assert_eq!(account.close(4.0), Some(QuotaReport { used: 10, period: 7, ..QuotaReport::default() }));
+    }
+
+    #[test]
+    fn a_spent_quota_gets_no_loan_until_its_period_ends() {
+        let (mut account, bucket) = account();
+        assert_eq!(bucket.take(0).fate, TakeOutcome::Waits);
+        account.settle(0.0);
+        account.given(0.0, credits(0, 7, 10.0));
+        assert!(!account.lend(5.0, 3).0);
+        assert_eq!((account.lend(10.0, 3).0, admitted(&bucket, 10.0, 9)), (true, 3));
+        assert_eq!(account.close(11.0), Some(QuotaReport { used: 3, ..QuotaReport::default() }));
     }
 
     #[test]

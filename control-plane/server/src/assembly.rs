@@ -122,7 +122,7 @@ pub(crate) async fn assemble(
 /// Starts the servers that data nodes call, and returns them with the admin services' view of their sessions.
 fn data_node_servers(raft: &Raft, fleet: &Fleet, keys: Keyring, metrics: &Metrics) -> (OfDataNodes, FleetSessions) {
     let sync = SyncServer::new(fleet.clone(), keys, metrics);
-    let limits = LimitServer::start(fleet);
+    let limits = LimitServer::start(fleet).with_overdrafts();
     let directory = DirectoryServer::new(raft.clone());
     let health = HealthServer::new(raft.clone()).with_directory(directory.clone());
     let sessions = FleetSessions { fleet: fleet.clone(), limits: limits.clone(), health: health.clone() };

@@ -129,7 +129,9 @@ impl Follower {
         let (purses, needing) = BucketRegistry::new(Instant::now(), metrics);
         let (leader, led) = watch::channel(None);
         let quotas = QuotaWatcher::of(follower.cell(), follower.holds.clone());
-        let counting = UsageTracker::new(Arc::clone(&purses), quotas);
+        let nearly_spent = watch::Sender::new(limits::NearlySpent::read(&folder));
+        follower.tasks.spawn(limits::save_changes(nearly_spent.subscribe(), folder.clone(), follower.stop.clone()));
+        let counting = UsageTracker::new(Arc::clone(&purses), quotas, nearly_spent.subscribe());
         let counter = UsageReporter::new(&cluster_id, &folder, counting, needing.credits, led.clone(), metrics);
         let (settlement, stop_sharing) = (FinalSettlement::default(), follower.stop.child_token());
         follower.tasks.spawn(counter.run(follower.stop.clone(), settlement.clone()));
@@ -142,6 +144,7 @@ impl Follower {
             directory: folder,
             status: follower.status(),
             health: follower.health(),
+            nearly_spent,
             meters: limits::RateMetrics::register(metrics),
         };
         follower.tasks.spawn(limits::run(rate_task, stop_sharing.clone()));

@@ -31,6 +31,7 @@ pub struct CompiledPlan {
     pub(crate) usage_hash: u128,
     quota: Option<QuotaSettings>,
     admits_alone: bool,
+    allows_overdraft: bool,
     throttle: Option<Limit>,
     manner: EnforcementPolicy,
     stages: BTreeMap<u128, PlanStage>,
@@ -76,10 +77,17 @@ impl CompiledPlan {
             usage_hash: hash128(format!("usage/{id}/{:?}/{admits_alone}", quota).as_bytes()),
             quota: quota.cloned(),
             admits_alone,
+            allows_overdraft: sluice_model::check::usage_plan::allows_overdraft(plan),
             throttle: plan.throttle.as_ref().and_then(limit_of),
             manner,
             stages,
         }
+    }
+
+    /// Returns the requests of one key that each of `nodes` data nodes may admit without a leader: its part of a tenth of the quota, or 0.
+    pub fn overdraft(&self, nodes: u32) -> u64 {
+        let limit = self.quota.as_ref().filter(|_| self.allows_overdraft).and_then(|quota| quota.limit);
+        u64::try_from(limit.unwrap_or(0)).unwrap_or(0).div_ceil(10 * u64::from(nodes.max(1)))
     }
 
     /// Returns whether the plan includes `stage`.

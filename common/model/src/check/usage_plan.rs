@@ -19,8 +19,15 @@ use crate::{
 pub const MODES: [&str; 2] = ["exact", "no-wait"];
 /// The valid values of a usage plan's `onIsolation`. The first is the default.
 pub const ON_ISOLATION: [&str; 2] = ["share", "closed"];
-/// The valid values of a usage plan's `quotaOnUnavailable`. The first is the default.
+/// The values of a usage plan's `quotaOnUnavailable` at every feature level. The first applies if the field is absent.
 pub const ON_UNAVAILABLE: [&str; 2] = ["deny", "allow"];
+/// The value of `quotaOnUnavailable` that a new quota gets from feature level 4.
+pub const OVERDRAFT: &str = "overdraft";
+
+/// Returns whether data nodes may admit a limited number of requests of a plan without credits.
+pub fn allows_overdraft(plan: &UsagePlan) -> bool {
+    plan.quota_on_unavailable.as_deref() == Some(OVERDRAFT)
+}
 
 /// Checks a usage plan. AWS: CreateUsagePlan.
 pub fn check(plan: &UsagePlan) -> Diagnostics {
@@ -48,12 +55,12 @@ pub fn check(plan: &UsagePlan) -> Diagnostics {
         api_stage(&at, attached, &mut checker);
     }
     for (at, found, known) in [
-        ("mode", &plan.mode, MODES),
-        ("onIsolation", &plan.on_isolation, ON_ISOLATION),
-        ("quotaOnUnavailable", &plan.quota_on_unavailable, ON_UNAVAILABLE),
+        ("mode", &plan.mode, MODES.as_slice()),
+        ("onIsolation", &plan.on_isolation, &ON_ISOLATION),
+        ("quotaOnUnavailable", &plan.quota_on_unavailable, &[ON_UNAVAILABLE[0], ON_UNAVAILABLE[1], OVERDRAFT]),
     ] {
         if let Some(found) = found {
-            checker.one_of(at, found, &known);
+            checker.one_of(at, found, known);
         }
     }
     if let Some(code) = &plan.product_code {

@@ -41,7 +41,9 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object, names: &Names) ->
 
     let id = names::present(planner.view, Table::Plan, "UsagePlan", &object.name, "name")?;
     let found = id.as_ref().and_then(|id| read::find::<UsagePlan>(planner.view, std::slice::from_ref(id)));
-    let desired = UsagePlan { id: id.unwrap_or_default(), name: object.name.clone(), api_stages: stages, ..desired };
+    let mut desired =
+        UsagePlan { id: id.unwrap_or_default(), name: object.name.clone(), api_stages: stages, ..desired };
+    planner.default_to_overdraft(&mut desired);
     let before = found.as_ref().map(|found| plan_spec(planner.view, &found.document, None));
     let planned = planner.put_usage_plan(desired.clone(), None).map_err(|error| error.under("spec"))?;
     let id = planned.result.name.ids.first().cloned().unwrap_or_default();

@@ -4,6 +4,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,7 +19,7 @@ use tokio::{
 };
 use tracing::{debug, info};
 
-use super::{Event, Outgoing, ResponsePermit, term::TermState};
+use super::{Event, Outgoing, ResponsePermit, nearly_spent::NearlySpent, term::TermState};
 use crate::source::Source;
 
 /// The interval between checks for data nodes that were removed from the cluster.
@@ -35,7 +36,7 @@ const DELAY_WEIGHT: f64 = 0.05;
 const PAUSE_PER_DELAY: f64 = 8.0;
 
 /// Runs a coordinator for each term in which this node is the leader. The future may be dropped at any time.
-pub(super) async fn run<S: Source>(source: S, mut events: mpsc::Receiver<Event>) {
+pub(super) async fn run<S: Source>(source: S, nearly_spent: Arc<NearlySpent>, mut events: mpsc::Receiver<Event>) {
     let epoch = Instant::now();
     let mut leadership = source.leadership();
     // The previous leader's term.
@@ -45,6 +46,7 @@ pub(super) async fn run<S: Source>(source: S, mut events: mpsc::Receiver<Event>)
         if now.this {
             info!(term = now.term, "this node now coordinates cluster-wide limits");
             let mut coordinator = Coordinator::new(&source, (previous, now.term), epoch);
+            coordinator.nearly_spent = Arc::clone(&nearly_spent);
             // Cancel safe: the coordinator's state is discarded when its term ends.
             tokio::select! {
                 () = coordinator.run(&mut events) => return,
@@ -75,13 +77,26 @@ struct Coordinator<'s, S> {
     epoch: Instant,
     /// The average seconds by which a tick is late, which measures the leader's queue.
     delay: f64,
+    nearly_spent: Arc<NearlySpent>,
+    /// For each node that stores the nearly spent quotas, the digest of the set that it has.
+    digests: HashMap<Node, Option<u64>>,
 }
 
 impl<'s, S: Source> Coordinator<'s, S> {
     fn new(source: &'s S, (previous, number): (u64, u64), epoch: Instant) -> Self {
         let joined = source.view().nodes().into_iter().filter(|node| node.role == "data").map(|node| node.id);
         let term = TermState::new(epoch.elapsed().as_secs_f64(), previous, joined.collect());
-        Self { source, number, term, streams: HashMap::new(), list_holders: BTreeSet::new(), epoch, delay: 0.0 }
+        Self {
+            source,
+            number,
+            term,
+            streams: HashMap::new(),
+            list_holders: BTreeSet::new(),
+            epoch,
+            delay: 0.0,
+            nearly_spent: Arc::default(),
+            digests: HashMap::new(),
+        }
     }
 
     /// Handles data nodes' messages and periodically redistributes rate limits among the nodes, until the event channel closes.
@@ -142,10 +157,12 @@ impl<'s, S: Source> Coordinator<'s, S> {
     /// Registers a data node's rate limiting stream, and returns the session number assigned to the node.
     fn join(&mut self, now: f64, node_id: String, hello: Hello, out: Outgoing) -> Option<Node> {
         debug!(node_id, "data node connected to the limit coordinator");
+        let digest = hello.wants_nearly_spent.then_some(hello.nearly_spent_digest);
         let Some(node) = self.term.join(now, node_id, hello) else {
             // Each start of a data node uses one number. All nodes reconnect and report their tokens, as after an election.
             info!("restarting the limit coordinator, because it has used all its session numbers");
-            *self = Self::new(self.source, (self.number, self.number), self.epoch);
+            let nearly_spent = Arc::clone(&self.nearly_spent);
+            *self = Self { nearly_spent, ..Self::new(self.source, (self.number, self.number), self.epoch) };
             return None;
         };
         if self.list_holders.len() < LIST_HOLDERS_MAX {
@@ -156,6 +173,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
         // A closed stream is noticed with the next message.
         let _ = out.try_send((Ok(FromCoordinator { kind: Some(welcome) }), None));
         self.streams.insert(node, out);
+        self.digests.extend(digest.map(|digest| (node, digest)));
         Some(node)
     }
 
@@ -163,6 +181,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
     /// are replaced first.
     fn send_members(&mut self, now: f64, members: &[String]) {
         self.streams.retain(|node, out| self.term.has(*node) && !out.is_closed());
+        self.digests.retain(|node, _| self.streams.contains_key(node));
         self.list_holders.retain(|node| self.streams.contains_key(node));
         for node in self.streams.keys() {
             if self.list_holders.len() >= LIST_HOLDERS_MAX {
@@ -191,9 +210,12 @@ impl<'s, S: Source> Coordinator<'s, S> {
     fn send(&mut self, now: f64, node: Node, words: Words, permit: Option<ResponsePermit>) {
         let Some(out) = self.streams.get(&node) else { return };
         let nodes = self.term.nodes();
+        let nearly_spent = self.digests.get_mut(&node).and_then(|known| {
+            self.nearly_spent.since(self.number, *known).inspect(|message| *known = Some(message.digest))
+        });
         let pause = (PAUSE_PER_DELAY * (self.delay - SHARE_EVERY)).clamp(heartbeat_pause(nodes), HEARTBEAT_PAUSE_MAX);
         #[expect(clippy::cast_possible_truncation, reason = "a fraction of a second")]
-        let words = Words { sent: now, nodes, heartbeat_pause_max: pause as f32, ..words };
+        let words = Words { sent: now, nodes, heartbeat_pause_max: pause as f32, nearly_spent, ..words };
         let kind = Some(from_coordinator::Kind::Words(words));
         // Close the stream of a node that has stopped reading. It will reconnect.
         if out.try_send((Ok(FromCoordinator { kind }), permit)).is_err() {

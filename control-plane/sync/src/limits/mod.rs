@@ -5,6 +5,7 @@
 //! algorithm.
 
 mod coordinator;
+mod nearly_spent;
 mod relay;
 mod settle;
 mod stream;
@@ -87,6 +88,7 @@ pub struct LimitServer<S: Source = Raft> {
     fleet: Fleet<S>,
     events: mpsc::Sender<Event>,
     reachable: Arc<settle::ReachableProcesses>,
+    nearly_spent: Arc<nearly_spent::NearlySpent>,
 }
 
 impl<S: Source> std::fmt::Debug for LimitServer<S> {
@@ -100,9 +102,21 @@ impl<S: Source> LimitServer<S> {
     pub fn start(fleet: &Fleet<S>) -> Self {
         let (events, receiver) = mpsc::channel(EVENTS_MAX);
         let fleet = fleet.for_task();
-        let running = coordinator::run(fleet.inner.source.clone(), receiver);
+        let nearly_spent = Arc::default();
+        let running = coordinator::run(fleet.inner.source.clone(), Arc::clone(&nearly_spent), receiver);
         fleet.inner.tasks.spawn(fleet.inner.stop.clone().run_until_cancelled_owned(running));
-        Self { fleet, events, reachable: Arc::default() }
+        Self { fleet, events, reachable: Arc::default(), nearly_spent }
+    }
+
+    /// Spawns the task that finds the nearly spent quotas. Without it, data nodes give no quota an overdraft.
+    #[must_use]
+    pub fn with_overdrafts(self) -> Self
+    where
+        S: Proposer,
+    {
+        let inner = &self.fleet.inner;
+        inner.tasks.spawn(inner.stop.clone().run_until_cancelled_owned(nearly_spent::scan_while_leader(self.clone())));
+        self
     }
 
     /// Returns how each rate limit is currently divided among the data nodes. An unused limit has no allocations. The result is empty on a

@@ -20,7 +20,11 @@ use sluice_raft::ProposeError;
 use sluice_state::{Tables, UsageProcesses, View};
 use tonic::Status;
 
-use super::{LimitServer, stream::check_cluster_id};
+use super::{
+    LimitServer,
+    nearly_spent::{LEFT_DIVISOR, PlanKey},
+    stream::check_cluster_id,
+};
 use crate::{
     fleet::Fleet,
     source::{BlockingMode, Proposer},
@@ -57,15 +61,16 @@ impl ReachableProcesses {
     }
 }
 
-/// Two lists with one item per API key in a usage report: the update to commit, and the maximum quota that the data node should reserve.
-type Planned = (Vec<Settlement>, Vec<Option<u64>>);
+/// For each API key in a usage report, the update to commit and the maximum quota that the data node should reserve. Then the keys that
+/// may be nearly spent afterwards.
+type Planned = (Vec<Settlement>, Vec<Option<u64>>, Vec<PlanKey>);
 
 /// Commits a data node's usage batch and returns the granted credits. The reply is empty if this node is not the leader.
 ///
 /// # Errors
 /// `Unavailable` if the outcome is unknown or credits cannot be granted yet. `FailedPrecondition` if the batch can never be committed.
 pub(super) async fn settle<S: Proposer>(
-    LimitServer { fleet, reachable, .. }: &LimitServer<S>,
+    LimitServer { fleet, reachable, nearly_spent, .. }: &LimitServer<S>,
     node_id: String,
     request: SettleRequest,
 ) -> Result<SettleReply, Status> {
@@ -78,7 +83,7 @@ pub(super) async fn settle<S: Proposer>(
                   plan quota to data nodes";
     let now_ms = source.agreed_ms().ok_or_else(|| Status::unavailable(clocks))?;
     let SettleRequest { incarnation, number, usages, .. } = request;
-    let (settlements, reserves) = build_settlements(source, usages, day_of_ms(now_ms)).await?;
+    let (settlements, reserves, low_keys) = build_settlements(source, usages, day_of_ms(now_ms)).await?;
     let requests = settlements.iter().enumerate().filter(|(_, settlement)| settlement.wanted > 0);
     let requests: Vec<_> = requests.map(|(at, settlement)| (at, settlement.clone())).collect();
     let stamp = Stamp { actor: format!("node:{node_id}"), time_ms: now_ms, ..Stamp::default() };
@@ -98,6 +103,10 @@ pub(super) async fn settle<S: Proposer>(
     let granted = granted.ok_or_else(|| {
         Status::unavailable("another process with this data node's identity has reported API key usage in the meantime")
     })?;
+    if !low_keys.is_empty() {
+        let processes = source.view().usage_processes();
+        low_keys.iter().for_each(|key| nearly_spent.refresh(source, key, day_of_ms(now_ms), &processes));
+    }
     let mut settled = response(now_ms, &granted, reserves);
     mark_temporary_shortages(fleet, reachable, requests, &mut settled.credits);
     Ok(SettleReply { settled: Some(settled) })
@@ -127,7 +136,7 @@ async fn build_settlements<S: Proposer>(source: &S, usages: Vec<Usage>, day: u32
     let view = source.view();
     let plan = move || {
         let nodes = view.list::<&str>(Table::UsageProcess, &[], None, NODES_MAX).items.len();
-        SettlementBuilder { view, day, nodes, known: HashMap::new() }.settlements(usages)
+        SettlementBuilder { view, day, nodes, known: HashMap::new(), low_keys: Vec::new() }.settlements(usages)
     };
     match source.blocking() {
         BlockingMode::Here => Ok(plan()),
@@ -154,11 +163,13 @@ struct SettlementBuilder<T: Tables> {
     /// The minimum number of data nodes assumed to share an API key's quota, when computing how much each may reserve.
     nodes: usize,
     known: HashMap<String, Option<(u64, QuotaSettings)>>,
+    low_keys: Vec<PlanKey>,
 }
 
 impl<T: Tables> SettlementBuilder<T> {
     fn settlements(mut self, usages: Vec<Usage>) -> Planned {
-        usages.into_iter().map(|usage| self.settlement(usage)).unzip()
+        let (settlements, reserves) = usages.into_iter().map(|usage| self.settlement(usage)).unzip();
+        (settlements, reserves, self.low_keys)
     }
 
     fn settlement(&mut self, usage: Usage) -> (Settlement, Option<u64>) {
@@ -166,6 +177,9 @@ impl<T: Tables> SettlementBuilder<T> {
         let quota = self.quota(&plan_id);
         let reserve_max = quota.as_ref().map(|quota| {
             let (free, holders) = self.view.unheld(&plan_id, &key_id, quota);
+            if used > 0 && free.saturating_sub(used) <= quota.limit / LEFT_DIVISOR {
+                self.low_keys.push((plan_id.clone(), key_id.clone()));
+            }
             reserve_limit(quota.limit, free.saturating_sub(need), holders.max(self.nodes))
         });
         let wanted = reserve_max.map_or(0, |most| need.saturating_add(ahead.min(most)));

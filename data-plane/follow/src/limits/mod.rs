@@ -20,6 +20,7 @@ pub use buckets::{
 };
 pub(crate) use quota::{
     client::{FinalSettlement, UsageReporter},
+    nearly_spent::{NearlySpent, save_changes},
     tracker::UsageTracker,
     watcher::QuotaWatcher,
 };

@@ -118,7 +118,7 @@ const fields = (
     <Section title="Advanced">
       <Select path="mode" label="Rate limiting across data nodes" fallback="exact" options={[["exact", "Exact: a request may wait briefly"], ["no-wait", "Approximate: never wait"]]} />
       <Select path="onIsolation" label="When a data node cannot reach the leader" fallback="share" options={[["share", "Enforce its share of the rate"], ["closed", "Reject requests"]]} />
-      <Select path="quotaOnUnavailable" label="When the quota cannot be checked" fallback="deny" options={[["deny", "Reject requests"], ["allow", "Allow requests"]]} />
+      <Select path="quotaOnUnavailable" label="When the quota cannot be checked" fallback="deny" options={[["overdraft", "Allow up to a tenth of the quota"], ["deny", "Reject requests"], ["allow", "Allow requests"]]} />
       <Tags />
     </Section>
   </>

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use sluice_model::{check::usage_plan::is_route_key, protocol::Protocol};
+use sluice_model::{
+    check::usage_plan::{OVERDRAFT, allows_overdraft, is_route_key},
+    level::FOURTH,
+    protocol::Protocol,
+};
 use sluice_proto::{
     model::{ApiStage, Diagnostic, Stage, UsagePlan},
     raft::{RowRef, Table},
@@ -20,6 +24,17 @@ use crate::{
 const KEY_LOOKUPS_MAX: usize = 1_000;
 
 impl Planner<'_> {
+    /// Sets the default of `quotaOnUnavailable`. It is stored, so that the quotas of earlier releases remain exact.
+    pub(crate) fn default_to_overdraft(&self, plan: &mut UsagePlan) {
+        if plan.quota.is_none() || plan.quota_on_unavailable.is_some() || self.view.level() < FOURTH {
+            return;
+        }
+        let before = Some(&plan.id).filter(|id| !id.is_empty()).and_then(|id| read::plan(self.view, id));
+        if before.map(|found| found.document).is_none_or(|before| before.quota.is_none() || allows_overdraft(&before)) {
+            plan.quota_on_unavailable = Some(OVERDRAFT.to_owned());
+        }
+    }
+
     /// Creates or replaces a usage plan.
     pub(crate) fn put_usage_plan(
         &mut self,
@@ -31,6 +46,7 @@ impl Planner<'_> {
             plan.id = self.ids.short(|id| read::exists(view, Table::Plan, &[id.to_owned()]));
         }
         check_id(&plan.id, "id")?;
+        self.default_to_overdraft(&mut plan);
         self.leveled(&mut plan)?;
         let (found, expected) = self.present(&plan, expected)?;
         let mut warnings = checked(&plan)?;

@@ -211,7 +211,10 @@ impl UsageReporter {
             tokio::select! {
                 settled = &mut call => return settled,
                 Some(handle) = refills.recv() => tracker.request_refill(tracker.now(), handle),
-                _ = waiter_checks.tick() => tracker.handle_timeout(tracker.now(), tracker.now() - sent_at),
+                _ = waiter_checks.tick() => {
+                    tracker.start_overdrafts(tracker.now(), pending.iter());
+                    tracker.handle_timeout(tracker.now(), tracker.now() - sent_at);
+                }
                 _ = saves.tick() => file.save(|| sequence.batches(pending, &tracker.unsettled(tracker.now()))),
             }
         }

@@ -1,6 +1,7 @@
 //! Reports API key usage to the leader and obtains quota credits.
 
 pub(super) mod client;
+pub(super) mod nearly_spent;
 pub(super) mod tracker;
 mod unsettled;
 pub(super) mod watcher;

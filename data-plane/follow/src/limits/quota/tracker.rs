@@ -5,15 +5,16 @@
 use std::{
     collections::{HashMap, HashSet},
     sync::{Arc, atomic::Ordering::Relaxed},
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use sluice_compile::{Snapshot, ThrottleId};
 use sluice_limit::{Credits, QuotaAccount, QuotaReport, timing::usage_interval};
 use sluice_model::limits::SETTLEMENTS_MAX;
 use sluice_proto::limit::{self as wire, Settled, Usage};
+use tokio::sync::watch;
 
-use super::watcher::QuotaWatcher;
+use super::{nearly_spent::NearlySpent, watcher::QuotaWatcher};
 use crate::limits::{
     ELECTION_MAX,
     buckets::{
@@ -42,6 +43,11 @@ pub(crate) struct UsageTracker {
     final_reports: Vec<Usage>,
     /// The current day number and its end time. The day is 0 until the leader first responds.
     day: (u32, f64),
+    nearly_spent: watch::Receiver<NearlySpent>,
+    /// Set while the leader is late: the usage in the batches that it has not confirmed, by plan and key.
+    unconfirmed: Option<HashMap<(String, String), u64>>,
+    /// The keys that have a loan.
+    lent: HashSet<ThrottleId>,
 }
 
 struct TrackedQuota {
@@ -67,10 +73,27 @@ impl UsageBatch {
 }
 
 impl UsageTracker {
-    pub(crate) fn new(buckets: Arc<BucketRegistry>, quotas: QuotaWatcher) -> Self {
+    pub(crate) fn new(
+        buckets: Arc<BucketRegistry>,
+        quotas: QuotaWatcher,
+        nearly_spent: watch::Receiver<NearlySpent>,
+    ) -> Self {
         let (keys, counts, final_reports) = (HashMap::new(), UsageCounts::new(), Vec::new());
         let (urgent, due, in_flight) = (HashSet::new(), HashSet::new(), HashSet::new());
-        Self { buckets, quotas, keys, counts, urgent, due, in_flight, final_reports, day: (0, f64::MAX) }
+        Self {
+            buckets,
+            quotas,
+            keys,
+            counts,
+            urgent,
+            due,
+            in_flight,
+            final_reports,
+            day: (0, f64::MAX),
+            nearly_spent,
+            unconfirmed: None,
+            lent: HashSet::new(),
+        }
     }
 
     /// Returns the current time in seconds on the bucket registry's clock.
@@ -95,6 +118,50 @@ impl UsageTracker {
         };
         self.keys.entry(id).or_insert_with(new);
         self.urgent.insert(id);
+        self.lend(now, id);
+    }
+
+    /// Starts to serve overdrafts, because the leader has not responded to the `pending` batches in time.
+    pub(super) fn start_overdrafts<'a>(&mut self, now: f64, pending: impl Iterator<Item = &'a UsageBatch>) {
+        if self.unconfirmed.is_some() {
+            return;
+        }
+        let unconfirmed = self.unconfirmed.insert(HashMap::new());
+        for usage in pending.flat_map(|batch| &batch.usages) {
+            *unconfirmed.entry((usage.plan_id.clone(), usage.key_id.clone())).or_default() += usage.used;
+        }
+        for id in self.in_flight.union(&self.urgent).copied().collect::<Vec<_>>() {
+            self.lend(now, id);
+        }
+    }
+
+    /// Lends a key what remains of its overdraft, if the leader is late.
+    fn lend(&mut self, now: f64, id: ThrottleId) -> Option<()> {
+        let (unconfirmed, key) = (self.unconfirmed.as_ref()?, self.keys.get_mut(&id)?);
+        let BucketKind::Credits { plan_id, key_id, .. } = &key.handle.kind else { return None };
+        let names = (plan_id.to_string(), key_id.as_str().to_owned());
+        let overdraft = self.quotas.overdraft(plan_id, self.buckets.nodes.load(Relaxed));
+        let today = match self.day.0 {
+            0 => (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64() / DAY) as u32,
+            day => day,
+        };
+        (overdraft > 0 && self.nearly_spent.borrow().has_plenty(&names, today)).then_some(())?;
+        let (is_lent, last) = key.account.lend(now, overdraft.saturating_sub(*unconfirmed.get(&names).unwrap_or(&0)));
+        self.final_reports.extend(last.and_then(|last| key.usage(&last, self.day.0.saturating_sub(1))));
+        is_lent.then(|| key.handle.retry.notify_waiters())?;
+        self.lent.insert(id);
+        Some(())
+    }
+
+    /// Takes back all loans, and has the next batch report what was spent of them.
+    fn end_overdrafts(&mut self, now: f64) {
+        self.unconfirmed = None;
+        for id in std::mem::take(&mut self.lent) {
+            if let Some(key) = self.keys.get_mut(&id) {
+                key.account.end_loan(now);
+                self.urgent.insert(id);
+            }
+        }
     }
 
     /// Schedules a usage report to the leader for every API key, and collects the per-core usage counters.
@@ -216,6 +283,7 @@ impl UsageTracker {
     /// Applies the leader's response to a batch, and wakes the requests that wait for credits.
     pub(super) fn handle_response(&mut self, now: f64, batch: &UsageBatch, settled: &Settled) {
         self.end_day(now);
+        self.end_overdrafts(now);
         let day_before = self.day.0;
         self.day = (settled.day, batch.built_at + seconds(settled.day_left_ms));
         if settled.day != day_before {

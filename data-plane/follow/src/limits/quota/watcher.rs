@@ -54,6 +54,11 @@ impl QuotaWatcher {
         Some(snapshot)
     }
 
+    /// Returns the requests of one key of a plan that each of `nodes` data nodes may admit without a leader.
+    pub(super) fn overdraft(&self, plan_id: &str, nodes: u32) -> u64 {
+        self.cell.load().and_then(|config| Some(config.snapshot.plan(plan_id)?.overdraft(nodes))).unwrap_or(0)
+    }
+
     /// Returns whether a quota changed so recently that other data nodes may not have returned their old credits yet.
     pub(super) fn changed_recently(&self, now: f64) -> bool {
         now - self.changed < PROPAGATION_MAX

@@ -3,7 +3,12 @@
 //! It sends token requests immediately, batched with any queued reports. A leader that stops responding may only be slow, so the stream
 //! stays open while the node looks for a successor. At shutdown the task notifies the leader, which releases this node's shares.
 
-use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    path::PathBuf,
+    pin::Pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use sluice_limit::timing::{REPORT_EVERY, request_timeout};
 use sluice_proto::{
@@ -30,7 +35,10 @@ use super::{
 };
 use crate::{
     follower::FollowStatus,
-    limits::buckets::registry::{BucketEntry, BucketRegistry},
+    limits::{
+        NearlySpent,
+        buckets::registry::{BucketEntry, BucketRegistry},
+    },
 };
 
 /// The interval between checks for token requests that have timed out.
@@ -56,16 +64,21 @@ pub(crate) struct RateTask<T: LimitTransport> {
     pub(crate) meters: RateMetrics,
     pub(crate) status: watch::Receiver<FollowStatus>,
     pub(crate) health: watch::Sender<NodeHealth>,
+    /// Receives the nearly spent quotas, which the leader sends on this task's stream.
+    pub(crate) nearly_spent: watch::Sender<NearlySpent>,
 }
 
 /// Coordinates this node's rate limits with the leader until `stop` is cancelled.
 pub(crate) async fn run<T: LimitTransport>(task: RateTask<T>, stop: CancellationToken) {
-    let RateTask { connector, buckets, refills, leader, directory, meters, status, health } = task;
+    let RateTask { connector, buckets, refills, leader, directory, meters, status, health, nearly_spent } = task;
     let clock = Clock(Arc::clone(&buckets));
     let node_count = SavedNodeCount::read(&directory).await;
+    buckets.nodes.store(node_count.count, Relaxed);
+    let digest = nearly_spent.borrow().digest;
+    connector.edit_hello(|hello| (hello.wants_nearly_spent, hello.nearly_spent_digest) = (true, digest));
     let tracker = LeaseTracker::new(buckets, node_count.count, meters, clock.now());
     let health = HealthReporter { status, health, excused: clock.now() };
-    let mut node = RateClient { connector, tracker, refills, clock, node_count, health };
+    let mut node = RateClient { connector, tracker, refills, clock, node_count, health, nearly_spent };
     let mut next = None;
     loop {
         if next.is_none() {
@@ -128,6 +141,7 @@ struct RateClient<T: LimitTransport> {
     clock: Clock,
     node_count: SavedNodeCount,
     health: HealthReporter,
+    nearly_spent: watch::Sender<NearlySpent>,
 }
 
 impl<T: LimitTransport> RateClient<T> {
@@ -207,6 +221,10 @@ impl<T: LimitTransport> RateClient<T> {
             self.tracker.backdate(now - age);
         }
         self.node_count.set(self.tracker.nodes());
+        if let Some(message) = words.nearly_spent {
+            self.connector.edit_hello(|hello| hello.nearly_spent_digest = Some(message.digest));
+            self.nearly_spent.send_modify(|set| set.apply(message));
+        }
         // An empty list means "unchanged".
         if !words.members.is_empty() {
             self.connector.edit_hello(|hello| hello.members = words.members);

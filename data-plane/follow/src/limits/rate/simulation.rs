@@ -149,6 +149,7 @@ impl Fleet {
                 meters: RateMetrics::register(&metrics),
                 status: status.clone(),
                 health,
+                nearly_spent: watch::Sender::default(),
             };
             tokio::spawn(run(task, CancellationToken::new()));
             (connection, problems)

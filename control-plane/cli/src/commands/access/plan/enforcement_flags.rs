@@ -24,6 +24,8 @@ enum OnIsolation {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum OnUnavailable {
+    /// Accept up to the node's part of a tenth of the quota, unless less than a fifth is left. The default for a new quota
+    Overdraft,
     /// Reject the requests
     Deny,
     /// Accept the requests and count them later, so the quota can be exceeded

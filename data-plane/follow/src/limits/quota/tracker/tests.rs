@@ -33,7 +33,10 @@ impl Node {
         let (buckets, queues) = BucketRegistry::new(epoch, &Metrics::new());
         let cell = SnapshotCell::default();
         let quotas = QuotaWatcher::of(cell.clone(), watch::channel(ConfigStatus::default()).1);
-        let (core, tracker) = (CoreBuckets::new(Arc::clone(&buckets)), UsageTracker::new(buckets, quotas));
+        let (core, tracker) = (
+            CoreBuckets::new(Arc::clone(&buckets)),
+            UsageTracker::new(buckets, quotas, watch::channel(NearlySpent::default()).1),
+        );
         let publisher = Publisher::new(cell.clone());
         Self { core, tracker, refills: queues.credits, epoch, plan: "gold".into(), cell, publisher }
     }

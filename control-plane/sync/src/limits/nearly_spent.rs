@@ -1,0 +1,188 @@
+//! The leader's set of nearly spent quotas. Data nodes store it, and give those keys no overdraft when they lose the leader.
+//!
+//! The set derives from the replicated state. A usage report updates its own keys at once, and a scan finds all other changes. A digest
+//! of the set is its version, so a data node needs no new copy from a new leader.
+
+use std::{
+    collections::{HashMap, HashSet, VecDeque},
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use prost::Message as _;
+use sluice_model::{
+    check::usage_plan::allows_overdraft,
+    day::{day_of_ms, quota_on},
+};
+use sluice_proto::{
+    limit::{NearlySpentKey, NearlySpentQuotas},
+    model::UsagePlan,
+    raft::{Quota, Table},
+};
+use sluice_state::{Tables, UsageProcesses, View};
+use tokio::time::{Instant, sleep};
+
+use super::LimitServer;
+use crate::source::{BlockingMode, Proposer};
+
+/// A quota is nearly spent when at most one part in this many is left.
+pub(super) const LEFT_DIVISOR: u64 = 5;
+/// The changes that the leader retains. A data node that has missed more gets the whole set.
+const CHANGES_MAX: usize = 4_096;
+/// The least delay between scans, and the delay as a multiple of a scan's duration.
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+const SCAN_PAUSE_FACTOR: u32 = 50;
+
+/// The IDs of a plan and of a key.
+pub(super) type PlanKey = (String, String);
+
+#[derive(Default)]
+pub(super) struct NearlySpent(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The term in which the set was last scanned completely.
+    term: Option<u64>,
+    until_days: HashMap<PlanKey, u32>,
+    digest: u64,
+    /// The latest changes, each with the digest before it.
+    changes: VecDeque<(u64, NearlySpentKey)>,
+}
+
+impl State {
+    /// Sets the end of the period in which a key is nearly spent; 0 if it is not.
+    fn set(&mut self, key: &PlanKey, until_day: u32) {
+        let before = self.until_days.get(key).copied().unwrap_or(0);
+        if before == until_day {
+            return;
+        }
+        match until_day {
+            0 => self.until_days.remove(key),
+            _ => self.until_days.insert(key.clone(), until_day),
+        };
+        if self.changes.len() == CHANGES_MAX {
+            self.changes.pop_front();
+        }
+        self.changes.push_back((self.digest, entry(key, until_day)));
+        for day in [before, until_day].into_iter().filter(|day| *day != 0) {
+            self.digest ^= BuildHasherDefault::<DefaultHasher>::default().hash_one((key, day));
+        }
+    }
+}
+
+fn entry((plan_id, key_id): &PlanKey, until_day: u32) -> NearlySpentKey {
+    NearlySpentKey { plan_id: plan_id.clone(), key_id: key_id.clone(), until_day }
+}
+
+impl NearlySpent {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns what a data node with the set `known` lacks, or `None` if it is current or the leader of `term` has not scanned yet.
+    pub(super) fn since(&self, term: u64, known: Option<u64>) -> Option<NearlySpentQuotas> {
+        let state = self.state();
+        (state.term == Some(term) && known != Some(state.digest)).then_some(())?;
+        let first = state.changes.iter().rposition(|(before, _)| Some(*before) == known);
+        let keys = match first {
+            Some(first) => state.changes.range(first..).map(|(_, change)| change.clone()).collect(),
+            None => state.until_days.iter().map(|(key, until_day)| entry(key, *until_day)).collect(),
+        };
+        Some(NearlySpentQuotas { digest: state.digest, is_complete: first.is_none(), keys })
+    }
+
+    /// Updates one key. The state is read under the lock, so an older reading never replaces a newer one.
+    pub(super) fn refresh<S: Proposer>(&self, source: &S, key: &PlanKey, day: u32, processes: &UsageProcesses) {
+        let (mut state, view) = (self.state(), source.view());
+        let quota =
+            quota_with_overdraft(&view, &key.0, day).filter(|quota| is_nearly_spent(&view, key, quota, processes));
+        state.set(key, quota.map_or(0, |quota| quota.until_day));
+    }
+
+    fn scan<S: Proposer>(&self, source: &S, term: u64, day: u32, processes: &UsageProcesses) {
+        let (view, mut found) = (source.view(), HashSet::new());
+        for (plan, _) in view.list::<&str>(Table::Plan, &[], None, usize::MAX - 1).items {
+            let plan_id = plan.concat();
+            let Some(quota) = quota_with_overdraft(&view, &plan_id, day) else { continue };
+            let keys = view
+                .keys_in_period(&plan_id, &quota, None, usize::MAX)
+                .into_iter()
+                .map(|key_id| (plan_id.clone(), key_id));
+            found.extend(
+                keys.filter(|key| is_nearly_spent(&view, key, &quota, processes)).map(|key| (key, quota.until_day)),
+            );
+        }
+        let known: HashSet<_> = self.state().until_days.clone().into_iter().collect();
+        known.symmetric_difference(&found).for_each(|(key, _)| self.refresh(source, key, day, processes));
+        self.state().term = Some(term);
+    }
+}
+
+fn quota_with_overdraft<T: Tables>(view: &View<T>, plan_id: &str, day: u32) -> Option<Quota> {
+    let stored = view.get(Table::Plan, &[plan_id])?;
+    let plan = UsagePlan::decode(stored.bytes).ok().filter(allows_overdraft)?;
+    quota_on(&plan.quota?, day, stored.version)
+}
+
+fn is_nearly_spent<T: Tables>(
+    view: &View<T>,
+    (plan_id, key_id): &PlanKey,
+    quota: &Quota,
+    processes: &UsageProcesses,
+) -> bool {
+    view.left(plan_id, key_id, quota, processes) <= quota.limit / LEFT_DIVISOR
+}
+
+/// Scans the quotas while this node is the leader. The future can be dropped at any time.
+pub(super) async fn scan_while_leader<S: Proposer>(server: LimitServer<S>) {
+    let source = &server.fleet.inner.source;
+    let mut leadership = source.leadership();
+    while let Ok(term) = leadership.wait_for(|now| now.this).await.map(|now| now.term) {
+        let mut started = Instant::now();
+        let has_scanned = server.nearly_spent.state().term == Some(term);
+        // A new leader may not have applied its predecessor's last reports yet.
+        if let Some(now_ms) = source.agreed_ms()
+            && (has_scanned || source.caught_up((started + SCAN_INTERVAL).into_std()).await)
+        {
+            started = Instant::now();
+            let server = server.clone();
+            let scan = move || {
+                let source = &server.fleet.inner.source;
+                server.nearly_spent.scan(source, term, day_of_ms(now_ms), &source.view().usage_processes());
+            };
+            match source.blocking() {
+                BlockingMode::Here => scan(),
+                BlockingMode::Aside => drop(tokio::task::spawn_blocking(scan).await),
+            }
+        }
+        sleep(SCAN_INTERVAL.max(started.elapsed() * SCAN_PAUSE_FACTOR)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: usize) -> PlanKey {
+        ("plan".to_owned(), number.to_string())
+    }
+
+    #[test]
+    fn a_node_gets_the_changes_that_it_lacks_and_nothing_from_a_leader_with_the_same_set() {
+        let [first, second] =
+            [1, 2].map(|term| NearlySpent(Mutex::new(State { term: Some(term), ..State::default() })));
+        assert_eq!(first.since(2, None), None, "not scanned in that term");
+        first.state().set(&key(0), 9);
+        let known = first.since(1, None).unwrap();
+        assert!(known.is_complete && known.keys == [entry(&key(0), 9)]);
+        first.state().set(&key(1), 9);
+        first.state().set(&key(0), 0);
+        let changes = first.since(1, Some(known.digest)).unwrap();
+        assert!(!changes.is_complete && changes.keys == [entry(&key(1), 9), entry(&key(0), 0)]);
+        second.state().set(&key(1), 9);
+        assert_eq!(second.since(2, Some(changes.digest)), None);
+        (2..CHANGES_MAX + 3).for_each(|number| second.state().set(&key(number), 9));
+        assert!(second.since(2, Some(changes.digest)).unwrap().is_complete);
+    }
+}

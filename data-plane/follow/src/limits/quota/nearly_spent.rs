@@ -1,0 +1,124 @@
+//! This node's copy of the set of nearly spent quotas, which get no overdraft. It is saved so that it also holds after a restart.
+
+use std::{
+    collections::HashMap,
+    fs::File,
+    io::{self, BufReader},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use prost::Message as _;
+use sluice_proto::limit::{NearlySpentKey, NearlySpentQuotas};
+use tokio::{sync::watch, task::spawn_blocking, time::sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use crate::{record, whole_file};
+
+const FILE: &str = "quotas.nearly-spent";
+/// The least time between two writes.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The nearly spent quotas, as the leader last sent them.
+#[derive(Debug, Default)]
+pub(crate) struct NearlySpent {
+    /// The leader's digest of the set, or `None` if the set is unknown.
+    pub(crate) digest: Option<u64>,
+    /// The first day of the next period, by plan and key.
+    until_days: HashMap<(String, String), u32>,
+}
+
+impl NearlySpent {
+    /// Reads the saved set. It is unknown if the file is missing or damaged.
+    pub(crate) fn read(directory: &Path) -> Self {
+        let saved = File::open(directory.join(FILE)).and_then(|file| record::read(&mut BufReader::new(file)));
+        let mut set = Self::default();
+        if let Some(Ok(saved)) = saved.ok().flatten().map(|record| NearlySpentQuotas::decode(record.payload.as_slice()))
+        {
+            set.apply(saved);
+        }
+        set
+    }
+
+    pub(crate) fn apply(&mut self, message: NearlySpentQuotas) {
+        if message.is_complete {
+            self.until_days = HashMap::new();
+        }
+        for NearlySpentKey { plan_id, key_id, until_day } in message.keys {
+            match until_day {
+                0 => self.until_days.remove(&(plan_id, key_id)),
+                _ => self.until_days.insert((plan_id, key_id), until_day),
+            };
+        }
+        self.digest = Some(message.digest);
+    }
+
+    /// Returns whether a key of a plan is known to have more than a fifth of its quota left on `day`.
+    pub(super) fn has_plenty(&self, plan_and_key: &(String, String), day: u32) -> bool {
+        self.digest.is_some() && self.until_days.get(plan_and_key).is_none_or(|until_day| *until_day <= day)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let keys = self.until_days.iter().map(|((plan_id, key_id), until_day)| NearlySpentKey {
+            plan_id: plan_id.clone(),
+            key_id: key_id.clone(),
+            until_day: *until_day,
+        });
+        NearlySpentQuotas { digest: self.digest.unwrap_or_default(), is_complete: true, keys: keys.collect() }
+            .encode_to_vec()
+    }
+}
+
+/// Saves the set after each change, until its sender is dropped.
+pub(crate) async fn save_changes(mut set: watch::Receiver<NearlySpent>, directory: PathBuf, stop: CancellationToken) {
+    while set.changed().await.is_ok() {
+        let (path, payload) = (directory.join(FILE), set.borrow_and_update().encode());
+        let written = spawn_blocking(move || {
+            // An outdated set would give a spent quota an overdraft.
+            whole_file::replace(&path, |out| record::write(out, 0, &payload))
+                .inspect_err(|_| drop(whole_file::remove(&path)))
+        });
+        if let Err(error) = written.await.unwrap_or_else(|error| Err(io::Error::other(error))) {
+            warn!(%error, "cannot save the nearly spent quotas; after a restart without a leader, no quota gets an overdraft");
+        }
+        stop.run_until_cancelled(sleep(SAVE_INTERVAL)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(digest: u64, is_complete: bool, keys: &[(&str, u32)]) -> NearlySpentQuotas {
+        let keys = keys.iter().map(|(key, day)| NearlySpentKey {
+            plan_id: "p".into(),
+            key_id: (*key).into(),
+            until_day: *day,
+        });
+        NearlySpentQuotas { digest, is_complete, keys: keys.collect() }
+    }
+
+    #[tokio::test]
+    async fn the_set_survives_a_restart_and_a_damaged_file_allows_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let plenty = |day| {
+            let set = NearlySpent::read(directory.path());
+            ["a", "b", "c"].map(|key| set.has_plenty(&("p".to_owned(), key.to_owned()), day))
+        };
+        assert_eq!(plenty(5), [false; 3]);
+        let (set, changes) = watch::channel(NearlySpent::default());
+        set.send_modify(|set| set.apply(message(1, true, &[("a", 6), ("b", 6)])));
+        set.send_modify(|set| set.apply(message(2, false, &[("b", 0), ("c", 9)])));
+        drop(set);
+        let stop = CancellationToken::new();
+        stop.cancel();
+        save_changes(changes, directory.path().to_owned(), stop).await;
+        assert_eq!([plenty(5), plenty(6)], [[false, true, false], [true, true, false]]);
+        let bytes = std::fs::read(directory.path().join(FILE)).unwrap();
+        for length in 0..bytes.len() {
+            std::fs::write(directory.path().join(FILE), &bytes[..length]).unwrap();
+            assert_eq!(plenty(6), [false; 3]);
+        }
+    }
+}
