@@ -130,3 +130,15 @@ tests:
           - exp_labels: {severity: ticket}
             exp_annotations: {summary: no scheduled backup has succeeded for 30m 0s}
       - {eval_time: 33m, alertname: SluiceBackupOverdue}
+
+  - name: a node that keeps shedding is overloaded, unlike one that shed a single burst
+    interval: 15s
+    input_series:
+      - {series: 'sluice_shed_requests_total{instance="a"}', values: 0+100x40}
+      - {series: 'sluice_shed_requests_total{instance="b"}', values: 0x4 500x36}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: SluiceOverloaded
+        exp_alerts:
+          - exp_labels: {severity: page, instance: a}
+            exp_annotations: {summary: "a rejects requests, because it lacks CPU time"}

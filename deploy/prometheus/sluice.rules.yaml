@@ -129,6 +129,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} enforces limits locally, because it cannot reach the leader"
+      - alert: SluiceOverloaded
+        expr: increase(sluice_shed_requests_total[2m]) > 0
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} rejects requests, because it lacks CPU time"
       - alert: SluiceApiBroken
         expr: sluice_apis_broken > 0
         for: 1m

@@ -267,6 +267,20 @@ pub const MANAGEMENT_REQUESTS: Metric = metric(
 /// Duration of unary admin API calls.
 pub const ADMIN_CALL_SECONDS: Metric =
     metric("sluice_admin_call_seconds", Unit::Seconds, "duration of unary admin API calls", &[METHOD]);
+/// Requests that an overloaded worker rejected.
+pub const SHED_REQUESTS: Metric = metric(
+    "sluice_shed_requests_total",
+    Unit::Count,
+    "requests rejected with 503 because a worker was overloaded",
+    &[],
+);
+/// The time that work waits for a worker.
+pub const WORKER_QUEUE_SECONDS: Metric = metric(
+    "sluice_worker_queue_seconds",
+    Unit::Seconds,
+    "time that work waits for a worker, sampled ten times a second",
+    &[],
+);
 /// Unix time up to which this node has evaluated all alarms.
 pub const ALARMS_JUDGED_SECONDS: Metric = metric(
     "sluice_alarms_judged_seconds",
@@ -285,6 +299,7 @@ pub const ALARM_WEBHOOKS: Metric = metric(
 /// All counters of control and data nodes.
 pub const COUNTERS: &[Metric] = &[
     BOUNDS_HIT,
+    SHED_REQUESTS,
     FUNCTION_ASYNC_EVENTS,
     CERTIFICATE_RENEWALS,
     RAFT_ELECTIONS,
@@ -389,8 +404,14 @@ pub const GAUGES: &[Metric] = &[
     WEBSOCKET_CONNECTIONS,
 ];
 /// All histograms of control and data nodes.
-pub const HISTOGRAMS: &[Metric] =
-    &[RAFT_SYNC_SECONDS, ADMIN_CALL_SECONDS, REQUEST_SECONDS, INTEGRATION_SECONDS, COMPILE_SECONDS];
+pub const HISTOGRAMS: &[Metric] = &[
+    RAFT_SYNC_SECONDS,
+    ADMIN_CALL_SECONDS,
+    REQUEST_SECONDS,
+    INTEGRATION_SECONDS,
+    COMPILE_SECONDS,
+    WORKER_QUEUE_SECONDS,
+];
 
 #[cfg(test)]
 mod tests {

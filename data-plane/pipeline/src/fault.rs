@@ -74,7 +74,7 @@ impl Fault {
             | FaultKind::FunctionRejected
             | FaultKind::AuthorizerFailure
             | FaultKind::AuthorizerConfigurationError => (Origin::Integration, Retry::Never),
-            FaultKind::NoConfiguration => (Origin::Gateway, Retry::Later),
+            FaultKind::NoConfiguration | FaultKind::Overloaded => (Origin::Gateway, Retry::Later),
             FaultKind::ApiConfigurationError | FaultKind::ApiBroken | FaultKind::Internal => {
                 (Origin::Gateway, Retry::Never)
             }
@@ -131,6 +131,8 @@ pub(crate) enum FaultKind {
     NotFound,
     /// The node has no configuration yet.
     NoConfiguration,
+    /// The worker sheds the API's requests.
+    Overloaded,
     /// The stage cannot be served, because no version of its configuration has compiled successfully on this node.
     ApiBroken,
     /// No method matches the request, or the request lacks a required signature.
@@ -250,7 +252,7 @@ impl FaultKind {
             Self::NotFound => response!(None, NOT_FOUND, "Not Found", "NotFoundException"),
             // RFC 9110, section 15.6.4: a temporary overload. After a 413, a client would never retry a request that is
             // within AWS's limits.
-            Self::NoConfiguration | Self::NoRoom => {
+            Self::NoConfiguration | Self::Overloaded | Self::NoRoom => {
                 response!(None, SERVICE_UNAVAILABLE, "Service Unavailable", "ServiceUnavailableException")
             }
             Self::BackendUnavailable => {

@@ -39,7 +39,7 @@ use crate::{
     fault::{Fault, FaultKind},
     flow::{Flow, Halt, Reply},
     gateway::response_body::ResponseBody,
-    limits::{Limits, address_rate::client_network, protection::BackendGuards},
+    limits::{Limits, address_rate::client_network, overload::LoadShedder, protection::BackendGuards},
     mcp::tool_call::remove_tool_header,
     phases::{
         pipeline::{Pipeline, mcp::McpInput},
@@ -124,6 +124,7 @@ impl Gateway {
             firewall: OnceCell::new(),
             has_waf_counts: Cell::new(false),
             backend_guards: OnceCell::new(),
+            shedder: LoadShedder::default(),
             upstreams: parts.upstreams,
             answers: parts.answers,
             decisions: Decisions::default(),
@@ -333,6 +334,12 @@ impl Gateway {
             exchange.failed(|| Fault { detail: failed_request::reason(parts, &redacted, &fault).into(), ..fault });
         }
         reply
+    }
+
+    /// Sheds requests whenever the next call is overdue by more than `limit`. Call it every `period`, from a task that queues with the
+    /// requests. Returns the number of requests shed since the last call.
+    pub fn watch_queue(&self, period: std::time::Duration, limit: std::time::Duration) -> u64 {
+        self.core.shedder.tick(Instant::now(), period, limit)
     }
 
     /// Flushes buffered events and log lines. Call it several times a second: unflushed data is lost if the process is

@@ -7,6 +7,7 @@
 pub(crate) mod address_connections;
 pub(crate) mod address_rate;
 pub(crate) mod headers;
+pub(crate) mod overload;
 pub(crate) mod protection;
 
 use std::{

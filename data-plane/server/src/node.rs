@@ -61,7 +61,10 @@ use crate::{
         prometheus::{self, NodeGauges},
     },
     tls,
-    traffic::{self, CoreHandle, Lifecycle, Shared, balancer::Balancer, cache::NodeCache, limits::NodeLimits},
+    traffic::{
+        self, CoreHandle, Lifecycle, Shared, balancer::Balancer, cache::NodeCache, limits::NodeLimits,
+        overload::Overload,
+    },
 };
 
 /// How often to warn about `--insecure`.
@@ -153,6 +156,7 @@ impl DataNode {
         let prober = prober(&preflight, discovery.clone(), configuration.source());
         let (health, unhealthy) = Health::new(configuration.leader(), prober, &metrics);
         let (functions, host) = functions::of(&options, &configuration.health(), &metrics)?.unzip();
+        let overload = Overload::new(options.limits_queue_delay, configuration.health(), &metrics);
         let settings = options.settings;
         let functions = functions.map(|functions| Arc::new(functions) as Arc<dyn LocalFunctions>);
         let exporters = Exporters::start(&settings, &mut preflight, &configuration, &sockets, &metrics);
@@ -164,7 +168,8 @@ impl DataNode {
         let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
         preflight.waf.clone().start(&options.waf_dns_servers, &configuration, &metrics, &tasks, &stop);
         let portals = configuration.portals(&settings);
-        let shared = Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone(), portals));
+        let shared =
+            Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone(), portals, overload));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
@@ -307,6 +312,7 @@ fn shared(
     balancer: Arc<Balancer>,
     cloud_map: CloudMap,
     portals: Arc<sluice_portal::PortalServer>,
+    overload: Overload,
 ) -> Shared {
     let cores = settings.core_count();
     let stories_bytes = usize::try_from(settings.limits_stories).expect("the range ends within 32 bits");
@@ -365,6 +371,7 @@ fn shared(
             connection_window_bytes: settings.limits_connection_window,
         },
         drain_timeout: settings.drain_timeout,
+        overload,
     }
 }
 

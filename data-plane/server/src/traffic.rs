@@ -9,15 +9,9 @@ pub(crate) mod balancer;
 pub(crate) mod cache;
 pub(crate) mod limits;
 mod listeners;
+pub(crate) mod overload;
 
-use std::{
-    cell::Cell,
-    io,
-    rc::Rc,
-    sync::Arc,
-    thread::JoinHandle,
-    time::{Duration, Instant},
-};
+use std::{cell::Cell, io, rc::Rc, sync::Arc, thread::JoinHandle, time::Duration};
 
 use futures_util::FutureExt as _;
 use sluice_integrate::{CloudMap, MemoryBudget, Signer, UnhealthyTargets, UpstreamSettings, UpstreamTls, Upstreams};
@@ -29,6 +23,7 @@ use sluice_websocket::WebSockets;
 use tokio::{
     runtime::{Builder, LocalOptions},
     sync::{mpsc, oneshot, watch},
+    time::MissedTickBehavior,
 };
 use tracing::{debug, warn};
 
@@ -47,6 +42,7 @@ use crate::{
         balancer::{Balancer, Handoff},
         cache::NodeCache,
         limits::NodeLimits,
+        overload::Overload,
     },
 };
 
@@ -117,6 +113,7 @@ pub(crate) struct Shared {
     pub(crate) handshakes_max: usize,
     pub(crate) connection: ConnectionLimits,
     pub(crate) drain_timeout: Duration,
+    pub(crate) overload: Overload,
 }
 
 /// The listening sockets of one traffic thread.
@@ -204,7 +201,6 @@ struct TrafficCore {
     draining: Rc<Cell<bool>>,
     handshakes: Rc<Handshakes>,
     domain_connections: Rc<DomainConnections>,
-    began: Instant,
 }
 
 impl TrafficCore {
@@ -252,7 +248,6 @@ impl TrafficCore {
             draining,
             handshakes: Rc::new(Handshakes::new(shared.handshakes_max)),
             domain_connections,
-            began: Instant::now(),
             shared,
         })
     }
@@ -305,14 +300,17 @@ impl TrafficCore {
 
     async fn sweep(self: Rc<Self>) {
         let mut ticks = tokio::time::interval(HAND_OVER_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for count in 0_u32.. {
-            ticks.tick().await;
+            let due = ticks.tick().await;
+            self.shared.overload.tick(&self.gateway, due.elapsed(), HAND_OVER_EVERY);
             self.gateway.hand_over();
             if count % SWEEP_EVERY != 0 {
                 continue;
             }
             sluice_trim::what_is_over();
-            self.connections.sweep(u32::try_from(self.began.elapsed().as_secs()).unwrap_or(u32::MAX));
+            // This clock stops while the worker is behind, so that its own queue does not make a client look slow.
+            self.connections.sweep(count / SWEEP_EVERY);
             self.gateway.refresh();
             if count % (SWEEP_EVERY * FORGET_EVERY) == 0 {
                 self.shared.address_rate.forget_quiet();

@@ -49,7 +49,7 @@ use crate::telemetry::step_recorder::Trace;
 #[derive(Debug)]
 pub(crate) struct Exchange {
     id: RequestId,
-    started: Instant,
+    pub(crate) started: Instant,
     client: IpAddr,
     /// The negotiated TLS cipher suite, if this node terminates TLS for the connection.
     cipher_suite: Option<CipherSuite>,

@@ -58,6 +58,7 @@ pub(crate) struct Core {
     /// Whether a web ACL's counters have changed since they were last exported.
     pub(crate) has_waf_counts: Cell<bool>,
     pub(crate) backend_guards: OnceCell<Arc<BackendGuards>>,
+    pub(crate) shedder: crate::limits::overload::LoadShedder,
     pub(crate) upstreams: Upstreams,
     pub(crate) answers: Option<Arc<dyn ResponseCache>>,
     pub(crate) decisions: Decisions,

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use crate::context::exchange::Exchange;
 use crate::context::per_core::Core;
 use crate::context::snapshot::SnapshotView;
+use crate::fault::{ErrorDetails, Fault, FaultKind};
 use crate::flow::{Flow, Reply};
 use crate::phases::admit::Admit;
 use crate::phases::authorize::Authorize;
@@ -19,7 +20,7 @@ use crate::phases::map_request::MapRequest;
 use crate::phases::map_response::MapResponse;
 use crate::phases::phase::step;
 use crate::phases::pipeline::mcp::McpInput;
-use crate::phases::resolve::Resolve;
+use crate::phases::resolve::{Resolve, Resolved};
 use crate::phases::route::Route;
 use crate::phases::validate::Validate;
 use crate::request::received::Received;
@@ -66,6 +67,10 @@ impl Pipeline {
     ) -> Flow<Reply> {
         let changed_head = OnceCell::new();
         let mut resolved = self.resolve.run(received, view, exchange)?;
+        let connection = std::ptr::from_ref(resolved.received.connection).addr();
+        if !self.resolve.core.shedder.admits(exchange.started, &resolved.stage.api_id, connection) {
+            return Err(self.shed(resolved, exchange).into());
+        }
         if resolved.received.has_body {
             exchange.measure_request(&mut resolved.received.body);
         }
@@ -89,6 +94,16 @@ impl Pipeline {
         let mapped = step(&self.map_request, validated, exchange).await?;
         let integrated = step(&self.integrate, mapped, exchange).await?;
         step(&self.map_response, integrated, exchange).await
+    }
+
+    /// Returns the fault of a request that an overloaded worker rejects. It is routed first, so that it appears under its method.
+    #[cold]
+    fn shed(&self, resolved: Resolved<'_>, exchange: &mut Exchange) -> Fault {
+        if resolved.variant.api.web_socket.is_none() {
+            drop(self.route.run(resolved, exchange));
+        }
+        Fault::new(FaultKind::Overloaded, "the data node is overloaded, and this API causes much of the load")
+            .with_details(ErrorDetails { retry_after_s: Some(1), ..ErrorDetails::default() })
     }
 
     /// Resolves and routes a request that was rejected before the pipeline ran, so that it appears in the metrics and logs of its stage and

@@ -2,10 +2,10 @@
 //!
 //! Callers can construct [`Settings`] field by field, so a new field would break them. Add new settings to [`Options`].
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::{Parser, ValueEnum};
-use sluice_settings::SettingsFailure;
+use sluice_settings::{SettingsFailure, time_within};
 
 use super::Settings;
 
@@ -39,6 +39,11 @@ pub struct Options {
     /// Example: 10.0.0.2:53.
     #[arg(long, env = "SLUICE_WAF__DNS_SERVERS", value_name = "IP:PORT", value_delimiter = ',')]
     pub waf_dns_servers: Vec<SocketAddr>,
+
+    /// How long requests may wait for a worker before those of the busiest APIs get status 503. While an overload lasts, they
+    /// wait a tenth of this. 0s to 1m; 0s never rejects them.
+    #[arg(long, env = "SLUICE_LIMITS__QUEUE_DELAY", value_name = "TIME", default_value = "1s", value_parser = time_within(Duration::ZERO..=Duration::from_secs(60)))]
+    pub limits_queue_delay: Duration,
 }
 
 /// How function processes are confined.
@@ -81,6 +86,7 @@ impl From<Settings> for Options {
             functions_confinement: Confinement::On,
             functions_hidden_paths: Vec::new(),
             waf_dns_servers: Vec::new(),
+            limits_queue_delay: Duration::from_secs(1),
         }
     }
 }

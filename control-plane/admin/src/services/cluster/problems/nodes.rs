@@ -121,6 +121,14 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
             "correct the domain, its certificate or its trust store",
         ),
         health.low_disk_mib.map(|mib| low_disk(at, mib)),
+        health.is_overloaded.then(|| {
+            Diagnostic::error(
+                "overloaded",
+                at,
+                "the node has rejected requests in the last minute, because it lacks CPU time",
+            )
+            .hint("add data nodes or cores, or throttle the APIs that `sluice logs errors` lists")
+        }),
         health.limits_unshared.then(|| {
             let message =
                 "the leader does not respond to the node, which therefore enforces only its own share of each limit";
