@@ -1,8 +1,13 @@
 """Runs in the virtual machine of systemd.sh, once on each boot."""
 
+import contextlib
 import json
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection, HTTPResponse
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -73,11 +78,56 @@ def check_backups() -> None:
         run(f"{SLUICE} cluster backup --verify {location}")
 
 
+class StreamHandler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.end_headers()
+        with contextlib.suppress(OSError):
+            while self.path == "/stream":
+                self.wfile.write(b"data: tick\n\n")
+                time.sleep(1)
+
+
+def check_restart() -> None:
+    """Upgrades the package and restarts the data node, under short requests and with an open stream."""
+    backend = ThreadingHTTPServer(("127.0.0.1", 0), StreamHandler)
+    threading.Thread(target=backend.serve_forever, daemon=True).start()
+    integration = {"type": "HTTP_PROXY", "httpMethod": "GET", "responseTransferMode": "STREAM"}
+    paths = {
+        path: {"get": {"x-amazon-apigateway-integration": integration | {"uri": f"http://127.0.0.1:{backend.server_port}{path}"}}}
+        for path in ("/stream", "/short")
+    }
+    Path("/check/api.json").write_text(json.dumps({"openapi": "3.0.1", "info": {"title": "restart", "version": "1"}, "paths": paths}))
+    run(f"{SLUICE} api import /check/api.json && {SLUICE} api deploy restart --stage prod --wait")
+    host = json.loads(run(f"{SLUICE} api get restart"))["id"] + ".execute-api.localhost"
+
+    def get(path: str) -> HTTPResponse:
+        connection = HTTPConnection("127.0.0.1", 8080, timeout=120)
+        connection.request("GET", f"/prod{path}", headers={"Host": host})
+        response = connection.getresponse()
+        assert response.status == 200, response.read()
+        return response
+
+    process, count = run("systemctl show --value --property MainPID sluice-data"), 0
+    with get("/stream"), ThreadPoolExecutor() as pool:
+        restart = pool.submit(run, "dpkg --install /check/sluice.deb && systemctl restart sluice-data")
+        while not restart.done():
+            get("/short").close()
+            count += 1
+            time.sleep(0.2)
+        restart.result()
+    get("/short").close()
+    assert run("systemctl show --value --property MainPID sluice-data") != process
+    print(f"{count} requests succeeded during the restart")
+
+
 def main() -> None:
     if not Path("/etc/sluice/data.toml").exists():
         install()
         check_functions(has_namespaces=True)
         check_backups()
+        check_restart()
         print("PASSED: first boot")
         return
     check_functions(has_namespaces=True)

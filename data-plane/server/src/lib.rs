@@ -29,7 +29,7 @@ mod traffic;
 pub use cluster::{configuration::ConfigurationFailure, data_dir_lock::FolderFailure};
 pub use error::StartFailure;
 pub use listener::ListenFailure;
-pub use node::DataNode;
+pub use node::{DataNode, use_socket_store};
 pub use settings::{Confinement, Options, OtlpProtocol, OtlpSignal, PathAddresses, Settings};
 pub use sluice_function::launch_if_asked;
 pub use tls::{CertificateFailure, ClientTlsFailure};

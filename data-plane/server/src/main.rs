@@ -33,6 +33,7 @@ fn main() -> ExitCode {
 fn run(options: Options) -> anyhow::Result<()> {
     let settings = &options.settings;
     sluice_telemetry::init_tracing(settings.log_format.into(), &settings.log).map_err(StartFailure::from)?;
+    sluice_data::use_socket_store();
     raise_descriptors();
     refuse_huge_pages();
     sluice_trim::soon();

@@ -15,6 +15,7 @@ mod firewall;
 mod functions;
 mod peers;
 mod preflight;
+mod socket_store;
 mod sockets;
 mod test_invoke;
 mod web_sockets;
@@ -62,10 +63,12 @@ use crate::{
     },
     tls,
     traffic::{
-        self, CoreHandle, Lifecycle, Shared, balancer::Balancer, cache::NodeCache, limits::NodeLimits,
-        overload::Overload,
+        self, CoreHandle, Lifecycle, Shared, balancer::Balancer, cache::NodeCache, handover::Handover,
+        limits::NodeLimits, overload::Overload,
     },
 };
+
+pub use socket_store::use_socket_store;
 
 /// How often to warn about `--insecure`.
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -167,9 +170,9 @@ impl DataNode {
         let web_sockets = web_sockets::host(&settings, configuration.source(), peers.as_ref(), &metrics);
         let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
         preflight.waf.clone().start(&options.waf_dns_servers, &configuration, &metrics, &tasks, &stop);
-        let portals = configuration.portals(&settings);
-        let shared =
-            Arc::new(shared(&settings, preflight, followed, sockets.balancer, discovery.clone(), portals, overload));
+        let (portals, handover) = (configuration.portals(&settings), sockets.handover);
+        let workers = (sockets.balancer, overload, handover.clone());
+        let shared = Arc::new(shared(&settings, preflight, followed, workers, discovery.clone(), portals));
         let start = |(index, sockets)| traffic::start(index, sockets, Arc::clone(&shared), watched.clone());
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
@@ -210,12 +213,10 @@ impl DataNode {
         let addresses = sockets.addresses;
         info!(?addresses, cores = cores.len(), "data node started");
         let tallies = cores.iter().map(|core| Arc::clone(&core.tally)).collect();
-        let drain = Drain::new(lifecycle, settings.drain_delay, tallies);
+        let drain =
+            Drain::new(lifecycle, settings.drain_delay, tallies).with_handover(handover, settings.drain_timeout);
         let drain = Arc::new(drain.with_events(backlog, settings.drain_timeout));
-        let obeying = configuration.orders().map(|(orders, standing)| {
-            let drain = Arc::clone(&drain);
-            AbortOnDropHandle::new(tokio::spawn(async move { drain.obey(orders, standing).await }))
-        });
+        let obeying = obey_orders(&configuration, &drain);
         let stop = stop.drop_guard();
         Ok(Self { addresses, drain, obeying, cores, tasks, stop, configuration, peers, logs, exporters })
     }
@@ -268,8 +269,7 @@ impl DataNode {
         if let Some(peers) = &self.peers {
             peers.leave();
         }
-        self.drain.close().await;
-        let closed = Instant::now();
+        let closed = self.drain.close().await;
         for core in self.cores {
             // The thread exits right after it drops this channel's sender.
             let _ = core.ended.await;
@@ -287,6 +287,12 @@ impl DataNode {
         self.tasks.wait().await;
         info!("data node stopped");
     }
+}
+
+/// Spawns the task that drains the node when the cluster says so.
+fn obey_orders(configuration: &Configuration, drain: &Arc<Drain>) -> Option<AbortOnDropHandle<()>> {
+    let ((orders, standing), drain) = (configuration.orders()?, Arc::clone(drain));
+    Some(AbortOnDropHandle::new(tokio::spawn(async move { drain.obey(orders, standing).await })))
 }
 
 fn prober(preflight: &Preflight, cloud_map: CloudMap, source: Arc<dyn SnapshotSource>) -> Prober {
@@ -309,10 +315,9 @@ fn shared(
     settings: &Settings,
     preflight: Preflight,
     (source, limits, cache, functions, unhealthy, sinks, web_sockets): Followed,
-    balancer: Arc<Balancer>,
+    (balancer, overload, handover): (Arc<Balancer>, Overload, Option<Arc<Handover>>),
     cloud_map: CloudMap,
     portals: Arc<sluice_portal::PortalServer>,
-    overload: Overload,
 ) -> Shared {
     let cores = settings.core_count();
     let stories_bytes = usize::try_from(settings.limits_stories).expect("the range ends within 32 bits");
@@ -372,6 +377,7 @@ fn shared(
         },
         drain_timeout: settings.drain_timeout,
         overload,
+        handover,
     }
 }
 

@@ -7,6 +7,7 @@
 mod admission;
 pub(crate) mod balancer;
 pub(crate) mod cache;
+pub(crate) mod handover;
 pub(crate) mod limits;
 mod listeners;
 pub(crate) mod overload;
@@ -41,6 +42,7 @@ use crate::{
     traffic::{
         balancer::{Balancer, Handoff},
         cache::NodeCache,
+        handover::{Handover, LAST_REQUESTS_TIMEOUT},
         limits::NodeLimits,
         overload::Overload,
     },
@@ -114,6 +116,7 @@ pub(crate) struct Shared {
     pub(crate) connection: ConnectionLimits,
     pub(crate) drain_timeout: Duration,
     pub(crate) overload: Overload,
+    pub(crate) handover: Option<Arc<Handover>>,
 }
 
 /// The listening sockets of one traffic thread.
@@ -181,6 +184,9 @@ async fn run(
         let core = Rc::clone(&core);
         async move { core.domain_connections.supervise().await }
     });
+    if let Some(handover) = &core.shared.handover {
+        handover.configured(&*core.shared.source).await;
+    }
     core.accept(&listeners, &mut sockets.handed, &mut lifecycle).await;
     core.take_waiting(&listeners, &mut sockets.handed);
     drop(listeners);
@@ -199,6 +205,7 @@ struct TrafficCore {
     engine: Engine,
     connections: Rc<Connections>,
     draining: Rc<Cell<bool>>,
+    is_emptying: Cell<bool>,
     handshakes: Rc<Handshakes>,
     domain_connections: Rc<DomainConnections>,
 }
@@ -246,6 +253,7 @@ impl TrafficCore {
             gateway,
             upstreams,
             draining,
+            is_emptying: Cell::new(false),
             handshakes: Rc::new(Handshakes::new(shared.handshakes_max)),
             domain_connections,
             shared,
@@ -275,8 +283,11 @@ impl TrafficCore {
                     // A dropped sender means that the node is shutting down.
                     let now = changed.map_or(Lifecycle::Closing, |()| *lifecycle.borrow_and_update());
                     self.draining.set(now >= Lifecycle::Draining);
-                    if now >= Lifecycle::Draining {
-                        self.connections.tell(Order::Finish, |watch| now >= Lifecycle::Emptying || watch.is_multiplexed());
+                    self.is_emptying.set(now >= Lifecycle::Emptying);
+                    if now >= Lifecycle::Emptying {
+                        self.connections.finish_all();
+                    } else if now >= Lifecycle::Draining {
+                        self.connections.tell(Order::Finish, |watch| watch.is_multiplexed());
                     }
                     if now == Lifecycle::Closing {
                         return;
@@ -311,6 +322,12 @@ impl TrafficCore {
             sluice_trim::what_is_over();
             // This clock stops while the worker is behind, so that its own queue does not make a client look slow.
             self.connections.sweep(count / SWEEP_EVERY);
+            if self.is_emptying.get() {
+                self.connections.finish_all();
+            }
+            if let Some(handover) = &self.shared.handover {
+                handover.set_long_connection(self.index, self.connections.has_long());
+            }
             self.gateway.refresh();
             if count % (SWEEP_EVERY * FORGET_EVERY) == 0 {
                 self.shared.address_rate.forget_quiet();
@@ -320,13 +337,21 @@ impl TrafficCore {
 
     /// Waits up to the drain timeout for requests in flight to finish, then closes the remaining connections.
     async fn finish(&self) {
-        self.connections.tell(Order::Finish, |_| true);
+        self.connections.finish_all();
+        let mut timeout = self.shared.drain_timeout;
+        if let Some(handover) = &self.shared.handover {
+            // The node has already waited for the long connections.
+            timeout = timeout.min(LAST_REQUESTS_TIMEOUT);
+            if handover.is_overdue() {
+                self.connections.drop_long();
+            }
+        }
         let quiet = async {
             self.connections.none().await;
             // An upload to a backend may continue after the client has received its response and left.
             self.upstreams.no_remainder().await;
         };
-        if tokio::time::timeout(self.shared.drain_timeout, quiet).await.is_err() {
+        if tokio::time::timeout(timeout, quiet).await.is_err() {
             warn!(
                 connections = self.connections.count(),
                 "the shutdown (drain) timeout expired; closing connections that are still busy"

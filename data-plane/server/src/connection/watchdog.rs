@@ -403,6 +403,9 @@ pub(crate) struct Connections {
     timeouts: ClientTimeouts,
     tally: Arc<CoreCounters>,
     list: RefCell<Vec<Weak<Watchdog>>>,
+    /// How many of the first connections in `list` were open at the last sweep, and how many also at the one before.
+    swept: Cell<usize>,
+    long: Cell<usize>,
     open: Rc<OpenCount>,
 }
 
@@ -428,7 +431,15 @@ impl Drop for Open {
 impl Connections {
     /// Creates an empty set. Expired timeouts are counted in `tally`.
     pub(crate) fn new(timeouts: ClientTimeouts, tally: Arc<CoreCounters>) -> Self {
-        Self { clock: Rc::default(), timeouts, tally, list: RefCell::default(), open: Rc::default() }
+        Self {
+            clock: Rc::default(),
+            timeouts,
+            tally,
+            list: RefCell::default(),
+            swept: Cell::new(0),
+            long: Cell::new(0),
+            open: Rc::default(),
+        }
     }
 
     /// Registers a connection. Returns its watchdog, and a guard that counts it as open.
@@ -455,6 +466,7 @@ impl Connections {
     /// Advances the clock to `second`, closes connections that timed out, frees the buffers of idle ones and removes closed ones.
     pub(crate) fn sweep(&self, second: u32) {
         self.clock.set(second);
+        self.long.set(self.list.borrow()[..self.swept.get()].iter().filter(|watch| watch.strong_count() > 0).count());
         self.list.borrow_mut().retain(|watch| {
             let Some(watch) = watch.upgrade() else { return false };
             let (order, bound) = watch.judge(&self.timeouts);
@@ -467,6 +479,31 @@ impl Connections {
             watch.consider_rest();
             true
         });
+        self.swept.set(self.list.borrow().len());
+    }
+
+    /// Closes the connections that have been open through the last two sweeps.
+    pub(crate) fn drop_long(&self) {
+        self.list.borrow()[..self.long.get()]
+            .iter()
+            .filter_map(Weak::upgrade)
+            .for_each(|watch| watch.tell(Order::Drop));
+    }
+
+    /// Tells all connections to finish, except new ones that have had no request yet, because it may be on its way.
+    pub(crate) fn finish_all(&self) {
+        for (index, watch) in self.list.borrow().iter().enumerate() {
+            if let Some(watch) =
+                watch.upgrade().filter(|watch| index < self.long.get() || watch.flood_guard.requests() > 0)
+            {
+                watch.tell(Order::Finish);
+            }
+        }
+    }
+
+    /// Returns whether the last sweep found a connection that the one before had found too.
+    pub(crate) fn has_long(&self) -> bool {
+        self.long.get() > 0
     }
 
     /// Sends `order` to every connection for which `which` returns true.

@@ -15,9 +15,9 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
-use tracing::info;
+use tracing::{info, warn};
 
-use crate::traffic::Lifecycle;
+use crate::traffic::{Lifecycle, handover::Handover};
 
 /// How often to check whether all clients have disconnected.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -31,6 +31,8 @@ pub(crate) struct Drain {
     cores: Vec<Arc<CoreCounters>>,
     /// The pending asynchronous function invocations, and the timeout for finishing them at shutdown.
     events: Option<(Backlog, Duration)>,
+    /// Set if a successor takes over the ports, with the timeout for long connections.
+    handover: Option<(Arc<Handover>, Duration)>,
 }
 
 impl std::fmt::Debug for Drain {
@@ -41,12 +43,17 @@ impl std::fmt::Debug for Drain {
 
 impl Drain {
     pub(crate) fn new(lifecycle: watch::Sender<Lifecycle>, delay: Duration, cores: Vec<Arc<CoreCounters>>) -> Self {
-        Self { lifecycle, delay, since: Mutex::default(), cores, events: None }
+        Self { lifecycle, delay, since: Mutex::default(), cores, events: None, handover: None }
     }
 
     /// Makes draining also wait for queued asynchronous function invocations. On shutdown, `limit` is the timeout for that wait.
     pub(crate) fn with_events(self, backlog: Option<Backlog>, limit: Duration) -> Self {
         Self { events: backlog.map(|backlog| (backlog, limit)), ..self }
+    }
+
+    /// Makes the node keep accepting connections for up to `limit` after the drain delay, while long connections and events finish.
+    pub(crate) fn with_handover(self, handover: Option<Arc<Handover>>, limit: Duration) -> Self {
+        Self { handover: handover.map(|handover| (handover, limit)), ..self }
     }
 
     /// Waits for pending asynchronous function invocations to finish. The timeout is measured from the instant `closed`.
@@ -83,11 +90,24 @@ impl Drain {
         }
     }
 
-    /// Starts draining if necessary, waits for the rest of the drain delay, then signals the traffic threads to stop.
-    pub(crate) async fn close(&self) {
+    /// Starts draining if necessary, waits for the rest of the drain delay, then signals the traffic threads to stop. Returns the instant
+    /// from which the drain timeout counts.
+    pub(crate) async fn close(&self) -> Instant {
         self.begin();
         sleep(self.left()).await;
+        let mut since = Instant::now();
+        if let Some((handover, limit)) = &self.handover {
+            self.lifecycle.send_modify(|now| *now = (*now).max(Lifecycle::Emptying));
+            self.finish_events(since).await;
+            if timeout(limit.saturating_sub(since.elapsed()), handover.long_connections_closed()).await.is_err() {
+                warn!("the shutdown (drain) timeout expired; closing long connections");
+                handover.set_overdue();
+            }
+            // Events that arrive from now on are stored for the successor, and must not keep it waiting.
+            since = Instant::now().checked_sub(*limit).unwrap_or(since);
+        }
         self.lifecycle.send_replace(Lifecycle::Closing);
+        since
     }
 
     fn begin(&self) {

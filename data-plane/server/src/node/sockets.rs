@@ -10,11 +10,12 @@ use sluice_pipeline::Scheme;
 use tokio::net::TcpListener;
 use tracing::info;
 
+use super::socket_store::SocketStore;
 use crate::{
     error::StartFailure,
     listener::{self, Addresses, ClientSocket},
     settings::Settings,
-    traffic::{CoreSockets, balancer::Balancer},
+    traffic::{CoreSockets, balancer::Balancer, handover::Handover},
 };
 
 /// The listening sockets of a node.
@@ -23,6 +24,8 @@ pub(crate) struct Sockets {
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) operations: TcpListener,
     pub(crate) addresses: Addresses,
+    /// Set if systemd holds the client ports open through a restart.
+    pub(crate) handover: Option<Arc<Handover>>,
 }
 
 impl Sockets {
@@ -41,29 +44,32 @@ impl Sockets {
         let count = settings.core_count();
         let (balancer, queues) = Balancer::new(count, settings.limits_connections as usize);
         let mut cores: Vec<_> = queues.into_iter().map(|handed| CoreSockets { clients: Vec::new(), handed }).collect();
-        let mut clients = |name, address: Option<SocketAddr>, scheme, exposure| {
-            let Some(address) = address else { return Ok(None) };
-            let sockets = listener::bind(name, address, count)?;
-            let bound = sockets[0].local_addr().map_err(StartFailure::Core)?;
-            for (core, socket) in cores.iter_mut().zip(sockets) {
-                core.clients.push(ClientSocket { socket, scheme, exposure });
+        let mut store = SocketStore::take(settings);
+        let mut bound = [None; 4];
+        let listeners = [
+            ("http", Some(settings.listen_http), Scheme::Http, Exposure::Public),
+            ("https", Some(settings.listen_https), Scheme::Https, Exposure::Public),
+            ("private-http", settings.listen_private_http, Scheme::Http, Exposure::Private),
+            ("private-https", settings.listen_private_https, Scheme::Https, Exposure::Private),
+        ];
+        // Nodes that do not use HTTPS can share a machine without choosing a port for it.
+        let is_https_optional =
+            settings.tls_certificates.is_empty() && settings.listen_https == Settings::default().listen_https;
+        for ((name, address, scheme, exposure), bound) in listeners.into_iter().zip(&mut bound) {
+            let Some(address) = address else { continue };
+            let sockets = match store.listen(name, address, count).await {
+                Err(error) if name == "https" && is_https_optional => {
+                    info!(%error, "HTTPS is disabled, because its default address is not available");
+                    continue;
+                }
+                sockets => sockets?,
+            };
+            *bound = Some(sockets[0].local_addr().map_err(StartFailure::Core)?);
+            for (index, socket) in sockets.into_iter().enumerate() {
+                cores[index % count].clients.push(ClientSocket { socket, scheme, exposure });
             }
-            Ok::<_, StartFailure>(Some(bound))
-        };
-        let http = clients("http", Some(settings.listen_http), Scheme::Http, Exposure::Public)?;
-        let https = match clients("https", Some(settings.listen_https), Scheme::Https, Exposure::Public) {
-            // Nodes that do not use HTTPS can share a machine without choosing a port for it.
-            Err(error)
-                if settings.tls_certificates.is_empty()
-                    && settings.listen_https == Settings::default().listen_https =>
-            {
-                info!(%error, "HTTPS is disabled, because its default address is not available");
-                None
-            }
-            bound => bound?,
-        };
-        let private_http = clients("private-http", settings.listen_private_http, Scheme::Http, Exposure::Private)?;
-        let private_https = clients("private-https", settings.listen_private_https, Scheme::Https, Exposure::Private)?;
+        }
+        let [http, https, private_http, private_https] = bound;
         let operations = listener::bind("operations", settings.listen_operations, 1)?;
         let operations = operations.into_iter().next().expect("one was asked for");
         let operations = TcpListener::from_std(operations).map_err(StartFailure::Core)?;
@@ -74,6 +80,7 @@ impl Sockets {
             private_https,
             operations: operations.local_addr().map_err(StartFailure::Core)?,
         };
-        Ok(Self { cores, balancer, operations, addresses })
+        let handover = store.is_used.then(|| Arc::new(Handover::new(count, store.has_backlog)));
+        Ok(Self { cores, balancer, operations, addresses, handover })
     }
 }
