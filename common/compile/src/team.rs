@@ -34,6 +34,8 @@ pub struct CompiledTeam {
     pub name: Arc<str>,
     /// The team's owner ID.
     pub id: OwnerId,
+    /// Whether the ID is stored, which it is once every node supports feature level 4.
+    pub has_stored_id: bool,
     /// The rate limit that all of its APIs share.
     pub throttle: Option<Throttle>,
     /// The maximum number of function processes on each data node.
@@ -51,6 +53,7 @@ impl CompiledTeam {
         Self {
             name: team.name.as_str().into(),
             id: OwnerId::from_team(team),
+            has_stored_id: !team.id.is_empty(),
             throttle: limit_from(team.rate_limit, team.burst_limit)
                 .map(|limit| Throttle::of(id, limit, EnforcementPolicy::default())),
             processes_max: team.max_function_processes.map(|count| count as usize),

@@ -7,12 +7,14 @@
 
 pub mod addons;
 mod failure;
+mod memory_limit;
 mod quantity;
 mod source;
 mod table;
 mod variable;
 
 pub use failure::{REFUSED_SETTINGS_STATUS, SettingsFailure, whole};
+pub use memory_limit::memory_limit;
 pub use quantity::{bytes_within, time_within};
 pub use source::{defaults, load, load_from};
 pub use variable::VARIABLES;

@@ -4,6 +4,23 @@
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Key(pub [u8; 32]);
 
+/// The bytes that precede a team's tag at the end of a key.
+const TEAM_MARK: [u8; 4] = *b"team";
+
+impl Key {
+    /// Replaces the last eight bytes with a tag of the team with this ID. The node that stores the entry then counts it for that team.
+    #[must_use]
+    pub fn for_team(mut self, team_id: &str) -> Self {
+        self.0[24..28].copy_from_slice(&TEAM_MARK);
+        self.0[28..].copy_from_slice(&blake3::hash(team_id.as_bytes()).as_bytes()[..4]);
+        self
+    }
+
+    pub(crate) fn team_tag(&self) -> Option<[u8; 4]> {
+        self.0[28..].try_into().ok().filter(|_| self.0[24..28] == TEAM_MARK)
+    }
+}
+
 /// Prints only the first eight bytes, which are enough to distinguish keys in logs.
 impl std::fmt::Debug for Key {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -1,12 +1,13 @@
 //! Size-limited storage for cached responses.
 
+use std::sync::{Mutex, PoisonError};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter, sync};
-use sluice_model::limits;
+use sluice_model::{fair_share::FairShare, limits};
 
 use crate::{entry::Entry, key::Key};
 
@@ -19,7 +20,24 @@ const USUAL_BYTES: u64 = 8 * 1024;
 
 /// Cached responses by key. Eviction prefers unused entries, so a burst of new keys does not displace popular ones.
 #[derive(Debug)]
-pub(crate) struct EntryStore(sync::Cache<Key, StoredEntry, Bytes>);
+pub(crate) struct EntryStore(sync::Cache<Key, StoredEntry, Bytes>, TeamShares);
+
+/// The bytes that each team's entries take, by the tag in their keys. The platform's entries are only evicted.
+type TeamShares = Arc<Mutex<FairShare<[u8; 4]>>>;
+
+/// An entry's part of its team's share, until it is dropped.
+#[derive(Debug)]
+struct Charge {
+    shares: TeamShares,
+    team: [u8; 4],
+    bytes: u64,
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.shares.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.team, self.bytes);
+    }
+}
 
 #[derive(Debug, Clone)]
 struct StoredEntry {
@@ -28,6 +46,7 @@ struct StoredEntry {
     entry: Arc<Entry>,
     /// How long the entry is retained after its expiry.
     stale_for: Duration,
+    _charge: Option<Arc<Charge>>,
 }
 
 impl StoredEntry {
@@ -54,12 +73,9 @@ impl EntryStore {
             .weight_capacity(bytes_max)
             .build()
             .expect("both capacities are given");
-        Self(sync::Cache::with_options(
-            options,
-            Bytes,
-            DefaultHashBuilder::default(),
-            sync::DefaultLifecycle::default(),
-        ))
+        let entries =
+            sync::Cache::with_options(options, Bytes, DefaultHashBuilder::default(), sync::DefaultLifecycle::default());
+        Self(entries, Arc::new(Mutex::new(FairShare::new(bytes_max))))
     }
 
     /// Returns the entry for `key` if it is unexpired and valid for `epoch`.
@@ -80,9 +96,21 @@ impl EntryStore {
     /// Stores a response, unless one from a later fetch is present. INVARIANT: the caller prevents concurrent writes to this key.
     pub(crate) fn put(&self, key: Key, number: u64, entry: Arc<Entry>, stale_for: Duration) {
         let is_late = |kept: StoredEntry| kept.number > number && kept.entry.epoch >= entry.epoch;
-        if !self.0.peek(&key).is_some_and(is_late) {
-            self.0.insert(key, StoredEntry { number, entry, stale_for });
+        if self.0.peek(&key).is_some_and(is_late) {
+            return;
         }
+        let mut charge = None;
+        if let Some(team) = key.team_tag() {
+            // The previous entry is outdated, also if the new one does not fit.
+            self.0.remove(&key);
+            let (bytes, mut shares) = (entry.bytes() as u64, self.1.lock().unwrap_or_else(PoisonError::into_inner));
+            if !shares.admits(&team, bytes) {
+                return;
+            }
+            shares.add(&team, bytes);
+            charge = Some(Arc::new(Charge { shares: Arc::clone(&self.1), team, bytes }));
+        }
+        self.0.insert(key, StoredEntry { number, entry, stale_for, _charge: charge });
     }
 
     pub(crate) fn remove(&self, key: &Key) {

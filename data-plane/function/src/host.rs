@@ -5,6 +5,7 @@
 //! The node's process limit is never exceeded. If a call needs a new process at the limit, the longest-idle process is stopped. If none is
 //! idle, a busy function gives up a process to a function that has none. See `process` for the life cycle of one process.
 
+mod capacity;
 mod events;
 mod team_limit;
 
@@ -82,6 +83,10 @@ pub struct Host {
     makes_room: bool,
     /// The version of the configuration from which the pools' teams were read.
     teams_version: Option<u64>,
+    has_teams: bool,
+    memory_bytes_max: Option<u64>,
+    /// Whether a function has found no capacity for a process since the last one was reconsidered.
+    lacks_capacity: bool,
     /// For each team, the function whose process is being stopped because of the team's limit.
     team_evictions: HashMap<Arc<str>, Digest>,
     counts: Gauge,
@@ -122,6 +127,9 @@ impl Host {
             running: 0,
             makes_room: false,
             teams_version: None,
+            has_teams: false,
+            memory_bytes_max: None,
+            lacks_capacity: false,
             team_evictions: HashMap::new(),
             counts: metrics.gauge(&metric::FUNCTION_PROCESSES, &[]),
             throttled: throttled.clone(),
@@ -275,7 +283,7 @@ impl Host {
     fn hear(&mut self, digest: Digest, news: News) {
         let now = Instant::now();
         // At the process limit, other functions may be waiting for a process to exit or become idle.
-        let was_full = self.running >= self.settings.processes_max;
+        let was_full = std::mem::take(&mut self.lacks_capacity) || self.running >= self.settings.processes_max;
         let full_team = self.full_team(digest);
         if matches!(news, News::Ended | News::Failed(_)) {
             self.team_evictions.retain(|_, evicted| *evicted != digest);
@@ -325,8 +333,10 @@ impl Host {
             if missing > 0 || self.waits_for_team(digest, now) {
                 return;
             }
+            let has_capacity = self.has_capacity_for(digest);
             let Some(pool) = self.pools.get_mut(&digest) else { return };
-            if self.running >= self.settings.processes_max {
+            if !has_capacity {
+                self.lacks_capacity = true;
                 self.crowded.increment(1);
                 // Evict a process only for a waiting call, not for provisioned concurrency: the victim may be provisioned too.
                 if !pool.is_called() {

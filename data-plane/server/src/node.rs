@@ -4,6 +4,7 @@
 //! accepting for the drain delay, and requests in flight get the drain timeout to finish. Signals, the exit status and
 //! log output belong to the binary.
 
+mod budget;
 mod cloud_map;
 mod confinement;
 mod crawlers;
@@ -350,6 +351,7 @@ fn shared(
         upstreams: UpstreamSettings {
             idle_for: settings.timeouts_backend_idle,
             body_stall: settings.timeouts_stream_idle,
+            connections_max: budget::ConnectionBudget::new(settings).backends,
             ..UpstreamSettings::default()
         },
         room: Arc::new(MemoryBudget::new(settings.limits_held_bodies)),

@@ -6,3 +6,4 @@ pub(crate) mod function_hosts;
 pub(crate) mod replica;
 pub(crate) mod secrets;
 pub(crate) mod sessions;
+pub(crate) mod shared_pool;

@@ -18,6 +18,7 @@ use super::{
     gate::Outside,
     reads::{DOCUMENT_BYTES_MAX, buffer, xml_error},
     request::{classify, uri, xml},
+    transport::CallPermit,
 };
 
 /// One bucket, with the credential that signs its requests.
@@ -56,8 +57,7 @@ impl BucketClient {
         let content_sha256 = hex::encode(digest(&SHA256, &body));
         let body = stream::iter([Ok::<_, std::io::Error>(body)]).boxed();
         let request = OutgoingRequest { head, body, content_sha256, signing, account_region: settings.region };
-        let permit = self.shared.transport.reserve().await?;
-        let response = self.shared.transport.send(request, permit).await?;
+        let response = self.shared.transport.send(request, CallPermit::Backup).await?;
         if response.status().is_success() {
             return Ok(response);
         }

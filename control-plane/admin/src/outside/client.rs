@@ -105,11 +105,11 @@ impl OutsideClient {
         if matches!(service, "s3" | "ssm") {
             self.gate.catch_up().await?;
         }
-        let (client, service) = (self.clone(), service.to_owned());
-        let prepared = tokio::task::spawn_blocking(move || client.prepare(&service, request)).await;
+        let (client, name) = (self.clone(), service.to_owned());
+        let prepared = tokio::task::spawn_blocking(move || client.prepare(&name, request)).await;
         let (route, audit) = prepared.map_err(|error| OutsideError::Unavailable(error.to_string()))??;
         let shared = self.gate.shared();
-        let permit = shared.transport.reserve().await.inspect_err(|_| {
+        let permit = shared.transport.reserve(self.call.team(), service).await.inspect_err(|_| {
             if let Some(observers) = shared.observers.get() {
                 observers.limit_reached.increment(1);
             }

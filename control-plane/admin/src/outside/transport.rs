@@ -11,7 +11,7 @@ use sluice_http_client::{ByteStream, HttpClient};
 use sluice_sign::{Signer, Unsigned};
 use tokio::{
     runtime::Handle,
-    sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore, mpsc},
+    sync::{Notify, OnceCell, mpsc},
     time::timeout,
 };
 use tokio_util::task::AbortOnDropHandle;
@@ -20,9 +20,10 @@ use super::{
     client::OutgoingRequest,
     error::{OutsideError, rejected},
 };
+use crate::node::shared_pool::{PoolPermit, SharedPool};
 
 /// The limit on concurrent calls. It is below the management port's connection limit.
-const CALLS_MAX: usize = 128;
+const CALLS_MAX: u64 = 128;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a service may make no progress. A synchronous Step Functions execution takes up to five minutes.
@@ -30,23 +31,42 @@ const SERVICE_IDLE_TIMEOUT: Duration = Duration::from_secs(330);
 /// How long a caller may leave a response unread.
 const CALLER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How long the destination of a backup may make no progress.
+const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The right to make one call.
+pub(super) enum CallPermit {
+    /// A call in the shares of its team and of its service.
+    Relayed { _permit: PoolPermit<2> },
+    /// A call for a backup, which must not wait for the others.
+    Backup,
+}
+
+impl CallPermit {
+    fn idle_timeout(&self) -> Duration {
+        if matches!(self, Self::Backup) { BACKUP_IDLE_TIMEOUT } else { SERVICE_IDLE_TIMEOUT }
+    }
+}
+
 pub(super) struct Transport {
-    permits: Arc<Semaphore>,
+    permits: SharedPool<2>,
     /// Created by the first call, because loading the system's CA certificates is slow.
     clients: OnceCell<(HttpClient, Signer)>,
 }
 
 impl Default for Transport {
     fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(CALLS_MAX)), clients: OnceCell::new() }
+        Self { permits: SharedPool::new(CALLS_MAX), clients: OnceCell::new() }
     }
 }
 
 impl Transport {
-    pub(super) async fn reserve(&self) -> Result<OwnedSemaphorePermit, OutsideError> {
-        let permit = timeout(QUEUE_TIMEOUT, Arc::clone(&self.permits).acquire_owned()).await;
-        permit.ok().and_then(Result::ok).ok_or_else(|| {
-            OutsideError::Unavailable(format!("the control node is already relaying {CALLS_MAX} calls; try again"))
+    pub(super) async fn reserve(&self, team: Option<&str>, service: &str) -> Result<CallPermit, OutsideError> {
+        let permit = timeout(QUEUE_TIMEOUT, self.permits.acquire([team.unwrap_or_default(), service], 1)).await;
+        permit.map(|permit| CallPermit::Relayed { _permit: permit }).map_err(|_| {
+            OutsideError::Unavailable(format!(
+                "the control node is already relaying {CALLS_MAX} calls, or as many as {service} or the caller's team may have; try again"
+            ))
         })
     }
 
@@ -54,7 +74,7 @@ impl Transport {
     pub(super) async fn send(
         &self,
         request: OutgoingRequest,
-        permit: OwnedSemaphorePermit,
+        permit: CallPermit,
     ) -> Result<Response<ByteStream>, OutsideError> {
         let OutgoingRequest { mut head, body, content_sha256, signing, account_region } = request;
         let (http, signer) = self.clients.get_or_init(clients).await;
@@ -64,7 +84,7 @@ impl Transport {
         signer.sign_parts(&signing, &mut head, &content_sha256).await.map_err(signing_error)?;
 
         let host = head.uri.host().unwrap_or_default().to_owned();
-        let progress = Arc::new(Notify::new());
+        let (progress, idle_timeout) = (Arc::new(Notify::new()), permit.idle_timeout());
         let notifier = Arc::clone(&progress);
         let body = body.inspect(move |_| notifier.notify_one()).boxed();
         let mut response = pin!(http.stream(Request::from_parts(head, body), CONNECT_TIMEOUT));
@@ -75,8 +95,8 @@ impl Transport {
                     Ok(response) => return Ok(response.map(|body| with_timeouts(body, permit))),
                     Err(error) => break error.to_string(),
                 },
-                notified = timeout(SERVICE_IDLE_TIMEOUT, progress.notified()) => if notified.is_err() {
-                    break format!("no response within {SERVICE_IDLE_TIMEOUT:?}");
+                notified = timeout(idle_timeout, progress.notified()) => if notified.is_err() {
+                    break format!("no response within {idle_timeout:?}");
                 },
             }
         };
@@ -108,11 +128,10 @@ async fn clients() -> (HttpClient, Signer) {
 }
 
 /// Copies `body` in a task, so that a caller that stops reading also times out. A timeout ends the stream with an error.
-fn with_timeouts(mut body: ByteStream, permit: OwnedSemaphorePermit) -> ByteStream {
+fn with_timeouts(mut body: ByteStream, permit: CallPermit) -> ByteStream {
     let (sender, receiver) = mpsc::channel::<Bytes>(1);
     let task = AbortOnDropHandle::new(tokio::spawn(async move {
-        let _permit = permit;
-        while let Some(chunk) = timeout(SERVICE_IDLE_TIMEOUT, body.next()).await? {
+        while let Some(chunk) = timeout(permit.idle_timeout(), body.next()).await? {
             sender.send_timeout(chunk?, CALLER_IDLE_TIMEOUT).await.map_err(io::Error::other)?;
         }
         Ok::<(), io::Error>(())
@@ -131,22 +150,25 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn unread_responses_fill_the_limit_and_then_time_out() {
+    async fn unread_responses_fill_the_shares_of_a_team_and_a_service_and_then_time_out() {
         let (transport, mut bodies) = (Transport::default(), Vec::new());
-        for _ in 0..CALLS_MAX {
+        for _ in 0..CALLS_MAX * 3 / 4 {
             let endless = stream::repeat_with(|| Ok(Bytes::from_static(b"a"))).boxed();
-            bodies.push(with_timeouts(endless, transport.reserve().await.unwrap()));
+            bodies.push(with_timeouts(endless, transport.reserve(Some("shop"), "sqs").await.unwrap()));
         }
-        assert!(transport.reserve().await.is_err());
+        for (team, service, is_admitted) in [("shop", "s3", false), ("bank", "sqs", false), ("bank", "s3", true)] {
+            assert_eq!(transport.reserve(Some(team), service).await.is_ok(), is_admitted, "{team} {service}");
+        }
         tokio::time::sleep(CALLER_IDLE_TIMEOUT).await;
-        assert_eq!(transport.permits.available_permits(), CALLS_MAX);
+        assert!(transport.reserve(Some("shop"), "sqs").await.is_ok());
         assert!(bodies[0].next().await.unwrap().is_ok());
         assert!(bodies[0].next().await.unwrap().is_err());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_response_ends_with_an_error() {
-        let mut body = with_timeouts(stream::pending().boxed(), Transport::default().reserve().await.unwrap());
+        let mut body =
+            with_timeouts(stream::pending().boxed(), Transport::default().reserve(None, "s3").await.unwrap());
         assert_eq!(body.next().await.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 }

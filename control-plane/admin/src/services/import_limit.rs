@@ -3,7 +3,10 @@
 //! An import holds its permit until its data is freed, even if the caller disconnects. An idle caller counts as disconnected. An import
 //! without a permit is rejected before its body is read.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures_util::{Stream, StreamExt as _};
 use sluice_model::limits;
@@ -11,24 +14,38 @@ use sluice_plan::error::{AdminError, Reason};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
+use crate::{
+    access::call::{Call, leave_by},
+    node::shared_pool::{PoolPermit, SharedPool},
+};
+
 /// Maximum wait for the next message of an upload.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// The memory for parsing and planning the API definitions of concurrent imports, unless half of the cgroup's limit is less.
+const MEMORY_BYTES_MAX: u64 = 1 << 30;
+/// The peak memory of an import for each byte of its file, and for each key or value.
+const MEMORY_PER_BYTE: u64 = 4;
+const MEMORY_PER_VALUE: u64 = 200;
 
 /// Limits concurrent imports, backups and restores on a node. Clones share the limit.
 #[derive(Debug, Clone)]
 pub(crate) struct Imports {
     places: Arc<Semaphore>,
+    memory: SharedPool<1>,
 }
 
 /// A permit for one import, released when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Place {
     _permit: Arc<OwnedSemaphorePermit>,
+    memory: Arc<OnceLock<PoolPermit<1>>>,
 }
 
 impl Default for Imports {
     fn default() -> Self {
-        Self { places: Arc::new(Semaphore::new(limits::IMPORTS_MAX)) }
+        let memory = sluice_settings::memory_limit().map_or(MEMORY_BYTES_MAX, |limit| MEMORY_BYTES_MAX.min(limit / 2));
+        Self { places: Arc::new(Semaphore::new(limits::IMPORTS_MAX)), memory: SharedPool::new(memory) }
     }
 }
 
@@ -46,8 +63,28 @@ impl Imports {
                 format!("{message}; retry when one has finished, or use another control node"),
             )
         })?;
-        Ok(Place { _permit: Arc::new(permit) })
+        Ok(Place { _permit: Arc::new(permit), memory: Arc::default() })
     }
+
+    /// Waits until `bytes` of memory are free for the caller's team, and adds them to `place`.
+    ///
+    /// # Errors
+    /// `Capacity` at the call's deadline.
+    pub(crate) async fn reserve_memory(&self, place: &Place, call: &Call, bytes: u64) -> Result<(), AdminError> {
+        let reserved = self.memory.acquire([call.team().unwrap_or_default()], bytes);
+        let permit = tokio::time::timeout_at(leave_by(call.deadline).into(), reserved).await.map_err(|_| {
+            let message = "other imports use this control node's memory; retry when one has finished, or use another control node";
+            AdminError::new(Reason::Capacity, message)
+        })?;
+        place.memory.get_or_init(|| permit);
+        Ok(())
+    }
+}
+
+/// Estimates the peak memory for importing a JSON or YAML file, in which a separator follows each key and each value.
+pub(crate) fn memory_for(file: &[u8]) -> u64 {
+    let values = file.iter().filter(|byte| matches!(byte, b':' | b',' | b'\n')).count();
+    file.len() as u64 * MEMORY_PER_BYTE + values as u64 * MEMORY_PER_VALUE
 }
 
 /// Returns the next message of an upload, or `None` at the end of the stream.

@@ -15,7 +15,7 @@ use crate::{
 
 /// Runs the operations of CloudFormation stacks while this node is the leader. May be dropped at any time.
 pub fn run_stacks(entry_point: EntryPoint) -> BoxFuture<'static, ()> {
-    Box::pin(stacks::supervise(Engine { entry_point, actions: step_actions }))
+    Box::pin(stacks::supervise(Engine::new(entry_point, step_actions)))
 }
 
 /// Looks up any service of the port by its signing name.

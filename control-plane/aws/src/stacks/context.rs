@@ -16,6 +16,7 @@ use tonic::Status;
 use super::{
     record::{Instance, Stack},
     resource_type::{Physical, StepError},
+    runner::slots::{OutsideWait, OutsideWaits},
     store::State,
 };
 use crate::{
@@ -32,9 +33,14 @@ type ActionTable = fn(&Service, &Operation, &Input, &AwsAccount) -> Result<Vec<I
 pub(crate) struct Engine {
     pub(crate) entry_point: EntryPoint,
     pub(crate) actions: ActionTable,
+    pub(super) outside_waits: OutsideWaits,
 }
 
 impl Engine {
+    pub(crate) fn new(entry_point: EntryPoint, actions: ActionTable) -> Self {
+        Self { entry_point, actions, outside_waits: OutsideWaits::default() }
+    }
+
     pub(super) fn store(&self) -> &StackStore {
         self.entry_point.stack_store()
     }
@@ -58,6 +64,11 @@ pub(crate) struct Context {
 }
 
 impl Context {
+    /// Frees the stack's slot until the result is dropped.
+    pub(super) fn wait_outside(&self) -> OutsideWait {
+        self.engine.outside_waits.begin(&self.stack.key)
+    }
+
     pub(super) fn new(
         engine: &Engine,
         stack: &Arc<Stack>,

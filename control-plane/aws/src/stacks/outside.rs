@@ -248,6 +248,7 @@ impl OutsideType {
             .extend_pairs([("Action", action), ("Version", "2010-05-15"), ("StackName", &name)])
             .extend_pairs(template.map(|template| ("TemplateBody", template)))
             .finish();
+        let _wait = context.wait_outside();
         match context.outside()?.call_query("cloudformation", form).await {
             Ok(elements) => Ok(Some(Elements(elements))),
             Err(OutsideError::Service { message, .. }) if message.contains(tolerated) => Ok(None),
@@ -260,7 +261,7 @@ impl OutsideType {
 
     /// Waits until the outside stack has no operation. Returns `None` if it does not exist.
     async fn settle(&self, context: &Context) -> Result<Option<Elements>, StepError> {
-        let mut interval = POLL_FIRST;
+        let (mut interval, _wait) = (POLL_FIRST, context.wait_outside());
         loop {
             match self.call(context, "DescribeStacks", None, "does not exist").await? {
                 Some(stack) if stack.status().ends_with("_IN_PROGRESS") => tokio::time::sleep(interval).await,

@@ -97,7 +97,7 @@ impl Backlog {
 
     /// Sets the number of teams, which determines each owner's share.
     pub(crate) fn set_teams(&self, count: usize) {
-        self.usage().teams = count;
+        self.usage().set_teams(count);
     }
 
     /// Reserves capacity for an event unless a limit is reached.

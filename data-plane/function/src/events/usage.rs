@@ -1,11 +1,8 @@
 //! Divides the capacity of the event queue among owners.
-//!
-//! Half of each limit is reserved for the owners in equal parts, so that none can be locked out. Any owner can use the other half, so that
-//! a large event fits however many teams there are. Without teams, the platform therefore has the whole queue.
 
 use std::collections::HashMap;
 
-use sluice_model::owner::OwnerId;
+use sluice_model::{fair_share::FairShare, owner::OwnerId};
 
 /// Maximum pending asynchronous events across all functions.
 pub(crate) const EVENTS_MAX: usize = 10_000;
@@ -15,58 +12,55 @@ const FUNCTION_EVENTS_MAX: usize = 1_000;
 pub(super) const BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The count and size of the pending events.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Usage {
-    /// The number of teams in the cluster.
-    pub(super) teams: usize,
-    by_owner: HashMap<OwnerId, OwnerUsage>,
+    events: FairShare<OwnerId>,
+    bytes: FairShare<OwnerId>,
+    by_function: HashMap<(OwnerId, String), usize>,
 }
 
-#[derive(Debug, Default)]
-struct OwnerUsage {
-    by_function: HashMap<String, usize>,
-    events: usize,
-    bytes: usize,
+impl Default for Usage {
+    fn default() -> Self {
+        let (events, bytes) = (FairShare::new(EVENTS_MAX as u64), FairShare::new(BYTES_MAX as u64));
+        let mut usage = Self { events, bytes, by_function: HashMap::new() };
+        usage.set_teams(0);
+        usage
+    }
 }
 
 impl Usage {
+    /// Sets the number of teams in the cluster. Without any, the platform has the whole queue.
+    pub(super) fn set_teams(&mut self, teams: usize) {
+        self.events.set_users(Some(teams as u64 + 1));
+        self.bytes.set_users(Some(teams as u64 + 1));
+    }
+
     pub(super) fn events(&self) -> usize {
-        self.by_owner.values().map(|usage| usage.events).sum()
+        self.events.total() as usize
     }
 
     /// Counts an event and returns true, unless it would exceed a limit.
     pub(super) fn try_add(&mut self, owner: &OwnerId, function: &str, bytes: usize) -> bool {
-        let of_function = self.by_owner.get(owner).and_then(|usage| usage.by_function.get(function));
-        let fits = of_function.is_none_or(|count| *count < FUNCTION_EVENTS_MAX)
-            && self.fits(owner, 1, EVENTS_MAX, |usage| usage.events)
-            && self.fits(owner, bytes, BYTES_MAX, |usage| usage.bytes);
+        let key = (owner.clone(), function.to_owned());
+        let fits = self.by_function.get(&key).is_none_or(|count| *count < FUNCTION_EVENTS_MAX)
+            && self.events.admits(owner, 1)
+            && self.bytes.admits(owner, bytes as u64);
         if fits {
-            let usage = self.by_owner.entry(owner.clone()).or_default();
-            *usage.by_function.entry(function.to_owned()).or_default() += 1;
-            (usage.events, usage.bytes) = (usage.events + 1, usage.bytes + bytes);
+            *self.by_function.entry(key).or_default() += 1;
+            self.events.add(owner, 1);
+            self.bytes.add(owner, bytes as u64);
         }
         fits
     }
 
     pub(super) fn remove(&mut self, owner: &OwnerId, function: &str, bytes: usize) {
-        let Some(usage) = self.by_owner.get_mut(owner) else { return };
-        (usage.events, usage.bytes) = (usage.events - 1, usage.bytes - bytes);
-        match usage.by_function.get_mut(function) {
+        self.events.remove(owner, 1);
+        self.bytes.remove(owner, bytes as u64);
+        let key = (owner.clone(), function.to_owned());
+        match self.by_function.get_mut(&key) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(usage.by_function.remove(function)),
+            _ => drop(self.by_function.remove(&key)),
         }
-        if usage.events == 0 {
-            self.by_owner.remove(owner);
-        }
-    }
-
-    fn fits(&self, owner: &OwnerId, added: usize, max: usize, used: fn(&OwnerUsage) -> usize) -> bool {
-        let reserved = max / 2 / (self.teams + 1);
-        let own = self.by_owner.get(owner).map_or(0, used) + added;
-        let others = self.by_owner.iter().filter(|(other, _)| *other != owner).map(|(_, usage)| used(usage));
-        let amounts = others.chain([own]);
-        let unreserved: usize = amounts.clone().map(|amount| amount.saturating_sub(reserved)).sum();
-        amounts.sum::<usize>() <= max && (own <= reserved || unreserved <= max / 2)
     }
 }
 
@@ -91,14 +85,16 @@ mod tests {
             (3, 0, [6_250, 1_250, 1_250, 1_250]),
             (999, 8 * MIB, [4, 0, 0, 0]),
         ] {
-            let mut usage = Usage { teams, ..Usage::default() };
+            let mut usage = Usage::default();
+            usage.set_teams(teams);
             assert_eq!(["a", "b", "c", "d"].map(|team| fill(&mut usage, team, bytes)), expected, "{teams} {bytes}");
         }
     }
 
     #[test]
     fn a_finished_event_frees_the_unreserved_half_for_any_owner() {
-        let mut usage = Usage { teams: 3, ..Usage::default() };
+        let mut usage = Usage::default();
+        usage.set_teams(3);
         assert_eq!(["a", "b"].map(|team| fill(&mut usage, team, MIB)), [40, 8]);
         usage.remove(&OwnerId::for_new_team("a", "1"), "0", MIB);
         assert_eq!((fill(&mut usage, "b", MIB), usage.events()), (1, 48));

@@ -33,6 +33,7 @@ impl Host {
     pub(super) fn update_teams(&mut self, snapshot: &Snapshot) {
         let teams = &snapshot.teams;
         self.backlog.set_teams(teams.count());
+        self.has_teams = teams.count() > 0;
         let current: HashSet<_> = snapshot.local_functions().map(|function| function.digest).collect();
         for (digest, pool) in self.pools.iter_mut().filter(|(_, pool)| snapshot.has_function(pool.name())) {
             pool.is_displaced =

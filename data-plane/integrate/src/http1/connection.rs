@@ -22,6 +22,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::http1::upload::{Upload, UploadError};
 use crate::response::{Head, HeadReader, RequestKind};
 use crate::tls::explain_alert;
+use crate::transport::connection_share::ConnectionPermit;
 use crate::transport::io::Io;
 
 /// The size of one read. A response up to this size can be relayed with one read and one write.
@@ -246,17 +247,20 @@ impl Attempt<'_> {
 
 /// Counts a connection in the `open` gauge until dropped.
 #[derive(Debug)]
-pub(crate) struct OpenConnectionGuard(Rc<Counters>);
+pub(crate) struct OpenConnectionGuard {
+    counters: Rc<Counters>,
+    _permit: ConnectionPermit,
+}
 
 impl OpenConnectionGuard {
-    pub(crate) fn new(counters: &Rc<Counters>) -> Self {
+    pub(crate) fn new(counters: &Rc<Counters>, permit: ConnectionPermit) -> Self {
         add(&counters.open, 1);
-        Self(Rc::clone(counters))
+        Self { counters: Rc::clone(counters), _permit: permit }
     }
 }
 
 impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
-        less(&self.0.open, 1);
+        less(&self.counters.open, 1);
     }
 }

@@ -19,6 +19,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::http1::connection::{Conn, OpenConnectionGuard};
 use crate::settings::UpstreamSettings;
 use crate::tls::{self, UpstreamTls};
+use crate::transport::connection_share::ConnectionShares;
 use crate::transport::io::Io;
 use crate::transport::pool::{Backend, TransportSecurity};
 
@@ -31,7 +32,7 @@ pub(crate) struct Dialer {
     pub(crate) names: Resolver,
     tls: UpstreamTls,
     within: Duration,
-    connections_max: u64,
+    shares: ConnectionShares,
     counters: Rc<Counters>,
 }
 
@@ -46,7 +47,7 @@ impl Dialer {
             names: Resolver::new(settings, hosts, counters),
             tls,
             within: settings.connect_within,
-            connections_max: settings.connections_max as u64,
+            shares: ConnectionShares::new(settings.connections_max as u64),
             counters: Rc::clone(counters),
         }
     }
@@ -64,13 +65,11 @@ impl Dialer {
 
     async fn connect(&self, backend: &Backend, within: Duration, alpn: Option<&str>) -> Result<Conn, Fault> {
         let within = within.min(self.within);
-        if self.counters.open.get() >= self.connections_max {
-            return Err(Fault::before_sending(
-                FaultKind::Exhausted,
-                "the limit on backend connections has been reached",
-            ));
-        }
-        let open = OpenConnectionGuard::new(&self.counters);
+        let Some(permit) = self.shares.take(backend) else {
+            let detail = "the limit on backend connections has been reached, or the share of this backend or team";
+            return Err(Fault::before_sending(FaultKind::Exhausted, detail));
+        };
+        let open = OpenConnectionGuard::new(&self.counters, permit);
         match self.open(backend, within, alpn).await {
             Ok((io, peer)) => {
                 add(&self.counters.opened, 1);

@@ -51,6 +51,7 @@ pub(crate) fn of(
     let folder = std::path::absolute(settings.data_dir.join(FOLDER)).map_err(StartFailure::Core)?;
     let (processes_max, idle) = (settings.limits_functions as usize, settings.timeouts_function);
     let (functions, host) = Host::new(FunctionSettings { folder, user, processes_max, idle }, metrics);
+    let host = host.with_memory_limit(super::budget::function_memory());
     let (host, gaps) = confinement::apply(host, options, user).map_err(StartFailure::Core)?;
     health.send_modify(|health| health.confinement_gaps = gaps);
     Ok(Some((functions, host)))

@@ -10,7 +10,7 @@ use sluice_pipeline::Scheme;
 use tokio::net::TcpListener;
 use tracing::info;
 
-use super::socket_store::SocketStore;
+use super::{budget::ConnectionBudget, socket_store::SocketStore};
 use crate::{
     error::StartFailure,
     listener::{self, Addresses, ClientSocket},
@@ -42,7 +42,11 @@ impl Sockets {
     /// [`StartFailure::Listen`], for the first port that cannot be bound.
     pub(crate) async fn bind(settings: &Settings) -> Result<Self, StartFailure> {
         let count = settings.core_count();
-        let (balancer, queues) = Balancer::new(count, settings.limits_connections as usize);
+        let connections_max = ConnectionBudget::new(settings).clients;
+        if connections_max < settings.limits_connections as usize {
+            info!(connections_max, "the open file limit allows fewer client connections than limits.connections");
+        }
+        let (balancer, queues) = Balancer::new(count, connections_max);
         let mut cores: Vec<_> = queues.into_iter().map(|handed| CoreSockets { clients: Vec::new(), handed }).collect();
         let mut store = SocketStore::take(settings);
         let mut bound = [None; 4];

@@ -15,8 +15,8 @@ use super::Settings;
 /// variable SLUICE_LISTEN__HTTP, and the key `http` in the file's `[listen]` table. Flags override variables, and
 /// variables override the file. Write durations as 250ms, 10s, 5m, 1h or 90d, and sizes as 4096, 64KiB, 64MiB or 1GiB.
 ///
-/// The node raises its open file limit to the hard limit. Set the hard limit to more than twice the number of
-/// connections you expect.
+/// The node raises its open file limit to the hard limit. If that is too low for its client and backend connections, it accepts
+/// fewer of them.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "sluice-data", version)]
 #[non_exhaustive]

@@ -129,8 +129,7 @@ pub(super) async fn import<R: Replica>(
     // Held by the thread too, which may outlive the call.
     let held = place.clone();
     let account = read::aws_account(&view);
-    let prepared = run_blocking(move || prepare(upload, start, account).map(|prepared| (prepared, held)));
-    let ((upload, start, found), held) = prepared.await??;
+    let (upload, start, found, held) = prepare(admin, call, (upload, start), account, held).await?;
     let values = Arc::new(look_up(&admin.outside(call), found, SecretMode::Compare).await?);
     let references = Arc::clone(&values);
     let parsed = run_blocking(move || {
@@ -258,16 +257,26 @@ fn target(view: &StateView, start: &ImportStart, ids: &mut Ids) -> Result<(Strin
     }
 }
 
-/// Decompresses the file and finds its dynamic references.
-fn prepare(
-    mut upload: Upload,
-    mut start: ImportStart,
+/// Decompresses a file, waits for the memory that its import needs, and finds its dynamic references.
+async fn prepare<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    (mut upload, mut start): (Upload, ImportStart),
     account: AwsAccount,
-) -> Result<(Upload, ImportStart, BTreeSet<DynamicReference>), AdminError> {
-    (upload.bytes, start.file_name) = inflated(upload.bytes, &start.file_name, IMPORT_BYTES_MAX)?;
-    let found =
-        references::in_openapi(&upload.bytes, &start.file_name, &Parameters::new(upload.values.clone(), account));
-    Ok((upload, start, found))
+    place: import_limit::Place,
+) -> Result<(Upload, ImportStart, BTreeSet<DynamicReference>, import_limit::Place), AdminError> {
+    let unpacked = run_blocking(move || -> Result<_, AdminError> {
+        (upload.bytes, start.file_name) = inflated(upload.bytes, &start.file_name, IMPORT_BYTES_MAX)?;
+        Ok((import_limit::memory_for(&upload.bytes), upload, start, place))
+    });
+    let (bytes, upload, start, place) = unpacked.await??;
+    admin.imports.reserve_memory(&place, call, bytes).await?;
+    run_blocking(move || {
+        let parameters = Parameters::new(upload.values.clone(), account);
+        let found = references::in_openapi(&upload.bytes, &start.file_name, &parameters);
+        (upload, start, found, place)
+    })
+    .await
 }
 
 fn parse<T: Tables>(

@@ -4,11 +4,13 @@
 
 mod phases;
 mod run;
+pub(super) mod slots;
 mod steps;
 
 use std::{collections::BTreeMap, panic::AssertUnwindSafe, time::Duration};
 
 use futures_util::FutureExt as _;
+use sluice_identity::Backoff;
 use tokio::{task::JoinSet, time::sleep};
 use tracing::warn;
 
@@ -21,9 +23,7 @@ use super::{
 use crate::error::Result;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The stacks that run at once. Others wait.
-const RUNS_MAX: usize = 16;
-const RUNS_PER_TEAM_MAX: usize = RUNS_MAX / 2;
+const BACKOFF_FIRST: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The deleted stacks that stay readable by their IDs.
 const DELETED_STACKS_MAX: usize = 100;
@@ -45,10 +45,11 @@ pub(crate) async fn supervise(engine: Engine) {
             }
         }
         let Ok(state) = engine.state() else { continue };
+        let mut slots = engine.outside_waits.slots(&active);
         for key in state.stack_keys(RUNNING) {
             let team = state.team_of(&key);
-            let team_runs = active.values().filter(|other| team.is_some() && **other == team).count();
-            if active.len() < RUNS_MAX && team_runs < RUNS_PER_TEAM_MAX && active.insert(key.clone(), team).is_none() {
+            if slots.admits(&team, 1) && active.insert(key.clone(), team.clone()).is_none() {
+                slots.add(&team, 1);
                 tasks.spawn(run_until_idle(engine.clone(), key));
             }
         }
@@ -56,7 +57,7 @@ pub(crate) async fn supervise(engine: Engine) {
 }
 
 async fn run_until_idle(engine: Engine, key: String) -> String {
-    let mut retries = 0;
+    let (mut retries, mut backoff) = (0, Backoff::new(BACKOFF_FIRST, BACKOFF_MAX));
     loop {
         let phase = Box::pin(async {
             match Run::start(&engine, &key, retries).await? {
@@ -71,8 +72,12 @@ async fn run_until_idle(engine: Engine, key: String) -> String {
             Err(error) if error.is(tonic::Code::Cancelled) => retries = 0,
             Err(error) => {
                 warn!(stack = key, error = message(&error), "stack operation interrupted; it will be retried");
+                if retries == 0 {
+                    backoff.reset();
+                }
                 retries += 1;
-                sleep(Duration::from_secs(retries.into()).min(BACKOFF_MAX)).await;
+                let _wait = engine.outside_waits.begin(&key);
+                backoff.wait().await;
             }
         }
     }

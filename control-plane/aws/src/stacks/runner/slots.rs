@@ -1,0 +1,47 @@
+//! Limits the stacks that run at once, with a fair share for each owner.
+//!
+//! The limit protects the leader's CPU time, so a stack that waits for an outside service takes no slot.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use sluice_model::fair_share::FairShare;
+
+const SLOTS: u64 = 16;
+
+/// The stacks that are waiting for an outside service, each with the number of its steps that are. Clones share the state.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct OutsideWaits(Arc<Mutex<BTreeMap<String, usize>>>);
+
+/// Marks a stack as waiting, until it is dropped.
+pub(crate) struct OutsideWait(OutsideWaits, String);
+
+impl OutsideWaits {
+    fn stacks(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn begin(&self, stack_key: &str) -> OutsideWait {
+        *self.stacks().entry(stack_key.to_owned()).or_default() += 1;
+        OutsideWait(self.clone(), stack_key.to_owned())
+    }
+
+    /// Returns the slots that the `active` stacks take, by team.
+    pub(super) fn slots(&self, active: &BTreeMap<String, Option<String>>) -> FairShare<Option<String>> {
+        let (mut slots, waiting) = (FairShare::new(SLOTS), self.stacks());
+        active.iter().filter(|(key, _)| !waiting.contains_key(*key)).for_each(|(_, team)| slots.add(team, 1));
+        slots
+    }
+}
+
+impl Drop for OutsideWait {
+    fn drop(&mut self) {
+        let mut stacks = self.0.stacks();
+        match stacks.get_mut(&self.1) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(stacks.remove(&self.1)),
+        }
+    }
+}

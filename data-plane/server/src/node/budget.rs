@@ -1,0 +1,57 @@
+//! Fits the node's limits to the file descriptors and the memory that the process has.
+
+use nix::sys::resource::{Resource, getrlimit};
+use sluice_integrate::UpstreamSettings;
+
+use crate::settings::Settings;
+
+/// The descriptors for health checks, control nodes, other data nodes and files.
+const DESCRIPTORS_RESERVED: u64 = 512;
+/// The descriptors for one function process: its pipes, its listener and its connections.
+const DESCRIPTORS_PER_PROCESS: u64 = 8;
+/// The least memory that functions leave to the node itself.
+const MEMORY_RESERVED_MIN: u64 = 256 << 20;
+
+/// The most client connections of the node, and backend connections of each worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ConnectionBudget {
+    pub(super) clients: usize,
+    pub(super) backends: usize,
+}
+
+impl ConnectionBudget {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self::within(getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft), settings)
+    }
+
+    /// Clients get at most three quarters of the descriptors that are not reserved, and backends the rest.
+    fn within(descriptors: u64, settings: &Settings) -> Self {
+        let reserved = DESCRIPTORS_RESERVED + DESCRIPTORS_PER_PROCESS * u64::from(settings.limits_functions);
+        let usable = usize::try_from(descriptors - reserved.min(descriptors / 2)).unwrap_or(usize::MAX);
+        let clients = (settings.limits_connections as usize).min(usable - usable / 4);
+        let backends =
+            ((usable - clients) / settings.core_count()).clamp(1, UpstreamSettings::default().connections_max);
+        Self { clients, backends }
+    }
+}
+
+/// Returns the memory for all function processes: three quarters of the cgroup's limit, if there is one.
+pub(super) fn function_memory() -> Option<u64> {
+    sluice_settings::memory_limit().map(|limit| limit.saturating_sub(MEMORY_RESERVED_MIN.max(limit / 4)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_leave_descriptors_for_health_checks() {
+        let settings = Settings { limits_connections: 3_000, limits_functions: 8, ..Settings::default() };
+        for descriptors in [64, 1_024, 6_500, 262_144] {
+            let ConnectionBudget { clients, backends } = ConnectionBudget::within(descriptors, &settings);
+            let used = (clients + backends * settings.core_count()) as u64;
+            assert!(used + DESCRIPTORS_RESERVED.min(descriptors / 4) <= descriptors, "{descriptors}");
+            assert_eq!(clients == 3_000, descriptors >= 6_500);
+        }
+    }
+}
