@@ -18,6 +18,7 @@ use super::{
     gate::Outside,
     reads::{DOCUMENT_BYTES_MAX, buffer, xml_error},
     request::{classify, uri, xml},
+    retry::retrying,
     transport::CallPermit,
 };
 
@@ -33,6 +34,16 @@ pub(crate) struct BucketClient {
 impl BucketClient {
     /// Sends a request for the object `key`, or for the bucket if `key` is empty. Any status but 2xx is an error.
     pub(crate) async fn send(
+        &self,
+        method: Method,
+        key: &str,
+        query: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Response<ByteStream>, OutsideError> {
+        retrying(|| self.send_once(method.clone(), key, query, body.clone())).await
+    }
+
+    async fn send_once(
         &self,
         method: Method,
         key: &str,

@@ -18,7 +18,7 @@ pub enum OutsideError {
     /// The response body exceeds this number of bytes.
     #[error("the response of the outside service is larger than {0} bytes")]
     TooLarge(usize),
-    /// No complete response arrived. The service may have received the request.
+    /// No complete response arrived, or one with a temporary error. The service may have received the request.
     #[error("{0}")]
     Unavailable(String),
     /// The service returned an error.

@@ -12,6 +12,7 @@ mod error;
 mod gate;
 mod reads;
 mod request;
+mod retry;
 mod staging;
 mod transport;
 

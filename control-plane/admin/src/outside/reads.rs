@@ -5,15 +5,18 @@ use futures_util::StreamExt as _;
 use http::{Request, Response, header::CONTENT_TYPE};
 use serde_json::{Value, json};
 use sluice_http_client::ByteStream;
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 
 use super::{
     client::{OutsideBody, OutsideClient},
     error::{OutsideError, rejected},
     request::{uri, xml},
+    retry::{is_temporary, retrying},
 };
 use crate::access::call::leave_by;
 
+/// The timeout of one call with a query. A stack notices a cancellation only between calls.
+const QUERY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 /// The size limit of a JSON or error response. A secret has at most 64 KiB before it is escaped.
 pub(super) const DOCUMENT_BYTES_MAX: usize = 512 << 10;
 const ERROR_CHARS_MAX: usize = 500;
@@ -44,17 +47,18 @@ impl OutsideClient {
         }
         let query = version.map(|version| format!("?versionId={}", uri::encode(version))).unwrap_or_default();
         let target = format!("/{}/{}{query}", uri::encode(bucket), uri::encode_path(key));
-        let request = || Request::get(target.as_str()).body(Bytes::new()).map_err(rejected);
-        let mut response = self.fetch("s3", request()?, bytes_max).await?;
-        let region = response.headers().get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
-        if region.is_some() && matches!(response.status().as_u16(), 301 | 400) {
-            let client = self.clone().in_region(region);
-            response = client.fetch("s3", request()?, bytes_max).await?;
-        }
-        if response.status().is_success() {
-            return Ok(response.into_body());
-        }
-        Err(xml_error(&response))
+        retrying(|| async {
+            let request = || Request::get(target.as_str()).body(Bytes::new()).map_err(rejected);
+            let mut response = self.fetch("s3", request()?, bytes_max).await?;
+            // S3 names the region of a bucket that is in another one.
+            let region = response.headers().get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
+            if region.is_some() && matches!(response.status().as_u16(), 301 | 400) {
+                let client = self.clone().in_region(region);
+                response = client.fetch("s3", request()?, bytes_max).await?;
+            }
+            if response.status().is_success() { Ok(response.into_body()) } else { Err(xml_error(&response)) }
+        })
+        .await
     }
 
     /// Reads the `SecretString` of a secret, given its name or ARN.
@@ -69,7 +73,8 @@ impl OutsideClient {
     ) -> Result<String, OutsideError> {
         let members = [("SecretId", Some(secret_id)), ("VersionStage", version_stage), ("VersionId", version_id)];
         let input: Value = members.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
-        let output = self.call_json("secretsmanager", "secretsmanager.GetSecretValue", secret_id, input).await?;
+        let output =
+            retrying(|| self.call_json("secretsmanager", "secretsmanager.GetSecretValue", secret_id, &input)).await?;
         let value = output["SecretString"].as_str().map(str::to_owned);
         value.ok_or_else(|| {
             OutsideError::Invalid(format!("the secret {secret_id} has no SecretString; store it as text"))
@@ -82,7 +87,7 @@ impl OutsideClient {
     /// The call is not allowed or fails.
     pub async fn get_parameter(&self, name: &str) -> Result<OutsideParameter, OutsideError> {
         let input = json!({"Name": name, "WithDecryption": true});
-        let output = self.call_json("ssm", "AmazonSSM.GetParameter", name, input).await?;
+        let output = retrying(|| self.call_json("ssm", "AmazonSSM.GetParameter", name, &input)).await?;
         let value = output["Parameter"]["Value"].as_str();
         let value =
             value.ok_or_else(|| OutsideError::Invalid(format!("SSM returned no value for the parameter {name}")))?;
@@ -94,6 +99,15 @@ impl OutsideClient {
     /// # Errors
     /// The call is not allowed or fails.
     pub async fn call_query(&self, service: &str, form: String) -> Result<Vec<(String, String)>, OutsideError> {
+        let attempt = || async {
+            let timed_out = |_| OutsideError::Unavailable(format!("the call to {service} timed out"));
+            timeout(QUERY_TIMEOUT, self.call_query_once(service, form.clone())).await.map_err(timed_out)?
+        };
+        // Any other action may have taken effect, which only its caller can find out.
+        if form.starts_with("Action=Describe") { retrying(attempt).await } else { attempt().await }
+    }
+
+    async fn call_query_once(&self, service: &str, form: String) -> Result<Vec<(String, String)>, OutsideError> {
         let request = Request::post("/").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let response = self.fetch(service, request.body(form.into()).map_err(rejected)?, DOCUMENT_BYTES_MAX).await?;
         let elements = xml::elements(response.body());
@@ -110,7 +124,7 @@ impl OutsideClient {
         service: &str,
         target: &str,
         resource: &str,
-        input: Value,
+        input: &Value,
     ) -> Result<Value, OutsideError> {
         let client = self.clone().in_region(resource.strip_prefix("arn:").and_then(|arn| arn.split(':').nth(2)));
         let request =
@@ -169,5 +183,7 @@ pub(super) fn xml_error(response: &Response<Bytes>) -> OutsideError {
 fn service_error(response: &Response<Bytes>, code: Option<&str>, message: Option<&str>) -> OutsideError {
     let [code, message] = [code.unwrap_or("UnknownError"), message.unwrap_or("no message")]
         .map(|text| text.chars().filter(|character| !character.is_control()).take(ERROR_CHARS_MAX).collect::<String>());
-    OutsideError::Service { status: response.status().as_u16(), code, message }
+    let (status, is_temporary) = (response.status().as_u16(), is_temporary(response.status().as_u16(), &code));
+    let error = OutsideError::Service { status, code, message };
+    if is_temporary { OutsideError::Unavailable(error.to_string()) } else { error }
 }

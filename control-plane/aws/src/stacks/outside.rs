@@ -252,9 +252,6 @@ impl OutsideType {
         match context.outside()?.call_query("cloudformation", form).await {
             Ok(elements) => Ok(Some(Elements(elements))),
             Err(OutsideError::Service { message, .. }) if message.contains(tolerated) => Ok(None),
-            Err(OutsideError::Service { code, message, .. }) if code == "Throttling" => {
-                Err(Status::unavailable(message).into())
-            }
             Err(error) => Err(Status::from(error).into()),
         }
     }
@@ -394,7 +391,8 @@ impl ResourceType for OutsideType {
     }
 
     async fn delete(&self, context: &Context, physical: &Physical, properties: &Properties) -> Result<(), StepError> {
-        if physical.state == REJECTED || self.settle(context).await?.is_none() {
+        // A service that cannot describe a half-created stack may still delete it.
+        if physical.state == REJECTED || matches!(self.settle(context).await, Ok(None)) {
             return Ok(());
         }
         self.authorize(context, self.actions[2], None, properties)?;
