@@ -262,13 +262,22 @@ impl<T: Tables + ?Sized> View<T> {
         rows::read(&self.0, keys::STAGED_RESTORE)
     }
 
-    /// Returns the rows for a backup, ordered by table and key. Excludes indexes, reference counts and request records.
+    /// Returns the rows for a backup, ordered by table and key. Excludes indexes, reference counts, request records and function code that
+    /// nothing uses.
     pub fn backup_rows(&self) -> Box<dyn Iterator<Item = BackupRow> + '_> {
         let (from, to) = keys::all_rows();
         Box::new(self.0.scan(&from, &to).filter_map(|(key, row)| {
             let id = keys::row_of(&key)?;
+            let is_code = matches!(id.table, Table::CodeArchive | Table::CodeChunk);
+            (!is_code || self.is_code_used(id.table, &id.parts())).then_some(())?;
             Some(BackupRow { table: id.table as i32, key: id.key.into(), row: row.into() })
         }))
+    }
+
+    /// Returns whether a document refers to an archive or a chunk, directly or through an archive.
+    fn is_code_used(&self, table: Table, key: &[String]) -> bool {
+        let users = self.refs_to(table, key, if table == Table::CodeArchive { 1 } else { usize::MAX - 1 });
+        users.iter().any(|(table, key)| *table != Table::CodeArchive || self.is_code_used(*table, key))
     }
 
     /// Returns a request's stored outcome, or `None` if it is unknown or has expired.

@@ -19,7 +19,8 @@ use crate::node::secrets::{ClusterSecrets, unavailable};
 
 /// Error hint for a missing cluster key.
 const HINT: &str = "pass the matching encryption key with --cluster-key-file: the file cluster.key in the --data-dir \
-                    of a control node of the source cluster, or a copy from before the key rotation; API key values \
+                    of a control node of the source cluster, or a copy from before the key rotation, or both in one file for a \
+                    backup from during the rotation; API key values \
                     cannot be restored without it";
 
 /// Re-encrypts restored secrets with this cluster's key.

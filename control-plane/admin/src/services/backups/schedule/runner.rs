@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, Write},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use sluice_backup::{Reader, Writer};
@@ -28,6 +28,8 @@ use crate::{
 
 /// The delay after a failed backup, unless the interval is shorter.
 const RETRY_SECONDS: u64 = 60;
+/// How long a backup waits for a rotation of the cluster key.
+const ROTATION_WAIT_MAX: Duration = Duration::from_secs(600);
 /// The end of a backup's name, with a 0 for each digit.
 const NAME_PATTERN: &str = "00000000T000000.000Z.backup";
 
@@ -35,6 +37,7 @@ pub(super) async fn run<R: Replica>(admin: &Admin<R>) {
     // A result that could not be committed, with the row version that it replaces. Without it, a full Raft disk would
     // cause continuous backups, which would displace all older ones.
     let mut uncommitted: Option<(u64, BackupStatus)> = None;
+    let mut rotating_since = None;
     loop {
         sleep(POLL_INTERVAL).await;
         let stored = rows::status(&admin.replica.view(), CURRENT);
@@ -42,7 +45,11 @@ pub(super) async fn run<R: Replica>(admin: &Admin<R>) {
         let pending = uncommitted.take().filter(|(replaced, _)| *replaced == version);
         let mut status = pending.map_or_else(|| stored.clone(), |(_, status)| status);
         // The barrier confirms the leadership, and applies the previous leader's last result.
-        if is_due(&status, admin.replica.clock_ms())
+        // A backup from the middle of a key rotation needs both keys. Only a rotation that is stuck must not stop the schedule.
+        let is_rotating = admin.replica.view().cluster().is_some_and(|cluster| !cluster.old_key_id.is_empty());
+        rotating_since = is_rotating.then(|| rotating_since.unwrap_or_else(Instant::now));
+        if rotating_since.is_none_or(|since| since.elapsed() > ROTATION_WAIT_MAX)
+            && is_due(&status, admin.replica.clock_ms())
             && barrier(&admin.replica, Instant::now() + LEADER_TIMEOUT).await.is_ok()
             && is_current(admin, version)
         {
