@@ -109,6 +109,15 @@ impl Keys {
         found.map_err(|why| Unsigned::NoKey { credential: credential.name.clone(), why })
     }
 
+    /// Returns a credential in use that has no access key, with the reason.
+    pub(crate) fn failure(&self) -> Option<Unsigned> {
+        let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner);
+        cached.iter().filter(|(_, cached)| cached.latest.has_changed().is_ok()).find_map(|(name, cached)| {
+            let why = cached.latest.borrow().as_ref()?.as_ref().err()?.clone();
+            Some(Unsigned::NoKey { credential: name.clone(), why })
+        })
+    }
+
     fn known(&self, credential: &Arc<CompiledCredential>) -> Option<CachedKey> {
         let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner);
         // A closed channel means that the refresh task has ended, so the entry is stale.

@@ -73,6 +73,11 @@ pub struct Signer {
 }
 
 impl Signer {
+    /// Returns a credential in use whose access key cannot be obtained, with the reason.
+    pub fn failure(&self) -> Option<Unsigned> {
+        self.keys.failure()
+    }
+
     /// Creates a signer that fetches access keys on `runtime`, using `tls` to verify credential endpoints.
     pub fn new(runtime: Handle, tls: Arc<ClientConfig>) -> Self {
         let context = signing_context(tls);

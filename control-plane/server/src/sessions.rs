@@ -63,6 +63,10 @@ impl Sessions for FleetSessions {
         self.health.targets_of(vpc_link_id)
     }
 
+    fn is_silent(&self, raft_id: u64, duration: Duration) -> bool {
+        self.fleet.is_silent(raft_id, duration)
+    }
+
     fn draining(&self) -> Vec<(u64, usize)> {
         self.fleet.draining()
     }

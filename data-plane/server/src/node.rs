@@ -185,8 +185,7 @@ impl DataNode {
         if let Some(tests) = configuration.tests() {
             tasks.spawn(test_invoke::run(Arc::clone(&shared), logs.clone(), tests, stop.clone()));
         }
-        let cache = shared.cache.clone();
-        tasks.spawn(every(SWEEP_EVERY, stop.clone(), move || cache.sweep()));
+        start_upkeep(&shared, configuration.health(), &tasks, &stop);
         let proxies = shared.gateway.trusted_proxies.clone();
         let report = Arc::new(NodeReport {
             lifecycle: watched,
@@ -381,6 +380,21 @@ fn shared(
         overload,
         handover,
     }
+}
+
+/// Spawns the tasks that sweep the cache and report failing credentials.
+fn start_upkeep(
+    shared: &Shared,
+    health: watch::Sender<sluice_proto::admin::NodeHealth>,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) {
+    let (cache, signer) = (shared.cache.clone(), shared.signer.clone());
+    tasks.spawn(every(SWEEP_EVERY, stop.clone(), move || cache.sweep()));
+    tasks.spawn(every(UPKEEP_EVERY, stop.clone(), move || {
+        let error = signer.failure().map(|error| error.to_string()).unwrap_or_default();
+        health.send_modify(|health| health.credential_error = error);
+    }));
 }
 
 fn warn_if_insecure(settings: &Settings, tasks: &TaskTracker, stop: &CancellationToken) {

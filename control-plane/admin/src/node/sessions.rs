@@ -49,6 +49,11 @@ pub trait Sessions: Send + Sync + 'static {
     /// Returns the data nodes that are connected or reconnecting, or `None` if unknown, as on a follower.
     fn here(&self) -> Option<BTreeSet<String>>;
 
+    /// Returns whether this node is the leader, and has had no report from a control node for `duration`.
+    fn is_silent(&self, _raft_id: u64, _duration: Duration) -> bool {
+        false
+    }
+
     /// Sends the requested state to a data node. Returns false if it is not connected to this node.
     fn order(&self, node_id: &str, wanted: Wanted) -> bool;
 

@@ -176,6 +176,11 @@ impl MergedView {
         draining.map(|(raft_id, reporter)| (*raft_id, reporter.sessions.len())).collect()
     }
 
+    /// Returns whether a control node has sent no report for `duration`, although this node has been the leader for that long.
+    pub(crate) fn is_silent(&self, raft_id: u64, duration: Duration) -> bool {
+        self.heard.get(&raft_id).or(self.led_since.as_ref()).is_some_and(|since| since.elapsed() > duration)
+    }
+
     /// Returns the last known session of each disconnected data node.
     pub(crate) fn gone(&self) -> Vec<Session> {
         self.gone.values().map(|gone| gone.session.clone()).collect()

@@ -147,6 +147,12 @@ impl<S: Source> Fleet<S> {
         wait::here(self).filter(|_| !self.inner.stop.is_cancelled())
     }
 
+    /// Returns whether this node is the leader, and has had no report from a control node for `duration`.
+    pub fn is_silent(&self, raft_id: u64, duration: std::time::Duration) -> bool {
+        let leadership = *self.inner.source.leadership().borrow();
+        leadership.this && self.merged(leadership.term).is_silent(raft_id, duration)
+    }
+
     /// Returns whether this control node must redirect its data nodes elsewhere, because it is draining or has lost contact with the
     /// leader.
     pub(crate) fn is_detached(&self) -> bool {
@@ -187,7 +193,12 @@ impl<S: Source> Fleet<S> {
             line(session, state, &control)
         };
         let here = live.into_iter().map(connected);
-        let left = gone.into_iter().map(|session| line(session, "gone", &control));
+        let left = gone.into_iter().map(|mut session| {
+            // The health of a node that is gone shows that it left without a drain.
+            let is_drained = matches!(session.standing, DRAINED | STOPPED);
+            session.health = Some(session.health.take().unwrap_or_default()).filter(|_| !is_drained);
+            line(session, "gone", &control)
+        });
         let others = joined.iter().filter(|node| node.role == "data").map(absent);
         let mut lines: BTreeMap<String, NodeLine> = BTreeMap::new();
         // The first entry for a node wins, so the most current source comes first.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use sluice_model::{Diagnostic, LEVEL};
+use sluice_plan::StateView;
 use sluice_proto::{
     admin::{Member, NodeHealth, NodeLine},
-    raft::Node,
+    raft::{Node, Table},
 };
 use sluice_raft::ProposeError;
 use sluice_state::View;
@@ -18,11 +19,18 @@ use crate::{node::replica::Replica, services::admin::Admin};
 const CONTROL_FREE_MIB_MIN: u64 = 1_024;
 /// Clock offset above which a data node gets a warning. The offset is measured one way, so a smaller one may be a delayed heartbeat.
 const DATA_CLOCK_TOLERANCE_SECONDS: u64 = 30;
+/// The time without a report after which a follower counts as unable to call the leader. It reports every second.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnostic> {
     let members = admin.members(view);
     let mut problems = control_nodes(admin, &members);
-    for line in admin.sessions.nodes().iter().filter(|line| line.state != "gone") {
+    let lines = admin.sessions.nodes();
+    // A new leader does not know the data nodes yet.
+    if admin.sessions.here().is_some() {
+        problems.extend(missing_data_nodes(view, &lines));
+    }
+    for line in lines.iter().filter(|line| line.state != "gone") {
         let at = format!("data node {}", line.id);
         problems.extend(compile_errors(&at, line));
         let Some(health) = &line.health else { continue };
@@ -45,6 +53,21 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
     problems
 }
 
+fn missing_data_nodes(view: &StateView, lines: &[NodeLine]) -> Vec<Diagnostic> {
+    let gone = lines.iter().filter(|line| line.state == "gone" && line.health.is_some()).map(|line| {
+        let hint = format!("start the node, or run `sluice node remove {}`", line.id);
+        Diagnostic::warning("node-gone", format!("data node {}", line.id), "the node has disconnected without a drain")
+            .hint(hint)
+    });
+    let is_served = lines.iter().any(|line| matches!(line.state.as_str(), "serving" | "broken" | "connected"));
+    let has_stages = !view.list::<&str>(Table::Stage, &[], None, 1).items.is_empty();
+    let none = (has_stages && !is_served).then(|| {
+        Diagnostic::error("no-data-node", "cluster", "no data node serves the deployed stages")
+            .hint("start a data node, or end its drain; `sluice node list` shows their states")
+    });
+    gone.chain(none).collect()
+}
+
 fn control_nodes<R: Replica>(admin: &Admin<R>, members: &[Member]) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     if let Some(shortage) = admin.replica.disk_shortage() {
@@ -60,6 +83,11 @@ fn control_nodes<R: Replica>(admin: &Admin<R>, members: &[Member]) -> Vec<Diagno
             let hint = format!("start the node, or run `sluice cluster remove {}` and replace it", member.node_id);
             problems.push(Diagnostic::error("node-down", at, message).hint(hint));
             continue;
+        }
+        if admin.sessions.is_silent(status.raft_id, SILENCE_MAX) {
+            let message = "the node receives the leader's log but cannot call the leader, so it is not ready and serves no data node";
+            let hint = "let the node connect to the peer port of every control node";
+            problems.push(Diagnostic::error("leader-unreachable", &at, message).hint(hint));
         }
         let low_mib = status.free_bytes.map(|bytes| bytes >> 20).filter(|mib| *mib < CONTROL_FREE_MIB_MIN);
         problems.extend(low_mib.map(|mib| low_disk(&at, mib)));
@@ -113,6 +141,12 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
             "the node cannot run function",
             &health.function_runtime_error,
             "install the runtime on the node, or set PATH in the function's environment",
+        ),
+        fault(
+            "credential-unavailable",
+            "the node cannot sign calls, or give functions their key:",
+            &health.credential_error,
+            "check the credential's source, role and STS endpoint; the node retries by itself",
         ),
         fault(
             "domain-broken",
