@@ -131,7 +131,7 @@ class Cluster:
 
     def _add_data_node(self):
         name = f"data-{len(self.data)}"
-        flags = ["--cores=2", "--limits-functions=8", f"--access-log-file={self.directory / name}.access"]
+        flags = ["--cores=2", "--drain-delay=0s", "--limits-functions=8", f"--access-log-file={self.directory / name}.access"]
         flags += [f"--tls-certificates={self._certificate}", f"--tls-keys={self._key}"]
         node = self._create_node(name, "data", ("http", "https", "peer", "operations"), *flags)
         node.tls = ssl.create_default_context(cafile=self._certificate)

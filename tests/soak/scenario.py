@@ -13,6 +13,7 @@ from pathlib import Path
 
 from apis import Apis
 from cluster import Cluster, running
+from disturbances import COUNTS, Disturbances
 from functions import FunctionWriter
 from report import CheckError, Report
 from rollouts import Rollouts
@@ -51,6 +52,7 @@ REQUIRED_COUNTS = (
     "functions deleted",
     "rollouts: PROMOTED",
     "rollouts: ROLLED_BACK",
+    *COUNTS,
     *(f"stacks: {operation.value} under a new leader" for operation in Operation),
 )
 
@@ -65,7 +67,7 @@ class Soak:
         deployers = [RestDeploymentWriter(self), V2DeploymentWriter(self, "http"), V2DeploymentWriter(self, "websocket")]
         # Each writer with its period.
         self.writers = {KeyWriter(self): KEY_PERIOD, FunctionWriter(self): FUNCTION_PERIOD} | dict.fromkeys(deployers, DEPLOYMENT_PERIOD)
-        self.rollouts, self.stacks = Rollouts(self), Stacks(self)
+        self.rollouts, self.stacks, self.disturbances = Rollouts(self), Stacks(self), Disturbances(self).all
         self.start = None
 
     def random_for(self, name):
@@ -151,6 +153,7 @@ class Soak:
             victim.start().wait_until_ready()
             self.report.event(f"{victim.name} is ready", is_printed=False)
             self.stacks.finish(leader_killed_at)
+            self.attempt(self.disturbances[number % len(self.disturbances)])
 
     def choose_victim(self, role, choices):
         if role == "data node":
