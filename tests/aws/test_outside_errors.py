@@ -7,7 +7,7 @@ import threading
 import boto3
 import pytest
 from availability_support import start_backend
-from harness import archive, eventually, request, start_cluster
+from harness import archive, error_of, eventually, request, start_cluster
 from lambda_support import create_function, unique
 from stack_support import Stack, api_keys, resource
 
@@ -88,3 +88,17 @@ def test_stacks_that_wait_for_an_outside_service_do_not_delay_another(setup):
         assert {one.describe()["StackStatus"] for one in stuck} == {"CREATE_IN_PROGRESS"}
     for one in stuck:
         one.wait("CREATE_COMPLETE")
+
+
+def test_a_service_that_does_not_respond_is_a_problem_until_it_does(setup):
+    cluster, outside = setup
+
+    def disconnect(_):
+        raise ConnectionResetError
+
+    outside.intercept = disconnect
+    assert error_of(cluster.client("ssm").get_parameter, Name="missing")[0] == 503
+    assert "outside-service-failing" in cluster.run("cluster", "problems").stdout
+    outside.intercept = lambda _: None
+    assert error_of(cluster.client("ssm").get_parameter, Name="missing")[0] == 400
+    assert "outside-service-failing" not in cluster.run("cluster", "problems").stdout

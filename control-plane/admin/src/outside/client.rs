@@ -150,6 +150,10 @@ impl OutsideClient {
         Ok(authorized.inspect_err(|_| self.gate.audit_rejection(&self.call, &rows, Reason::Denied))?)
     }
 
+    pub(super) fn timed_out(&self, service: &str) -> OutsideError {
+        self.gate.shared().transport.failed(service, format!("the call to {service} timed out"))
+    }
+
     /// Classifies and authorizes a request, and audits its rejection.
     fn prepare(&self, service: &str, request: Request<OutsideBody>) -> Result<(Route, AuditRows), OutsideError> {
         let mut audit = AuditRows { rows: vec![format!("{service}:*")], is_exact: false };

@@ -68,6 +68,16 @@ pub(crate) struct Outside {
     recent: Mutex<HashMap<blake3::Hash, Instant>>,
 }
 
+impl Outside {
+    /// Returns a problem for each service whose last call from this node got no response.
+    pub(crate) fn problems(&self) -> impl Iterator<Item = sluice_model::Diagnostic> {
+        self.transport.failing_services().into_iter().map(|(service, reason)| {
+            sluice_model::Diagnostic::warning("outside-service-failing", format!("service {service}"), reason)
+                .hint("check the service; relayed calls and stacks that need it wait or fail")
+        })
+    }
+}
+
 pub(super) struct Observers {
     pub(super) limit_reached: Counter,
     record_rejection: Box<dyn Fn(AuditEntry) + Send + Sync>,

@@ -100,7 +100,7 @@ impl OutsideClient {
     /// The call is not allowed or fails.
     pub async fn call_query(&self, service: &str, form: String) -> Result<Vec<(String, String)>, OutsideError> {
         let attempt = || async {
-            let timed_out = |_| OutsideError::Unavailable(format!("the call to {service} timed out"));
+            let timed_out = |_| self.timed_out(service);
             timeout(QUERY_TIMEOUT, self.call_query_once(service, form.clone())).await.map_err(timed_out)?
         };
         // Any other action may have taken effect, which only its caller can find out.
@@ -150,7 +150,7 @@ impl OutsideClient {
             buffer(service, self.send(service, request.map(OutsideBody::Buffered)).await?, bytes_max).await
         });
         let result = timeout_at(leave_by(self.call.deadline).into(), exchange).await;
-        result.unwrap_or_else(|_| Err(OutsideError::Unavailable(format!("the call to {service} timed out"))))
+        result.unwrap_or_else(|_| Err(self.timed_out(service)))
     }
 }
 

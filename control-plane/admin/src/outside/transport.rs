@@ -1,6 +1,12 @@
 //! Signs and sends outside calls, within limits on concurrency and idle time.
 
-use std::{io, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
@@ -34,6 +40,9 @@ const CALLER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the destination of a backup may make no progress.
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a failed call is reported as a problem, unless the service responds to another.
+const PROBLEM_FOR: Duration = Duration::from_secs(300);
+
 /// The right to make one call.
 pub(super) enum CallPermit {
     /// A call in the shares of its team and of its service.
@@ -50,21 +59,40 @@ impl CallPermit {
 
 pub(super) struct Transport {
     permits: SharedPool<2>,
+    /// The last failure of each service that has not responded since.
+    failures: Mutex<BTreeMap<String, (Instant, String)>>,
     /// Created by the first call, because loading the system's CA certificates is slow.
     clients: OnceCell<(HttpClient, Signer)>,
 }
 
 impl Default for Transport {
     fn default() -> Self {
-        Self { permits: SharedPool::new(CALLS_MAX), clients: OnceCell::new() }
+        Self { permits: SharedPool::new(CALLS_MAX), failures: Mutex::default(), clients: OnceCell::new() }
     }
 }
 
 impl Transport {
+    fn failures(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, String)>> {
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.retain(|_, (at, _)| at.elapsed() < PROBLEM_FOR);
+        failures
+    }
+
+    /// Records that a call got no response, and returns its error.
+    pub(super) fn failed(&self, service: &str, message: String) -> OutsideError {
+        self.failures().insert(service.to_owned(), (Instant::now(), message.clone()));
+        OutsideError::Unavailable(message)
+    }
+
+    /// Returns the services whose last call got no response, each with the reason.
+    pub(super) fn failing_services(&self) -> Vec<(String, String)> {
+        self.failures().iter().map(|(service, (_, reason))| (service.clone(), reason.clone())).collect()
+    }
+
     pub(super) async fn reserve(&self, team: Option<&str>, service: &str) -> Result<CallPermit, OutsideError> {
         let permit = timeout(QUEUE_TIMEOUT, self.permits.acquire([team.unwrap_or_default(), service], 1)).await;
         permit.map(|permit| CallPermit::Relayed { _permit: permit }).map_err(|_| {
-            OutsideError::Unavailable(format!(
+            self.failed(service, format!(
                 "the control node is already relaying {CALLS_MAX} calls, or as many as {service} or the caller's team may have; try again"
             ))
         })
@@ -92,7 +120,10 @@ impl Transport {
             // Cancel safe: the response future outlives the loop.
             tokio::select! {
                 result = &mut response => match result {
-                    Ok(response) => return Ok(response.map(|body| with_timeouts(body, permit))),
+                    Ok(response) => {
+                        self.failures().remove(&*signing.service);
+                        return Ok(response.map(|body| with_timeouts(body, permit)));
+                    }
                     Err(error) => break error.to_string(),
                 },
                 notified = timeout(idle_timeout, progress.notified()) => if notified.is_err() {
@@ -100,10 +131,16 @@ impl Transport {
                 },
             }
         };
-        Err(OutsideError::Unavailable(format!(
+        let message = format!(
             "the call to {} at {host} failed: {reason}; check the endpoints of the credential {}",
             signing.service, signing.credential.name
-        )))
+        );
+        // The schedule reports the failures of backups.
+        Err(if matches!(permit, CallPermit::Backup) {
+            OutsideError::Unavailable(message)
+        } else {
+            self.failed(&signing.service, message)
+        })
     }
 }
 

@@ -46,6 +46,7 @@ async fn list<R: Replica>(
     let test = Test { error_query: Some(query), story_of: Uuid::nil().to_string(), ..Test::default() };
     call.deadline = call.deadline.min(Instant::now() + NODE_TIMEOUT);
     let responses = ask_everywhere(admin, &call, &test).await;
+    let has_no_data_node = responses.given.is_empty() && responses.missing.is_empty();
     let (mut groups, mut omitted, mut unreachable) = (Vec::new(), 0_u64, responses.missing);
     for (node_id, response) in responses.given {
         let Some(mut report) = response.error_report else {
@@ -60,7 +61,12 @@ async fn list<R: Replica>(
     }
     unreachable.sort_unstable();
     let ErrorReport { groups: items, omitted_requests } = merge(groups, limit);
-    Ok(ListErrorsReply { items, omitted_requests: omitted_requests.saturating_add(omitted), unreachable })
+    Ok(ListErrorsReply {
+        items,
+        omitted_requests: omitted_requests.saturating_add(omitted),
+        unreachable,
+        has_no_data_node,
+    })
 }
 
 /// Returns the IDs of the APIs to query, or `None` for all requests, including those that matched no API.

@@ -61,6 +61,7 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(team_limits::detect(view));
     problems.extend(shares::detect(view));
     problems.extend(nodes::detect(admin, view));
+    problems.extend(admin.outside.problems());
     problems
 }
 

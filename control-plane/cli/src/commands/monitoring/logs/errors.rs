@@ -68,6 +68,9 @@ impl Errors {
                 reply.omitted_requests
             ));
         }
+        if reply.has_no_data_node {
+            line::remark("no data node is connected, so no errors can be listed");
+        }
         if !reply.unreachable.is_empty() {
             let nodes = reply.unreachable.join(", ");
             line::remark(&format!("these data nodes did not respond or run an older release: {nodes}"));

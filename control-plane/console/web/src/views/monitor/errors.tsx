@@ -46,8 +46,9 @@ function Group({ group, apiName }: { group: ErrorGroup; apiName: string }) {
   );
 }
 
-function Groups({ reply: { items, unreachable }, apiName }: { reply: ListErrorsReply; apiName: (id: string) => string }) {
+function Groups({ reply: { items, unreachable, hasNoDataNode }, apiName }: { reply: ListErrorsReply; apiName: (id: string) => string }) {
   const key = (group: ErrorGroup) => [group.apiId, group.stage, group.resource, group.method, group.status, group.phase, group.reasonPattern].join();
+  if (hasNoDataNode) return <Notice tone="warning">No data node is connected, so no errors can be listed.</Notice>;
   return (
     <>
       {unreachable.length > 0 && <Notice tone="warning">Some errors may be missing, because these data nodes did not respond or run an older release: {unreachable.join(", ")}</Notice>}
