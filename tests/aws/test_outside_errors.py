@@ -75,7 +75,13 @@ def test_a_backup_survives_a_failure_of_every_request(setup, moto_url):
 
 def test_stacks_that_wait_for_an_outside_service_do_not_delay_another(setup):
     (cluster, outside), release, waiting = setup, threading.Event(), []
-    outside.intercept = lambda call: "Stack" in call and (waiting.append(call), release.wait(60)) and None
+
+    def hang(call):
+        if "Stack" in call:
+            waiting.append(call)
+            release.wait(60)
+
+    outside.intercept = hang
     with contextlib.ExitStack() as stack:
         stack.callback(release.set)
         stuck = [Stack(cluster.client("cloudformation")).create({"Queue": resource("SQS::Queue")}, None) for _ in range(17)]
