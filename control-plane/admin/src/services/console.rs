@@ -52,7 +52,10 @@ impl<R: Replica> console_server::Console for Admin<R> {
 
 /// Searches objects by name or ID. It filters `Config.List` results, so it reveals nothing that a list would hide.
 async fn search<R: Replica>(admin: &Admin<R>, call: &Call, message: SearchRequest) -> Result<ListReply, AdminError> {
-    let SearchRequest { kind, parent, text, page_size, page_token } = message;
+    let SearchRequest { kind, parent, text, page_size, page_token, summary, team } = message;
+    if team.is_some() && call.team().is_some() {
+        return Err(AdminError::invalid("team", "a team's member cannot filter by team", ""));
+    }
     let (size, text) = (read::page_size(page_size)?, text.to_lowercase());
     let mut reply = ListReply { next_page_token: page_token.unwrap_or_default(), ..ListReply::default() };
     let mut scan_size = SCAN_PAGE_SIZE;
@@ -64,15 +67,20 @@ async fn search<R: Replica>(admin: &Admin<R>, call: &Call, message: SearchReques
             page_token: Some(reply.next_page_token.clone()),
             // The first read has confirmed that this node is current.
             stale: index > 0,
+            summary: summary || team.is_some(),
             ..ListRequest::default()
         };
         let page = config::list(admin, call, request).await?.into_inner();
-        let matches: Vec<_> = page.items.into_iter().enumerate().filter(|(_, item)| contains(item, &text)).collect();
+        let owner = |item: &Stored| id(item).and_then(|id| page.teams.get(id)).cloned().unwrap_or_default();
+        let is_match = |item: &Stored| contains(item, &text) && team.as_ref().is_none_or(|team| *team == owner(item));
+        let matches: Vec<_> = page.items.into_iter().enumerate().filter(|(_, item)| is_match(item)).collect();
         if let Some((first_excess, _)) = matches.get(size - reply.items.len()) {
             // Read a shorter page, whose token continues at the first match that does not fit.
             scan_size = *first_excess;
             continue;
         }
+        let owners = matches.iter().filter_map(|(_, item)| page.teams.get_key_value(id(item)?));
+        reply.teams.extend(owners.map(|(id, team)| (id.clone(), team.clone())));
         reply.items.extend(matches.into_iter().map(|(_, item)| item));
         (reply.next_page_token, reply.revision) = (page.next_page_token, page.revision);
         if reply.items.len() == size || reply.next_page_token.is_empty() {
@@ -85,8 +93,11 @@ async fn search<R: Replica>(admin: &Admin<R>, call: &Call, message: SearchReques
 /// Returns whether the name or the ID of `item` contains `text`, which is in lower case.
 fn contains(item: &Stored, text: &str) -> bool {
     let name = item.document.as_ref().and_then(config::name_of);
-    let id = item.r#ref.as_ref().and_then(|reference| reference.ids.last()).map(String::as_str);
-    name.into_iter().chain(id).any(|value| value.to_lowercase().contains(text))
+    name.into_iter().chain(id(item)).any(|value| value.to_lowercase().contains(text))
+}
+
+fn id(item: &Stored) -> Option<&str> {
+    item.r#ref.as_ref()?.ids.last().map(String::as_str)
 }
 
 fn render(message: &RenderTemplateRequest) -> Result<RenderTemplateReply, AdminError> {

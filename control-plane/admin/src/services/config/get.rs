@@ -85,12 +85,14 @@ pub(super) async fn get<R: Replica>(
     let revision = view.revision();
     let stored = Stored { r#ref: Some(name.clone()), document: Some(document), version };
     let methods = methods::of_resources(&view, std::slice::from_ref(&stored), method_detail);
+    let team = super::summary::owning_team(&view, layout.table, &name.ids).unwrap_or_default();
     let (related, related_count) = match name.ids.as_slice() {
         [id] if message.with_related => relations(view, kind, id.clone()).await?,
         _ => Default::default(),
     };
     let number = revision.number;
-    let reply = GetReply { stored: Some(stored), revision: Some(revision.into()), related, related_count, methods };
+    let reply =
+        GetReply { stored: Some(stored), revision: Some(revision.into()), related, related_count, methods, team };
     let mut response = admin.answer(message.stale, number, reply);
     if let Some(warning) = is_local_function.then(|| admin.tools.function_hosts.warning()).flatten() {
         let reason = format!("{}; {}", warning.message, warning.hint);

@@ -23,7 +23,11 @@ use crate::{
         replica::{PEER_MESSAGE_BYTES_MAX, Replica},
     },
     proposal::view::fresh_view,
-    services::{admin::Admin, config::methods, pagination::PageToken},
+    services::{
+        admin::Admin,
+        config::{methods, summary},
+        pagination::PageToken,
+    },
 };
 
 /// Maximum document bytes per page. A page must fit in one message, and functions can include their code.
@@ -55,7 +59,7 @@ pub(crate) async fn list<R: Replica>(
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     parent_exists(&view, &message.parent, layout)?;
     let (revision, number) = (view.revision(), view.number());
-    let (parent, name) = (message.parent, message.name);
+    let ListRequest { parent, name, summary: is_summary, with_stages, stale, .. } = message;
     let variables = variable_reader(call, &admin.secrets, &view);
     let tools = admin.tools.clone();
     // Some pages are found only by reading all that an API holds.
@@ -68,13 +72,18 @@ pub(crate) async fn list<R: Replica>(
             None => all(&view, kind, layout, &parent, after.as_deref(), size),
         };
         let methods = methods::of_resources(&view, &items, method_detail);
-        (items, next, methods)
+        let stages = if with_stages { summary::stages(&view, &items) } else { Vec::new() };
+        let next_page_token = next.map(|key| PageToken(key).to_text()).unwrap_or_default();
+        let revision = Some(revision.into());
+        let mut reply = ListReply { items, next_page_token, revision, methods, stages, ..ListReply::default() };
+        if is_summary {
+            summary::summarize(&view, layout.table, &mut reply);
+        }
+        reply
     });
-    let (mut items, next, methods) = read.await?;
-    items.iter_mut().filter_map(|item| item.document.as_mut()).for_each(|stored| variables.document(stored));
-    let next_page_token = next.map(|key| PageToken(key).to_text()).unwrap_or_default();
-    let reply = ListReply { items, next_page_token, revision: Some(revision.into()), methods };
-    Ok(admin.answer(message.stale, number, reply))
+    let mut reply = read.await?;
+    reply.items.iter_mut().filter_map(|item| item.document.as_mut()).for_each(|stored| variables.document(stored));
+    Ok(admin.answer(stale, number, reply))
 }
 
 fn parent_exists(view: &StateView, parent: &[String], layout: KindLayout) -> Result<(), AdminError> {

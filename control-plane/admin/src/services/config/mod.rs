@@ -9,6 +9,7 @@ mod methods;
 pub(crate) mod references;
 mod related;
 mod replay;
+mod summary;
 pub(crate) mod team_upgrade;
 mod teams;
 #[cfg(test)]

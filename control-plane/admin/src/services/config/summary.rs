@@ -1,0 +1,69 @@
+//! The summary form of `Config.List`: what a table of objects shows, without the fields that can be large.
+
+use sluice_plan::{StateView, document::read};
+use sluice_proto::{
+    admin::{ListReply, Stored},
+    model::{Kind, Stage, document},
+    raft::Table,
+};
+
+/// Removes the large fields of the listed documents, and adds their owners.
+pub(super) fn summarize(view: &StateView, table: Table, reply: &mut ListReply) {
+    for item in &mut reply.items {
+        if let Some(document) = item.document.as_mut().and_then(|document| document.kind.as_mut()) {
+            clear_large_fields(document);
+        }
+        let ids = item.r#ref.as_ref().map_or(&[][..], |reference| reference.ids.as_slice());
+        if let ([id], Some(team)) = (ids, owning_team(view, table, ids)) {
+            reply.teams.insert(id.clone(), team);
+        }
+    }
+}
+
+/// Returns the team that owns a document, unless the caller is a team's member.
+pub(super) fn owning_team(view: &StateView, table: Table, ids: &[String]) -> Option<String> {
+    view.owner_of(table, ids).filter(|_| view.team().is_none())
+}
+
+/// Returns the stages of the APIs among `items`, with only their names, deployments and rollouts.
+pub(super) fn stages(view: &StateView, items: &[Stored]) -> Vec<Stage> {
+    let apis = items.iter().filter_map(|item| item.r#ref.as_ref()).filter(|api| api.kind() == Kind::RestApi);
+    let found = apis.filter_map(|api| api.ids.first()).flat_map(|id| read::all_of_api::<Stage>(view, id));
+    let summary = |Stage { api_id, stage_name, deployment_id, rollout, .. }: Stage| Stage {
+        api_id,
+        stage_name,
+        deployment_id,
+        rollout,
+        ..Stage::default()
+    };
+    found.map(|stage| summary(stage.document)).collect()
+}
+
+fn clear_large_fields(document: &mut document::Kind) {
+    match document {
+        document::Kind::RestApi(api) => {
+            (api.documentation, api.policy) = (None, None);
+            api.warnings.clear();
+            api.import_info.clear();
+        }
+        document::Kind::DocumentationVersion(version) => version.documentation = None,
+        document::Kind::Model(model) => model.schema = None,
+        document::Kind::Function(function) => {
+            let versions = function.versions.values_mut().filter_map(|version| version.code.as_mut());
+            for code in versions.chain(&mut function.code) {
+                code.zip_file.clear();
+            }
+        }
+        document::Kind::Portal(portal) => {
+            (portal.logo, portal.dark_logo, portal.favicon) = (None, None, None);
+            portal.pages.clear();
+        }
+        document::Kind::IamPolicy(policy) => {
+            policy.policy_document.clear();
+            policy.other_versions.clear();
+        }
+        document::Kind::IamRole(role) => role.inline_policies.clear(),
+        document::Kind::Certificate(one) => (one.certificate, one.certificate_chain) = (None, None),
+        _ => {}
+    }
+}
