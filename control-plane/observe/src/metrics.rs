@@ -113,6 +113,7 @@ impl ValidatedQuery {
             count: counted.count,
             client_errors: counted.client_errors,
             server_errors: counted.server_errors,
+            masked_errors: counted.masked_errors,
             hung_up: counted.hung_up,
             throttled: counted.throttled,
             latency: self.latency(&counted.latency),

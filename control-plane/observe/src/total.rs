@@ -44,6 +44,7 @@ pub(crate) struct SeriesCounters {
     pub(crate) count: u64,
     pub(crate) client_errors: u64,
     pub(crate) server_errors: u64,
+    pub(crate) masked_errors: u64,
     pub(crate) hung_up: u64,
     pub(crate) throttled: Vec<u64>,
     pub(crate) latency: Times,
@@ -78,6 +79,7 @@ impl SeriesCounters {
         self.count += series.count;
         self.client_errors += series.client_errors;
         self.server_errors += series.server_errors;
+        self.masked_errors += series.masked_errors;
         self.hung_up += series.hung_up;
         self.cache_hits += series.cache_hits;
         self.cache_misses += series.cache_misses;
@@ -114,6 +116,7 @@ impl SeriesCounters {
             count: self.count,
             client_errors: self.client_errors,
             server_errors: self.server_errors,
+            masked_errors: self.masked_errors,
             hung_up: self.hung_up,
             throttled: self.throttled,
             latency: self.latency.to_sketch(),

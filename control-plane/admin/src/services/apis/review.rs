@@ -41,7 +41,7 @@ pub(super) async fn review<R: Replica>(
 }
 
 fn review_stage(view: &StateView, tools: &Tools, message: ReviewRequest) -> Result<ReviewReply, AdminError> {
-    let ReviewRequest { api_id, stage_name, count_only } = message;
+    let ReviewRequest { api_id, stage_name, count_only, .. } = message;
     let key = [api_id.clone(), stage_name.clone()];
     if read::find::<RestApi>(view, &key[..1]).is_none() {
         let error = AdminError::not_found(format!("api {api_id} does not exist"));
