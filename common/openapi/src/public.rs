@@ -68,8 +68,9 @@ fn describe(mut export: Value, documentation: &Documentation, protocol: Protocol
     // The default route comes last, so that an explicit `/{proxy+}` takes precedence.
     let (default, explicit): (Vec<_>, Vec<_>) = members(&export["paths"]).partition(|(path, _)| *path == "/$default");
     for (path, item) in explicit.into_iter().chain(default) {
+        let imported = &details["paths"][path];
         let path = if path == "/$default" { "/{proxy+}" } else { path.as_str() };
-        let item = describer.path_item(path, item);
+        let item = describer.path_item(path, item, imported);
         if !item.is_empty() {
             paths.entry(path.replace("+}", "}")).or_insert(item.into());
         }
@@ -102,9 +103,11 @@ struct Describer<'a> {
 }
 
 impl Describer<'_> {
-    fn path_item(&mut self, path: &str, item: &Value) -> Map<String, Value> {
-        let mut public = Map::new();
-        for (method, is_part_of_any) in METHODS {
+    /// Describes a path's operations. Those of the `imported` file come first, in its order.
+    fn path_item(&mut self, path: &str, item: &Value, imported: &Value) -> Map<String, Value> {
+        let (mut public, mut methods) = (Map::new(), METHODS);
+        methods.sort_by_key(|(method, _)| members(imported).position(|(name, _)| name == method).unwrap_or(usize::MAX));
+        for (method, is_part_of_any) in methods {
             let any = item.get(ANY_METHOD).filter(|_| is_part_of_any);
             let Some(source) = item.get(method).or(any) else { continue };
             let mut operation = self.operation(path, source);

@@ -29,8 +29,9 @@ pub(super) fn extract<'a>(file: &'a Value, protocol: Protocol, base: &PathTempla
             Err(_) => continue,
         };
         let item = extractor.resolve(item);
-        for (field, _) in VERBS.into_iter().filter(|(field, _)| item[*field].is_object()) {
-            paths.entry(path.clone()).or_insert(Value::Null)[field] = extractor.operation(item, &item[field]).into();
+        let is_method = |field: &str| VERBS.iter().any(|(verb, _)| *verb == field);
+        for (field, operation) in members(item).filter(|(field, value)| is_method(field) && value.is_object()) {
+            paths.entry(path.clone()).or_insert(Value::Null)[field] = extractor.operation(item, operation).into();
         }
     }
     let mut schemas = extractor.schemas.into_used();
