@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr, sync::Arc};
 
 use sluice_model::network::NetworkPolicy;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 
 use crate::cluster_ports;
 
@@ -38,11 +38,17 @@ pub async fn allowed_addresses(policy: &NetworkPolicy, addresses: &[SocketAddr])
     Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
 }
 
-pub(crate) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+/// Returns whether a team's limits apply to the current task.
+pub(crate) fn is_restricted() -> bool {
+    POLICY.try_with(Option::is_some).unwrap_or(false)
+}
+
+/// Returns the addresses of `host` to which the current task may connect.
+pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
     let policy = POLICY.try_with(Clone::clone).ok().flatten();
     if let Some(policy) = policy {
         addresses = allowed_addresses(&policy, &addresses).await?;
     }
-    TcpStream::connect(addresses.as_slice()).await
+    Ok(addresses)
 }

@@ -5,6 +5,7 @@
 
 pub mod cluster_ports;
 pub mod egress;
+mod proxy;
 
 use std::{
     error::Error as _,
@@ -115,7 +116,7 @@ impl HttpClient {
         let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
         let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
-        let tcp = egress::connect(&host, port).await.map_err(HttpError::Connect)?;
+        let tcp = proxy::connect(uri, &host, port).await.map_err(HttpError::Connect)?;
         tcp.set_nodelay(true).map_err(HttpError::Connect)?;
         if !is_tls {
             return Ok(Either::Left(tcp));
