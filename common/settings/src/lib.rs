@@ -10,6 +10,7 @@ mod failure;
 mod memory_limit;
 mod quantity;
 mod source;
+mod syntax;
 mod table;
 mod variable;
 
@@ -17,4 +18,5 @@ pub use failure::{REFUSED_SETTINGS_STATUS, SettingsFailure, whole};
 pub use memory_limit::memory_limit;
 pub use quantity::{bytes_within, time_within};
 pub use source::{defaults, load, load_from};
+pub use syntax::parse_toml;
 pub use variable::VARIABLES;

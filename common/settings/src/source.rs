@@ -12,7 +12,7 @@ use clap::{
 };
 
 use crate::{
-    SettingsFailure,
+    SettingsFailure, parse_toml,
     table::{WrongShape, leaves},
     variable::{CONFIG, VARIABLES},
 };
@@ -120,8 +120,8 @@ fn config_flag(args: &[OsString]) -> Option<PathBuf> {
 fn with_file(mut command: Command, path: &Path) -> Result<Command, SettingsFailure> {
     let unreadable = |source| SettingsFailure::Unreadable { path: path.to_owned(), source };
     let text = std::fs::File::open(path).and_then(sluice_model::text::read).map_err(unreadable)?;
-    let table: toml::Table =
-        text.parse().map_err(|source| SettingsFailure::NotToml { path: path.to_owned(), source: Box::new(source) })?;
+    let table: toml::Table = parse_toml(&text)
+        .map_err(|source| SettingsFailure::NotToml { path: path.to_owned(), source: Box::new(source) })?;
     let wrong = |WrongShape { key, found }| SettingsFailure::WrongShape { key, path: path.to_owned(), found };
     for (key, values) in leaves(&table).map_err(wrong)? {
         let variable = format!("{PREFIX}{}", key.replace('.', "__").to_uppercase());

@@ -47,9 +47,8 @@ impl Contexts {
     pub(crate) fn load() -> Result<Self, CliError> {
         let Some(path) = path() else { return Ok(Self::default()) };
         match std::fs::File::open(&path).and_then(sluice_model::text::read) {
-            Ok(text) => {
-                toml::from_str(&text).map_err(|failure| CliError::usage(format!("{}: {failure}", path.display())))
-            }
+            Ok(text) => sluice_settings::parse_toml(&text)
+                .map_err(|failure| CliError::usage(format!("{}: {failure}", path.display()))),
             Err(failure) if failure.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
             Err(failure) => Err(CliError::file(&path, &failure)),
         }

@@ -176,7 +176,8 @@ impl NodeSettings {
     ///
     /// Unless the node is already a member, the file must also list at least one of the same control nodes.
     pub(super) fn check_existing(&self, path: &Path, text: &str, is_member: bool) -> Result<(), CliError> {
-        let table: Table = text.parse().map_err(|error| CliError::failed(format!("{}: {error}", path.display())))?;
+        let table: Table = sluice_settings::parse_toml(text)
+            .map_err(|error| CliError::failed(format!("{}: {error}", path.display())))?;
         let lookup = |key: &str| match key.split_once('.') {
             Some((parent, name)) => table.get(parent)?.get(name).map(plain_text),
             None => table.get(key).map(plain_text),
