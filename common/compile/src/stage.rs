@@ -9,6 +9,7 @@ pub(crate) mod protection;
 pub(crate) mod redacted_names;
 pub(crate) mod reuse;
 pub(crate) mod settings;
+mod unused_protection;
 pub(crate) mod web_socket_limits;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -332,6 +333,7 @@ impl CompiledVariant {
     /// Reports the problems of serving `api` on `stage`. Diagnostic paths are relative to the stage.
     pub(crate) fn check(api: &CompiledApi, Staging { stage, callees }: Staging<'_>, problems: &mut Diagnostics) {
         check_stage(stage, problems);
+        unused_protection::warnings(stage, api.protocol).into_iter().for_each(|warning| problems.push(warning));
         crate::mcp::selection::check(stage, api, problems);
         let variables: Variables = stage.variables.iter().collect();
         if let Some(caching) = StageCaching::of(stage) {

@@ -32,6 +32,7 @@ pub mod nearest;
 pub mod network;
 pub mod owner;
 pub mod part;
+pub mod patch_path;
 pub mod portal;
 pub mod protocol;
 pub mod revision;

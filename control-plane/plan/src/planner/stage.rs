@@ -203,7 +203,10 @@ pub(crate) fn stage_stamped(stage: &mut Stage, before: Option<&Stage>, now_ms: u
     rollout_state::track(stage, before, now_ms);
     let now = Some(seconds(now_ms));
     stage.created_date = before.map_or(now, |before| before.created_date);
-    stage.last_updated_date = now;
+    // `rollout follow` recognizes a later change by this date, even within the second in which the rollout ended.
+    let ended =
+        before.and_then(|before| before.rollout.as_ref()).filter(|last| !sluice_model::rollout::is_active(last));
+    stage.last_updated_date = now.max(ended.map(|last| last.updated_ms / 1_000 + 1));
     stage.previous_deployment_id = match before {
         Some(before) if before.deployment_id.is_empty() => before.previous_deployment_id.clone(),
         Some(before) if before.deployment_id != stage.deployment_id => Some(before.deployment_id.clone()),

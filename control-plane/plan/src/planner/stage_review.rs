@@ -23,7 +23,7 @@ use super::{
 use crate::{StateView, cache::compiler::uncached_entries, document::read};
 
 /// The codes of the warnings that mean that a route cannot work or a setting is not enforced. Other warnings are advice.
-const LISTED_WARNINGS: [&str; 22] = [
+const LISTED_WARNINGS: [&str; 23] = [
     "ambiguous-variable",
     "binary-mock",
     "cache-disabled",
@@ -40,6 +40,7 @@ const LISTED_WARNINGS: [&str; 22] = [
     "model-unused",
     "policy-key-absent",
     "policy-never-matches",
+    "protection-unused",
     "qualifier-ignored",
     "route-not-served",
     "schema-not-enforced",

@@ -3,24 +3,9 @@
 //! AWS: apigateway/latest/api/patch-operations.html.
 
 use serde_json::Value;
-use sluice_model::check::text::VERBS;
+use sluice_model::{check::text::VERBS, patch_path::METHOD_SETTINGS};
 
 use crate::document::patch::path::ResolvedPath;
-
-/// The settings of a method or route: AWS's group and name, and the JSON field.
-const SETTINGS: [(&str, &str, &str); 11] = [
-    ("metrics", "enabled", "metricsEnabled"),
-    ("logging", "loglevel", "loggingLevel"),
-    ("logging", "dataTrace", "dataTraceEnabled"),
-    ("throttling", "burstLimit", "throttlingBurstLimit"),
-    ("throttling", "rateLimit", "throttlingRateLimit"),
-    ("caching", "enabled", "cachingEnabled"),
-    ("caching", "ttlInSeconds", "cacheTtlInSeconds"),
-    ("caching", "staleIfErrorSeconds", "cacheStaleIfErrorSeconds"),
-    ("caching", "dataEncrypted", "cacheDataEncrypted"),
-    ("caching", "requireAuthorizationForCacheControl", "requireAuthorizationForCacheControl"),
-    ("caching", "unauthorizedCacheControlHeaderStrategy", "unauthorizedCacheControlHeaderStrategy"),
-];
 
 /// The group of settings that is a message in the JSON form too, and its fields.
 pub(super) const PROTECTION: &str = "protection";
@@ -61,7 +46,7 @@ fn stage(segments: Vec<String>) -> Vec<String> {
             vec![first.clone(), key.join("~1"), group.clone(), field.clone()]
         }
         [first, key @ .., last] if first == "routeSettings" && !key.is_empty() => {
-            if SETTINGS.iter().any(|(_, _, field)| field == last) {
+            if METHOD_SETTINGS.iter().any(|(_, _, field)| field == last) {
                 vec![first.clone(), key.join("~1"), last.clone()]
             } else if key[0].ends_with(' ') {
                 vec![first.clone(), format!("{}~1{last}", key.join("~1"))]
@@ -91,7 +76,7 @@ fn is_method(resource: &str, verb: &str) -> bool {
 
 /// The field of a method setting that AWS calls `{group}/{setting}`.
 fn method_setting(group: &str, setting: &str) -> Option<&'static str> {
-    SETTINGS.iter().find(|known| (known.0, known.1) == (group, setting)).map(|known| known.2)
+    METHOD_SETTINGS.iter().find(|known| (known.0, known.1) == (group, setting)).map(|known| known.2)
 }
 
 /// Converts an unescaped method path, such as `pets/{id}/get/throttling/rateLimit`, to AWS's escaped form. Other paths are returned
@@ -123,7 +108,7 @@ pub(crate) fn may_be_left_out(message: &str, document: &Value, from: &ResolvedPa
 pub(crate) fn known_paths(message: &str) -> Vec<String> {
     match message {
         "Stage" => {
-            let settings = SETTINGS.iter().map(|(group, name, _)| (*group, *name));
+            let settings = METHOD_SETTINGS.iter().map(|(group, name, _)| (*group, *name));
             let settings = settings.chain(PROTECTION_FIELDS.map(|field| (PROTECTION, field)));
             settings.map(|(group, name)| format!("{{name}}/{{name}}/{group}/{name}")).collect()
         }
