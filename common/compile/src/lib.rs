@@ -116,7 +116,7 @@ pub use integration::{
         link_called,
     },
 };
-pub use mcp::{MCP_PATH, McpCatalog, McpServer, McpServers, McpTool, McpToolRequest};
+pub use mcp::{MCP_PATH, McpArguments, McpCatalog, McpServer, McpServers, McpTool, McpToolRequest};
 pub use portal::{CompiledPortal, Portals, PublishedStage, StageDomain};
 pub use routing::{
     dot_segment::has_dot_segment,
@@ -136,6 +136,7 @@ pub use snapshot::{
 pub use stage::{
     CompiledCanary, CompiledIntegration, CompiledStage, CompiledVariant, Route, Staging,
     access_log::{AccessLogFormat, LogPiece, LogValuePosition},
+    cache_key_check::IncompleteCacheKey,
     caching::{Caching, InvalidationPolicy, Unauthorized},
     callees::{Callees, callees_named, callees_needed, functions_needed},
     execution_log::{ExecutionLog, ExecutionLogs, LogLevel},

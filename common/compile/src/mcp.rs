@@ -3,9 +3,12 @@
 //! Tools are built from the stage's public reference, which contains nothing about the backends.
 
 mod arguments;
+mod declared_type;
 mod exclusion;
+mod json;
 mod schema;
 pub(crate) mod selection;
+mod style;
 #[cfg(test)]
 mod tests;
 mod tool;
@@ -24,7 +27,10 @@ use sluice_proto::{
     raft::Table,
 };
 
-pub use self::{arguments::McpToolRequest, tool::McpTool};
+pub use self::{
+    arguments::{McpArguments, McpToolRequest},
+    tool::McpTool,
+};
 use crate::{
     hash::hash128,
     input::rows::{RowChange, Rows},

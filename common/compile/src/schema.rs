@@ -8,6 +8,7 @@
 
 mod body;
 mod build;
+pub(crate) mod composition;
 mod documents;
 mod evaluator;
 mod form;
@@ -38,6 +39,7 @@ use self::{
 pub use body::BodyFormat;
 pub(crate) use documents::ModelTable;
 pub use documents::models_needed;
+pub(crate) use pattern::unicode_mode::in_unicode_mode;
 
 /// The models of an API that its validators use.
 #[derive(Debug)]

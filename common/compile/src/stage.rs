@@ -1,6 +1,7 @@
 //! A compiled stage: a deployment combined with the stage's variables, limits, cache and log settings.
 
 pub(crate) mod access_log;
+pub(crate) mod cache_key_check;
 pub(crate) mod caching;
 pub(crate) mod callees;
 pub(crate) mod execution_log;
@@ -340,12 +341,8 @@ impl CompiledVariant {
             if let Some(warning) = caching.unused(&stage.stage_name, api.methods().iter().map(|method| &**method)) {
                 problems.push(warning);
             }
-            for method in api.methods() {
-                let judged = method.judged.as_ref();
-                let judge =
-                    judged.and_then(|judged| api.authorizers.iter().find(|one| one.id() == &*judged.authorizer));
-                caching.check(method, judge, problems);
-            }
+            api.methods().iter().for_each(|method| caching.check(method, problems));
+            problems.extend(api.incomplete_cache_keys(stage).into_iter().map(|key| key.warning));
         }
         // Either way, requests that need an unresolved integration or authorizer fail.
         let graded = |problem: Diagnostic| match stage.allow_missing_backends {

@@ -75,7 +75,8 @@ fn measurement(
         Sample {
             requests: point.count,
             cache_hits: point.cache_hits,
-            errors: point.server_errors,
+            // Backend protection must not hide a failing canary.
+            errors: point.server_errors + point.masked_errors,
             timed: latency.count,
             percentiles_ms: latency.percentiles_ms,
         }

@@ -50,7 +50,7 @@ pub(crate) use http_event::http_authorizer_event;
 pub(crate) use http_response::http_reply;
 pub(crate) use output::parse_output;
 pub(crate) use permission::{check_authorizer, check_integration};
-pub(crate) use response::{check_invocation, error_of, held, malformed, output_status, reply, said};
+pub(crate) use response::{check_invocation, describe_failure, error_of, held, malformed, output_status, reply, said};
 pub(crate) use stream::stream_reply;
 
 /// The header by which the Invoke API reports a function error.

@@ -48,6 +48,7 @@ struct SeriesCounters {
     count: u32,
     client_errors: u32,
     server_errors: u32,
+    masked_errors: u32,
     hung_up: u32,
     throttled: [u32; THROTTLED_BY.len()],
     looked_up: [u32; CACHE_RESULTS.len()],
@@ -101,9 +102,15 @@ impl MetricsAggregator {
         }
         for &(index, measurement) in &measurements.of_events {
             let event = &events.events[index];
-            if let Some((_, series)) = places[event.series as usize][usize::from(event.is_canary)] {
-                let total = self.series[series].protocol_counts.get_or_insert_default();
-                add_protocol_counts(total, &protocol_counts(event, measurement));
+            let Some((_, series)) = places[event.series as usize][usize::from(event.is_canary)] else { continue };
+            let counters = &mut self.series[series];
+            if measurement == Measurement::RecoveredFailure {
+                counters.masked_errors += u32::from(!event.status.as_ref().is_some_and(StatusCode::is_server_error));
+            } else {
+                add_protocol_counts(
+                    counters.protocol_counts.get_or_insert_default(),
+                    &protocol_counts(event, measurement),
+                );
             }
         }
         for (stage, count) in &measurements.posted_messages {
@@ -271,6 +278,7 @@ impl SeriesCounters {
             count: self.count.into(),
             client_errors: self.client_errors.into(),
             server_errors: self.server_errors.into(),
+            masked_errors: self.masked_errors.into(),
             hung_up: self.hung_up.into(),
             throttled: if is_throttled { self.throttled.map(u64::from).into() } else { Vec::new() },
             cache_hits: self.looked_up[CacheResult::Hit as usize].into(),

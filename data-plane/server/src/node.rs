@@ -382,7 +382,7 @@ fn shared(
     }
 }
 
-/// Spawns the tasks that sweep the cache and report failing credentials.
+/// Spawns the tasks that sweep the cache, and report open circuit breakers and failing credentials.
 fn start_upkeep(
     shared: &Shared,
     health: watch::Sender<sluice_proto::admin::NodeHealth>,
@@ -391,6 +391,11 @@ fn start_upkeep(
 ) {
     let (cache, signer) = (shared.cache.clone(), shared.signer.clone());
     tasks.spawn(every(SWEEP_EVERY, stop.clone(), move || cache.sweep()));
+    let (source, guards, reported) = (Arc::clone(&shared.source), Arc::clone(&shared.backend_guards), health.clone());
+    tasks.spawn(every(Duration::from_secs(1), stop.clone(), move || {
+        let open = source.load().map(|served| guards.open_breakers(&served.snapshot)).unwrap_or_default();
+        reported.send_modify(|health| health.open_breakers = open);
+    }));
     tasks.spawn(every(UPKEEP_EVERY, stop.clone(), move || {
         let error = signer.failure().map(|error| error.to_string()).unwrap_or_default();
         health.send_modify(|health| health.credential_error = error);

@@ -55,6 +55,8 @@ pub struct CompiledMethod {
     /// The custom cache key, if one is configured. An `Err` holds the diagnostic for an invalid key, which matters only if a stage caches
     /// this method.
     pub(crate) cache_key: Result<Option<Box<CacheKey>>, Box<Diagnostic>>,
+    /// The query parameters and headers that it declares or maps, such as `method.request.querystring.page`.
+    pub(crate) declared_parameters: Box<[Box<str>]>,
     /// The request validation to perform, if any.
     pub check: Option<Box<RequestCheck>>,
     /// The declared parameters and models, if the method has a request validator.

@@ -1,6 +1,6 @@
 //! Compiles a method and its integration.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use sluice_model::{Diagnostic, Diagnostics, Digest, check::authorizer::JWT};
 use sluice_proto::model::{Integration, Method};
@@ -77,6 +77,7 @@ impl CompiledMethod {
             content_handling,
             maps_body: document.method_integration.as_ref().is_some_and(maps_body),
             cache_key,
+            declared_parameters: declared_parameters(document),
             check: None,
             request_shape: request_shape.map(Box::new),
             digest,
@@ -96,6 +97,15 @@ pub(crate) fn authorizer_of(method: &Method) -> Option<&str> {
 /// be enforced.
 pub(crate) fn implied_authorizer(method: &Method) -> Option<&str> {
     method.authorizer_id.as_deref().filter(|id| method.authorization_type.is_none() && !id.is_empty())
+}
+
+fn declared_parameters(method: &Method) -> Box<[Box<str>]> {
+    let mapped = method.method_integration.iter().flat_map(|integration| integration.request_parameters.values());
+    let names = method.request_parameters.keys().chain(mapped).filter(|name| {
+        let location = name.strip_prefix("method.request.").unwrap_or_default().trim_start_matches("multivalue");
+        location.starts_with("querystring.") || location.starts_with("header.")
+    });
+    names.map(|name| name.as_str().into()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn maps_body(integration: &Integration) -> bool {

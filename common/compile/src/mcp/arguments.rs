@@ -4,16 +4,22 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, header};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
 use crate::{
-    mcp::tool::{Argument, McpTool, QueryStyle, Target},
+    mcp::{
+        declared_type::DeclaredType,
+        json::Json,
+        style::{Pairs, QueryStyle, encode},
+        tool::{Argument, BodyEncoding, McpTool, Target, canonical_query_name},
+    },
     routing::dot_segment::has_dot_segment,
 };
 
-/// Everything except the unreserved characters of RFC 3986.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// The arguments of a tool call, with numbers as the client wrote them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct McpArguments(Vec<(String, Json)>);
 
 /// The request that a tool call stands for.
 #[derive(Debug, Default)]
@@ -29,13 +35,44 @@ pub struct McpToolRequest {
     pub body: Bytes,
 }
 
+impl McpArguments {
+    /// Reads `params.arguments` from a `tools/call` message. Returns `None` if the message is not JSON, or they are not an object.
+    pub fn from_message(message: &[u8]) -> Option<Self> {
+        let params = Json::parse(std::str::from_utf8(message).ok()?)?.into_member("params");
+        Self::from_json(params.and_then(|params| params.into_member("arguments")).unwrap_or(Json::Null))
+    }
+
+    fn from_json(arguments: Json) -> Option<Self> {
+        match arguments {
+            Json::Null => Some(Self::default()),
+            Json::Object(members) => Some(Self(members)),
+            _ => None,
+        }
+    }
+}
+
 impl McpTool {
+    /// Like [`build_request`](Self::build_request), for arguments whose numbers are already limited to 64 bits.
+    ///
+    /// # Errors
+    /// Also if an argument is a number that has been rounded, and would identify something else.
+    pub fn request(&self, values: &Map<String, Value>) -> Result<McpToolRequest, String> {
+        let is_rounded =
+            |value: &Value| value.is_f64() && value.as_f64().is_some_and(|number| number.abs() >= 2_f64.powi(63));
+        if let Some((name, _)) = values.iter().find(|(_, value)| is_rounded(value)) {
+            return Err(format!("the argument `{name:.64}` is too large for a JSON number; pass it as a string"));
+        }
+        let arguments = Json::parse(&Value::from(values.clone()).to_string()).and_then(McpArguments::from_json);
+        self.build_request(&arguments.ok_or("the arguments are nested too deeply")?)
+    }
+
     /// Builds the request for a call. A null argument counts as absent.
     ///
     /// # Errors
     /// A message for the caller, if an argument is unknown, missing or unfit for its position.
-    pub fn request(&self, values: &Map<String, Value>) -> Result<McpToolRequest, String> {
-        if let Some(name) = values.keys().find(|name| self.arguments.iter().all(|known| known.name != **name)) {
+    pub fn build_request(&self, McpArguments(values): &McpArguments) -> Result<McpToolRequest, String> {
+        if let Some((name, _)) = values.iter().find(|(name, _)| self.arguments.iter().all(|known| known.name != *name))
+        {
             let known: Vec<_> = self.arguments.iter().map(|known| known.name.as_str()).collect();
             return Err(format!(
                 "unknown argument `{name:.64}`; the arguments of this tool are [{}]",
@@ -44,10 +81,11 @@ impl McpTool {
         }
         let mut request = McpToolRequest { path: self.path.clone(), ..McpToolRequest::default() };
         for Argument { name, target, is_required } in &self.arguments {
-            match values.get(name).filter(|value| !value.is_null()) {
-                Some(value) => {
-                    request.set(target, value).map_err(|problem| format!("the argument `{name}` {problem}"))?
-                }
+            match values.iter().rfind(|(own, _)| own == name).filter(|(_, value)| *value != Json::Null) {
+                Some((_, value)) => self
+                    .converted(name, target, value.clone())
+                    .and_then(|value| request.set(target, &value))
+                    .map_err(|problem| format!("the argument `{name}` {problem}"))?,
                 None if *is_required => return Err(format!("the argument `{name}` is required")),
                 None => {}
             }
@@ -61,45 +99,63 @@ impl McpTool {
         }
         Ok(request)
     }
+
+    /// Converts an argument to its declared type.
+    fn converted(&self, name: &str, target: &Target, value: Json) -> Result<Json, String> {
+        let declared = DeclaredType::of_argument(self.input_schema(), name);
+        let is_structured = match target {
+            Target::Body(_, encoding) => matches!(encoding, BodyEncoding::Json | BodyEncoding::Form),
+            _ => declared.is_object() || declared.is_array(),
+        };
+        let mut value = if is_structured { declared.unquote(value)? } else { value };
+        declared.normalize_integers(&mut value)?;
+        let Json::Object(members) = &value else { return Ok(value) };
+        match target {
+            Target::Body(..) | Target::Query(_, QueryStyle::DeepObject) => {}
+            // A parameter that OpenAPI describes by a media type has no schema.
+            _ if !declared.is_object() => return Ok(Json::String(value.to_string())),
+            // Each property becomes a parameter of its own.
+            Target::Query(_, QueryStyle::Exploded) => {
+                for (property, _) in members {
+                    if self.reserved_query_names.contains(&canonical_query_name(property)) {
+                        return Err(format!("cannot set the query parameter `{property:.64}`"));
+                    }
+                    if !declared.has_property(property) {
+                        return Err(format!("has the undeclared property `{property:.64}`"));
+                    }
+                }
+            }
+            Target::Query(..) | Target::Path(..) | Target::Header(..) => {}
+        }
+        Ok(value)
+    }
 }
 
 impl McpToolRequest {
-    fn set(&mut self, target: &Target, value: &Value) -> Result<(), &'static str> {
-        // The JSON parser has rounded such a number, which would then identify something else.
-        if value.is_f64() && value.as_f64().is_some_and(|number| number.abs() >= 2_f64.powi(63)) {
-            return Err("is too large for a JSON number; pass it as a string");
-        }
+    fn set(&mut self, target: &Target, value: &Json) -> Result<(), String> {
         match target {
-            Target::Path(variable) => {
-                let text = joined(value, ",");
-                let segments: Vec<_> = text.split('/').collect();
-                if text.contains('\\') || (segments.len() > 1 && !variable.ends_with("+}")) {
-                    return Err("cannot contain a slash or a backslash");
+            Target::Path(variable, style) => {
+                let text = style.write(value, str::to_owned);
+                if text.contains('\\') || (text.contains('/') && !variable.ends_with("+}")) {
+                    return Err("cannot contain a slash or a backslash".to_owned());
                 }
-                if segments.contains(&"") || has_dot_segment(text.as_bytes()) {
-                    return Err("cannot be empty, or have an empty, `.` or `..` path segment");
+                if text.split('/').any(str::is_empty) || has_dot_segment(text.as_bytes()) {
+                    return Err("cannot be empty, or have an empty, `.` or `..` path segment".to_owned());
                 }
-                let segments: Vec<_> = segments.into_iter().map(encode).collect();
-                self.path = self.path.replacen(variable, &segments.join("/"), 1);
+                let encoded = style.write(value, |text| text.split('/').map(encode).collect::<Vec<_>>().join("/"));
+                self.path = self.path.replacen(variable, &encoded, 1);
             }
-            Target::Query(name, style) => self.query.extend(query_pairs(name, *style, value)),
-            Target::Header(name) => {
-                let value =
-                    HeaderValue::try_from(joined(value, ",")).map_err(|_| "cannot contain control characters")?;
-                self.headers.insert(name, value);
+            Target::Query(name, style) => {
+                let mut pairs = Pairs::default();
+                pairs.add(name, *style, value)?;
+                self.query.extend(pairs.all);
             }
-            Target::Body(media_type) => {
-                self.body = match value {
-                    _ if media_type.contains("json") => value.to_string(),
-                    Value::Object(fields) if media_type.starts_with("application/x-www-form-urlencoded") => {
-                        let pairs =
-                            fields.iter().flat_map(|(name, value)| query_pairs(name, QueryStyle::DeepObject, value));
-                        pairs.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
-                    }
-                    Value::String(text) => text.clone(),
-                    _ => return Err("must be a string, because the method does not accept JSON"),
-                }
-                .into();
+            Target::Header(name, style) => {
+                let value = HeaderValue::try_from(style.write(value, str::to_owned));
+                self.headers.insert(name, value.map_err(|_| "cannot contain control characters")?);
+            }
+            Target::Body(media_type, encoding) => {
+                self.body = body(*encoding, value)?.into();
                 let media_type = HeaderValue::from_str(media_type).map_err(|_| "has an invalid media type")?;
                 self.headers.insert(header::CONTENT_TYPE, media_type);
             }
@@ -108,29 +164,18 @@ impl McpToolRequest {
     }
 }
 
-/// Serializes a query parameter. The properties of an object never become parameters with names of their own, as in OpenAPI's `form`
-/// style, because they could then set a credential.
-fn query_pairs(name: &str, style: QueryStyle, value: &Value) -> Vec<(String, String)> {
-    let pair = |name: &str, text: &str| (encode(name), encode(text));
-    match (style, value) {
-        (QueryStyle::DeepObject, Value::Object(fields)) => {
-            fields.iter().map(|(field, value)| pair(&format!("{name}[{field}]"), &joined(value, ","))).collect()
+fn body(encoding: BodyEncoding, value: &Json) -> Result<String, String> {
+    Ok(match (encoding, value) {
+        (BodyEncoding::Json, _) => value.to_string(),
+        (_, Json::String(text)) => text.clone(),
+        (BodyEncoding::JsonLines, Json::Array(lines)) => lines.iter().map(|line| line.to_string() + "\n").collect(),
+        (BodyEncoding::JsonLines, _) => value.to_string() + "\n",
+        (BodyEncoding::Form, Json::Object(fields)) => {
+            let mut pairs = Pairs::default();
+            fields.iter().try_for_each(|(name, value)| pairs.add(name, QueryStyle::DeepObject, value))?;
+            pairs.all.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
         }
-        (QueryStyle::Joined(separator), _) => vec![pair(name, &joined(value, separator))],
-        (_, Value::Array(items)) => items.iter().map(|item| pair(name, &joined(item, ","))).collect(),
-        _ => vec![pair(name, &joined(value, ","))],
-    }
-}
-
-/// Returns a string as it is, a list with `separator` between its items, and any other value as JSON.
-fn joined(value: &Value, separator: &str) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        Value::Array(items) => items.iter().map(|item| joined(item, separator)).collect::<Vec<_>>().join(separator),
-        other => other.to_string(),
-    }
-}
-
-fn encode(text: &str) -> String {
-    utf8_percent_encode(text, ENCODED).to_string()
+        (BodyEncoding::Form, _) => return Err("must be an object with the form's fields".to_owned()),
+        (BodyEncoding::Text, _) => return Err("must be a string, because the method does not accept JSON".to_owned()),
+    })
 }

@@ -4,6 +4,9 @@ use std::collections::VecDeque;
 
 use serde_json::{Map, Value, json};
 
+use crate::schema::{composition::is_read_only, in_unicode_mode};
+
+const MODELS: &str = "#/components/schemas";
 const MODEL_PREFIX: &str = "#/components/schemas/";
 /// The size of one tool's models above which further ones accept any value. Some APIs link all of their models.
 const MODELS_BYTES_MAX: usize = 64 * 1024;
@@ -21,7 +24,12 @@ impl<'a> SchemaConverter<'a> {
         Self { models: &file["components"]["schemas"], used: Map::new(), pending: VecDeque::new() }
     }
 
-    pub(super) fn convert(&mut self, schema: &Value) -> Value {
+    fn convert(&mut self, schema: &Value) -> Value {
+        self.convert_part(schema, &Value::Null)
+    }
+
+    /// Converts a schema. `owner` is the one whose `allOf` lists it, or null.
+    fn convert_part(&mut self, schema: &Value, owner: &Value) -> Value {
         let keywords = match schema {
             Value::Object(keywords) => keywords,
             Value::Array(schemas) => return schemas.iter().map(|schema| self.convert(schema)).collect(),
@@ -33,7 +41,19 @@ impl<'a> SchemaConverter<'a> {
             let (keyword, value) = match (keyword.as_str(), value) {
                 ("$ref", _) => ("$ref", self.reference(value)),
                 ("example", _) => ("examples", Some(json!([value]))),
-                ("examples" | "required", _) => (keyword.as_str(), value.is_array().then(|| value.clone())),
+                ("examples", _) => ("examples", value.is_array().then(|| value.clone())),
+                ("required", _) => ("required", self.required(value, [schema, owner])),
+                ("allOf", Value::Array(parts)) => {
+                    ("allOf", Some(parts.iter().map(|part| self.convert_part(part, schema)).collect()))
+                }
+                ("pattern", _) => ("pattern", value.as_str().and_then(in_unicode_mode).map(Value::from)),
+                ("patternProperties", _) => {
+                    // The empty pattern allows every name.
+                    let named = value.as_object().into_iter().flatten().map(|(pattern, schema)| {
+                        in_unicode_mode(pattern).map_or((String::new(), json!({})), |name| (name, self.convert(schema)))
+                    });
+                    ("patternProperties", Some(Value::Object(named.collect())))
+                }
                 ("nullable" | "discriminator", _) | ("exclusiveMinimum" | "exclusiveMaximum", Value::Bool(_)) => {
                     continue;
                 }
@@ -42,7 +62,7 @@ impl<'a> SchemaConverter<'a> {
                 ("type", Value::String(_)) if schema["nullable"] == true => ("type", Some(json!([value, "null"]))),
                 ("items", Value::Array(_)) => ("prefixItems", Some(self.convert(value))),
                 ("additionalItems", _) => ("items", schema["items"].is_array().then(|| self.convert(value))),
-                ("properties" | "patternProperties" | "definitions" | "$defs" | "dependentSchemas", _) => {
+                ("properties" | "definitions" | "$defs" | "dependentSchemas", _) => {
                     let named = value.as_object().into_iter().flatten();
                     let named = named.map(|(name, schema)| (name.clone(), self.convert(schema)));
                     (keyword.as_str(), Some(Value::Object(named.collect())))
@@ -53,7 +73,6 @@ impl<'a> SchemaConverter<'a> {
                     | "contains"
                     | "additionalProperties"
                     | "propertyNames"
-                    | "allOf"
                     | "anyOf"
                     | "oneOf"
                     | "not"
@@ -68,7 +87,18 @@ impl<'a> SchemaConverter<'a> {
             };
             converted.extend(value.map(|value| (keyword.to_owned(), value)));
         }
+        if let Some(pattern) = schema["pattern"].as_str().filter(|_| !converted.contains_key("pattern")) {
+            let text = format!("{}\n\nMust match {pattern}", schema["description"].as_str().unwrap_or_default());
+            converted.insert("description".to_owned(), text.trim_start().into());
+        }
         converted.into()
+    }
+
+    /// Returns the required properties that are not read-only in one of `schemas`.
+    fn required(&self, names: &Value, schemas: [&Value; 2]) -> Option<Value> {
+        let resolve = |(), reference: &str| Some(((), self.models.pointer(reference.strip_prefix(MODELS)?)?));
+        let is_sent = |name: &&str| !schemas.iter().any(|schema| is_read_only(((), *schema), name, &resolve));
+        Some(names.as_array()?.iter().filter_map(Value::as_str).filter(is_sent).collect())
     }
 
     /// Converts the schema of an argument. A reference to a model is replaced by the model, because many clients read only the

@@ -1,18 +1,26 @@
 //! Builds tools from the operations of an OpenAPI file.
 
+use std::sync::{Arc, OnceLock};
+
 use ahash::AHashSet;
 use http::HeaderName;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    api::method::{CompiledMethod, SignatureNeed},
+    api::{
+        deployment::CompiledApi,
+        method::{CompiledMethod, SignatureNeed},
+        validator::URL_ENCODED,
+    },
     mcp::{
         exclusion::ExcludedPath,
         schema::SchemaConverter,
         selection::{Candidate, NAME_CHARS_MAX, Selection, reference_path, safe_name},
+        style::{QueryStyle, TextStyle},
     },
-    routing::verb::Verb,
+    routing::{index::Captures, verb::Verb},
+    schema::media_range::{essence, is_json},
 };
 
 /// The headers that no argument can set, because they carry credentials or change routing, framing or caching.
@@ -40,6 +48,10 @@ pub struct McpTool {
     pub(super) excluded_paths: Vec<ExcludedPath>,
     /// The `Accept` header. API Gateway decodes a binary response only if its first media type is a binary one.
     pub(super) accept: String,
+    /// The canonical names of the query parameters that no argument can set.
+    pub(super) reserved_query_names: Arc<[String]>,
+    /// The input schema in `definition`, parsed at the first call. It is many times larger than its text.
+    input_schema: OnceLock<Value>,
 }
 
 #[derive(Debug)]
@@ -53,28 +65,61 @@ pub(super) struct Argument {
 #[derive(Debug)]
 pub(super) enum Target {
     /// A segment of the resource path, such as `{id}` or `{key+}`.
-    Path(String),
+    Path(String, TextStyle),
     Query(String, QueryStyle),
-    Header(HeaderName),
+    Header(HeaderName, TextStyle),
     /// The body, with its media type.
-    Body(String),
+    Body(String, BodyEncoding),
 }
 
-/// The serialization of a list or an object in a query string.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum QueryStyle {
-    /// One parameter for each item or property.
-    Exploded,
-    /// One parameter with this separator between the items.
-    Joined(&'static str),
-    /// One parameter `name[property]` for each property.
-    DeepObject,
+/// How an argument becomes a body, in order of preference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum BodyEncoding {
+    Json,
+    Form,
+    /// One JSON value on each line.
+    JsonLines,
+    Text,
+}
+
+impl BodyEncoding {
+    fn new(media_type: &str) -> Self {
+        match essence(media_type).to_ascii_lowercase().as_str() {
+            URL_ENCODED => Self::Form,
+            name if is_json(name) || name.ends_with("/x-json") || name.contains("/x-amz-json-") => Self::Json,
+            name if name.contains("ndjson") || name.contains("jsonl") || name.ends_with("json-lines") => {
+                Self::JsonLines
+            }
+            _ => Self::Text,
+        }
+    }
 }
 
 impl McpTool {
+    /// Returns the tools that the setting `mcp.methods` selects from the public description of an API, sorted by name.
+    pub fn from_description(file: &Value, methods: &str) -> Vec<Self> {
+        from_openapi(file, &Selection::new(methods))
+    }
+
+    /// Returns the resource path, such as `/files/{key+}`.
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub(super) fn input_schema(&self) -> &Value {
+        let parse = || Some(serde_json::from_str::<Value>(&self.definition).ok()?.get_mut("inputSchema")?.take());
+        self.input_schema.get_or_init(|| parse().unwrap_or_default())
+    }
+
     /// Returns whether this tool stands for `method`, and may call it.
     pub fn calls(&self, method: &CompiledMethod) -> bool {
         method.signature == SignatureNeed::NotRequired && reference_path(method) == self.path
+    }
+
+    /// Returns the method of `api` that this tool calls, or `None` if the tool is not offered.
+    pub fn method<'a>(&self, api: &'a CompiledApi) -> Option<&'a CompiledMethod> {
+        let method = api.route(self.verb, &self.sample_path(), &mut Captures::new())?;
+        self.calls(method).then_some(method)
     }
 
     /// Returns a request path that matches the tool's method. Each variable has its own name in braces as its value.
@@ -91,6 +136,9 @@ impl McpTool {
 pub(super) fn from_openapi(file: &Value, selection: &Selection<'_>) -> Vec<McpTool> {
     let mut names = AHashSet::new();
     let mut tools = Vec::new();
+    let schemes = members(&file["components"]["securitySchemes"]).filter(|(_, scheme)| scheme["in"] == "query");
+    let reserved = schemes.filter_map(|(_, scheme)| scheme["name"].as_str()).chain(RESERVED_QUERY_PARAMETERS);
+    let reserved: Arc<[String]> = reserved.map(canonical_query_name).collect();
     for (path, item) in members(&file["paths"]) {
         for (verb, operation) in members(item) {
             let Some(verb) = Verb::parse(&verb.to_ascii_uppercase()) else { continue };
@@ -101,7 +149,7 @@ pub(super) fn from_openapi(file: &Value, selection: &Selection<'_>) -> Vec<McpTo
             };
             let candidate = Candidate { operation_id: operation["operationId"].as_str(), verb, path: &path };
             if selection.includes(&candidate) {
-                let built = tool(file, operation, &candidate, unique(candidate.tool_name(), &mut names));
+                let built = tool(file, operation, &candidate, unique(candidate.tool_name(), &mut names), &reserved);
                 tools
                     .extend(built.map(|tool| McpTool { excluded_paths: selection.excluded_paths(&candidate), ..tool }));
             }
@@ -112,7 +160,13 @@ pub(super) fn from_openapi(file: &Value, selection: &Selection<'_>) -> Vec<McpTo
 }
 
 /// Builds one tool. Returns `None` if the operation requires a body that JSON arguments cannot express.
-fn tool(file: &Value, operation: &Value, candidate: &Candidate<'_>, name: String) -> Option<McpTool> {
+fn tool(
+    file: &Value,
+    operation: &Value,
+    candidate: &Candidate<'_>,
+    name: String,
+    reserved: &Arc<[String]>,
+) -> Option<McpTool> {
     let Candidate { verb, path, .. } = *candidate;
     let any_json = json!({"content": {"application/json": {}}});
     let body =
@@ -125,12 +179,23 @@ fn tool(file: &Value, operation: &Value, candidate: &Candidate<'_>, name: String
         let target = target(file, parameter)?;
         Some((parameter["name"].as_str()?, parameter, parameter, target))
     });
-    let body = media.map(|(body, (media_type, media))| ("body", body, media, Target::Body(media_type)));
+    let body = media.map(|(body, (media_type, media))| {
+        let encoding = BodyEncoding::new(&media_type);
+        ("body", body, media, Target::Body(media_type, encoding))
+    });
     let mut converter = SchemaConverter::new(file);
     let (mut names, mut properties, mut arguments) = (AHashSet::new(), Map::new(), Vec::new());
     for (name, described, typed, target) in parameters.chain(body) {
         let name = unique(safe_name(name), &mut names);
         let mut schema = converter.convert_argument(&typed["schema"]);
+        if let Target::Body(media_type, BodyEncoding::Text) = &target
+            && schema.get("type").is_some_and(|declared| declared == "object" || declared == "array")
+        {
+            // The schema describes the content of the text, such as an XML document.
+            let fields =
+                [("type", json!("string")), ("contentMediaType", json!(media_type)), ("contentSchema", schema.into())];
+            schema = fields.into_iter().map(|(keyword, value)| (keyword.to_owned(), value)).collect();
+        }
         schema.extend(described.get("description").map(|text| ("description".to_owned(), text.clone())));
         schema.extend(typed.get("example").map(|example| ("examples".to_owned(), json!([example]))));
         properties.insert(name.clone(), schema.into());
@@ -155,7 +220,18 @@ fn tool(file: &Value, operation: &Value, candidate: &Candidate<'_>, name: String
     let preferred = successes.find_map(|(_, response)| media_type(response)).map(|(name, _)| name);
     let accept = format!("{}, */*;q=0.8", preferred.as_deref().unwrap_or("application/json"));
     let (definition, path) = (definition.to_string(), path.to_owned());
-    Some(McpTool { name, verb, definition, path, arguments, excluded_paths: Vec::new(), accept })
+    let (excluded_paths, reserved_query_names, input_schema) = (Vec::new(), Arc::clone(reserved), OnceLock::new());
+    Some(McpTool {
+        name,
+        verb,
+        definition,
+        path,
+        arguments,
+        excluded_paths,
+        accept,
+        reserved_query_names,
+        input_schema,
+    })
 }
 
 /// Returns where a parameter goes, or `None` if only the caller's own request may supply it.
@@ -168,32 +244,34 @@ fn target(file: &Value, parameter: &Value) -> Option<Target> {
     match location {
         _ if is_credential => None,
         "path" => {
-            Some(Target::Path(format!("{{{name}{}}}", if parameter["x-sluice-greedy"] == true { "+" } else { "" })))
+            let variable = format!("{{{name}{}}}", if parameter["x-sluice-greedy"] == true { "+" } else { "" });
+            Some(Target::Path(variable, TextStyle::new(parameter)))
         }
         "query" if !RESERVED_QUERY_PARAMETERS.contains(&name) => {
-            let style = match (parameter["style"].as_str(), parameter["explode"].as_bool()) {
-                (Some("deepObject"), _) => QueryStyle::DeepObject,
-                (Some("spaceDelimited"), None | Some(false)) => QueryStyle::Joined(" "),
-                (Some("pipeDelimited"), None | Some(false)) => QueryStyle::Joined("|"),
-                (_, Some(false)) => QueryStyle::Joined(","),
-                _ => QueryStyle::Exploded,
-            };
-            Some(Target::Query(name.to_owned(), style))
+            Some(Target::Query(name.to_owned(), QueryStyle::new(parameter)))
         }
         "header" => {
             let canonical = canonical(name);
             let is_reserved = RESERVED_HEADERS.split(' ').any(|reserved| reserved == canonical)
                 || RESERVED_HEADER_PREFIXES.split(' ').any(|prefix| canonical.starts_with(prefix));
-            HeaderName::try_from(name).ok().filter(|_| !is_reserved).map(Target::Header)
+            HeaderName::try_from(name)
+                .ok()
+                .filter(|_| !is_reserved)
+                .map(|name| Target::Header(name, TextStyle::new(parameter)))
         }
         _ => None,
     }
 }
 
-/// Selects the media type of a request body or a response: JSON if it is listed, and otherwise the first that is not multipart.
+/// Returns the name under which a lenient backend, such as PHP, may read a query parameter.
+pub(super) fn canonical_query_name(name: &str) -> String {
+    name.split('[').next().unwrap_or_default().trim().to_ascii_lowercase().replace(['-', '.', ' '], "_")
+}
+
+/// Selects the media type of a request body or a response: the first with the best encoding that is not multipart.
 fn media_type(body: &Value) -> Option<(String, &Value)> {
-    let types = || members(&body["content"]).filter(|(name, _)| !name.starts_with("multipart/"));
-    let (name, media) = types().find(|(name, _)| name.contains("json")).or_else(|| types().next())?;
+    let types = members(&body["content"]).filter(|(name, _)| !name.starts_with("multipart/"));
+    let (name, media) = types.min_by_key(|(name, _)| BodyEncoding::new(name))?;
     Some((if name.contains(['*', '$']) { "application/json".to_owned() } else { name.clone() }, media))
 }
 

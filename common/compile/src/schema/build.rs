@@ -180,6 +180,20 @@ impl<'d> Builder<'d> {
         Ok(DiscoveredSchema { value, document: Some(document), place, is_lenient: from.is_lenient })
     }
 
+    /// Returns whether the property `name` is read-only in the schema `id`, or in the one whose `allOf` lists it.
+    pub(super) fn is_read_only(&self, id: NodeId, name: &str) -> bool {
+        let resolve = |from, reference| self.target(from, reference).ok().map(|target| (target, target.value));
+        let own = self.schemas[id as usize];
+        let owner = match own.place {
+            SchemaLocation::Item(owner, "allOf", _) => Some(self.schemas[owner as usize]),
+            _ => None,
+        };
+        owner
+            .into_iter()
+            .chain([own])
+            .any(|schema| super::composition::is_read_only((schema, schema.value), name, &resolve))
+    }
+
     /// Compiles a regular expression and caches it for other schemas. If it is invalid or unsupported, adds a diagnostic and returns
     /// `None`.
     pub(super) fn pattern(&mut self, id: NodeId, at: &str, text: &'d str) -> Option<Arc<Pattern>> {

@@ -5,6 +5,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+const DAY_MINUTES: u32 = 24 * 60;
+
 /// A string format that Sluice validates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
@@ -59,12 +61,13 @@ impl Format {
     }
 }
 
-/// Checks for a timestamp such as `2026-01-31T23:59:59Z`. It may have one to three fractional digits, and `+01:00` or `+0100` instead of
-/// `Z`.
+/// Checks for a `date-time` of RFC 3339, section 5.6. Like AWS, it also accepts an offset such as `+0100`.
 fn is_date_time(text: &str) -> bool {
     let Some((moment, rest)) = text.split_at_checked(19) else { return false };
     let form = |text: &str, form: &str| {
-        let fits = |(letter, wanted): (u8, u8)| if wanted == b'0' { letter.is_ascii_digit() } else { letter == wanted };
+        let fits = |(letter, wanted): (u8, u8)| {
+            if wanted == b'0' { letter.is_ascii_digit() } else { letter.eq_ignore_ascii_case(&wanted) }
+        };
         text.len() == form.len() && text.bytes().zip(form.bytes()).all(fits)
     };
     if !form(moment, "0000-00-00T00:00:00") {
@@ -79,18 +82,27 @@ fn is_date_time(text: &str) -> bool {
         1..=12 => 31,
         _ => 0,
     };
-    let is_moment = (1..=days).contains(&day) && number(11, 13) < 24 && number(14, 16) < 60 && number(17, 19) < 60;
-    let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
+    let (hour, minute, second) = (number(11, 13), number(14, 16), number(17, 19));
     let offset = match rest.strip_prefix('.') {
-        Some(fraction) if (1..=3).contains(&digits(fraction)) => &fraction[digits(fraction)..],
-        Some(_) => return false,
-        None => rest,
+        Some(fraction) if fraction.starts_with(|digit: char| digit.is_ascii_digit()) => {
+            fraction.trim_start_matches(|digit: char| digit.is_ascii_digit())
+        }
+        _ => rest,
     };
-    let is_offset = |sign: char| {
-        let Some(offset) = offset.strip_prefix(sign) else { return false };
-        (form(offset, "00:00") || form(offset, "0000")) && &offset[..2] < "24" && &offset[offset.len() - 2..] < "60"
+    // The minutes to add for the time in UTC, modulo one day.
+    let to_utc = match offset.split_at_checked(1) {
+        Some(("Z" | "z", "")) => 0,
+        Some((sign @ ("+" | "-"), time)) if form(time, "00:00") || form(time, "0000") => {
+            let [hours, minutes] = [&time[..2], &time[time.len() - 2..]].map(|part| part.parse().unwrap_or(u32::MAX));
+            if hours >= 24 || minutes >= 60 {
+                return false;
+            }
+            if sign == "-" { hours * 60 + minutes } else { DAY_MINUTES - hours * 60 - minutes }
+        }
+        _ => return false,
     };
-    is_moment && (offset == "Z" || is_offset('+') || is_offset('-'))
+    let is_leap_second = second == 60 && (hour * 60 + minute + to_utc) % DAY_MINUTES == DAY_MINUTES - 1;
+    (1..=days).contains(&day) && hour < 24 && minute < 60 && (second < 60 || is_leap_second)
 }
 
 /// Checks for `local@domain`. The domain may be a single label.
@@ -121,6 +133,11 @@ mod tests {
             "2024-02-29T00:00:00.5Z",
             "2026-01-01T00:00:00.123+01:00",
             "2026-01-01T00:00:00-0930",
+            "2026-01-01T00:00:00.1234567891234Z",
+            "1963-06-19t08:30:06.283185z",
+            "1998-12-31T23:59:60Z",
+            "1998-12-31T15:59:60.123-08:00",
+            "1999-01-01T00:59:60+01:00",
         ];
         let others = [
             "",
@@ -128,7 +145,10 @@ mod tests {
             "2026-02-29T00:00:00Z",
             "2026-01-01T24:00:00Z",
             "2026-01-01T00:00:00",
-            "2026-01-01T00:00:00.1234Z",
+            "2026-01-01T00:00:00.Z",
+            "1998-12-31T23:58:60Z",
+            "1998-12-31T23:59:60+01:00",
+            "1998-12-31T23:59:61Z",
             "2026-01-01 00:00:00Z",
             "2026-01-01T00:00:00+25:00",
             "ä026-01-01T00:00:00Z",

@@ -153,9 +153,7 @@ impl<'d> Builder<'d> {
             "required" => {
                 let names = names(value)
                     .ok_or("a list of property names (draft 4 does not allow `required: true` inside a property)")?;
-                // OpenAPI 3.0, "Schema Object": a read-only property is required in responses only.
-                let read_only = |name: &str| fields.get("properties")?.get(name)?.get("readOnly")?.as_bool();
-                Rule::Required(names.into_iter().filter(|name| read_only(name) != Some(true)).collect())
+                Rule::Required(names.into_iter().filter(|name| !self.is_read_only(id, name)).collect())
             }
             "uniqueItems" if value.as_bool().ok_or("true or false")? => Rule::UniqueItems,
             _ => return Ok(None),

@@ -7,6 +7,7 @@ mod alphabet;
 mod charset;
 mod legacy;
 mod parse;
+pub(super) mod unicode_mode;
 
 use std::{borrow::Cow, fmt::Write as _, ops::RangeInclusive};
 

@@ -12,12 +12,9 @@ use sluice_proto::model::{MethodSetting, Stage};
 
 use crate::{
     api::{
-        cache_key::CacheKeyParameter,
         field_path::{integration_path, method_path},
-        method::{CompiledMethod, KeyNeed, MethodIntegration, SignatureNeed},
+        method::{CompiledMethod, MethodIntegration},
     },
-    auth::authorizer::StagedAuthorizer,
-    expression::value_source::ValueSource,
     routing::verb::{MethodVerb, Verb},
     stage::settings::{EVERY, own_settings},
 };
@@ -142,105 +139,20 @@ impl<'a> StageCaching<'a> {
         Some(Diagnostic::warning("cache-unused", "cacheClusterEnabled", message).hint(hint))
     }
 
-    /// Reports an invalid or probably incomplete cache key. `judge` is the method's authorizer.
-    pub(crate) fn check(&self, method: &CompiledMethod, judge: Option<&StagedAuthorizer>, problems: &mut Diagnostics) {
+    /// Reports a cache setting that cannot apply to `method`, or its invalid cache key.
+    pub(crate) fn check(&self, method: &CompiledMethod, problems: &mut Diagnostics) {
         if self.wanted(method).is_empty() {
             return;
         }
-        let found = match &method.cache_key {
-            _ if !method.transfer.is_default() => {
-                let message = "responses are not cached, because the integration uses response streaming, WebSocket \
-                               pass-through or HTTP/2";
-                Some(Diagnostic::warning("cache-unused", method_path(method), message))
-            }
-            Ok(Some(key)) if method.route.is_some() => shared_by_callers(method, &key.parameters),
-            Ok(key) => self.shared(method, judge, key.as_ref().map(|key| &*key.parameters).unwrap_or_default()),
-            Err(problem) => {
-                let at = integration_path(method, problem.at.trim_start_matches("methodIntegration."));
-                Some(Diagnostic { at, ..(**problem).clone() })
-            }
-        };
-        found.into_iter().for_each(|problem| problems.push(problem));
-    }
-
-    /// Returns a warning if requests that probably need different responses share a cache entry.
-    fn shared(
-        &self,
-        method: &CompiledMethod,
-        judge: Option<&StagedAuthorizer>,
-        key: &[CacheKeyParameter],
-    ) -> Option<Diagnostic> {
-        let mut alike = Vec::new();
-        let mut names: Vec<String> = key.iter().map(|parameter| parameter.name.to_string()).collect();
-        for (index, variable) in method.resource.variables.iter().enumerate() {
-            let is_it = |parameter: &CacheKeyParameter| matches!(parameter.source, ValueSource::Path(path) if usize::from(path) == index);
-            if !key.iter().any(is_it) {
-                alike.push(format!("the path parameter {{{variable}}}"));
-                names.push(format!("method.request.path.{variable}"));
-            }
+        if !method.transfer.is_default() {
+            let message = "responses are not cached, because the integration uses response streaming, WebSocket \
+                           pass-through or HTTP/2";
+            problems.push(Diagnostic::warning("cache-unused", method_path(method), message));
+        } else if let Err(problem) = &method.cache_key {
+            let at = integration_path(method, problem.at.trim_start_matches("methodIntegration."));
+            problems.push(Diagnostic { at, ..(**problem).clone() });
         }
-        let mut mapped = "";
-        let is_told = |caller: &String| key.iter().any(is_of_caller) || names.contains(caller);
-        if let Some(caller) = caller(method, judge).filter(|caller| !is_told(caller)) {
-            alike.push("the caller's identity".to_owned());
-            if caller == SIGNATORY {
-                mapped =
-                    "'methodIntegration/requestParameters/integration.request.header.caller=context.identity.caller' ";
-            }
-            names.push(caller);
-        }
-        if alike.is_empty() {
-            return None;
-        }
-        let at = format!("{}.methodIntegration.cacheKeyParameters", method_path(method));
-        let message = format!(
-            "different requests share one cached response, because the cache key omits {}",
-            alike.join(" and ")
-        );
-        let (api, verb, path, names) = (self.api_id, method.verb.as_str(), &method.resource.path, names.join(","));
-        Some(Diagnostic::warning("cache-key", at, message).hint(format!(
-            "if that is not intended, extend the cache key and redeploy: `sluice route set {api} {verb} \
-                 '{path}' {mapped}'methodIntegration/cacheKeyParameters={names}'`"
-        )))
     }
-}
-
-/// Returns a warning if a route authenticates its callers but its cache key does not distinguish them.
-fn shared_by_callers(method: &CompiledMethod, key: &[CacheKeyParameter]) -> Option<Diagnostic> {
-    let parameter = match caller(method, None).filter(|_| !key.iter().any(is_of_caller))? {
-        caller if caller == SIGNATORY => "$context.identity.caller".to_owned(),
-        caller => caller.replacen("method.", "$", 1),
-    };
-    let message = "different requests share one cached response, because the cache key omits the caller's identity";
-    let hint = format!("if that is not intended, add a parameter that identifies the caller, such as {parameter}");
-    Some(Diagnostic::warning("cache-key", integration_path(method, "cacheKeyParameters"), message).hint(hint))
-}
-
-/// The suggested cache key parameter for separating IAM callers. The signature is unsuitable, because it differs for each request.
-const SIGNATORY: &str = "integration.request.header.caller";
-
-/// Returns the parameter that distinguishes the callers of a method, or `None` if they are anonymous.
-fn caller(method: &CompiledMethod, judge: Option<&StagedAuthorizer>) -> Option<String> {
-    if method.signature == SignatureNeed::Required {
-        return Some(SIGNATORY.to_owned());
-    }
-    if method.judged.is_some() {
-        let sent = judge.into_iter().flat_map(StagedAuthorizer::sources).find_map(|source| match source {
-            ValueSource::MultiHeader(name) => Some(format!("method.request.header.{name}")),
-            ValueSource::MultiQuery(name) => Some(format!("method.request.querystring.{name}")),
-            _ => None,
-        });
-        return Some(sent.unwrap_or_else(|| "method.request.header.Authorization".to_owned()));
-    }
-    (method.api_key == KeyNeed::Required).then(|| "method.request.header.x-api-key".to_owned())
-}
-
-/// Returns whether a parameter can differ between callers.
-fn is_of_caller(parameter: &CacheKeyParameter) -> bool {
-    matches!(
-        parameter.source,
-        ValueSource::Header(_) | ValueSource::MultiHeader(_) | ValueSource::Authorizer(_) | ValueSource::Context(_)
-    )
 }
 
 impl Unauthorized {

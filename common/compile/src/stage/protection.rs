@@ -13,7 +13,7 @@ use crate::{
     integration::{function::Invocation, http_proxy::HttpProxy},
     routing::verb::{MethodVerb, Verb},
     stage::{
-        CompiledIntegration,
+        CompiledIntegration, CompiledVariant,
         settings::{EVERY, own_settings},
     },
 };
@@ -141,6 +141,22 @@ impl StageProtection {
     /// Returns the protection of a request to `method` with the HTTP method `verb`.
     pub fn for_method(&self, method: &CompiledMethod, verb: Verb) -> Option<&Protection> {
         self.find(&method.resource.path, method.verb, verb)
+    }
+
+    /// Returns the circuit breaker of the method of `variant` with this resource path and HTTP method, if it calls `backend_id`.
+    pub fn breaker(
+        &self,
+        variant: &CompiledVariant,
+        (path, verb): (&str, &str),
+        backend_id: u128,
+    ) -> Option<BreakerPolicy> {
+        let methods = variant.api.methods().iter().zip(&variant.methods);
+        let mut methods = methods
+            .filter(|(method, served)| *method.resource.path == *path && served.integration.backend_id() == backend_id);
+        methods.find_map(|(method, _)| {
+            let mut settings = Verb::ALL.into_iter().filter_map(|verb| self.for_method(method, verb));
+            settings.find(|own| own.verb.map_or(method.verb.as_str(), Verb::as_str) == verb)?.breaker
+        })
     }
 
     fn find(&self, path: &str, method: MethodVerb, verb: Verb) -> Option<&Protection> {

@@ -60,6 +60,19 @@ impl<'a> Schemas<'a> {
         };
         let mut copied = Map::new();
         for (keyword, value) in keywords {
+            if keyword == "dependencies" {
+                // Later drafts split this keyword in two.
+                for (name, dependency) in members(value) {
+                    let (keyword, dependency) = match dependency {
+                        Value::Array(_) => ("dependentRequired", dependency.clone()),
+                        _ => ("dependentSchemas", self.copy_within(dependency, model)),
+                    };
+                    if let Value::Object(named) = copied.entry(keyword).or_insert_with(|| Map::new().into()) {
+                        named.insert(name.clone(), dependency);
+                    }
+                }
+                continue;
+            }
             let is_in = |list: &str| list.split(' ').any(|known| known == keyword);
             let value = if keyword == "$ref" {
                 value.as_str().and_then(|reference| self.reference(reference, model)).map(Value::from)

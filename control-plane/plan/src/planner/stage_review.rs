@@ -157,8 +157,10 @@ impl StageReview {
         self.calls_local_functions |= callees.functions.local().next().is_some();
         let deployment = read::find::<Deployment>(view, &[stage.api_id.clone(), stage.deployment_id.clone()]);
         let deployment = deployment.map(|found| found.document).unwrap_or_default();
+        let mut shared_by_callers = Vec::new();
         let compile = || match CompiledApi::compile_deployment(&deployment, entries, key, None, None) {
             Ok(api) => {
+                shared_by_callers.extend(api.incomplete_cache_keys(stage).into_iter().filter(|key| key.omits_caller));
                 let on_stage = api.problems_on_stage(Staging { stage, callees: &callees });
                 let denied = api.denied_invocations(Staging { stage, callees: &callees }, view.stamp() / 1_000);
                 // The error of an invalid integration is also among the warnings.
@@ -175,6 +177,7 @@ impl StageReview {
             ]
         });
         problems.retain(is_listed);
+        problems.extend(shared_by_callers.into_iter().map(|key| key.warning));
         // An older release deployed these settings, and the stage serves requests without enforcing them.
         let unenforced = check_access(entries, &callees.account).into_iter().filter(is_listed);
         problems.extend(unenforced.map(|problem| Diagnostic { severity: Severity::Warning, ..problem }));

@@ -6,19 +6,24 @@ use sluice_proto::{admin::NodeHealth, sync::Beat};
 
 /// The maximum length of each error message in a data node's health status, so that the status of all nodes fits in one gRPC message.
 const TEXT_BYTES_MAX: usize = 200;
+const BREAKERS_MAX: usize = 32;
 /// The threshold for reporting a change in a data node's clock offset to the leader. Smaller changes may only be network delay.
 const JITTER_SECONDS: u64 = 5;
 
 /// Extracts a data node's health status from its heartbeat, and computes the offset of its clock from `now`.
 pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemTime) -> Option<NodeHealth> {
     let mut health = beat.health.clone()?;
+    health.open_breakers.truncate(BREAKERS_MAX);
     for text in [
         &mut health.last_good_error,
         &mut health.function_code_error,
         &mut health.domain_error,
         &mut health.confinement_gaps,
         &mut health.function_runtime_error,
-    ] {
+    ]
+    .into_iter()
+    .chain(health.open_breakers.iter_mut())
+    {
         text.truncate((0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0));
     }
     let now_seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();

@@ -116,6 +116,10 @@ struct Extras {
     in_flight_permit: Option<InFlightPermit>,
     /// Describes a retry or a stale response.
     protection_note: Option<String>,
+    /// Whether a retry or a stale response replaced a server error of the backend.
+    has_recovered: bool,
+    /// Describes the backend's last response, if it was an error.
+    backend_error: Option<String>,
 }
 
 /// The inputs for the CORS headers of a response.
@@ -315,6 +319,17 @@ impl Exchange {
     /// Records the integration's status.
     pub(crate) fn set_integration_status(&mut self, status: IntegrationStatus) {
         self.integration_status = Some(status);
+    }
+
+    /// Describes the backend's latest response, if it is an error.
+    pub(crate) fn set_backend_error(&mut self, description: Option<String>) {
+        if description.is_some() || self.extras.is_some() {
+            self.extras.get_or_insert_default().backend_error = description;
+        }
+    }
+
+    pub(crate) fn backend_error(&self) -> Option<&str> {
+        self.extras.as_ref()?.backend_error.as_deref()
     }
 
     pub(crate) fn integration_status(&self) -> Option<IntegrationStatus> {

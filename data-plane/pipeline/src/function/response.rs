@@ -78,10 +78,30 @@ pub(crate) fn reply(
 /// Fails if the function did not run or ended with an error.
 pub(crate) fn check_invocation(answer: &BackendResponse) -> Result<(), Fault> {
     if answer.status != StatusCode::OK || answer.headers.contains_key(&FUNCTION_ERROR) {
-        let said = error_of(answer)?.unwrap_or_else(|| format!("status {}", answer.status.as_u16()));
-        return Err(failed(format!("the function failed: {said}")));
+        // Lambda's own rejection has a fault of its own.
+        error_of(answer)?;
+        return Err(failed(describe_failure(answer)));
     }
     Ok(())
+}
+
+/// Describes a failed invocation, with the type and the message of the function's error.
+pub(crate) fn describe_failure(response: &BackendResponse) -> String {
+    let description = describe_error(held(response));
+    format!("the function failed: {}", description.unwrap_or_else(|| format!("status {}", response.status.as_u16())))
+}
+
+/// Returns the type and the message in a function's error object.
+pub(super) fn describe_error(payload: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Failure {
+        error_type: Option<String>,
+        error_message: Option<String>,
+    }
+    let failure: Failure = lossy_json::from_slice(payload).ok().filter(|_| is_object(payload))?;
+    let texts = [failure.error_type, failure.error_message].into_iter().flatten().filter(|text| !text.is_empty());
+    texts.reduce(|error_type, message| format!("{error_type}: {message}"))
 }
 
 /// The headers in the output of an AWS_PROXY function; empty if the output is invalid.

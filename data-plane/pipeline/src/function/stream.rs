@@ -113,10 +113,9 @@ impl http_body::Body for LocalOutput {
             return Poll::Ready(Some(Ok(Frame::data(chunk))));
         }
         Poll::Ready(match this.outcome.take() {
-            Some(Outcome::Failed(error)) => {
-                let error: Value = lossy_json::from_slice(&error).unwrap_or_default();
-                Some(Err(function_error(error["errorMessage"].as_str().unwrap_or("no error message"))))
-            }
+            Some(Outcome::Failed(error)) => Some(Err(function_error(
+                super::response::describe_error(&error).as_deref().unwrap_or("no error message"),
+            ))),
             Some(Outcome::Returned(_) | Outcome::Throttled) | None => None,
         })
     }

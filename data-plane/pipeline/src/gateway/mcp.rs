@@ -12,8 +12,8 @@ use std::{
 
 use bytes::Bytes;
 use http::{Method, Response, StatusCode, header, request};
-use serde_json::{Map, Value};
-use sluice_compile::{Captures, CompiledStage, CompiledVariant, MCP_PATH, McpServer, McpTool};
+use serde_json::Value;
+use sluice_compile::{Captures, CompiledStage, CompiledVariant, MCP_PATH, McpArguments, McpServer, McpTool};
 use sluice_integrate::RequestBody;
 
 use crate::{
@@ -148,7 +148,12 @@ impl Gateway {
         let (mut response, tools) = match self.tool_call(task, &endpoint, parts, connection) {
             Ok(call) => {
                 let tools = std::slice::from_ref(call.tool);
-                let message = ToolCallMessage { parts, body: message, is_rejected: Cell::new(false) };
+                let message = ToolCallMessage {
+                    parts,
+                    body: message,
+                    is_rejected: Cell::new(false),
+                    is_authorized: Cell::new(false),
+                };
                 (self.call_tool(call, &message, &endpoint, connection).await, tools)
             }
             Err(task) => {
@@ -234,11 +239,11 @@ impl Gateway {
     fn api_request(
         &self,
         tool: &McpTool,
-        arguments: &Map<String, Value>,
+        arguments: &McpArguments,
         stage: &CompiledStage,
         (caller, connection): (&request::Parts, &Connection),
     ) -> Result<(request::Parts, Bytes), String> {
-        let call = tool.request(arguments)?;
+        let call = tool.build_request(arguments)?;
         let head = tool_call::request_head(caller, tool, &call)?;
         let reaches_tool = self.locate(&head, connection).is_some_and(|(reached, path)| {
             let calls = |variant: &CompiledVariant| {
@@ -272,10 +277,12 @@ impl Gateway {
             && TokenRequirements::new(&endpoint.stage, std::slice::from_ref(call.tool)).is_some();
         let (head, body) = response.into_parts();
         let result = tool_result::from_response(&head, body, endpoint.server.result_bytes_max()).await;
-        let json = self.core.upstreams.keep(call.envelope.object_result(&result).into()).unwrap_or_else(|_| {
-            let text = format!("HTTP {}, but the gateway has no free memory for the result", head.status);
-            call.envelope.object_result(&tool_result::error(&text)).into()
-        });
+        let catalog = endpoint.server.catalog.as_deref().filter(|_| message.is_authorized.get());
+        let json =
+            self.core.upstreams.keep(call.envelope.object_result(catalog, &result).into()).unwrap_or_else(|_| {
+                let text = format!("HTTP {}, but the gateway has no free memory for the result", head.status);
+                call.envelope.object_result(catalog, &tool_result::error(&text)).into()
+            });
         let status = if is_challenge { head.status } else { StatusCode::OK };
         let mut reply = json_reply(status, Bytes::new()).map(|_| ResponseBody::from(json));
         for name in REPEATED_HEADERS.into_iter().chain(is_challenge.then_some("www-authenticate")) {

@@ -12,12 +12,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use sluice_compile::{BreakerPolicy, Snapshot};
+
 use self::{breaker::SharedBreaker, in_flight::InFlightLimiter, retry_budget::RetryBudget};
 
 /// The shortest time between two searches for unused state.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// How long state is retained after the last core has released it. Cores do that at every configuration change.
 const UNUSED_RETENTION: Duration = Duration::from_secs(600);
+
+/// The most open breakers that a node reports.
+const REPORTED_BREAKERS_MAX: usize = 32;
 
 /// Identifies the protection state of a method.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,6 +96,36 @@ impl BackendGuards {
             }
         }
         stages
+    }
+
+    /// Returns the open breakers that `snapshot` still uses, in the form of `NodeHealth::open_breakers`.
+    pub fn open_breakers(&self, snapshot: &Snapshot) -> Vec<String> {
+        let open =
+            |(key, slot): (&GuardKey, &Slot)| slot.guard.breaker.policy_if_open().map(|policy| (key.clone(), policy));
+        let open: Vec<_> = lock(&self.0).slots.iter().filter_map(open).collect();
+        // The stages take turns, so that one with many open breakers hides no other.
+        let mut ranked: Vec<_> = open
+            .chunk_by(|left, right| left.0.stage == right.0.stage)
+            .flat_map(|stage| stage.iter().enumerate())
+            .collect();
+        ranked.sort_by_key(|(rank, _)| *rank);
+        let current = ranked.into_iter().filter(|(_, (key, policy))| key.breaker_in(snapshot) == Some(*policy));
+        let lines = current.map(|(_, (GuardKey { stage: (api_id, stage), method: (path, verb), canary, .. }, _))| {
+            format!("{api_id} {stage} {} {verb} {path}", if canary.is_some() { "canary" } else { "main" })
+        });
+        lines.take(REPORTED_BREAKERS_MAX).collect()
+    }
+}
+
+impl GuardKey {
+    /// Returns the breaker that `snapshot` configures for this method and backend.
+    fn breaker_in(&self, snapshot: &Snapshot) -> Option<BreakerPolicy> {
+        let stage = snapshot.stage(&self.stage.0, &self.stage.1)?.serving.as_ref()?;
+        let variant = match &self.canary {
+            Some(id) => &stage.canary.as_ref().filter(|canary| canary.variant.deployment_id == *id)?.variant,
+            None => &stage.main,
+        };
+        stage.protection.as_ref()?.breaker(variant, (&self.method.0, self.method.1), self.backend_id)
     }
 }
 

@@ -2,7 +2,8 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{HeaderMap, StatusCode};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+use sluice_compile::{McpArguments, McpCatalog};
 
 use crate::{flow::Reply, mcp::json_reply};
 
@@ -12,6 +13,7 @@ pub(crate) const VERSIONS: [&str; 4] = ["2026-07-28", "2025-11-25", "2025-06-18"
 const VERSION_HEADER: &str = "mcp-protocol-version";
 const VERSION_FIELD: &str = "io.modelcontextprotocol/protocolVersion";
 const CAPABILITIES_FIELD: &str = "io.modelcontextprotocol/clientCapabilities";
+const SERVER_FIELD: &str = "io.modelcontextprotocol/serverInfo";
 
 const PARSE_ERROR: i32 = -32700;
 pub(crate) const INVALID_REQUEST: i32 = -32600;
@@ -32,7 +34,7 @@ pub(crate) enum Message {
     /// `tools/list`, with the index of the page's first tool.
     ListTools(Envelope, usize),
     /// `tools/call`, with the tool's name and arguments.
-    CallTool(Envelope, String, Map<String, Value>),
+    CallTool(Envelope, String, McpArguments),
 }
 
 /// The parts of a request that shape its response.
@@ -52,17 +54,20 @@ pub(crate) struct RpcError {
 }
 
 impl Envelope {
-    /// Builds a successful response. `members` is the result's JSON without its braces.
-    pub(crate) fn result(&self, members: &str) -> String {
+    /// Builds a successful response. `members` is the result's JSON without its braces. See [`server_info`] for `catalog`.
+    pub(crate) fn result(&self, catalog: Option<&McpCatalog>, members: &str) -> String {
         let id = self.id.as_ref().unwrap_or(&Value::Null);
-        let result_type = if self.is_stateless { r#""resultType":"complete","# } else { "" };
-        format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{{{result_type}{members}}}}}"#)
+        let common = match self.is_stateless {
+            true => format!(r#""resultType":"complete","_meta":{},"#, json!({SERVER_FIELD: server_info(catalog)})),
+            false => String::new(),
+        };
+        format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{{{common}{members}}}}}"#)
     }
 
     /// Builds a successful response from a JSON object.
-    pub(crate) fn object_result(&self, result: &Value) -> String {
+    pub(crate) fn object_result(&self, catalog: Option<&McpCatalog>, result: &Value) -> String {
         let text = result.to_string();
-        self.result(&text[1..text.len() - 1])
+        self.result(catalog, &text[1..text.len() - 1])
     }
 
     pub(crate) fn error(&self, status: StatusCode, code: i32, message: impl Into<String>) -> RpcError {
@@ -76,6 +81,12 @@ impl Envelope {
     fn bad_request(&self, code: i32, message: impl Into<String>) -> RpcError {
         self.error(StatusCode::BAD_REQUEST, code, message)
     }
+}
+
+/// Returns the server's identity. `catalog` must be `None` unless the caller may use a tool.
+pub(crate) fn server_info(catalog: Option<&McpCatalog>) -> Value {
+    let (name, version) = catalog.map_or(("sluice", ""), |catalog| (&*catalog.title, &*catalog.version));
+    json!({"name": name, "version": version})
 }
 
 impl RpcError {
@@ -98,9 +109,9 @@ impl Message {
             Some(id @ (Value::String(_) | Value::Number(_))) => id.clone(),
             Some(_) => return Err(unknown.bad_request(INVALID_REQUEST, "`id` must be a string or a number")),
         };
-        let mut params = message["params"].take();
+        let params = message["params"].take();
         let mut envelope = Envelope { id: Some(id), is_stateless: false };
-        if method == "initialize" {
+        if method == "initialize" && params["_meta"][VERSION_FIELD] != VERSIONS[0] {
             let version = VERSIONS[1..].iter().find(|version| params["protocolVersion"] == **version);
             return Ok(Self::Initialize(envelope, version.unwrap_or(&VERSIONS[1])));
         }
@@ -118,11 +129,9 @@ impl Message {
             }
             "tools/call" => {
                 let name = params["name"].as_str().ok_or_else(|| invalid("`name` must be a string"))?.to_owned();
-                match params["arguments"].take() {
-                    Value::Null => Ok(Self::CallTool(envelope, name, Map::new())),
-                    Value::Object(arguments) => Ok(Self::CallTool(envelope, name, arguments)),
-                    _ => Err(invalid("`arguments` must be an object")),
-                }
+                let arguments =
+                    McpArguments::from_message(body).ok_or_else(|| invalid("`arguments` must be an object"))?;
+                Ok(Self::CallTool(envelope, name, arguments))
             }
             _ => {
                 // To a client of 2025, status 404 means that its session has ended.
@@ -225,6 +234,7 @@ mod tests {
             (&format!("{current} method:tools/list name:a"), call, "400 -32020"),
             (&format!("{current} method:tools/call name:=?base64?YQ==?="), call, "CallTool"),
             (&format!("{current} method:ping"), r#"{RPC:"ping","params":{META}}"#, "404 -32601"),
+            (&format!("{current} method:initialize"), r#"{RPC:"initialize","params":{META}}"#, "404 -32601"),
             (&format!("{current} method:server/discover"), r#"{RPC:"server/discover","params":{META}}"#, "Discover"),
         ] {
             assert_eq!(outcome(headers, body), expected, "{headers} {body}");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use http::HeaderValue;
 use serde_json::{Value, json};
-use sluice_compile::{AuthorizerMechanism, Captures, CompiledMethod, CompiledStage, McpTool};
+use sluice_compile::{AuthorizerMechanism, CompiledMethod, CompiledStage, McpTool};
 
 /// The path of a resource's metadata is this prefix and the resource's own path.
 pub(crate) const METADATA_PREFIX: &str = "/.well-known/oauth-protected-resource";
@@ -18,8 +18,7 @@ pub(crate) struct TokenRequirements<'a> {
 
 /// Returns the method of the stage's main deployment that `tool` calls.
 pub(crate) fn method_of<'a>(stage: &'a CompiledStage, tool: &McpTool) -> Option<&'a CompiledMethod> {
-    let method = stage.main.api.route(tool.verb, &tool.sample_path(), &mut Captures::new())?;
-    tool.calls(method).then_some(method)
+    tool.method(&stage.main.api)
 }
 
 impl<'a> TokenRequirements<'a> {
@@ -34,7 +33,8 @@ impl<'a> TokenRequirements<'a> {
                 }
                 Ok(AuthorizerMechanism::Function(..)) | Err(_) => continue,
             }
-            found.scopes.extend(reference.scopes.iter().map(|scope| &**scope));
+            // Any one of a method's scopes suffices, but a client requests all that it is given.
+            found.scopes.extend(reference.scopes.first().map(|scope| &**scope));
         }
         (!found.issuers.is_empty()).then_some(found)
     }

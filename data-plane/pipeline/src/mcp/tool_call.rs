@@ -24,6 +24,8 @@ pub(crate) struct ToolCallMessage<'a> {
     pub(crate) body: Bytes,
     /// Set if the web ACL rejects the message. The response is then the message's own, and not a tool result.
     pub(crate) is_rejected: Cell<bool>,
+    /// Set once the API request has passed authorization.
+    pub(crate) is_authorized: Cell<bool>,
 }
 
 impl ToolCallMessage<'_> {

@@ -174,6 +174,7 @@ impl Integrate {
             Box::pin(hide_session_token(mapped, exchange)).await;
         }
         let of_target = if mapped.target.is_function() { function::fault } else { call_fault };
+        exchange.set_backend_error(outcome.as_ref().ok().and_then(|response| describe_error(&mapped.target, response)));
         let answer = outcome.map_err(of_target)?;
         exchange.set_integration_status(status_of(&mapped.target, &answer));
         if !mapped.is_passthrough() && exchange.shows(Depth::Everything) {
@@ -245,6 +246,16 @@ fn status_of(target: &Target<'_>, answer: &BackendResponse) -> IntegrationStatus
         Target::Function(_) => IntegrationStatus::Invocation(answer.status),
         _ => IntegrationStatus::Answer(answer.status),
     }
+}
+
+/// Describes a backend's error response for the record of a failed request.
+#[inline]
+fn describe_error(target: &Target<'_>, response: &BackendResponse) -> Option<String> {
+    if target.is_function() {
+        return response.headers.contains_key(&function::FUNCTION_ERROR).then(|| function::describe_failure(response));
+    }
+    let status = Some(response.status.as_u16()).filter(|status| *status >= 400)?;
+    Some(format!("the backend {} returned {status}", target.backend()?.uri.origin.authority.to_str().ok()?))
 }
 
 /// Redacts the session token that signed the call, because the backend may echo it.

@@ -89,6 +89,9 @@ impl Pipeline {
         let routed = self.route.run(resolved, exchange)?;
         let guarded = step(&self.guard, routed, exchange).await?;
         let authorized = step(&self.authorize, guarded, exchange).await?;
+        if let Some(McpInput::ToolCall(message)) = mcp {
+            message.is_authorized.set(true);
+        }
         let admitted = step(&self.admit, authorized, exchange).await?;
         let validated = step(&self.validate, admitted, exchange).await?;
         let mapped = step(&self.map_request, validated, exchange).await?;

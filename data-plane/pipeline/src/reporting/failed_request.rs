@@ -32,7 +32,10 @@ fn record(
     exchange: &Exchange,
     (status, fault): (StatusCode, Option<&Fault>),
 ) -> FailedRequestRecord {
-    let cause = fault.map(|fault| reason(parts, &exchange.redacted(), fault));
+    let cause = fault.map(|fault| reason(parts, &exchange.redacted(), fault)).or_else(|| {
+        let error = exchange.backend_error().filter(|_| status.as_u16() >= 400)?;
+        Some(redact(parts, &exchange.redacted(), error))
+    });
     let reason = match (cause, exchange.protection_note().map(|note| redact(parts, &exchange.redacted(), note))) {
         (Some(cause), Some(note)) => format!("{cause}; {note}"),
         (Some(reason), None) | (None, Some(reason)) => reason,

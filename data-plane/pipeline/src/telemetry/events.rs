@@ -73,6 +73,8 @@ pub enum Measurement {
     IntegrationErrorStatus,
     /// The function of a WebSocket integration failed, or Lambda rejected the invocation.
     FunctionError,
+    /// The backend failed, and a retry or a stale response replaced that result. REST APIs report this too.
+    RecoveredFailure,
 }
 
 /// The HTTP API and WebSocket metrics that accompany a batch of [`Events`].

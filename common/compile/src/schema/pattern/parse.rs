@@ -16,6 +16,9 @@ const DEPTH_MAX: usize = 60;
 /// The maximum total number of code point ranges in a pattern's class escapes. `\p{L}` has about 700.
 const RANGES_MAX: usize = 500_000;
 
+/// The characters that Unicode mode allows after a backslash as literals.
+pub(super) const SYNTAX_CHARACTERS: &str = r"^$\.*+?()[]{}|/";
+
 /// Terms that match one after the other.
 pub(super) type Sequence = Vec<Term>;
 
@@ -49,6 +52,8 @@ pub(super) struct SyntaxTree {
     /// The distinct character sets that the terms refer to.
     pub(super) sets: Vec<CharSet>,
     pub(super) unit: Unit,
+    /// Whether the pattern may use syntax that Unicode mode rejects.
+    pub(super) is_lenient: bool,
 }
 
 /// A single character, or a class escape such as `\d`. Only single characters can be range endpoints.
@@ -69,6 +74,7 @@ struct Parser<'t> {
     lowest_decimal_escape: Option<u32>,
     has_lone_surrogate: bool,
     has_unicode_escape: bool,
+    is_lenient: bool,
 }
 
 /// Parses a pattern.
@@ -96,6 +102,7 @@ impl<'t> Parser<'t> {
             lowest_decimal_escape: None,
             has_lone_surrogate: false,
             has_unicode_escape: false,
+            is_lenient: false,
         }
     }
 
@@ -109,7 +116,12 @@ impl<'t> Parser<'t> {
         }
         let mut sets: Vec<(CharSet, usize)> = self.sets.drain().collect();
         sets.sort_unstable_by_key(|(_, index)| *index);
-        Ok(SyntaxTree { alternatives, sets: sets.into_iter().map(|(set, _)| set).collect(), unit: self.unit })
+        Ok(SyntaxTree {
+            alternatives,
+            sets: sets.into_iter().map(|(set, _)| set).collect(),
+            unit: self.unit,
+            is_lenient: self.is_lenient,
+        })
     }
 
     fn eat(&mut self, prefix: &str) -> bool {
@@ -160,6 +172,7 @@ impl<'t> Parser<'t> {
         if let Some(max) = max.filter(|max| *max < min) {
             return Err(format!("the bounds of {{{min},{max}}} are out of order"));
         }
+        self.is_lenient |= matches!(term, Term::Lookahead(..));
         // Laziness changes which text matches, but not whether any does.
         self.eat("?");
         Ok(Term::Repeat { term: Box::new(term), min, max })
@@ -218,6 +231,7 @@ impl<'t> Parser<'t> {
         if let Some((group, _)) = self.rest.strip_prefix('\\').filter(|rest| !rest.starts_with('0')).and_then(decimal) {
             self.lowest_decimal_escape = Some(self.lowest_decimal_escape.map_or(group, |lowest| lowest.min(group)));
         }
+        self.is_lenient |= self.rest.starts_with(['{', '}', ']']);
         Ok(CharSet::new(self.atom()?.into_ranges()))
     }
 
@@ -238,6 +252,7 @@ impl<'t> Parser<'t> {
                 }
                 // A hyphen next to a class escape is a literal.
                 (first, last) => {
+                    self.is_lenient = true;
                     ranges.extend([first, Atom::Char('-'.into()), last].into_iter().flat_map(Atom::into_ranges));
                 }
             }
@@ -250,11 +265,15 @@ impl<'t> Parser<'t> {
         if self.eat(r"\b") {
             return Ok(Atom::Char(0x08));
         }
+        if self.eat(r"\-") {
+            return Ok(Atom::Char('-'.into()));
+        }
         // Only in a class can a digit or an underscore name a control character.
         if self.low_surrogate.is_none()
             && let [b'\\', b'c', name @ (b'0'..=b'9' | b'_'), ..] = self.rest.as_bytes()
         {
             self.rest = &self.rest[3..];
+            self.is_lenient = true;
             return Ok(Atom::Char(u32::from(name % 32)));
         }
         self.atom()
@@ -312,6 +331,10 @@ impl<'t> Parser<'t> {
             'u' => self.braced_hex().or_else(|| self.code_unit()),
             _ => None,
         };
+        self.is_lenient |= match code {
+            Some(_) => matches!(letter, 'c' | '0'..='7') || start.starts_with("x{"),
+            None => !SYNTAX_CHARACTERS.contains(letter),
+        };
         Ok(code.map_or_else(|| self.literal(letter), Atom::Char))
     }
 
@@ -322,6 +345,9 @@ impl<'t> Parser<'t> {
             None if self.rest.starts_with(['C', 'L', 'M', 'N', 'P', 'S', 'Z']) => self.rest.split_at(1),
             None => return Ok(None),
         };
+        // Unicode mode knows fewer spellings of the longer names.
+        let is_category = matches!(name.as_bytes(), [b'A'..=b'Z'] | [b'A'..=b'Z', b'a'..=b'z']);
+        self.is_lenient |= !is_category || !self.rest.starts_with('{');
         self.rest = rest;
         self.has_unicode_escape = true;
         let set = CharSet::from_property(name).ok_or_else(|| format!("{name:?} is not a Unicode property"))?;

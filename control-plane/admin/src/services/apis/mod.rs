@@ -9,6 +9,7 @@ mod export;
 mod import;
 mod inflate;
 mod matching;
+mod preview;
 mod review;
 mod routes;
 mod sdk;

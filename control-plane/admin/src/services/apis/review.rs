@@ -41,11 +41,14 @@ pub(super) async fn review<R: Replica>(
 }
 
 fn review_stage(view: &StateView, tools: &Tools, message: ReviewRequest) -> Result<ReviewReply, AdminError> {
-    let ReviewRequest { api_id, stage_name, count_only, .. } = message;
+    let ReviewRequest { api_id, stage_name, count_only, preview_stage } = message;
     let key = [api_id.clone(), stage_name.clone()];
     if read::find::<RestApi>(view, &key[..1]).is_none() {
         let error = AdminError::not_found(format!("api {api_id} does not exist"));
         return Err(error.about(Kind::RestApi, &[api_id.as_str()]));
+    }
+    if let Some(stage) = preview_stage {
+        return super::preview::preview(view, tools, api_id, &stage);
     }
     let stage = read::find::<Stage>(view, &key).map(|found| found.document);
     let stage = stage.unwrap_or_else(|| Stage { api_id, stage_name, ..Stage::default() });

@@ -143,11 +143,28 @@ fn changes(view: &StateView, compiler: &Compiler, mcp_stages: &[Vec<String>]) ->
     changes
 }
 
-/// The inputs from which a stage's API reference documentation is generated.
+/// Returns the public description of a stage's deployment, or `None` if it has none.
+pub(crate) fn public_description(view: &StateView, compiler: &Compiler, stage: &Stage) -> Option<serde_json::Value> {
+    let contents = Contents::of_entries(&compiler.entries_of_deployment(view, &stage.api_id, &stage.deployment_id))?;
+    let version = documentation_version(view, stage);
+    let parts = version.map_or_else(|| contents.rest_api.documentation.clone(), |version| version.documentation);
+    let documentation = Documentation::parse(parts.as_deref());
+    match Protocol::from_api(&contents.rest_api) {
+        Protocol::Rest => Some(public::rest_api(contents.into(), &documentation)),
+        Protocol::Http => Some(public::http_api(contents.into(), &documentation)),
+        Protocol::WebSocket => None,
+    }
+}
+
+/// Returns a stage's documentation version. Without one, the deployment's own documentation parts apply.
+fn documentation_version(view: &StateView, stage: &Stage) -> Option<DocumentationVersion> {
+    let id = documentation_version_id(stage.documentation_version.as_deref()?);
+    Some(read::find::<DocumentationVersion>(view, &[stage.api_id.clone(), id])?.document)
+}
+
+/// A stage, with the digest of the inputs from which its API reference documentation is generated.
 struct Source {
     stage: Stage,
-    /// The stage's documentation version. Without one, the deployment's own documentation parts apply.
-    documentation: Option<DocumentationVersion>,
     digest: Vec<u8>,
 }
 
@@ -156,26 +173,16 @@ impl Source {
     fn read(view: &StateView, key: &[String]) -> Option<Self> {
         let stage = read::find::<Stage>(view, key)?.document;
         let (_, deployment) = view.deployment(&stage.api_id, &stage.deployment_id)?;
-        let version = stage.documentation_version.as_deref().map(documentation_version_id);
-        let version = version.and_then(|id| read::find::<DocumentationVersion>(view, &[stage.api_id.clone(), id]));
-        let documentation = version.map(|found| found.document);
+        let documentation = documentation_version(view, &stage);
         let mut hasher = blake3::Hasher::new();
         hasher.update(env!("CARGO_PKG_VERSION").as_bytes()).update(&deployment.parts.concat());
         hasher.update(&documentation.as_ref().map(DocumentationVersion::encode_to_vec).unwrap_or_default());
-        Some(Self { stage, documentation, digest: hasher.finalize().as_bytes().to_vec() })
+        Some(Self { stage, digest: hasher.finalize().as_bytes().to_vec() })
     }
 
     fn reference(self, view: &StateView, compiler: &Compiler) -> Option<Reference> {
-        let Stage { api_id, stage_name, deployment_id, .. } = &self.stage;
-        let contents = Contents::of_entries(&compiler.entries_of_deployment(view, api_id, deployment_id))?;
-        let parts =
-            self.documentation.map_or_else(|| contents.rest_api.documentation.clone(), |version| version.documentation);
-        let documentation = Documentation::parse(parts.as_deref());
-        let file = match Protocol::from_api(&contents.rest_api) {
-            Protocol::Rest => public::rest_api(contents.into(), &documentation),
-            Protocol::Http => public::http_api(contents.into(), &documentation),
-            Protocol::WebSocket => return None,
-        };
+        let Stage { api_id, stage_name, .. } = &self.stage;
+        let file = public_description(view, compiler, &self.stage)?;
         let info = |field: &str| file["info"][field].as_str().unwrap_or_default();
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(file.to_string().as_bytes()).ok()?;

@@ -7,7 +7,7 @@ use sluice_model::protocol::Protocol;
 use super::Exchange;
 use crate::context::values::Variant;
 use crate::telemetry::counters::{CacheResult, Ending, ThrottledBy};
-use crate::telemetry::events::{Event, Reached};
+use crate::telemetry::events::{Event, Measurement, Reached};
 use crate::telemetry::resource_limit::ResourceLimit;
 
 impl Exchange {
@@ -54,6 +54,9 @@ impl Exchange {
             };
             if self.protocol != Protocol::Rest {
                 self.report_measurements(events);
+            }
+            if self.extras.as_ref().is_some_and(|extras| extras.has_recovered) {
+                events.attach_to_next(Measurement::RecoveredFailure);
             }
             events.note(reached, self.event(latency));
         }

@@ -46,6 +46,11 @@ impl Exchange {
         self.extras.get_or_insert_default().protection_note = Some(note);
     }
 
+    /// Records that a retry or a stale response replaces a server error. Rollouts count it as an error.
+    pub(crate) fn note_recovery(&mut self) {
+        self.extras.get_or_insert_default().has_recovered = true;
+    }
+
     pub(crate) fn protection_note(&self) -> Option<&str> {
         self.extras.as_ref()?.protection_note.as_deref()
     }

@@ -9,6 +9,9 @@ use tokio::time::Instant;
 
 use super::lock;
 
+/// How long after its last failure a breaker counts as open, although a probe is due. Only a client's request can close it.
+const HALF_OPEN_REPORTED: Duration = Duration::from_secs(60);
+
 /// The circuit breaker of one method.
 #[derive(Debug, Default)]
 pub(crate) struct SharedBreaker(Mutex<State>);
@@ -18,6 +21,7 @@ struct State {
     /// The policy of the latest request.
     policy: Option<BreakerPolicy>,
     breaker: CircuitBreaker,
+    last_failure: Option<Instant>,
 }
 
 /// A request that the breaker has admitted. Dropping it without a result counts as neither success nor failure.
@@ -32,6 +36,13 @@ impl SharedBreaker {
     /// Returns the time until the next probe, if the breaker rejects requests.
     pub(crate) fn open_for(&self) -> Option<Duration> {
         lock(&self.0).breaker.open_for(Instant::now())
+    }
+
+    /// Returns the breaker's policy if it rejects requests, or waits for a probe after a recent failure.
+    pub(crate) fn policy_if_open(&self) -> Option<BreakerPolicy> {
+        let (state, now) = (lock(&self.0), Instant::now());
+        let is_recent = state.last_failure.is_some_and(|time| now < time + HALF_OPEN_REPORTED);
+        state.policy.filter(|_| state.breaker.open_for(now).is_some() || (is_recent && !state.breaker.is_closed()))
     }
 
     /// Like `open_for`, but first closes the breaker if its policy has changed.
@@ -70,7 +81,9 @@ impl BreakerPermit<'_> {
     /// Records a failure. Returns whether it opened the breaker.
     pub(crate) fn record_failure(mut self) -> bool {
         let attempt = self.finish();
-        lock(&self.breaker.0).breaker.record_failure(self.policy, attempt, Instant::now())
+        let (mut state, now) = (lock(&self.breaker.0), Instant::now());
+        state.last_failure = Some(now);
+        state.breaker.record_failure(self.policy, attempt, now)
     }
 
     /// Returns the request's role, and prevents `drop` from cancelling the probe.

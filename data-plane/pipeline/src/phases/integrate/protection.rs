@@ -144,6 +144,9 @@ pub(super) async fn recover(
         && let Some(stale) = cached.stale_response(mapped, exchange).await
     {
         let cause = result.err().map_or_else(|| outcome.to_string(), |fault| fault.detail.into_owned());
+        if outcome.is_server_error() {
+            exchange.note_recovery();
+        }
         exchange.set_in_flight_permit(None);
         exchange.count_protection(ProtectionEvent::StaleServed);
         exchange.set_protection_note(format!("a stale cached response was served: {cause}"));

@@ -17,7 +17,7 @@ use crate::{
     flow::{Flow, Halt, Reply},
     mcp::{
         empty_reply, json_reply,
-        message::{Envelope, INTERNAL_ERROR, INVALID_PARAMS, Message, RpcError, VERSIONS},
+        message::{Envelope, INTERNAL_ERROR, INVALID_PARAMS, Message, RpcError, VERSIONS, server_info},
         oauth::method_of,
         tool_call::{self, ToolCallMessage},
         tool_result,
@@ -114,7 +114,10 @@ impl Pipeline {
             McpTask::InvalidCall(envelope, index, problem) => {
                 // The problem names the tool's arguments, which only an authorized caller may learn.
                 access.check(&server.tools()[*index]).await?;
-                json_reply(StatusCode::OK, envelope.object_result(&tool_result::error(problem)))
+                json_reply(
+                    StatusCode::OK,
+                    envelope.object_result(server.catalog.as_deref(), &tool_result::error(problem)),
+                )
             }
             McpTask::Metadata(metadata) => json_reply(StatusCode::OK, metadata.to_string()),
             McpTask::Preflight => empty_reply(StatusCode::NO_CONTENT),
@@ -135,7 +138,7 @@ async fn respond(message: &Message, server: &McpServer, access: &mut AccessCheck
     let catalog = server.catalog.as_deref();
     let body = match (message, catalog) {
         (Message::Notification, _) => return Ok(empty_reply(StatusCode::ACCEPTED)),
-        (Message::Ping(envelope), _) => envelope.result(""),
+        (Message::Ping(envelope), _) => envelope.result(None, ""),
         (_, None) => {
             let detail = "the leader has not published the description of this stage's MCP tools yet";
             return Err(Fault::new(FaultKind::NoConfiguration, detail));
@@ -149,42 +152,49 @@ async fn respond(message: &Message, server: &McpServer, access: &mut AccessCheck
             access.page(server.tools(), 0, 1).await?;
             return Ok(envelope.error(StatusCode::OK, INVALID_PARAMS, format!("unknown tool `{name:.64}`")).reply());
         }
-        (Message::Initialize(envelope, version), Some(catalog)) => {
-            let (info, mut result) = describe(catalog, &access.page(server.tools(), 0, 1).await?);
+        (Message::Initialize(envelope, version), _) => {
+            let catalog = access.page(server.tools(), 0, 1).await?.disclose(catalog);
+            let mut result = describe(catalog);
             result["protocolVersion"] = json!(version);
-            result["serverInfo"] = info;
-            envelope.object_result(&result)
+            result["serverInfo"] = server_info(catalog);
+            envelope.object_result(catalog, &result)
         }
-        (Message::Discover(envelope), Some(catalog)) => {
-            let (info, mut result) = describe(catalog, &access.page(server.tools(), 0, 1).await?);
+        (Message::Discover(envelope), _) => {
+            let catalog = access.page(server.tools(), 0, 1).await?.disclose(catalog);
+            let mut result = describe(catalog);
             result["supportedVersions"] = json!(VERSIONS);
-            result["_meta"] = json!({"io.modelcontextprotocol/serverInfo": info});
             result["ttlMs"] = json!(LIST_TTL_MS);
             result["cacheScope"] = json!("private");
-            envelope.object_result(&result)
+            envelope.object_result(catalog, &result)
         }
         (Message::ListTools(envelope, start), _) => {
-            let Page { tools, next } = access.page(server.tools(), *start, usize::MAX).await?;
-            let tools = tools.iter().map(|tool| tool.definition.as_str()).collect::<Vec<_>>().join(",");
-            let next = next.map(|next| format!(r#","nextCursor":"{next}""#)).unwrap_or_default();
+            let page = access.page(server.tools(), *start, usize::MAX).await?;
+            let tools = page.tools.iter().map(|tool| tool.definition.as_str()).collect::<Vec<_>>().join(",");
+            let next = page.next.map(|next| format!(r#","nextCursor":"{next}""#)).unwrap_or_default();
             let caching = format!(r#","ttlMs":{LIST_TTL_MS},"cacheScope":"private""#);
-            envelope.result(&format!(r#""tools":[{tools}]{next}{}"#, if envelope.is_stateless { &caching } else { "" }))
+            envelope.result(
+                page.disclose(catalog),
+                &format!(r#""tools":[{tools}]{next}{}"#, if envelope.is_stateless { &caching } else { "" }),
+            )
         }
     };
     Ok(json_reply(StatusCode::OK, access.exchange.upstreams().keep(body.into()).map_err(call_fault)?))
 }
 
-/// Returns the server's identity, and the fields that `initialize` and `server/discover` share. Only a caller who may use a tool learns
-/// the API's title and description.
-fn describe(catalog: &McpCatalog, page: &Page<'_>) -> (Value, Value) {
+/// Returns the fields that `initialize` and `server/discover` share.
+fn describe(catalog: Option<&McpCatalog>) -> Value {
     let mut result = json!({"capabilities": {"tools": {}}});
-    if page.tools.is_empty() {
-        return (json!({"name": "sluice", "version": ""}), result);
-    }
-    if !catalog.description.is_empty() {
+    if let Some(catalog) = catalog.filter(|catalog| !catalog.description.is_empty()) {
         result["instructions"] = json!(catalog.description);
     }
-    (json!({"name": catalog.title, "version": catalog.version}), result)
+    result
+}
+
+impl Page<'_> {
+    /// Only a caller who may use a tool learns the API's title and description.
+    fn disclose<'c>(&self, catalog: Option<&'c McpCatalog>) -> Option<&'c McpCatalog> {
+        catalog.filter(|_| !self.tools.is_empty())
+    }
 }
 
 impl<'v> AccessCheck<'_, 'v> {

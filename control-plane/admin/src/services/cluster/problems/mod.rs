@@ -3,6 +3,7 @@
 //! Each submodule is a detector. A problem is an error if something fails now, and otherwise a warning. Its `at` names the
 //! object, and its hint gives the remedy. Viewers can list problems, so they never contain a secret.
 
+mod breakers;
 mod certificates;
 pub(super) mod cluster_time;
 mod confinement;
@@ -49,6 +50,7 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(log_groups::detect(view));
     problems.extend(foreign_accounts::detect(view));
     problems.extend(stages::detect(admin, view));
+    problems.extend(breakers::detect(view, &admin.sessions.nodes()));
     problems.extend(waf::detect(view));
     // The remaining detectors concern the whole cluster, and may name any team's objects.
     if view.team().is_some() {

@@ -36,6 +36,15 @@ impl Outcome {
         }
     }
 
+    /// Returns whether the backend would have caused a 5xx response.
+    pub(super) fn is_server_error(self) -> bool {
+        match self {
+            Self::Status(status) => status.is_server_error(),
+            Self::NoResponse | Self::Timeout => true,
+            Self::Inconclusive => false,
+        }
+    }
+
     /// Returns whether the backend has failed, if the outcome shows that.
     pub(super) fn is_failure(self, protection: &Protection) -> Option<bool> {
         match self {

@@ -83,6 +83,9 @@ pub(super) async fn call(
             return RetryResult { result, outcome, note: Some("the retry budget is exhausted".to_owned()) };
         }
         drop(result);
+        if outcome.is_server_error() {
+            exchange.note_recovery();
+        }
         sleep(backoff).await;
         exchange.count_protection(ProtectionEvent::Retried);
         (body, retries) = (next_body, retries + 1);

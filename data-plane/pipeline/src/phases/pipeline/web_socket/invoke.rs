@@ -125,10 +125,7 @@ type ProxyOutput = (StatusCode, Option<Bytes>, bool);
 
 /// Reads the output of an AWS_PROXY function. Every field is optional.
 fn proxy_output(answer: &BackendResponse, has_response: bool) -> Result<ProxyOutput, Fault> {
-    if answer.status != StatusCode::OK || answer.headers.contains_key(&function::FUNCTION_ERROR) {
-        let message = function::error_of(answer)?.unwrap_or_else(|| format!("status {}", answer.status.as_u16()));
-        return Err(Fault::new(FaultKind::FunctionFailed, format!("the function failed: {message}")));
-    }
+    function::check_invocation(answer)?;
     let payload = function::held(answer);
     let output = match function::parse_output(payload) {
         Err(error) if has_response && !payload.trim_ascii().is_empty() => {
