@@ -7,6 +7,7 @@ import threading
 import urllib.parse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import aws_rules
 from botocore.auth import S3SigV4Auth, SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
@@ -30,6 +31,7 @@ def verified_scope(handler, expected_service, body=b""):
     auth = (S3SigV4Auth if service == "s3" else SigV4Auth)(Credentials(key, key), service, region)
     signature = auth.signature(auth.string_to_sign(signed, auth.canonical_request(signed)), signed)
     is_valid = signature == fields["Signature"] and headers["x-amz-content-sha256"] == hashlib.sha256(body).hexdigest()
+    is_valid = is_valid and not aws_rules.check(handler.command, handler.path, handler.headers, body)
     return (key, region) if is_valid and service == expected_service else None
 
 

@@ -1,4 +1,4 @@
-"""An outside service that verifies signatures with botocore, and records the requests that arrive completely."""
+"""An outside service that verifies signatures with botocore, applies `aws_rules`, and records the requests that arrive completely."""
 
 import contextlib
 import hashlib
@@ -7,6 +7,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
+import aws_rules
 from botocore.auth import S3SigV4Auth, SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
@@ -47,7 +48,12 @@ class Handler(BaseHTTPRequestHandler):
             self.server.aborted.append(self.path)
             return
         self.server.requests.append(SimpleNamespace(method=self.command, path=self.path, headers=self.headers, body=body))
-        status, headers, body = self.server.response if self.is_signed(body) else (401, {}, b"")
+        if not self.is_signed(body):
+            status, headers, body = 401, {}, b""
+        elif rejection := aws_rules.check(self.command, self.path, self.headers, body):
+            status, headers, body = rejection.status, {}, rejection.body(self.headers)
+        else:
+            status, headers, body = self.server.response
         self.send_response(status)
         for name, value in {"Content-Length": len(body), **headers}.items():
             self.send_header(name, value)

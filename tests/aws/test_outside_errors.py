@@ -1,36 +1,15 @@
 """Temporary errors of outside services are retried, and one that hangs delays only its own users."""
 
 import contextlib
-import itertools
 import threading
 
 import boto3
 import pytest
 from availability_support import start_backend
-from harness import archive, error_of, eventually, request, start_cluster
+from harness import archive, error_of, eventually, start_cluster
 from lambda_support import create_function, unique
+from moto_support import Outside
 from stack_support import Stack, api_keys, resource
-
-
-class Outside:
-    """Passes calls on to moto, unless `intercept` returns a status and an error code for the request's path and body."""
-
-    def __init__(self, moto_url):
-        self.moto_url, self.intercept = moto_url, lambda _: None
-
-    def handle(self, incoming):
-        body = incoming.rfile.read(int(incoming.headers.get("Content-Length", 0)))
-        if error := self.intercept(f"{incoming.command} {incoming.path} {incoming.headers.get('X-Amz-Target')} {body[:100]}"):
-            text = f'{{"__type": "{error[1]}"}}' if "X-Amz-Target" in incoming.headers else f"<Error><Code>{error[1]}</Code></Error>"
-            return incoming.respond(text.encode(), error[0])
-        response = request(self.moto_url + incoming.path, incoming.command, body, dict(incoming.headers))
-        return incoming.respond(response.body, response.status, [(name, response.headers[name]) for name in ("ETag",) if name in response.headers])
-
-    def fail_every_other(self, marker, status, code):
-        """Returns the list of the calls that will have failed."""
-        turns, failed = itertools.cycle([True, False]), []
-        self.intercept = lambda call: (failed.append(call), status, code)[1:] if marker in call and next(turns) else None
-        return failed
 
 
 @pytest.fixture(scope="module")
@@ -73,6 +52,17 @@ def test_a_backup_survives_a_failure_of_every_request(setup, moto_url):
     assert status["last"]["location"].startswith(f"s3://{bucket}/") and any(call.startswith("GET") for call in failed)
 
 
+def test_old_backups_are_deleted_from_every_page_of_a_list(setup, moto_url):
+    (cluster, outside), bucket = setup, boto3.resource("s3", endpoint_url=moto_url).create_bucket(Bucket=unique("backups"))
+    prefix = f"sluice-{cluster.cli('cluster', 'status')['clusterId']}"
+    for day in range(1, 6):
+        bucket.put_object(Key=f"{prefix}-2020010{day}T000000.000Z.backup")
+    failed = outside.fail_every_other("continuation-token", 503, "SlowDown")
+    status = cluster.cli("cluster", "backup-schedule", "--every", "1h", "--keep", "1", "--s3", f"s3://{bucket.name}/", "--credential", "outside")
+    assert [f"s3://{bucket.name}/{one.key}" for one in bucket.objects.all() if one.key.endswith(".backup")] == [status["last"]["location"]]
+    assert len(failed) >= 2
+
+
 def test_stacks_that_wait_for_an_outside_service_do_not_delay_another(setup):
     (cluster, outside), release, waiting = setup, threading.Event(), []
 
@@ -108,3 +98,10 @@ def test_a_service_that_does_not_respond_is_a_problem_until_it_does(setup):
     outside.intercept = lambda _: None
     assert error_of(cluster.client("ssm").get_parameter, Name="missing")[0] == 400
     assert "outside-service-failing" not in cluster.run("cluster", "problems").stdout
+
+
+def test_progress_resets_the_limit_on_repeated_steps(setup):
+    cluster, outside = setup
+    failed = outside.fail_every_other("Action=CreateStack", 503, "ServiceUnavailable")
+    Stack(cluster.client("cloudformation")).create({f"Queue{number}": resource("SQS::Queue") for number in range(4)})
+    assert len(failed) == 4

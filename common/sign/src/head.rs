@@ -1,7 +1,7 @@
 //! Converts between a serialized HTTP request head and the parts that SigV4 signs.
 //!
-//! AWS, "Create a signed AWS API request": `host`, `content-type` and every `x-amz-` header are signed. Other headers may change in
-//! transit, so they are not signed.
+//! AWS, "Create a signed AWS API request": `host`, `content-type` and every `x-amz-` header are signed. S3 also rejects an unsigned
+//! `content-md5`. Other headers may change in transit, so they are not signed.
 
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Uri, header, request::Parts, uri::InvalidUri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
@@ -36,7 +36,7 @@ pub(crate) fn read(head: &[u8], payload: &str) -> Result<Parts, Unsigned> {
         let colon =
             line.iter().position(|byte| *byte == b':').ok_or_else(|| unfit("a name and a value in each field"))?;
         let name = HeaderName::from_bytes(&line[..colon]).map_err(|_| unfit("names of fields"))?;
-        if name != header::HOST && name != header::CONTENT_TYPE && !name.as_str().starts_with("x-amz-") {
+        if !matches!(name.as_str(), "host" | "content-type" | "content-md5") && !name.as_str().starts_with("x-amz-") {
             continue;
         }
         // A run of whitespace is signed as one space. reqsign only trims the value.

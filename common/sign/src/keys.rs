@@ -10,7 +10,7 @@ use std::{
         Arc, PoisonError, RwLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 
 use reqsign_aws_v4::Credential;
@@ -33,6 +33,9 @@ use crate::{
 const FETCH_WITHIN: Duration = Duration::from_secs(10);
 /// How often a key without an expiry is reloaded, in case its file has changed.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(300);
+
+/// How long a failed fetch is reported. A key is fetched only while it is used, and its users may be rare.
+const FAILURE_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// The retry and refresh intervals for AWS access keys.
 #[derive(Debug, Clone, Copy)]
@@ -73,8 +76,8 @@ struct CachedKey {
     latest: watch::Receiver<Latest>,
 }
 
-/// The latest result of fetching an access key, or `None` before the first fetch completes.
-type Latest = Option<Result<Credential, Arc<str>>>;
+/// The latest result of fetching an access key, or `None` before the first fetch completes. A failure has its time and reason.
+type Latest = Option<Result<Credential, (Instant, Arc<str>)>>;
 
 impl Keys {
     pub(crate) fn new(runtime: Handle, context: Context) -> Self {
@@ -101,7 +104,7 @@ impl Keys {
         }
         let mut latest = cached.latest;
         let found = latest.wait_for(Option::is_some).await.ok().and_then(|latest| latest.clone());
-        let found = found.unwrap_or_else(|| Err("the node is stopping".into()));
+        let found = found.map_or_else(|| Err("the node is stopping".into()), |found| found.map_err(|(_, why)| why));
         let found = found.and_then(|key| match remaining(&key) {
             Some(Duration::ZERO) => Err("its key has expired, and its source has not issued a new one".into()),
             _ => Ok(key),
@@ -109,12 +112,12 @@ impl Keys {
         found.map_err(|why| Unsigned::NoKey { credential: credential.name.clone(), why })
     }
 
-    /// Returns a credential in use that has no access key, with the reason.
+    /// Returns a credential whose last fetch failed recently, with the reason.
     pub(crate) fn failure(&self) -> Option<Unsigned> {
         let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner);
-        cached.iter().filter(|(_, cached)| cached.latest.has_changed().is_ok()).find_map(|(name, cached)| {
-            let why = cached.latest.borrow().as_ref()?.as_ref().err()?.clone();
-            Some(Unsigned::NoKey { credential: name.clone(), why })
+        cached.iter().find_map(|(name, cached)| {
+            let (failed, why) = cached.latest.borrow().as_ref()?.as_ref().err()?.clone();
+            (failed.elapsed() < FAILURE_AGE_MAX).then(|| Unsigned::NoKey { credential: name.clone(), why })
         })
     }
 
@@ -180,7 +183,7 @@ async fn refresh(
                             cached key");
                     } else {
                         warn!(credential = %name, %why, "cannot obtain an AWS access key");
-                        latest.send_replace(Some(Err(why.into())));
+                        latest.send_replace(Some(Err((Instant::now(), why.into()))));
                     }
                     schedule.retry
                 }

@@ -115,6 +115,13 @@ async fn a_signature_covers_what_is_sent() {
 }
 
 #[tokio::test]
+async fn content_md5_is_signed() {
+    let head = "PUT /bucket/key HTTP/1.1\r\nhost: a\r\ncontent-md5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\n";
+    let sent = judged(&signing("s3", static_key(None)), head, "/bucket/key", Payload::Streamed).await;
+    assert!(sent.contains("SignedHeaders=content-md5;host;"), "{sent}");
+}
+
+#[tokio::test]
 async fn a_path_is_encoded_once_more_but_for_s3_whose_payloads_may_stream() {
     let head = "GET /a%20b/c HTTP/1.1\r\nhost: aws.example:5000\r\n";
     judged(&signing("execute-api", static_key(None)), head, "/a%2520b/c", Payload::Held(b"")).await;
