@@ -25,6 +25,7 @@ mod parts;
 mod removal;
 mod sessions;
 mod settings;
+mod status_details;
 
 pub use console_flags::ConsoleFlags;
 pub use failure::StartFailure;

@@ -28,7 +28,7 @@ use crate::{
     levels,
     management::Management,
     on_runtime::OnRuntime,
-    removal,
+    removal, status_details,
 };
 
 /// How often buffered histogram samples are aggregated.
@@ -128,7 +128,7 @@ impl Wiring {
         let routes = sluice_aws::add_stacks_service(routes, services.stack_store());
         let entry_point = services.entry_point(routes.prepare(), &self.peer_layer(services));
         let server = grpc_server().max_frame_size(ADMIN_FRAME_BYTES).layer(CallsLayer::new(&self.metrics));
-        let service = entry_point.clone();
+        let service = status_details::for_standard_clients(entry_point.clone());
         let stop = self.stops.all_but_peers.clone().cancelled_owned();
         let serving = async move { server.serve_with_incoming_shutdown(service, listener.incoming(), stop).await };
         self.start("the admin port", async { serving.await.map_err(|error| error.to_string()) });
