@@ -57,17 +57,11 @@ pub(crate) async fn build(
     if directories.layer_root != Path::new(OPT) {
         own.values_mut().for_each(|value| *value = rewrite_paths(value, directories.layer_root));
     }
-    // A function may set another region: it can call services in any.
-    let region = account.region();
-    let mut defaults =
-        vec![("AWS_REGION", region), ("AWS_DEFAULT_REGION", region), ("LANG", "en_US.UTF-8"), ("TZ", ":UTC")];
-    if Language::parse(&document.runtime).0 == Language::Nodejs {
-        // The function's author does not choose the node's version of Node.js.
-        defaults.push(("AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED", "true"));
-    }
-    let configured = extra.iter().chain(&*own).map(|(name, value)| (name.as_str(), value.as_str()));
-    let mut environment: Vec<_> =
-        defaults.into_iter().chain(configured).map(|(name, value)| (name.to_owned(), OsString::from(value))).collect();
+    let mut environment: Vec<_> = defaults(&document.runtime, account.region(), extra, directories)
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .chain(extra.iter().chain(&*own).map(|(name, value)| (name.clone(), value.into())))
+        .collect();
     let mut computed = search_paths::variables(&function, directories);
     computed.extend(reserved(&function, version, directories.task_root, api));
     environment.extend(computed.into_iter().map(|(name, value)| (name.to_owned(), value)));
@@ -176,6 +170,36 @@ fn missing_runtime(function: &Function) -> Option<String> {
     find(&path, program)
         .is_none()
         .then(|| format!("the runtime {runtime:.32} needs {program}, which was not found in PATH"))
+}
+
+/// Returns the variables of Lambda that a function may override, for example to call services in another region.
+fn defaults(
+    runtime: &str,
+    region: &str,
+    extra: &BTreeMap<String, String>,
+    directories: Directories<'_>,
+) -> Vec<(&'static str, OsString)> {
+    let mut variables: Vec<(_, OsString)> = vec![
+        ("AWS_REGION", region.into()),
+        ("AWS_DEFAULT_REGION", region.into()),
+        ("AWS_XRAY_CONTEXT_MISSING", "LOG_ERROR".into()),
+        ("LAMBDA_RUNTIME_DIR", clients::directory(directories.node).into()),
+        ("LANG", "en_US.UTF-8".into()),
+        ("TZ", ":UTC".into()),
+    ];
+    let (language, version) = Language::parse(runtime);
+    if matches!(language, Language::Nodejs | Language::Python | Language::Ruby) {
+        variables.extend([("PWD", directories.task_root.into()), ("SHLVL", "0".into())]);
+    }
+    if language == Language::Nodejs {
+        // The function's author does not choose the node's version of Node.js.
+        variables.push(("AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED", "true".into()));
+    }
+    if language == Language::Java && matches!(version, "8" | "8.al2" | "11") {
+        let aliases = [("AWS_ACCESS_KEY", "AWS_ACCESS_KEY_ID"), ("AWS_SECRET_KEY", "AWS_SECRET_ACCESS_KEY")];
+        variables.extend(aliases.into_iter().filter_map(|(alias, name)| Some((alias, extra.get(name)?.into()))));
+    }
+    variables
 }
 
 /// Returns the reserved environment variables, which a function cannot override.

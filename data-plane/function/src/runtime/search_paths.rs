@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use sluice_proto::model::Function;
 use sluice_settings::addons;
 
-use super::{Directories, Language, OPT, variable};
+use super::{Directories, Language, OPT, clients, variable};
 
 /// The search paths of the node that functions inherit.
 pub(crate) const INHERITED: [&str; 5] = ["PATH", "NODE_PATH", "PYTHONPATH", "RUBYLIB", "GEM_PATH"];
@@ -41,7 +41,10 @@ pub(super) fn variables(function: &Function, directories: Directories<'_>) -> Ve
         (Language::Python, version) => {
             let versioned = format!("python/lib/python{version}/site-packages");
             let addon = addons::find("python").map(PathBuf::into_os_string);
-            paths.push(build("PYTHONPATH", &[""], &[&versioned, "python"], &[var_os("PYTHONPATH"), addon]));
+            // The client adds the code and the layers after its own imports, where its directory is in PYTHONPATH.
+            let client = Some(clients::directory(directories.node).into_os_string());
+            paths.push(build("PYTHONPATH", &[], &[], &[client, var_os("PYTHONPATH"), addon]));
+            paths.push(build("_SLUICE_SITE_PATH", &[], &[&versioned, "python"], &[]));
         }
         (Language::Java, _) => paths.push(build("_SLUICE_JAR_PATH", &["lib"], &["java/lib"], &[])),
         (Language::Ruby, version) => {

@@ -5,17 +5,18 @@ It uses only the standard library of Python 3.8. If AWS's own client, awslambdar
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import json
 import logging
 import os
-import runpy
+import site
 import socket
 import sys
 import time
 import traceback
-from collections.abc import Callable
-from types import SimpleNamespace
+from collections.abc import Callable, Iterator
+from types import ModuleType, SimpleNamespace
 from typing import Any, cast
 
 LOG_FORMAT = "[%(levelname)s]\t%(asctime)s.%(msecs)03dZ\t%(aws_request_id)s\t%(message)s"
@@ -146,6 +147,18 @@ def invoke(handler: Callable[..., Any], headers: dict[str, str], payload: bytes)
         raise LambdaError("MarshalError", f"Unable to marshal response: {error}") from None
 
 
+@contextlib.contextmanager
+def standard_library_first() -> Iterator[None]:
+    """Keeps a file of the function, such as token.py, from replacing a standard module that the runtime imports."""
+    original, library = sys.path, os.path.dirname(os.__file__)
+    sys.path = [library, *(entry for entry in original if str(entry).endswith("lib-dynload")), *original]
+    try:
+        yield
+    finally:
+        sys.path = original
+
+
+@standard_library_first()
 def report_error(error: Exception, request_id: str) -> bytes:
     """Logs an error and returns it in Lambda's format."""
     if isinstance(error, LambdaError):
@@ -172,29 +185,46 @@ class MissingSdkFinder:
             raise ModuleNotFoundError(f"No module named '{name}'; {remedy}", name=name)
 
 
-def has_aws_client() -> bool:
+@standard_library_first()
+def import_aws_client() -> ModuleType | None:
     """A copy of awslambdaric that was compiled for another Python version cannot be imported, and is ignored."""
     try:
         importlib.import_module("awslambdaric")
         importlib.import_module("runtime_client")
+        return importlib.import_module("awslambdaric.__main__")
     except ImportError:
-        return False
-    return True
+        return None
+
+
+def set_module_path() -> list[str]:
+    """Puts the code first in the module path, and the layers in place of this client. Returns their directories."""
+    code, layers = os.environ["LAMBDA_TASK_ROOT"], os.environ.get("_SLUICE_SITE_PATH", "").split(":")
+    layers = [directory for directory in layers if directory]
+    own_directory = os.path.dirname(os.path.realpath(__file__))
+    own = [index for index, entry in enumerate(sys.path) if os.path.realpath(entry) == own_directory]
+    others = [entry for index, entry in enumerate(sys.path) if index not in own]
+    position = own[-1] + 1 - len(own) if own else 0
+    sys.path[:] = [code, *others[:position], *layers, *others[position:]]
+    return [code, *layers]
 
 
 def main() -> None:
     cast("Any", sys.stdout).reconfigure(errors="backslashreplace")
-    own_directory = os.path.dirname(os.path.realpath(__file__))
     if endpoint := os.environ.get("_SLUICE_CONNECTIONS_URL"):
-        sys.path.insert(0, own_directory)
+        sys.path.insert(0, os.path.dirname(os.path.realpath(__file__)))
         importlib.import_module("sluice_connections").install(endpoint)
     sys.meta_path.append(MissingSdkFinder())
-    sys.path[:] = [os.environ["LAMBDA_TASK_ROOT"], *(entry for entry in sys.path if entry != own_directory)]
-    if has_aws_client():
+    site_directories = set_module_path()
+    aws_client = import_aws_client()
+    # As on Lambda, this runs the .pth files.
+    for directory in site_directories:
+        site.addsitedir(directory)
+    if aws_client:
         sys.argv[1:] = [os.environ["_HANDLER"]]
-        runpy.run_module("awslambdaric", run_name="__main__", alter_sys=True)
+        aws_client.main(sys.argv)
         return
-    api, request_ids = RuntimeApi(os.environ["AWS_LAMBDA_RUNTIME_API"]), set_up_logging()
+    with standard_library_first():
+        api, request_ids = RuntimeApi(os.environ["AWS_LAMBDA_RUNTIME_API"]), set_up_logging()
     try:
         handler = load_handler(os.environ["_HANDLER"])
     except Exception as error:  # noqa: BLE001

@@ -2,10 +2,12 @@
 
 use std::{ffi::OsString, process::Stdio, time::Duration};
 
+use clap::{Arg, CommandFactory as _};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use sluice_settings::VARIABLES;
 use tokio::{
     process::{Child, Command},
     time::timeout,
@@ -39,10 +41,15 @@ impl Process {
             // Use a separate process group, so that Ctrl-C reaches only the parent, which stops the nodes in order.
             .process_group(0)
             .kill_on_drop(true);
+        // The caller's settings must not reach the nodes, which would also reject unknown names. Other variables apply as in this process.
+        let daemons = [sluice_control::Options::command(), sluice_data::Options::command()];
+        let settings: Vec<_> =
+            daemons.iter().flat_map(|daemon| daemon.get_arguments()).filter_map(Arg::get_env).collect();
         for (name, _) in std::env::vars_os() {
-            // The caller's settings must not reach the nodes.
-            if name.to_string_lossy().starts_with("SLUICE_") {
-                command.env_remove(name);
+            let text = name.to_string_lossy();
+            let is_unknown = text.starts_with("SLUICE_") && !VARIABLES.iter().any(|known| *known == text);
+            if is_unknown || settings.contains(&name.as_os_str()) {
+                command.env_remove(&name);
             }
         }
         let child = command.spawn().map_err(|failure| {
