@@ -60,6 +60,8 @@ def test_every_member_round_trips(apigateway):
         ({"endpointConfiguration": {"types": []}}, "BadRequestException", "REGIONAL Configuration and EDGE"),
         ({"endpointConfiguration": {"types": ["EDGE", "REGIONAL"]}}, "BadRequestException", "Cannot create an api"),
         ({"endpointConfiguration": {"types": ["X"], "ipAddressType": "y"}}, "ValidationException", "2 validation"),
+        ({"description": "", "endpointConfiguration": {"types": ["X"]}}, "ValidationException", "1 validation error detected: Value '[X]'"),
+        ({"apiKeySource": "X", "endpointConfiguration": {"ipAddressType": "y"}}, "ValidationException", "2 validation"),
         (
             {"endpointConfiguration": {"types": ["PRIVATE"], "ipAddressType": "ipv4"}},
             "BadRequestException",

@@ -131,6 +131,18 @@ fn find_operation(service: &Service, name: &str) -> Result<&'static Operation, A
             ("wafv2", "GetSampledRequests") => {
                 "; `sluice logs request REQUEST_ID` names the rule that blocked a request"
             }
+            ("logs", "CreateLogStream" | "DeleteLogStream" | "PutLogEvents") => {
+                "; only stages and functions write logs, to streams that Sluice creates. Remove this call, or the resource \
+                 aws_cloudwatch_log_stream or AWS::Logs::LogStream"
+            }
+            ("logs", "PutSubscriptionFilter") => {
+                "; export logs with the data nodes' OTLP or access log settings. Remove this call, or the resource \
+                 aws_cloudwatch_log_subscription_filter or AWS::Logs::SubscriptionFilter"
+            }
+            ("logs", "PutMetricFilter") => {
+                "; alarms can use the metrics of stages and functions. Remove this call, or the resource \
+                 aws_cloudwatch_log_metric_filter or AWS::Logs::MetricFilter"
+            }
             _ => "",
         };
         AwsError::unknown_operation(&format!("{}:{name}{alternative}", service.signing_name))

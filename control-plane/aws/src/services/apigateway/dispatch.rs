@@ -45,6 +45,10 @@ pub(in crate::services) async fn run(operation: &Operation, call: Call) -> Resul
     if let Some(id) = call.input.labels.get("link") {
         require::<VpcLink>(&call.admin, id, version).await?;
     }
+    // The ID selects a private domain, which can have the name of a public one. Sluice's domains have no IDs.
+    if call.input.labels.contains_key("domain") && call.input.query("domainNameId").is_some_and(|id| !id.is_empty()) {
+        return Err(not_found("Invalid domain name identifier specified").into());
+    }
     let result = (operation.handler)(call).await;
     if is_v2 { result.map_err(v2::errors::translate) } else { result }
 }

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use sluice_model::{check::rest_api::SECURITY_POLICIES, limits::COMPRESSION_SIZE_MAX};
 use sluice_proto::model::{EndpointConfiguration, RestApi};
 
-use super::support::check_enum;
 use crate::{
     error::AwsError,
     operation::Input,
@@ -50,9 +49,7 @@ struct EndpointInput {
 /// Reads the input of CreateRestApi. Returns the API and the ID of the API to clone.
 pub(super) fn read(input: &Input) -> Result<(RestApi, Option<String>), AwsError> {
     let input: CreateInput = input.members()?;
-    check_enum(input.api_key_source.as_deref(), "createRestApiInput.apiKeySource", &["HEADER", "AUTHORIZER"])?;
-    check_enum(input.security_policy.as_deref(), "createRestApiInput.securityPolicy", &SECURITY_POLICIES)?;
-    check_enum(input.endpoint_access_mode.as_deref(), "createRestApiInput.endpointAccessMode", &["BASIC", "STRICT"])?;
+    check_enums(&input)?;
     if input.description.as_deref() == Some("") {
         return Err(bad_request("Description cannot be an empty string"));
     }
@@ -78,17 +75,30 @@ pub(super) fn read(input: &Input) -> Result<(RestApi, Option<String>), AwsError>
     Ok((api, input.clone_from.filter(|id| !id.is_empty())))
 }
 
-fn read_endpoint(input: EndpointInput) -> Result<EndpointConfiguration, AwsError> {
-    let types = input.types.unwrap_or_else(|| vec!["EDGE".to_owned()]);
-    let member = |name: &str| format!("createRestApiInput.endpointConfiguration.{name}");
+/// Reports all invalid enumeration values together. AWS checks them before any other rule.
+fn check_enums(input: &CreateInput) -> Result<(), AwsError> {
+    let member = |name: &str| format!("createRestApiInput.{name}");
+    let endpoint = input.endpoint_configuration.as_ref();
+    let types = endpoint.and_then(|endpoint| endpoint.types.as_deref()).unwrap_or_default();
     let unknown_type = types.iter().any(|name| !ENDPOINT_TYPES.contains(&name.as_str())).then(|| {
         let constraint =
             "Member must satisfy constraint: [Member must satisfy enum value set: [PRIVATE, EDGE, REGIONAL]]";
-        Violation::new(&format!("[{}]", types.join(", ")), &member("types"), constraint)
+        Violation::new(&format!("[{}]", types.join(", ")), &member("endpointConfiguration.types"), constraint)
     });
-    let unknown_address =
-        Violation::of_enum(input.ip_address_type.as_deref(), &member("ipAddressType"), &IP_ADDRESS_TYPES);
-    Violation::reject(unknown_type.into_iter().chain(unknown_address))?;
+    let check = |value: Option<&str>, name: &str, values: &[&str]| Violation::of_enum(value, &member(name), values);
+    let ip_address_type = endpoint.and_then(|endpoint| endpoint.ip_address_type.as_deref());
+    let violations = [
+        unknown_type,
+        check(ip_address_type, "endpointConfiguration.ipAddressType", &IP_ADDRESS_TYPES),
+        check(input.api_key_source.as_deref(), "apiKeySource", &["HEADER", "AUTHORIZER"]),
+        check(input.security_policy.as_deref(), "securityPolicy", &SECURITY_POLICIES),
+        check(input.endpoint_access_mode.as_deref(), "endpointAccessMode", &["BASIC", "STRICT"]),
+    ];
+    Violation::reject(violations.into_iter().flatten())
+}
+
+fn read_endpoint(input: EndpointInput) -> Result<EndpointConfiguration, AwsError> {
+    let types = input.types.unwrap_or_else(|| vec!["EDGE".to_owned()]);
     match types.len() {
         0 => return Err(bad_request("REGIONAL Configuration and EDGE Configuration cannot be both DISABLED.")),
         1 => {}
