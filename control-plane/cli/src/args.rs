@@ -12,7 +12,7 @@ pub(crate) mod time_range;
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::Args;
+use clap::{ArgMatches, Args, parser::ValueSource};
 use sluice_model::ids::{NotAStageName, StageName};
 use uuid::Uuid;
 
@@ -47,7 +47,7 @@ pub(crate) struct Global {
     #[arg(short = 'o', long, value_enum, default_value_t = Format::Table, global = true)]
     pub(crate) output: Format,
     /// Timeout for each call to the cluster; does not apply to imports or to waiting for a change to take effect
-    #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "TIME", global = true)]
+    #[arg(long, default_value = "10s", value_parser = duration::positive, value_name = "TIME", global = true)]
     pub(crate) timeout: Duration,
     /// Idempotency key. If the outcome of a change is unknown, retry with the ID from the error; the change is applied
     /// only once
@@ -56,6 +56,24 @@ pub(crate) struct Global {
     /// Allow unencrypted connections to control nodes on other machines
     #[arg(long, global = true)]
     pub(crate) insecure: bool,
+}
+
+impl Global {
+    /// Discards the connection variables if `matches` has the flag `--context`.
+    pub(crate) fn prefer_named_context(&mut self, matches: &ArgMatches) {
+        let is = |flag, source| matches.value_source(flag) == Some(source);
+        if is("context", ValueSource::CommandLine) {
+            // An explicit `--context` overrides the environment. Otherwise a variable could send the context's
+            // token to another cluster.
+            if is("control", ValueSource::EnvVariable) {
+                self.control.clear();
+            }
+            self.ca_file.take_if(|_| is("ca_file", ValueSource::EnvVariable));
+            self.token_file.take_if(|_| is("token_file", ValueSource::EnvVariable));
+            self.cert_file.take_if(|_| is("cert_file", ValueSource::EnvVariable));
+            self.key_file.take_if(|_| is("key_file", ValueSource::EnvVariable));
+        }
+    }
 }
 
 /// Validates a stage name. An empty name must be rejected here, because the API reads it as "no stage".

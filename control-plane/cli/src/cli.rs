@@ -1,8 +1,12 @@
 //! The top-level command line: global flags and one subcommand per resource.
 
+#[cfg(test)]
+mod flag_effects;
+pub(crate) mod help;
+
 use std::ffi::OsStr;
 
-use clap::{Arg, ArgMatches, FromArgMatches as _, Parser, Subcommand, parser::ValueSource};
+use clap::{Arg, ArgMatches, FromArgMatches as _, Parser, Subcommand};
 
 use crate::{
     args::Global,
@@ -64,19 +68,7 @@ impl Cli {
     /// The same errors as `Parser::try_parse`.
     pub(crate) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut cli = Self::from_arg_matches(matches)?;
-        let is = |flag, source| matches.value_source(flag) == Some(source);
-        if is("context", ValueSource::CommandLine) {
-            // An explicit `--context` overrides the environment. Otherwise a variable could send the context's
-            // token to another cluster.
-            let global = &mut cli.global;
-            if is("control", ValueSource::EnvVariable) {
-                global.control.clear();
-            }
-            global.ca_file.take_if(|_| is("ca_file", ValueSource::EnvVariable));
-            global.token_file.take_if(|_| is("token_file", ValueSource::EnvVariable));
-            global.cert_file.take_if(|_| is("cert_file", ValueSource::EnvVariable));
-            global.key_file.take_if(|_| is("key_file", ValueSource::EnvVariable));
-        }
+        cli.global.prefer_named_context(matches);
         Ok(cli)
     }
 }
@@ -87,7 +79,7 @@ pub(crate) enum Command {
     /// Create, import, export and deploy APIs
     #[command(subcommand)]
     Api(api::Command),
-    /// List, show and compare the deployments of an API
+    /// List, show, compare and delete the deployments of an API
     #[command(subcommand)]
     Deployment(deployment::Command),
     /// Create, list, test, update and delete the routes (methods) of an API
@@ -96,7 +88,7 @@ pub(crate) enum Command {
     /// Configure, promote and roll back the stages of an API
     #[command(subcommand)]
     Stage(stage::Command),
-    /// Follow, pause, resume, promote or abort the automatic rollout of a stage
+    /// Follow and control automatic rollouts: show, pause, resume, promote or abort them
     #[command(subcommand)]
     Rollout(rollout::Command),
     /// Manage API keys
@@ -388,6 +380,9 @@ mod tests {
             "sluice cluster restore --list --cluster-key-file old.key",
             "sluice node remove",
             "sluice --timeout soon api list",
+            "sluice --timeout 0s api list",
+            "sluice api deploy pets --stage prod --rollout --warm-up 500ms",
+            "sluice route test pets GET / --no-integrate --key alice",
             "sluice key create alice --request-id 1",
             "sluice dev --control-nodes 2",
             "sluice dev --data-nodes 0",

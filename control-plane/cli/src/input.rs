@@ -3,3 +3,4 @@
 pub(crate) mod archive;
 pub(crate) mod files;
 pub(crate) mod manifests;
+pub(crate) mod markdown;

@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use clap::CommandFactory as _;
 
 use crate::{
-    cli::{Cli, Command, without_empty_variables},
+    cli::{Cli, Command, help, without_empty_variables},
     client::session::Session,
     commands::{
         access::portal,
@@ -36,9 +36,13 @@ use crate::{
 fn main() -> ExitCode {
     // The data nodes of `dev` re-execute this program to launch functions.
     sluice_data::launch_if_asked();
-    let cli = match without_empty_variables(Cli::command()).try_get_matches().and_then(|matches| Cli::of(&matches)) {
+    let definition = || without_empty_variables(Cli::command());
+    let cli = match help::grouped(definition()).try_get_matches().and_then(|matches| Cli::of(&matches)) {
         Ok(cli) => cli,
-        Err(refused) => return error::report_parse_error(&refused, std::env::args_os()),
+        Err(mut refused) => {
+            help::suggest_nested(definition(), &mut refused, std::env::args_os());
+            return error::report_parse_error(&refused, std::env::args_os());
+        }
     };
     let output = Output::new(cli.global.output).with_flags(cli.command.flags());
     let result = run(cli, output).and_then(|exit| output.unwritten().map_or(Ok(exit), Err));
@@ -64,7 +68,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
             Command::Dev(command) => command.run(output).await.map(|()| Exit::Done),
             Command::Echo(command) => command.run(output).await.map(|()| Exit::Done),
             Command::Completion(command) => {
-                command.run(Cli::command(), output);
+                command.run(without_empty_variables(Cli::command()), output).await;
                 Ok(Exit::Done)
             }
             Command::Man(command) => command.run(Cli::command(), output).map(|()| Exit::Done),

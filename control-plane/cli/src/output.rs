@@ -114,9 +114,8 @@ impl Output {
 
     /// Prints the result of a change and its revision.
     pub(crate) fn changed(self, changed: Changed<'_>) {
-        let number = changed.revision.as_ref().map(|revision| revision.number);
         if self.format == Format::Table {
-            let at = number.map(|number| format!(" at revision {number}")).unwrap_or_default();
+            let at = at_revision(changed.revision.as_ref());
             self.text(&format!("{} {}{at}", changed.verb, changed.what));
         } else {
             self.value(&with_revision(changed.document, changed.revision.as_ref()));
@@ -211,6 +210,12 @@ fn failure_of(written: io::Result<()>) -> Option<String> {
 /// Serializes `value` as YAML.
 pub(crate) fn yaml(value: &Value) -> String {
     serde_saphyr::to_string(value).expect("a JSON value is representable in YAML")
+}
+
+/// Formats a revision as the end of a sentence. Revision 0 is omitted: data nodes have received nothing yet.
+pub(crate) fn at_revision(revision: Option<&Revision>) -> String {
+    let number = revision.map(|revision| revision.number).filter(|number| *number > 0);
+    number.map(|number| format!(" at revision {number}")).unwrap_or_default()
 }
 
 /// Converts a revision to JSON.

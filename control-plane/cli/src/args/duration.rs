@@ -10,6 +10,14 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     sluice_settings::time_within(Duration::ZERO..=Duration::MAX)(text)
 }
 
+/// Reads a duration that must not be zero, such as a timeout.
+///
+/// # Errors
+/// A message for clap that describes the expected format.
+pub(crate) fn positive(text: &str) -> Result<Duration, String> {
+    Some(parse(text)?).filter(|time| !time.is_zero()).ok_or_else(|| "expected a time above 0, such as 10s".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use sluice_proto::{
     admin::{ChangeReply, Delete, ListRequest, Patch, PatchOperation, Put, Stored, operation},
-    model::{Document, Kind, Ref, document},
+    model::{Diagnostic, Document, Kind, Ref, document},
 };
 
 use crate::{
@@ -130,7 +130,18 @@ impl ResourceKind {
         operations: Vec<PatchOperation>,
     ) -> Result<ChangeReply, CliError> {
         let patch = Patch { target: Some(self.named(ids)), operations, expected_version: None };
-        session.change(vec![operation::Kind::Patch(patch)]).await.map_err(|failure| self.with_list_hint(failure, ids))
+        session.change(vec![operation::Kind::Patch(patch)]).await.map_err(|mut failure| {
+            let is_unexplained = |found: &&mut Diagnostic| found.code == "invalid-path" && found.hint.is_empty();
+            for found in failure
+                .diagnostics
+                .iter_mut()
+                .filter(is_unexplained)
+                .filter(|found| found.at.starts_with("operations["))
+            {
+                found.hint = format!("`sluice {} set --help` describes the settings", self.word);
+            }
+            self.with_list_hint(failure, ids)
+        })
     }
 
     /// Deletes a resource after confirmation. `named` is the name that the user typed.

@@ -2,10 +2,15 @@
 //!
 //! Every result is JSON first, with AWS's field names. A table is a view of that JSON, so the two always agree.
 
+mod fit;
+
 use comfy_table::{ContentArrangement, Table, presets};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::output::timestamp::utc;
+
+/// The space between columns.
+const GAP: u16 = 2;
 
 /// One column.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +19,14 @@ pub(crate) struct Column {
     /// The dotted path of the JSON field to show.
     path: &'static str,
     show: Show,
+    is_secondary: bool,
+}
+
+impl Column {
+    /// Marks the column as one that a narrow terminal may omit.
+    pub(crate) const fn secondary(self) -> Self {
+        Self { is_secondary: true, ..self }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -29,32 +42,42 @@ enum Show {
 
 /// A column that shows a field as it is.
 pub(crate) const fn column(title: &'static str, path: &'static str) -> Column {
-    Column { title, path, show: Show::Plain }
+    Column { title, path, show: Show::Plain, is_secondary: false }
 }
 
 /// A column that shows seconds since the epoch as a date.
 pub(crate) const fn time(title: &'static str, path: &'static str) -> Column {
-    Column { title, path, show: Show::Time }
+    Column { title, path, show: Show::Time, is_secondary: false }
 }
 
 /// Returns a column that shows a rate in requests per second, or per hour for low rates.
 pub(crate) const fn rate(title: &'static str, path: &'static str) -> Column {
-    Column { title, path, show: Show::Rate }
+    Column { title, path, show: Show::Rate, is_secondary: false }
 }
 
 /// A column that shows how many elements a list has.
 pub(crate) const fn count(title: &'static str, path: &'static str) -> Column {
-    Column { title, path, show: Show::Count }
+    Column { title, path, show: Show::Count, is_secondary: false }
 }
 
-/// Renders a table with one row per item.
+/// Renders a table with one row per item. On a terminal, it fits the width.
 pub(crate) fn lines(columns: &[Column], items: &[Value]) -> String {
+    lines_within(columns, items, terminal_width())
+}
+
+/// Renders a table with one row per item, in at most `width` terminal cells.
+pub(crate) fn lines_within(columns: &[Column], items: &[Value], width: Option<u16>) -> String {
+    let rows: Vec<Vec<_>> =
+        items.iter().map(|item| columns.iter().map(|column| cell(column, item)).collect()).collect();
     let mut table = plain();
-    table.set_header(columns.iter().map(|column| column.title));
-    for item in items {
-        table.add_row(columns.iter().map(|column| cell(column, item)));
-    }
-    text(table)
+    table.set_header(columns.iter().map(|column| column.title)).add_rows(rows.clone());
+    let natural = table.column_max_content_widths();
+    width.and_then(|width| fit::narrowed(columns, &rows, &natural, width)).unwrap_or_else(|| text(table))
+}
+
+/// Returns the width of the terminal, if stdout is one and reports its size.
+pub(crate) fn terminal_width() -> Option<u16> {
+    Table::new().width().filter(|width| *width > 0)
 }
 
 /// Renders one object with a line per field. Nested fields have dotted names.
@@ -70,6 +93,27 @@ pub(crate) fn fields(value: &Value) -> String {
     text(table)
 }
 
+/// Flattens a document's nested objects into fields that are named by the paths that `set` commands accept.
+pub(crate) fn patch_paths(document: Value) -> Map<String, Value> {
+    let Value::Object(fields) = document else { return Map::new() };
+    let mut flat = Map::new();
+    for (name, value) in fields {
+        match value {
+            Value::Object(inner) => {
+                // The keys of method and route settings are patch paths already.
+                let is_path = matches!(name.as_str(), "methodSettings" | "routeSettings");
+                let escaped = |key: String| if is_path { key } else { key.replace('~', "~0").replace('/', "~1") };
+                let inner: Map<_, _> = inner.into_iter().map(|(key, value)| (escaped(key), value)).collect();
+                flat.extend(
+                    patch_paths(inner.into()).into_iter().map(|(path, value)| (format!("{name}/{path}"), value)),
+                );
+            }
+            value => drop(flat.insert(name, value)),
+        }
+    }
+    flat
+}
+
 fn plain() -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
@@ -78,7 +122,7 @@ fn plain() -> Table {
 
 fn text(mut table: Table) -> String {
     for column in table.column_iter_mut() {
-        column.set_padding((0, 2));
+        column.set_padding((0, GAP));
     }
     table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
 }
@@ -163,7 +207,7 @@ mod tests {
             json!({"id": "abc", "createdDate": 0, "stages": [1, 2], "throttle": {"rateLimit": 1.5}, "enabled": true}),
             json!({"id": "a\nb", "stages": [], "throttle": {"rateLimit": 1.0 / 3600.0}, "enabled": []}),
         ];
-        let shown = lines(&columns, &items);
+        let shown = lines_within(&columns, &items, None);
         let words = shown.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join("|")).collect::<Vec<_>>();
         assert_eq!(words, ["ID|CREATED|STAGES|RATE|ON", "abc|1970-01-01|00:00:00Z|2|1.5/s|yes", "a|b|-|0|1/h|-"]);
     }

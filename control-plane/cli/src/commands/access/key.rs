@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Subcommand;
+use clap::{ArgGroup, Subcommand};
 use serde_json::json;
 use sluice_identity::Channel;
 use sluice_proto::{
@@ -60,6 +60,22 @@ Examples:
         #[command(flatten)]
         freshness: Freshness,
     },
+    /// Change the name, description or customer ID of an API key
+    #[command(after_help = "Example:\n  sluice key set alice --description 'Alice at Example Corp'")]
+    #[command(group = ArgGroup::new("change").args(["name", "description", "customer_id"]).required(true).multiple(true))]
+    Set {
+        /// ID or name of the API key
+        key: String,
+        /// New name of the API key
+        #[arg(long)]
+        name: Option<String>,
+        /// Description of the API key
+        #[arg(long, value_name = "TEXT")]
+        description: Option<String>,
+        /// AWS Marketplace customer ID
+        #[arg(long, value_name = "ID")]
+        customer_id: Option<String>,
+    },
     /// Enable a disabled API key
     #[command(after_help = "Example:\n  sluice key enable alice")]
     Enable {
@@ -112,6 +128,11 @@ impl Command {
                 let session = &session.reading(freshness);
                 let show_value = if show_value { ShowValue::Yes } else { ShowValue::No };
                 related::get(session, &KEY, &session.id_of(&KEY, &key).await?, show_value, "plan").await
+            }
+            Self::Set { key, name, description, customer_id } => {
+                let fields = [("name", name), ("description", description), ("customerId", customer_id)];
+                let operations = fields.into_iter().filter_map(|(field, value)| Some(replace(field, value?))).collect();
+                KEY.patch(session, "changed", &[&session.id_of(&KEY, &key).await?], operations).await
             }
             Self::Enable { key } => set_enabled(session, &key, "enabled", "true").await,
             Self::Disable { key } => set_enabled(session, &key, "disabled", "false").await,

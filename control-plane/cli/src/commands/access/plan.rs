@@ -26,7 +26,10 @@ use crate::{
         kinds::{API, PLAN},
         session::{Session, ShowValue},
     },
-    commands::access::{enforcement::decided, related},
+    commands::access::{
+        enforcement::{Enforcement, decided},
+        related,
+    },
     error::CliError,
     output::document::stored_json,
 };
@@ -188,7 +191,9 @@ impl Command {
                 let document = reply.results.first().map(stored_json).unwrap_or_default();
                 PLAN.print_changed(session, "created", reply);
                 // The plan exists, so a failure to read the status only omits the note.
-                if let Ok(Some(enforcement)) = decided(session, &document).await {
+                if let Ok(Some(enforcement @ (Enforcement::Leader { .. } | Enforcement::Blocked))) =
+                    decided(session, &document).await
+                {
                     session.output.note(&format!("the rate limit is enforced {enforcement}"));
                 }
                 Ok(())

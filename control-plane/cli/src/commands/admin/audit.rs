@@ -1,5 +1,7 @@
 //! `audit`: queries the audit trail.
 
+mod wording;
+
 use std::{
     cmp::Reverse,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -14,26 +16,28 @@ use crate::{
     args::{Page, duration},
     client::{resource_kind::fetch_pages, session::Session},
     error::CliError,
-    output::table::{Column, column, time},
+    output::{
+        Format,
+        table::{Column, column, time},
+    },
 };
 
-const COLUMNS: [Column; 8] = [
+const COLUMNS: [Column; 7] = [
     time("TIME", "date"),
     column("ACTOR", "actor"),
-    column("ROLE", "role"),
-    column("FROM", "address"),
-    column("METHOD", "method"),
+    column("ROLE", "role").secondary(),
+    column("FROM", "address").secondary(),
+    column("OPERATION", "method"),
     column("OUTCOME", "outcome"),
-    column("COUNT", "count"),
-    column("WHAT", "rows"),
+    column("OBJECTS", "rows"),
 ];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// List audit trail entries, newest first: configuration changes, denied management calls and reads of secrets
     #[command(after_help = "\
-Identical rejected calls are grouped into one entry, and the COUNT column shows how many there were. The WHAT
-column is empty if the caller's role does not permit the call.
+Identical rejected calls are grouped into one entry, with their count in the OUTCOME column. The OBJECTS
+column is empty if the caller's role does not permit the call. -o json shows gRPC method names and IDs.
 
 Examples:
   sluice audit list --since 24h
@@ -94,6 +98,9 @@ async fn list(session: &Session, wanted: &List) -> Result<(), CliError> {
     .await?;
     // Entries arrive in commit order, and rejected calls are committed a few seconds late.
     items.sort_by_key(|item| Reverse(item["timeMs"].as_u64()));
+    if session.output.format() == Format::Table {
+        wording::reword(session, &mut items).await;
+    }
     session.show_list(&COLUMNS, &items, token.as_deref());
     Ok(())
 }

@@ -33,13 +33,13 @@ use crate::{
 
 const MEMBERS: [Column; 8] = [
     column("NODE", "nodeId"),
-    column("RAFT", "raftId"),
+    column("RAFT", "raftId").secondary(),
     column("STATE", "state"),
     column("PEERS", "peerAddress"),
     column("OPERATORS", "publicAddress"),
-    column("LOG", "matchedIndex"),
+    column("LOG", "matchedIndex").secondary(),
     column("VERSION", "version"),
-    time("CERTIFICATE UNTIL", "certificateExpiresDate"),
+    time("CERTIFICATE UNTIL", "certificateExpiresDate").secondary(),
 ];
 const TOKENS: [Column; 5] = [
     column("ID", "id"),
@@ -199,8 +199,10 @@ async fn status(session: &Session, digest: bool) -> Result<(), CliError> {
     let value = status_json(&reply, &members);
     let mut summary = value.clone();
     if let Some(summary) = summary.as_object_mut() {
-        summary.remove("members");
-        summary.remove("warnings");
+        summary.shift_remove("members");
+        summary.shift_remove("warnings");
+        let leader = reply.members.iter().find(|member| member.raft_id == reply.leader && !member.node_id.is_empty());
+        summary.extend(leader.map(|leader| ("leader".to_owned(), json!(leader.node_id))));
     }
     let text = format!("{}\n\n{}", table::fields(&summary), table::lines(&MEMBERS, &members));
     session.output.mark(stale.as_ref());

@@ -2,8 +2,9 @@
 
 mod documentation;
 mod export;
+mod overview;
 mod sdk;
-mod url;
+pub(super) mod url;
 
 use std::{
     collections::BTreeMap,
@@ -46,7 +47,7 @@ use crate::{
     },
     error::{CliError, diagnostic_json},
     input::files,
-    output::{plural::counted, revision_json},
+    output::{Format, at_revision, plural::counted, revision_json},
 };
 
 #[derive(Debug, Subcommand)]
@@ -73,7 +74,7 @@ Examples:
     /// List APIs
     #[command(after_help = "Example:\n  sluice api list --all -o json")]
     List(#[command(flatten)] Page),
-    /// Show an API. If a server could not load the API's latest version and still serves an older one, also show which
+    /// Show an API with the URLs of its stages. If a server could not load the API's latest version and still serves an older one, also show which
     /// server and why
     #[command(after_help = "Example:\n  sluice api get pets -o yaml")]
     Get {
@@ -246,6 +247,9 @@ impl Command {
                 let api_id = session.id_of(&API, &api).await?;
                 let mut shown = with_type(API.json(&session.get(&API, &[&api_id], ShowValue::No).await?));
                 shown["brokenOn"] = broken_on(session, &api_id).await?;
+                if session.output.format() == Format::Table {
+                    shown = overview::fields(session, &api_id, shown).await?;
+                }
                 session.show_with_owner(API.named(&[&api_id]), shown).await;
                 Ok(())
             }
@@ -257,7 +261,13 @@ impl Command {
                 Ok(())
             }
             Self::Delete { api, consent } => {
-                API.delete(session, &[&session.id_of(&API, &api).await?], &api, consent).await
+                let api_id = session.id_of(&API, &api).await?;
+                if !consent.yes {
+                    let name = if api == api_id { String::new() } else { format!(" ({api})") };
+                    let losses = overview::losses(session, &api_id).await?;
+                    session.consent(consent, &format!("delete api {api_id}{name}{losses}"))?;
+                }
+                API.delete(session, &[&api_id], &api, Confirmation { yes: true }).await
             }
             Self::Import(import) => import.run(session).await,
             Self::Document(document) => document.run(session).await,
@@ -269,7 +279,7 @@ impl Command {
                 let variables = variable.into_iter().collect();
                 let what = Deploy { api_id, stage_name: stage, description, variables, ..Deploy::default() };
                 if rollout.is_given() {
-                    return rollout.start(session, what, &wait).await;
+                    return rollout.start(session, canary.for_rollout(what)?, &wait).await;
                 }
                 deploy_and_print(session, canary.of(what), &wait).await
             }
@@ -410,7 +420,7 @@ fn imported_json(result: &ImportResult) -> Value {
 
 fn imported_text(verb: &str, result: &ImportResult) -> String {
     let ImportResult { api_id, name, resources, methods, models, revision, .. } = result;
-    let at = revision.as_ref().map(|revision| format!(" at revision {}", revision.number)).unwrap_or_default();
+    let at = at_revision(revision.as_ref());
     let count = |count: u32, noun| counted(usize::try_from(count).unwrap_or(usize::MAX), noun);
     if let Some(routes) = result.routes {
         return format!("{verb} HTTP api {api_id} ({name}){at}: {}", count(routes, "route"));

@@ -1,6 +1,6 @@
 //! Canary deployments: the `--canary` flags of `api deploy`, and `stage promote`.
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use serde_json::Value;
 use sluice_proto::{
     admin::{Deploy, DeployCanary, Patch, operation},
@@ -25,16 +25,28 @@ use crate::{
 
 /// The canary flags of `api deploy`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("partial").args(["canary", "rollout"]).multiple(true))]
 pub(crate) struct Canary {
     /// Deploy as a canary that serves this percentage of the stage's requests
     #[arg(long, value_parser = percent, value_name = "PERCENT")]
     canary: Option<f64>,
-    /// Stage variable to override for the canary; may be repeated
-    #[arg(long, requires = "canary", value_parser = patch::variable, value_name = "NAME=VALUE")]
+    /// Stage variable to override for the canary of --canary or --rollout; may be repeated
+    #[arg(long, requires = "partial", value_parser = patch::variable, value_name = "NAME=VALUE")]
     canary_variable: Vec<(String, String)>,
 }
 
 impl Canary {
+    /// Adds the canary's variables to those of `deploy`, all of which a rollout applies only to its canary.
+    pub(crate) fn for_rollout(self, mut deploy: Deploy) -> Result<Deploy, CliError> {
+        if let Some((name, _)) = self.canary_variable.iter().find(|(name, _)| deploy.variables.contains_key(name)) {
+            return Err(CliError::usage(format!(
+                "both --variable and --canary-variable set {name}; remove one of them"
+            )));
+        }
+        deploy.variables.extend(self.canary_variable);
+        Ok(deploy)
+    }
+
     /// Turns `deploy` into a canary deployment if `--canary` is given.
     pub(crate) fn of(self, deploy: Deploy) -> Step {
         let Some(percent) = self.canary else { return deploy.into() };

@@ -25,7 +25,7 @@ use crate::{
 /// The hosts that names under `localhost` resolve to (RFC 6761, section 6.3).
 const LOCALHOST: [&str; 3] = ["127.0.0.1", "[::1]", "localhost"];
 /// The host name suffix that every data node accepts.
-const SUFFIX: &str = "execute-api.localhost";
+pub(super) const SUFFIX: &str = "execute-api.localhost";
 
 /// An operation that changes which deployment a stage serves.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use self::diff::Diff;
 use crate::{
-    args::{Page, freshness::Freshness},
+    args::{Confirmation, Page, freshness::Freshness},
     client::{
         kinds::{API, DEPLOYMENT, STAGE},
         session::{Session, ShowValue},
@@ -38,6 +38,16 @@ pub(crate) enum Command {
     },
     /// Show what differs between two deployments, or between a deployment and the API's current definition
     Diff(Diff),
+    /// Delete a deployment that no stage or canary serves; stages can no longer roll back to it
+    #[command(after_help = "Example:\n  sluice deployment delete pets abc123 --yes")]
+    Delete {
+        /// ID or name of the API
+        api: String,
+        /// ID of the deployment
+        deployment: String,
+        #[command(flatten)]
+        consent: Confirmation,
+    },
 }
 
 impl Command {
@@ -55,6 +65,10 @@ impl Command {
                 DEPLOYMENT.get(session, &[&api, &deployment], ShowValue::No).await
             }
             Self::Diff(diff) => diff.run(session).await,
+            Self::Delete { api, deployment, consent } => {
+                let called = format!("of api {api}");
+                DEPLOYMENT.delete(session, &[&session.id_of(&API, &api).await?, &deployment], &called, consent).await
+            }
         }
     }
 }

@@ -33,7 +33,7 @@ use crate::{
     },
     error::CliError,
     output::{
-        Changed,
+        Changed, Format,
         document::stored_json,
         shell::quoted,
         table::{Column, column},
@@ -49,7 +49,7 @@ const RESOURCE: ResourceKind =
 const COLUMNS: [Column; 7] = [
     column("METHOD", "httpMethod"),
     column("PATH", "path"),
-    column("INTEGRATION", "type"),
+    column("INTEGRATION", "type").secondary(),
     column("URI", "uri"),
     column("VPC LINK", "connectionId"),
     column("KEY", "apiKeyRequired"),
@@ -112,7 +112,7 @@ impl Command {
 async fn list(session: &Session, api: &str, page: &Page) -> Result<(), CliError> {
     let session = &session.reading(page.freshness);
     let api_id = session.id_of(&API, api).await?;
-    let (items, token) = fetch_pages(page, async |page_size, page_token| {
+    let (mut items, token) = fetch_pages(page, async |page_size, page_token| {
         let stale = session.freshness.stale;
         let message = ListRoutesRequest { api_id: api_id.clone(), page_size, page_token, stale, deployment_id: None };
         let reply = session
@@ -124,16 +124,31 @@ async fn list(session: &Session, api: &str, page: &Page) -> Result<(), CliError>
         Ok((reply.items.iter().map(route_json).collect(), reply.next_page_token))
     })
     .await?;
+    for item in items.iter_mut().filter(|_| session.output.format() == Format::Table) {
+        if let Some(name) = item["uri"].as_str().and_then(function_name) {
+            item["uri"] = format!("function {name}").into();
+        }
+    }
     let has_keys = items.first().is_some_and(|item| item.get("routeKey").is_some());
     let columns = if has_keys { [&[column("ROUTE", "routeKey")], &COLUMNS[2..]].concat() } else { COLUMNS.to_vec() };
     session.show_list(&columns, &items, token.as_deref());
     Ok(())
 }
 
-async fn all_routes(session: &Session, api_id: &str) -> Result<Vec<RouteLine>, CliError> {
+/// Returns the name and qualifier of the function that an integration URI invokes.
+fn function_name(uri: &str) -> Option<&str> {
+    let (_, name) = uri.strip_prefix("arn:")?.split_once(":function:")?;
+    Some(name.trim_end_matches("/invocations"))
+}
+
+pub(super) async fn all_routes(session: &Session, api_id: &str) -> Result<Vec<RouteLine>, CliError> {
     let mut routes = Vec::new();
-    let mut message =
-        ListRoutesRequest { api_id: api_id.to_owned(), page_size: Some(PAGE_SIZE_MAX), ..ListRoutesRequest::default() };
+    let mut message = ListRoutesRequest {
+        api_id: api_id.to_owned(),
+        page_size: Some(PAGE_SIZE_MAX),
+        stale: session.freshness.stale,
+        ..ListRoutesRequest::default()
+    };
     loop {
         let send = async |channel, request| ApisClient::new(channel).list_routes(request).await;
         let reply = session.client.read(session.timeout, message.clone(), send).await?;

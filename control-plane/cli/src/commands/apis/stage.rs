@@ -4,6 +4,8 @@ mod flush_cache;
 mod rollback;
 
 use clap::Subcommand;
+use serde_json::Value;
+use sluice_model::{patch_path::METHOD_SETTINGS, rollout::describe};
 use sluice_proto::{
     admin::PatchOperation,
     model::{Stage, document},
@@ -17,10 +19,13 @@ use crate::{
         rollout::confirm_web_acl,
         session::{Session, ShowValue},
     },
-    commands::apis::{canary::Promote, deployment::diff::changes_since},
+    commands::apis::{api::url::stage_urls, canary::Promote, deployment::diff::changes_since},
     error::CliError,
-    output::shell::quoted,
+    output::{Format, shell::quoted, table::patch_paths},
 };
+
+/// The fields of a stage that only JSON and YAML output show.
+const BOOKKEEPING: [&str; 3] = ["cacheEpoch", "authorizerCacheEpoch", "pendingRolloutEvents"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -53,7 +58,7 @@ Examples:
         #[command(flatten)]
         page: Page,
     },
-    /// Show a stage and the number of API changes that are not deployed to it
+    /// Show a stage, its URL and the number of API changes that are not deployed to it
     #[command(after_help = "Example:\n  sluice stage get pets prod -o yaml")]
     Get {
         /// ID or name of the API
@@ -67,7 +72,16 @@ Examples:
     /// Change or remove settings of a stage, such as variables, throttling, caching and logging
     #[command(after_help = "\
 PATH names a setting. Use the path from AWS's UpdateStage patch operations without the leading slash, or the
-path of a field in the stage's JSON.
+path of a field in the stage's JSON. In place of */*, a path may name one method, such as ~1pets/GET.
+
+Common settings:
+  variables/NAME, description, deploymentId, autoDeploy
+  cacheClusterEnabled, */*/caching/enabled, */*/caching/ttlInSeconds
+  */*/throttling/rateLimit, */*/throttling/burstLimit, rateLimitHeaders
+  */*/logging/loglevel, */*/logging/dataTrace, accessLogSettings/format, tracingEnabled
+  */*/protection/maxInFlight, */*/protection/breakerFailures, */*/protection/retries
+  canarySettings/percentTraffic, rolloutPolicy/automatic, rolloutPolicy/steps
+  mcp/enabled, mcp/methods
 
 If a method sets only a throttling rate or only a burst, it inherits the other value from the stage-wide
 setting, */*. If */* does not set that value either, it is chosen so that the burst equals the number of
@@ -188,6 +202,26 @@ async fn get(session: &Session, ids: &[&str; 2]) -> Result<(), CliError> {
     if let Some(deployment) = shown["deploymentId"].as_str().filter(|id| !id.is_empty()) {
         shown["undeployedChanges"] = changes_since(session, ids[0], deployment).await?.into();
     }
+    if session.output.format() == Format::Table {
+        let url = stage_urls(session, ids[0], &ids[1..]).await.concat();
+        shown = table_fields(url, shown);
+    }
     session.show_with_owner(STAGE.named(ids), shown).await;
     Ok(())
+}
+
+/// Returns the fields of `stage get` for a table: the URL first, settings by the paths of `stage set`, and no bookkeeping.
+fn table_fields(url: String, mut stage: Value) -> Value {
+    if let Ok(rollout) = serde_json::from_value(stage["rollout"].clone()) {
+        stage["rollout"] = describe(&rollout).join("; ").into();
+    }
+    let aws_path = |path: &str| {
+        let path = path.strip_prefix("methodSettings/").filter(|path| path.starts_with(['*', '~']))?;
+        let (method, field) = path.rsplit_once('/')?;
+        let known = METHOD_SETTINGS.iter().find(|(.., known)| *known == field);
+        Some(known.map_or_else(|| path.to_owned(), |(group, name, _)| format!("{method}/{group}/{name}")))
+    };
+    let fields = patch_paths(stage).into_iter().filter(|(path, _)| !BOOKKEEPING.contains(&path.as_str()));
+    let fields = fields.map(|(path, value)| (aws_path(&path).unwrap_or(path), value));
+    std::iter::once(("url".to_owned(), Value::from(url))).chain(fields).collect()
 }

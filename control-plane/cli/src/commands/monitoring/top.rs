@@ -58,7 +58,9 @@ impl Top {
         }
         let mut poller = Poller::new(session, self.api.as_deref(), self.span).await?;
         if self.once || !io::stdout().is_terminal() {
-            session.output.text(&page(&poller.poll().await?));
+            session
+                .output
+                .text(&page(&poller.poll().await?, crate::output::table::terminal_width().unwrap_or(COLUMNS)));
             return Ok(());
         }
         let mut signals = Signals::new()?;
@@ -107,11 +109,11 @@ fn broken(error: &io::Error) -> CliError {
 }
 
 /// Renders the whole dashboard as plain text.
-fn page(dashboard: &Dashboard) -> String {
-    let Ok(mut terminal) = Terminal::new(TestBackend::new(COLUMNS, height(dashboard)));
+fn page(dashboard: &Dashboard, width: u16) -> String {
+    let Ok(mut terminal) = Terminal::new(TestBackend::new(width, height(dashboard)));
     let Ok(drawn) = terminal.draw(|frame| draw(frame, dashboard));
     let symbols: Vec<_> = drawn.buffer.content().iter().map(|cell| cell.symbol()).collect();
-    let mut lines: Vec<_> = symbols.chunks(COLUMNS.into()).map(|line| line.concat().trim_end().to_owned()).collect();
+    let mut lines: Vec<_> = symbols.chunks(width.into()).map(|line| line.concat().trim_end().to_owned()).collect();
     // Collapse blank lines, since the top of the rate chart may be empty.
     lines.dedup_by(|line, before| line.is_empty() && before.is_empty());
     lines.join("\n").trim_end().to_owned()
@@ -142,7 +144,7 @@ mod tests {
             keys: vec![row(["alice", ""], 5.0, 1.0)],
             trouble: Some("c3 did not answer".to_owned()),
         };
-        let page = page(&dashboard);
+        let page = page(&dashboard, COLUMNS);
         for part in ["cluster c1", "120.4", "GET /pets/{id}", "alice", "d1", "c3 did not answer", "80"] {
             assert!(page.contains(part), "{part} in\\n{page}");
         }
@@ -158,7 +160,7 @@ mod tests {
         let (nodes, routes, keys) = (rows("node").collect(), rows("route").collect(), rows("key").collect());
         let dashboard = Dashboard { nodes, routes, keys, ..Dashboard::default() };
         for dashboard in [Dashboard::default(), dashboard] {
-            let page = page(&dashboard);
+            let page = page(&dashboard, COLUMNS);
             assert!(!page.contains("\n\n\n"), "{page}");
             for row in dashboard.nodes.iter().chain(&dashboard.routes).chain(&dashboard.keys) {
                 assert!(page.contains(&row.labels[0]), "{} in\n{page}", row.labels[0]);
@@ -167,7 +169,22 @@ mod tests {
     }
 
     #[test]
+    fn long_routes_stay_distinct() {
+        let row = |end| Row {
+            labels: vec!["github prod".to_owned(), format!("GET /repos/{{owner}}/{{repo}}/{end}")],
+            ..Row::default()
+        };
+        let dashboard =
+            Dashboard { routes: vec![row("issues"), row("pulls/{pull_number}/files")], ..Dashboard::default() };
+        assert!(page(&dashboard, 120).contains("GET /repos/{owner}/{repo}/pulls/{pull_number}/files "));
+        let narrow = page(&dashboard, 80);
+        assert!(narrow.contains("/issues ") && narrow.contains("/files "), "{narrow}");
+        // A tiny terminal must not cause a panic.
+        page(&dashboard, 1);
+    }
+
+    #[test]
     fn nothing_going_on_is_a_page_too() {
-        assert!(page(&Dashboard::default()).contains("no requests"));
+        assert!(page(&Dashboard::default(), COLUMNS).contains("no requests"));
     }
 }

@@ -7,7 +7,12 @@ use sluice_model::portal::image;
 use sluice_proto::model::{Portal, PortalLink, PortalPage};
 
 use super::{remove, update, upsert};
-use crate::{args::patch, client::session::Session, error::CliError, input::files};
+use crate::{
+    args::patch,
+    client::session::Session,
+    error::CliError,
+    input::{files, markdown},
+};
 
 /// The value that clears an optional setting or a list.
 pub(super) const NONE: &str = "none";
@@ -79,7 +84,7 @@ pub(crate) enum GuideCommand {
         slug: String,
         /// Markdown file; - reads stdin
         file: PathBuf,
-        /// Title of the guide [default: the heading in the file's first line, else the slug]
+        /// Title of the guide [default: the title in the file's front matter, else its first heading, else the slug]
         #[arg(long, value_name = "TEXT")]
         title: Option<String>,
     },
@@ -97,10 +102,10 @@ impl GuideCommand {
     pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
         match self {
             Self::Put { portal, slug, file, title } => {
-                let content = files::read_text(&file)?;
-                let heading = content.lines().next().and_then(|line| line.strip_prefix("# "));
-                let title = title.unwrap_or_else(|| heading.unwrap_or(&slug).trim().to_owned());
-                let page = PortalPage { slug, title, content };
+                let text = files::read_text(&file)?;
+                let (own_title, content) = markdown::title_and_body(&text);
+                let title = title.or(own_title).unwrap_or_else(|| slug.clone());
+                let page = PortalPage { slug, title, content: content.to_owned() };
                 update(session, &portal, |portal| upsert(&mut portal.pages, &page, |old| old.slug == page.slug)).await
             }
             Self::Remove { portal, slug } => {

@@ -63,10 +63,11 @@ impl Settings {
             self.signing_secret_file.map(files::token).transpose()?.or(portal.signing_secret.take());
         self.branding.apply(portal)?;
         let mut sign_in = portal.sign_in.take().unwrap_or_default();
-        if self.issuer.as_deref() == Some(NONE) {
-            return Ok(());
+        let is_removed = self.issuer.as_deref() == Some(NONE);
+        if is_removed {
+            sign_in = Default::default();
         }
-        sign_in.issuer = self.issuer.unwrap_or(sign_in.issuer);
+        sign_in.issuer = self.issuer.filter(|_| !is_removed).unwrap_or(sign_in.issuer);
         sign_in.client_id = self.client_id.unwrap_or(sign_in.client_id);
         sign_in.client_secret = self.client_secret_file.map(files::token).transpose()?.or(sign_in.client_secret);
         sign_in.session_minutes = self.session_minutes.or(sign_in.session_minutes);
@@ -79,6 +80,9 @@ impl Settings {
         }
         sign_in.required_claims.extend(self.require_claim);
         sign_in.required_claims.retain(|_, value| value != NONE);
+        if is_removed && sign_in != Default::default() {
+            return Err(CliError::usage("--issuer none cannot be combined with other sign-in flags"));
+        }
         if !sign_in.issuer.is_empty() && sign_in.client_id.is_empty() {
             return Err(CliError::usage(
                 "--issuer requires --client-id, the ID that the provider issued for the portal",

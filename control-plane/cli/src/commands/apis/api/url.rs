@@ -1,8 +1,11 @@
-//! `api url`: translates an `execute-api` URL of AWS into the one that reaches this cluster.
+//! The URLs that reach an API in this cluster, and `api url`, which translates an `execute-api` URL of AWS.
 
 use serde_json::json;
-use sluice_model::ids::ACCOUNT_ID;
-use sluice_proto::model::{Revision, document};
+use sluice_model::{
+    ids::ACCOUNT_ID,
+    protocol::{DEFAULT, Protocol},
+};
+use sluice_proto::model::{RestApi, Revision, document};
 
 use crate::{
     client::{
@@ -10,9 +13,66 @@ use crate::{
         rollout::node_states,
         session::Session,
     },
-    commands::apis::deploy::is_here,
+    commands::apis::deploy::{SUFFIX, is_here},
     error::CliError,
 };
+
+/// Where clients reach an API.
+enum Endpoint {
+    /// The API's URL under the account's `executeApiUrl`.
+    Domain(String),
+    /// HOST:PORT of a data node.
+    Node(String),
+}
+
+impl Endpoint {
+    async fn find(session: &Session, api: &RestApi) -> Result<Self, CliError> {
+        let is_private =
+            api.endpoint_configuration.iter().flat_map(|endpoint| &endpoint.types).any(|kind| kind == "PRIVATE");
+        let domain = match session.find(&ACCOUNT, &[ACCOUNT_ID]).await? {
+            Some(document::Kind::Account(account)) if !is_private => account.execute_api_url,
+            _ => None,
+        };
+        Ok(match domain {
+            Some(domain) => Self::Domain(domain.replacen("://", &format!("://{}.", api.id), 1)),
+            None => Self::Node(node_address(session, is_private).await?),
+        })
+    }
+}
+
+/// Returns for each stage its URL, a `curl` command if no host name reaches it, or the reason why it has neither.
+pub(crate) async fn stage_urls(session: &Session, api_id: &str, stages: &[&str]) -> Vec<String> {
+    let find = async || match session.find(&API, &[api_id]).await? {
+        // Only the leader knows the data nodes.
+        Some(document::Kind::RestApi(api)) if !session.freshness.stale => {
+            if api.disable_execute_api_endpoint() {
+                return Err(CliError::failed("only custom domains, because of disableExecuteApiEndpoint"));
+            }
+            Ok((Endpoint::find(session, &api).await?, Protocol::from_api(&api) == Protocol::WebSocket))
+        }
+        _ => Err(CliError::failed("unknown")),
+    };
+    let found = find().await;
+    let url = |stage: &&str| {
+        let (endpoint, is_web_socket) = match &found {
+            Ok(found) => found,
+            Err(error) => return format!("({})", error.message),
+        };
+        let scheme = if *is_web_socket { "ws" } else { "http" };
+        let stage = if *stage == DEFAULT && !is_web_socket { "" } else { *stage };
+        match endpoint {
+            Endpoint::Domain(base) => format!("{}/{stage}", base.replacen("http", scheme, 1)),
+            Endpoint::Node(address) if is_here(address) => {
+                format!("{scheme}://{address}/_aws/execute-api/{api_id}/{stage}")
+            }
+            // A shell would expand `$default`.
+            Endpoint::Node(address) => {
+                format!("curl -H 'Host: {api_id}.{SUFFIX}' {scheme}://{address}/{}", stage.replace('$', "%24"))
+            }
+        }
+    };
+    stages.iter().map(url).collect()
+}
 
 pub(super) async fn run(session: &Session, url: &str) -> Result<(), CliError> {
     let (scheme, api_id, rest) = split(url).ok_or_else(|| {
@@ -25,15 +85,17 @@ pub(super) async fn run(session: &Session, url: &str) -> Result<(), CliError> {
             "this cluster has no API with the ID {api_id}; see `sluice api list`"
         )));
     };
-    let is_private =
-        api.endpoint_configuration.iter().flat_map(|endpoint| &endpoint.types).any(|kind| kind == "PRIVATE");
-    let domain = match session.find(&ACCOUNT, &[ACCOUNT_ID]).await? {
-        Some(document::Kind::Account(account)) if !is_private => account.execute_api_url,
-        _ => None,
-    };
-    let base = match domain {
-        Some(domain) => domain.replacen("://", &format!("://{api_id}."), 1),
-        None => format!("http://{}/_aws/execute-api/{api_id}", node_address(session, is_private).await?),
+    let base = match Endpoint::find(session, &api).await? {
+        Endpoint::Domain(base) => base,
+        Endpoint::Node(address) => {
+            if !is_here(&address) {
+                session.output.note(
+                    "this URL needs `--path-addresses on` on the data node; to get host names for public APIs instead, \
+                     run `sluice account set --execute-api-url URL`",
+                );
+            }
+            format!("http://{address}/_aws/execute-api/{api_id}")
+        }
     };
     let url = base.replacen("http", scheme, 1) + rest;
     session.output.either(&json!({"url": url}), &url);
@@ -69,15 +131,8 @@ async fn node_address(session: &Session, is_private: bool) -> Result<String, Cli
     let nodes = node_states(session, Some(Revision::default())).await?.into_iter();
     let nodes = nodes.filter(|node| node.state != "gone" && node.edge_location.is_empty());
     let addresses = nodes.map(|node| if is_private { node.private_address } else { node.address });
-    let address = addresses.filter(|address| !address.is_empty()).min().ok_or_else(|| {
+    addresses.filter(|address| !address.is_empty()).min().ok_or_else(|| {
         let listener = if is_private { " with --listen-private-http" } else { "" };
         CliError::failed(format!("no data node{listener} is connected; see `sluice node list`"))
-    })?;
-    if !is_here(&address) {
-        session.output.note(
-            "this URL needs `--path-addresses on` on the data node; to get host names for public APIs instead, run \
-             `sluice account set --execute-api-url URL`",
-        );
-    }
-    Ok(address)
+    })
 }

@@ -19,11 +19,13 @@ use crate::{
 };
 
 /// Omitted flags take their values from the stage's `rolloutPolicy`, and then from the defaults.
+// clap waives `requires` if the required flag conflicts with one that is present, so the conflict covers every flag.
 #[derive(Debug, Args)]
+#[group(conflicts_with = "canary")]
 pub(crate) struct RolloutFlags {
     /// Deploy as a canary that serves these percentages in turn, and is promoted or rolled back automatically. Without a value: the steps
     /// of the stage's rolloutPolicy, or 10,50
-    #[arg(long, num_args = 0..=1, value_delimiter = ',', value_parser = percent, conflicts_with = "canary", value_name = "PERCENT,...")]
+    #[arg(long, num_args = 0..=1, value_delimiter = ',', value_parser = percent, value_name = "PERCENT,...")]
     rollout: Option<Vec<f64>>,
     /// Minimum duration of each step of the rollout, at least 10s [default: 5m]
     #[arg(long, requires = "rollout", value_parser = seconds, value_name = "DURATION")]
@@ -96,5 +98,7 @@ impl RolloutFlags {
 }
 
 fn seconds(text: &str) -> Result<i32, String> {
-    i32::try_from(duration::parse(text)?.as_secs()).map_err(|_| format!("expected at most 24h, found `{text}`"))
+    let time = duration::parse(text)?;
+    let seconds = i32::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0);
+    seconds.ok_or_else(|| format!("expected whole seconds up to 24h, found `{text}`"))
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use sluice_model::rollout::{PROMOTED, describe, is_active};
 use sluice_proto::model::Rollout;
 
-use super::rollout_of;
+use super::stage_of;
 use crate::{
     client::{
         kinds::STAGE,
@@ -18,6 +18,18 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the cluster may be unreachable, for example while it elects a leader.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// Returns a stage's current or last rollout, and whether the stage was changed after that rollout ended.
+pub(super) async fn read(session: &Session, ids: &[&str; 2]) -> Result<(Rollout, bool), CliError> {
+    let stored = session.get(&STAGE, ids, ShowValue::No).await.map_err(|error| STAGE.with_list_hint(error, ids))?;
+    let stage = stage_of(stored).unwrap_or_default();
+    let changed = stage.last_updated_date();
+    let rollout = stage.rollout.ok_or_else(|| {
+        CliError::not_found(format!("stage {} has no rollout; start one with `sluice api deploy --rollout`", ids[1]))
+    })?;
+    let is_outdated = !is_active(&rollout) && changed > rollout.updated_ms / 1_000;
+    Ok((rollout, is_outdated))
+}
+
 /// Prints each change of a stage's rollout, and returns its final state. `deployment_id` selects the rollout; the default is the current one.
 pub(super) async fn until_ended(
     session: &Session,
@@ -26,13 +38,16 @@ pub(super) async fn until_ended(
 ) -> Result<Rollout, CliError> {
     let (mut reached_at, mut printed_ms) = (Instant::now(), 0);
     loop {
-        match session.get(&STAGE, ids, ShowValue::No).await {
-            Ok(stored) => {
+        match read(session, ids).await {
+            Ok((rollout, is_outdated)) => {
                 reached_at = Instant::now();
-                let rollout = rollout_of(stored).ok_or_else(|| {
-                    let hint = "start one with `sluice api deploy --rollout`";
-                    CliError::not_found(format!("stage {} has no rollout; {hint}", ids[1]))
-                })?;
+                if is_outdated && deployment_id.is_none() {
+                    let (stage, Rollout { deployment_id, state, .. }) = (ids[1], rollout);
+                    return Err(CliError::not_found(format!(
+                        "the last change of stage {stage} started no rollout and took effect at once; the rollout of \
+                         deployment {deployment_id} had already ended as {state}"
+                    )));
+                }
                 let followed = deployment_id.get_or_insert_with(|| rollout.deployment_id.clone());
                 if rollout.deployment_id != *followed {
                     return replaced(followed, &rollout);
@@ -45,7 +60,7 @@ pub(super) async fn until_ended(
                 }
             }
             Err(error) if error.exit == Exit::Unknown && reached_at.elapsed() < UNREACHABLE_TIMEOUT => {}
-            Err(error) => return Err(STAGE.with_list_hint(error, ids)),
+            Err(error) => return Err(error),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

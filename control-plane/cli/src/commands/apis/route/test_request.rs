@@ -71,7 +71,7 @@ pub(crate) struct Test {
     as_client: bool,
     /// ID or name of the API key to send with the request; requires the admin role, because the command reads the key's
     /// secret value
-    #[arg(long, requires = "as_client")]
+    #[arg(long, requires = "as_client", conflicts_with_all = ["no_integrate", "variables", "client_certificate"])]
     key: Option<String>,
     #[command(flatten)]
     freshness: Freshness,

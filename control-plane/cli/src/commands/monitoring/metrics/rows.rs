@@ -49,7 +49,7 @@ const COUNTS: [Column; 5] = [
     column("COUNT", "Count"),
     column("4XX", "4XXError"),
     column("5XX", "5XXError"),
-    column("HUNG UP", "HungUp"),
+    column("HUNG UP", "HungUp").secondary(),
     column("THROTTLED", "Throttled"),
 ];
 const CACHED: [Column; 2] = [column("CACHE HITS", "CacheHitCount"), column("CACHE MISSES", "CacheMissCount")];
@@ -64,15 +64,31 @@ const WAF_RULES: [Column; 6] = [
 const RATE: Column = column("PER SECOND", "Rate");
 /// Each latency statistic, with its columns for total latency and integration latency.
 const TIMES: [(Stat, Column, Column); 9] = [
-    (Stat::Avg, column("AVG", "Latency.Average"), column("INTEGRATION AVG", "IntegrationLatency.Average")),
-    (Stat::Min, column("MIN", "Latency.Minimum"), column("INTEGRATION MIN", "IntegrationLatency.Minimum")),
-    (Stat::Max, column("MAX", "Latency.Maximum"), column("INTEGRATION MAX", "IntegrationLatency.Maximum")),
-    (Stat::P50, column("P50", "Latency.p50"), column("INTEGRATION P50", "IntegrationLatency.p50")),
-    (Stat::P75, column("P75", "Latency.p75"), column("INTEGRATION P75", "IntegrationLatency.p75")),
-    (Stat::P90, column("P90", "Latency.p90"), column("INTEGRATION P90", "IntegrationLatency.p90")),
-    (Stat::P95, column("P95", "Latency.p95"), column("INTEGRATION P95", "IntegrationLatency.p95")),
-    (Stat::P99, column("P99", "Latency.p99"), column("INTEGRATION P99", "IntegrationLatency.p99")),
-    (Stat::P999, column("P99.9", "Latency.p99.9"), column("INTEGRATION P99.9", "IntegrationLatency.p99.9")),
+    (
+        Stat::Avg,
+        column("AVG MS", "Latency.Average"),
+        column("INTEGRATION AVG MS", "IntegrationLatency.Average").secondary(),
+    ),
+    (
+        Stat::Min,
+        column("MIN MS", "Latency.Minimum"),
+        column("INTEGRATION MIN MS", "IntegrationLatency.Minimum").secondary(),
+    ),
+    (
+        Stat::Max,
+        column("MAX MS", "Latency.Maximum"),
+        column("INTEGRATION MAX MS", "IntegrationLatency.Maximum").secondary(),
+    ),
+    (Stat::P50, column("P50 MS", "Latency.p50"), column("INTEGRATION P50 MS", "IntegrationLatency.p50").secondary()),
+    (Stat::P75, column("P75 MS", "Latency.p75"), column("INTEGRATION P75 MS", "IntegrationLatency.p75").secondary()),
+    (Stat::P90, column("P90 MS", "Latency.p90"), column("INTEGRATION P90 MS", "IntegrationLatency.p90").secondary()),
+    (Stat::P95, column("P95 MS", "Latency.p95"), column("INTEGRATION P95 MS", "IntegrationLatency.p95").secondary()),
+    (Stat::P99, column("P99 MS", "Latency.p99"), column("INTEGRATION P99 MS", "IntegrationLatency.p99").secondary()),
+    (
+        Stat::P999,
+        column("P99.9 MS", "Latency.p99.9"),
+        column("INTEGRATION P99.9 MS", "IntegrationLatency.p99.9").secondary(),
+    ),
 ];
 const FIGURES: [Column; 3] = [
     column("CONNECTIONS", "node.connections"),
@@ -304,7 +320,7 @@ mod tests {
         assert_eq!((&item["Count"], &item["4XXError"], &item["5XXError"]), (&json!(120), &json!(3), &json!(0)));
         assert_eq!((&item["Rate"], &item["Latency"]["p99.9"]), (&json!(2.0), &json!(5.0)));
         assert_eq!(item["ThrottledBy"], json!({"plan": 2, "quota": 1}));
-        let shown = table::lines(&lines.columns, &lines.items);
+        let shown = table::lines_within(&lines.columns, &lines.items, None);
         let words: Vec<Vec<_>> = shown.lines().map(|line| line.split_whitespace().collect()).collect();
         let line = ["1970-01-01", "00:01:00Z", "abc", "pets", "prod", "120", "3", "0", "4", "3", "2", "5", "-"];
         assert_eq!(words[1], line, "{shown}");

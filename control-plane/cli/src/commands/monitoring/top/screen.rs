@@ -10,8 +10,11 @@ use ratatui::{
 
 use super::poll::{Dashboard, Row};
 
-/// The width of a latency bar, in terminal cells.
+/// The greatest width of a latency bar, in terminal cells.
 const BAR: usize = 24;
+/// Most figures fit this width, so that columns rarely move between refreshes.
+const COLUMN_MIN: usize = 5;
+const RATES: [&str; 6] = ["REQ/S", "4XX", "5XX", "THROTTLED", "P50 MS", "P99 MS"];
 /// The height of the node table, including its header, when the terminal is too short for everything.
 const NODES: u16 = 9;
 const KEYS: u16 = 9;
@@ -77,44 +80,63 @@ fn of_nodes(frame: &mut Frame<'_>, area: Rect, rows: &[Row]) {
         let own = [row.connections.to_string(), number(row.cpu_percent), row.resident_mib.to_string()];
         [row.labels[..1].to_vec(), rates(row), own.to_vec()].concat()
     });
-    let heads = ["NODE", "PER SECOND", "4XX", "5XX", "THROTTLED", "P50", "P99", "CONNECTIONS", "CPU %", "MEMORY MIB"];
-    table(frame, area, (&heads, &[14, 10, 8, 8, 9, 8, 8, 11, 6, 10]), lines);
+    table(frame, area, &[&["NODE"][..], &RATES, &["CONNECTIONS", "CPU %", "MEM MIB"]].concat(), lines.collect());
 }
 
+/// Draws the routes. They get the width that the figures leave, and the latency bars get what remains.
 fn of_routes(frame: &mut Frame<'_>, area: Rect, rows: &[Row], longest: f64) {
-    let lines = rows.iter().map(|row| [row.labels.clone(), rates(row), vec![bar(row, longest)]].concat());
-    let heads = ["STAGE", "ROUTE", "PER SECOND", "4XX", "5XX", "THROTTLED", "P50", "P99", "LATENCY"];
-    table(frame, area, (&heads, &[18, 26, 10, 6, 6, 9, 7, 7, BAR as u16]), lines);
+    let mut heads = [&["STAGE", "ROUTE"][..], &RATES].concat();
+    let mut lines: Vec<_> = rows.iter().map(|row| [row.labels.clone(), rates(row)].concat()).collect();
+    lines.iter_mut().for_each(|line| line[0] = shortened(&line[0], usize::from(area.width) / 6));
+    let widths = column_widths(&heads, &lines);
+    let (used, width) = (widths.iter().sum::<usize>() + widths.len() - 1, usize::from(area.width));
+    let route_width = (widths[1] + width).saturating_sub(used).max(COLUMN_MIN);
+    let bar_width = width.saturating_sub(used + 1).min(BAR);
+    let has_bar = bar_width >= "LATENCY".len();
+    heads.extend(has_bar.then_some("LATENCY"));
+    for (line, row) in lines.iter_mut().zip(rows) {
+        line[1] = shortened(&line[1], route_width);
+        line.extend(has_bar.then(|| bar(row, longest, bar_width)));
+    }
+    table(frame, area, &heads, lines);
 }
 
 fn of_keys(frame: &mut Frame<'_>, area: Rect, rows: &[Row]) {
-    let lines = rows.iter().map(|row| [row.labels[..1].to_vec(), rates(row)].concat());
-    table(
-        frame,
-        area,
-        (&["KEY", "PER SECOND", "4XX", "5XX", "THROTTLED", "P50", "P99"], &[30, 10, 8, 8, 9, 8, 8]),
-        lines,
-    );
+    let lines =
+        rows.iter().map(|row| [vec![shortened(&row.labels[0], usize::from(area.width) / 3)], rates(row)].concat());
+    table(frame, area, &[&["KEY"][..], &RATES].concat(), lines.collect());
 }
 
-fn table(
-    frame: &mut Frame<'_>,
-    area: Rect,
-    (heads, widths): (&[&'static str], &[u16]),
-    lines: impl Iterator<Item = Vec<String>>,
-) {
-    let widths = widths.iter().map(|width| Constraint::Length(*width));
+fn table(frame: &mut Frame<'_>, area: Rect, heads: &[&'static str], lines: Vec<Vec<String>>) {
+    let widths = column_widths(heads, &lines).into_iter().map(|width| u16::try_from(width).unwrap_or(u16::MAX));
     let heads = TableRow::new(heads.iter().copied()).style(HEAD);
-    frame.render_widget(Table::new(lines.map(TableRow::new), widths).header(heads), area);
+    frame.render_widget(Table::new(lines.into_iter().map(TableRow::new), widths).header(heads), area);
+}
+
+fn column_widths(heads: &[&str], lines: &[Vec<String>]) -> Vec<usize> {
+    let width = |(index, head): (usize, &&str)| {
+        lines.iter().map(|line| Line::raw(&line[index]).width()).fold(head.len().max(COLUMN_MIN), usize::max)
+    };
+    heads.iter().enumerate().map(width).collect()
+}
+
+/// Shortens `text` to `width` characters. Most of them go to the end, where similar routes differ.
+fn shortened(text: &str, width: usize) -> String {
+    let letters: Vec<char> = text.chars().collect();
+    if letters.len() <= width {
+        return text.to_owned();
+    }
+    let (start, end) = (width / 3, (width - width / 3).saturating_sub(1));
+    letters[..start].iter().chain(&['…']).chain(&letters[letters.len() - end..]).collect()
 }
 
 fn rates(row: &Row) -> Vec<String> {
     [row.rate, row.client_errors, row.server_errors, row.throttled, row.p50_ms, row.p99_ms].map(number).into()
 }
 
-/// Draws a latency bar: solid up to the median, and shaded up to p99. A latency of `longest` fills the width.
-fn bar(row: &Row, longest: f64) -> String {
-    let cells = |ms: f64| if longest > 0.0 { (ms / longest * BAR as f64).round() as usize } else { 0 };
+/// Draws a latency bar: solid up to the median, and shaded up to p99. A latency of `longest` fills `width`.
+fn bar(row: &Row, longest: f64, width: usize) -> String {
+    let cells = |ms: f64| if longest > 0.0 { (ms / longest * width as f64).round() as usize } else { 0 };
     let (full, all) = (cells(row.p50_ms), cells(row.p99_ms));
     format!("{}{}", "█".repeat(full), "░".repeat(all.saturating_sub(full)))
 }

@@ -1,0 +1,130 @@
+//! Fits a table to a terminal.
+//!
+//! Descriptions are cut, other long values wrap, and empty and secondary columns are omitted. If that is not enough, each row
+//! becomes a block with a line per column.
+
+use comfy_table::{ColumnConstraint, Width};
+use ratatui::text::Span;
+
+use super::{Column, GAP, Show, plain, text};
+
+/// Columns are omitted before a value wraps at less than this width.
+const WRAP_PREFERRED: u16 = 24;
+/// Generated IDs are shorter than this, so they never wrap.
+const WRAP_MIN: u16 = 14;
+
+/// Renders the table in `width` cells. Returns `None` if it fits with its `natural` column widths.
+pub(super) fn narrowed(columns: &[Column], rows: &[Vec<String>], natural: &[u16], width: u16) -> Option<String> {
+    let fits = |widths: &[u16]| {
+        let shown = widths.iter().filter(|own| **own > 0);
+        shown.map(|own| usize::from(*own) + usize::from(GAP)).sum::<usize>() <= usize::from(width) + usize::from(GAP)
+    };
+    if rows.is_empty() || fits(natural) {
+        return None;
+    }
+    let least = |index: usize, wrap: u16| match columns[index].show {
+        Show::Time => natural[index],
+        _ => natural[index].min(wrap.max(u16::try_from(columns[index].title.len()).unwrap_or(u16::MAX))),
+    };
+    let all = || 0..columns.len();
+    let is_empty = |index: usize| rows.iter().all(|row| row[index] == "-");
+    // An omitted column has the width 0.
+    let mut widths: Vec<_> =
+        all().map(|index| if is_empty(index) { 0 } else { least(index, WRAP_PREFERRED) }).collect();
+    let secondary = all().rev().filter(|index| columns[*index].is_secondary);
+    let mut omitted = Vec::new();
+    for index in secondary.chain(all().filter(|index| is_description(&columns[*index]))) {
+        if !fits(&widths) && std::mem::take(&mut widths[index]) > 0 {
+            omitted.push(columns[index].title);
+        }
+    }
+    if !fits(&widths) {
+        all().for_each(|index| widths[index] = widths[index].min(least(index, WRAP_MIN)));
+    }
+    if !fits(&widths) {
+        return Some(blocks(columns, rows));
+    }
+    // Widen the narrowest column that is too narrow. Descriptions get what the others leave.
+    while let Some(index) = all()
+        .filter(|index| (1..natural[*index]).contains(&widths[*index]))
+        .min_by_key(|index| (is_description(&columns[*index]), widths[*index]))
+    {
+        widths[index] += 1;
+        if !fits(&widths) {
+            widths[index] -= 1;
+            break;
+        }
+    }
+    let note = (!omitted.is_empty()).then(|| format!("\n(too narrow for {}; see -o json)", omitted.join(", ")));
+    Some(render(columns, rows, &widths) + &note.unwrap_or_default())
+}
+
+fn is_description(column: &Column) -> bool {
+    column.title == "DESCRIPTION"
+}
+
+fn render(columns: &[Column], rows: &[Vec<String>], widths: &[u16]) -> String {
+    let shown = || (0..columns.len()).filter(|index| widths[*index] > 0);
+    let mut table = plain();
+    table.set_header(shown().map(|index| columns[index].title));
+    for row in rows {
+        table.add_row(shown().map(|index| {
+            if is_description(&columns[index]) { cut(&row[index], widths[index]) } else { row[index].clone() }
+        }));
+    }
+    table.set_constraints(
+        shown().map(|index| ColumnConstraint::Absolute(Width::Fixed(widths[index].saturating_add(GAP)))),
+    );
+    text(table)
+}
+
+fn blocks(columns: &[Column], rows: &[Vec<String>]) -> String {
+    let block = |row: &Vec<String>| {
+        let mut table = plain();
+        let cells = columns.iter().zip(row).filter(|(_, cell)| *cell != "-");
+        table.add_rows(cells.map(|(column, cell)| [column.title, cell.as_str()]));
+        text(table)
+    };
+    rows.iter().map(block).collect::<Vec<_>>().join("\n\n")
+}
+
+/// Shortens `text` to `width` cells.
+fn cut(text: &str, width: u16) -> String {
+    let cells = |text: &str| Span::raw(text).width();
+    if cells(text) <= usize::from(width) {
+        return text.to_owned();
+    }
+    let starts = text.char_indices().map(|(end, _)| &text[..end]);
+    format!("{}…", starts.take_while(|start| cells(start) < usize::from(width)).last().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::output::table::{column, lines_within, time};
+
+    #[test]
+    fn a_table_fits_every_width_and_never_splits_an_id() {
+        let columns = [
+            column("ID", "id"),
+            column("URI", "uri"),
+            column("LINK", "link"),
+            time("CREATED", "date").secondary(),
+            column("DESCRIPTION", "description"),
+        ];
+        let items =
+            [json!({"id": "a1b2c3d4e5", "uri": "~".repeat(50), "date": 0, "description": "宠物 pets ".repeat(40)})];
+        for width in 26..200 {
+            let shown = lines_within(&columns, &items, Some(width));
+            let mut lines = shown.lines().filter(|line| !line.starts_with("(too narrow"));
+            assert!(lines.all(|line| Span::raw(line).width() <= usize::from(width)), "{width}:\n{shown}");
+            assert!(shown.contains("a1b2c3d4e5") && shown.matches('~').count() == 50, "{width}:\n{shown}");
+            assert!(shown.contains("CREATED"), "shown, or named as omitted, at {width}:\n{shown}");
+        }
+        assert_eq!(lines_within(&columns, &items, Some(120)).lines().count(), 2);
+        assert!(lines_within(&columns, &items, Some(20)).starts_with("ID           a1b2c3d4e5\nURI "));
+        assert_eq!(lines_within(&columns, &items, None).matches("pets").count(), 40);
+    }
+}
