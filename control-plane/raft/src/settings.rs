@@ -103,7 +103,6 @@ impl RaftSettings {
             enable_pre_vote: Some(true),
             // The state may lag the log after a power failure, so a restarted leader must be re-elected before it serves requests.
             enable_leader_restore: Some(false),
-            backoff: "50ms 100ms 200ms ...500ms".to_owned(),
             ..Config::default()
         };
         config.validate().map_err(|error| RaftNodeError::Settings { problem: error.to_string() })

@@ -17,7 +17,7 @@ use openraft::{
     },
     storage::Snapshot,
 };
-use sluice_identity::Channel;
+use sluice_identity::{Backoff, Channel};
 use sluice_proto::raft as message;
 use sluice_rpc::raft::raft_client::RaftClient;
 use tonic::{Code, Request, Response, Status};
@@ -154,6 +154,11 @@ fn invalid_response(malformed: MessageError) -> RPCError<TypeConfig> {
 
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = StateImage;
+
+    fn backoff(&self) -> Option<openraft::network::Backoff> {
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
+        Some(openraft::network::Backoff::new(std::iter::repeat_with(move || backoff.next_delay())))
+    }
 
     async fn append_entries(
         &mut self,
