@@ -96,7 +96,7 @@ pub(super) fn referenced(
     single(selectable(view, table, name, Usage::Reference), kind, name, at)
 }
 
-/// What a file does with a name.
+/// The role of a name in a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
     Definition,

@@ -1,5 +1,9 @@
 //! Tests of connection timeouts, with a manually advanced clock.
 
+use std::sync::Arc;
+
+use sluice_pipeline::tally::CoreCounters;
+
 use super::*;
 
 const PATIENCE: ClientTimeouts = ClientTimeouts {
