@@ -1,6 +1,6 @@
 //! Reports the results of the schedule: as a status, as problems and as metrics.
 
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, level};
 use sluice_plan::StateView;
 use sluice_proto::admin::BackupStatus;
 use sluice_telemetry::{Metrics, metric};
@@ -22,7 +22,8 @@ pub(crate) fn status(view: &StateView, now_ms: u64) -> Option<BackupStatus> {
 }
 
 pub(crate) fn problems(view: &StateView, now_ms: u64) -> Vec<Diagnostic> {
-    let Some(BackupStatus { schedule: Some(schedule), set_ms, last, error, age_seconds, .. }) = status(view, now_ms)
+    let Some(BackupStatus { schedule: Some(schedule), set_ms, last, error, age_seconds, confirmed_key_id, .. }) =
+        status(view, now_ms)
     else {
         return Vec::new();
     };
@@ -41,6 +42,13 @@ pub(crate) fn problems(view: &StateView, now_ms: u64) -> Vec<Diagnostic> {
         let hint = "check the destination and the leader's log; meanwhile, run `sluice cluster backup FILE`";
         problems.push(Diagnostic::error("backup-overdue", "cluster", age).hint(hint));
     }
+    let key_id = view.sealing_key();
+    if !confirmed_key_id.is_empty() && confirmed_key_id != key_id {
+        let message =
+            format!("new backups need the cluster key {key_id}, but the schedule was set with {confirmed_key_id}");
+        let hint = "store a copy of a control node's cluster.key, then confirm it by setting the schedule again";
+        problems.push(Diagnostic::warning("backup-key-changed", "cluster", message).hint(hint));
+    }
     for node in view.nodes().into_iter().filter(|node| node.role == "control") {
         if let Some(error) = rows::check_error(view, CURRENT, &node.id, set_ms).filter(|error| !error.is_empty()) {
             let message = format!("this node cannot store backups in {}: {error}", schedule.destination);
@@ -49,6 +57,11 @@ pub(crate) fn problems(view: &StateView, now_ms: u64) -> Vec<Diagnostic> {
         }
     }
     problems
+}
+
+/// Returns the ID of the cluster key to record with a schedule. It is empty before level 4, which cannot store it.
+pub(super) fn key_to_confirm(view: &StateView) -> String {
+    if view.level() < level::FOURTH { String::new() } else { view.sealing_key() }
 }
 
 /// Every node exports the metrics, so that the alert also fires without a leader.

@@ -52,10 +52,12 @@ impl<R: Replica> backup_schedules_server::BackupSchedules for Admin<R> {
 
         let view = fresh_view(&self.replica, &call, false).await?;
         let last = rows::status(&view, CURRENT).and_then(|(_, status)| status.last);
+        let confirmed_key_id = health::key_to_confirm(&view);
         drop(view);
         let summary = format!("back up to {} every {} s", schedule.destination, schedule.interval_seconds);
         let set_ms = self.replica.clock_ms();
-        let status = BackupStatus { schedule: Some(schedule), set_ms, last, ..BackupStatus::default() };
+        let status =
+            BackupStatus { schedule: Some(schedule), set_ms, last, confirmed_key_id, ..BackupStatus::default() };
         rows::commit_for(self, &call, summary, vec![rows::put_status(CURRENT, &status, None)]).await?;
         Ok(Response::new(SetBackupScheduleReply { checked_nodes }))
     }

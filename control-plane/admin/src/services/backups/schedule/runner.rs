@@ -18,6 +18,7 @@ use tracing::{info, warn};
 
 use super::{
     destination::{Destination, PARTIAL, with_destination},
+    health,
     rows::{self, CURRENT, LEADER_TIMEOUT, POLL_INTERVAL},
 };
 use crate::{
@@ -44,10 +45,14 @@ pub(super) async fn run<R: Replica>(admin: &Admin<R>) {
         let Some((version, stored)) = stored.filter(|_| admin.replica.leader() == Leader::This) else { continue };
         let pending = uncommitted.take().filter(|(replaced, _)| *replaced == version);
         let mut status = pending.map_or_else(|| stored.clone(), |(_, status)| status);
-        // The barrier confirms the leadership, and applies the previous leader's last result.
+        // A schedule from before level 4 starts with the present key.
+        if status.confirmed_key_id.is_empty() {
+            status.confirmed_key_id = health::key_to_confirm(&admin.replica.view());
+        }
         // A backup from the middle of a key rotation needs both keys. Only a rotation that is stuck must not stop the schedule.
         let is_rotating = admin.replica.view().cluster().is_some_and(|cluster| !cluster.old_key_id.is_empty());
         rotating_since = is_rotating.then(|| rotating_since.unwrap_or_else(Instant::now));
+        // The barrier confirms the leadership, and applies the previous leader's last result.
         if rotating_since.is_none_or(|since| since.elapsed() > ROTATION_WAIT_MAX)
             && is_due(&status, admin.replica.clock_ms())
             && barrier(&admin.replica, Instant::now() + LEADER_TIMEOUT).await.is_ok()
