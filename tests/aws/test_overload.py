@@ -1,6 +1,7 @@
 """One API, backend or team does not take a data node from the others."""
 
 import contextlib
+import os
 import select
 import socket
 import threading
@@ -149,3 +150,17 @@ def test_a_cluster_without_a_data_node_has_problems(cluster):
     eventually(lambda: has({"no-data-node", "node-gone"}), timeout=60)
     node.start()
     eventually(lambda: has(set()))
+
+
+def test_function_processes_fit_in_the_memory_limit_of_the_nodes_cgroup(cluster):
+    node = cluster.data_node("--limits-functions=8")
+    # In its own mount namespace, the node sees a limit of 1 GiB, of which functions get three quarters.
+    script = f'mount -t tmpfs cgroup /sys/fs/cgroup && echo {1 << 30} > /sys/fs/cgroup/memory.max && exec "$@"'
+    node.command = ["unshare", "--mount", *(["--map-current-user", "--keep-caps"] if os.geteuid() else []), "sh", "-c", script, "sh", *node.command]
+    gateway = Gateway(cluster.nodes, node.start().wait_until_ready())
+    functions = gateway.no_team.client("lambda")
+    code = {"app.py": "import time, uuid\nPROCESS = str(uuid.uuid4())\ndef handler(event, context):\n    time.sleep(1)\n    return PROCESS"}
+    create_function(functions, "large", code, MemorySize=384)
+    gateway.wait()
+    with ThreadPoolExecutor(4) as pool:
+        assert len(set(pool.map(lambda _: invoke(functions, "large"), range(4)))) == 2
