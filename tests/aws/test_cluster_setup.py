@@ -125,6 +125,7 @@ def test_only_a_node_that_runs_functions_may_generate_code(machines, flags):
     third.run(joins[1]["command"].replace("functions=4", "functions=0"))
     assert [setting(machine, "data") for machine in (first, second, third)] == ["no", "no", "yes"]
     assert setting(first, "control") == "yes"
+    assert [machine.services["data"].values("ProcSubset")[-1] for machine in (first, second, third)] == ["all", "all", "pid"]
 
 
 def test_the_commands_name_the_cause_and_the_next_step(machines, ports, flags):

@@ -52,6 +52,7 @@ def check_functions(*, has_namespaces: bool) -> None:
         "unshare --user true": False,
         "cat /etc/passwd app.* >/tmp/copy && mktemp": True,
         "sleep 60 & kill $!": True,
+        "grep -q processor /proc/cpuinfo && grep -q MemTotal /proc/meminfo": True,
         'test "$PWD $TMPDIR" = "/var/task /tmp"': has_namespaces,
     }
     Path("/check/event").write_text(json.dumps(list(expected)))

@@ -32,6 +32,12 @@ MemoryDenyWriteExecute=no
 # The node gives each function process its own mounts. Functions themselves cannot use these calls.
 RestrictNamespaces=user mnt pid
 SystemCallFilter=mount
+# Runtimes read /proc/cpuinfo and /proc/meminfo. A function cannot get its own /proc if parts of the node's are covered, as the last
+# three settings would do. The node's user cannot change those parts.
+ProcSubset=all
+ProtectHostname=no
+ProtectKernelLogs=no
+ProtectKernelTunables=no
 ";
 
 /// How a node gets into its cluster.
