@@ -22,6 +22,11 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           .ci/release "$GITHUB_REF_NAME" verify
+      # The image for functions takes Node.js from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - name: Install tools
         run: |
           rustup component add llvm-tools

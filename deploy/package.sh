@@ -81,9 +81,8 @@ fi
 
 step "tools"
 command -v cargo >/dev/null 2>&1 || fail "cargo is not in PATH; install Rust 1.90 or newer"
-sluice_install_packages busybox ca-certificates dpkg-dev jq media-types netbase nodejs python3 python3-pip tzdata umoci xz-utils
-# Debian packages npm separately. The image is built with the one in /usr/bin, whatever is in PATH.
-[ -x /usr/bin/npm ] || sluice_install_packages npm
+sluice_install_packages busybox ca-certificates dpkg-dev jq media-types netbase python3 python3-pip tzdata umoci xz-utils
+sluice_conda >/dev/null || fail "the image for functions takes Node.js from conda-forge; install micromamba, mamba or conda"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 python3 deploy/package/notices.py >"$work/THIRD-PARTY-NOTICES"

@@ -132,5 +132,7 @@ def test_training_workloads_get_their_expected_responses():
 def test_installed_packages_serve_an_api_and_the_console(tmp_path):
     if run("unshare", "--mount", "true").returncode != 0:
         pytest.skip("mount namespaces need root")
+    if not any(map(shutil.which, ["micromamba", "mamba", "conda"])):
+        pytest.skip("the image's Node.js needs micromamba, mamba or conda")
     succeed(ROOT / "deploy/package.sh", "--programs", PROGRAMS, "--development", "--output", tmp_path)
     succeed(ROOT / "tests/package/check.sh", tmp_path, "checksums", "deb", "tarball", "image", "functions_image")

@@ -173,6 +173,7 @@ check_functions_image() {
     local runtime ready sluice
     expect_image "$version-functions"
     "${run[@]}" env PYTHONPATH=/usr/local/lib/sluice/addons/sam python3 -c 'import samtranslator.translator.transform'
+    [ "$("${run[@]}" node -p 'parseInt(process.versions.node)')" -ge 22 ] || fail "the image's Node.js is no longer supported"
     mount -t tmpfs tmpfs "$rootfs/tmp"
     mkdir "$rootfs/tmp/code"
     echo 'import { S3 } from "@aws-sdk/client-s3"; export const handler = async () => new S3().config.serviceId' >"$rootfs/tmp/code/app.mjs"
