@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 use sluice_model::{Diagnostic, Diagnostics, diagnostic::truncate_path};
-use sluice_openapi::source::{SyntaxError, long_form};
 
 /// The maximum size of a template's text, or of an included file.
 pub const TEMPLATE_BYTES_MAX: usize = 1 << 20;
@@ -13,42 +12,15 @@ pub(crate) const VALUE_WEIGHT: usize = 32;
 /// A mapping's value can be inserted at the deepest place, and `serde_json` reads at most 128 levels.
 const DEPTH_MAX: usize = 60;
 /// The functions of this transform are always available.
-const LANGUAGE_EXTENSIONS: &str = "AWS::LanguageExtensions";
-
-/// Parses a template or an included file, in JSON or YAML. Short tags become their long form.
-///
-/// # Errors
-/// The text is malformed or exceeds a limit.
-pub fn parse(bytes: &[u8]) -> Result<Value, Diagnostics> {
-    if bytes.len() > TEMPLATE_BYTES_MAX {
-        let message = format!("a template can have at most {TEMPLATE_BYTES_MAX} bytes, found {}", bytes.len());
-        return Err(failure("template-too-large", "", message));
-    }
-    let text = sluice_model::text::decode(bytes).map_err(|error| failure("syntax", "", error.to_string()))?;
-    let document = parse_leniently(text.into_owned())
-        .map_err(|error| failure("syntax", &format!("line {}, column {}", error.line, error.column), error.message))?;
-    check_limits(&document).map(|()| document)
-}
-
-/// Accepts the unquoted dash in `!Join [-, ...]`, which CloudFormation's YAML 1.1 allows and YAML 1.2 does not.
-fn parse_leniently(mut text: String) -> Result<Value, SyntaxError> {
-    // Each repair parses the text again.
-    for _ in 0..WEIGHT_MAX / (text.len() + 1) {
-        let error = match long_form(&text) {
-            Err(error) if error.message.contains("cannot start with '-'") => error,
-            result => return result,
-        };
-        let line: usize = text.split_inclusive('\n').take(error.line.saturating_sub(1)).map(str::len).sum();
-        let Some((column, '-')) = text[line..].char_indices().nth(error.column - 1) else { return Err(error) };
-        text.replace_range(line + column..=line + column, "'-'");
-    }
-    long_form(&text)
-}
+pub(crate) const LANGUAGE_EXTENSIONS: &str = "AWS::LanguageExtensions";
 
 /// Returns the names of the transforms that the caller must apply to the whole template.
 pub fn transforms(document: &Value) -> Vec<&str> {
-    let names = one_or_many(&document["Transform"]).iter().map(|item| item.get("Name").unwrap_or(item));
-    names.map(|name| name.as_str().unwrap_or("(not a name)")).filter(|name| *name != LANGUAGE_EXTENSIONS).collect()
+    one_or_many(&document["Transform"]).iter().map(transform_name).filter(|name| *name != LANGUAGE_EXTENSIONS).collect()
+}
+
+pub(crate) fn transform_name(transform: &Value) -> &str {
+    transform.get("Name").unwrap_or(transform).as_str().unwrap_or("(not a name)")
 }
 
 pub(crate) fn check_limits(document: &Value) -> Result<(), Diagnostics> {

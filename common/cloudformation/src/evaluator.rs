@@ -15,6 +15,7 @@ use crate::{
     marks::{Mark, Sensitivity, has_secret_reference},
     order,
     parameters::Inputs,
+    stack_output::StackOutput,
 };
 
 const UNKNOWN: &str = "Fn::Unknown";
@@ -36,6 +37,11 @@ pub trait Values {
     /// Returns the sensitivity of an export.
     fn export_sensitivity(&self, _name: &str) -> Sensitivity {
         Sensitivity::Public
+    }
+
+    /// Returns the value of `Fn::GetStackOutput`, and its sensitivity.
+    fn stack_output(&self, _output: &StackOutput) -> Option<(String, Sensitivity)> {
+        None
     }
 }
 
@@ -78,6 +84,7 @@ pub(crate) struct Evaluator<'a> {
     /// The resources that were referred to, each with the attributes that were read.
     pub(crate) references: BTreeMap<String, BTreeSet<String>>,
     pub(crate) imports: BTreeSet<String>,
+    pub(crate) stack_outputs: BTreeSet<StackOutput>,
     pub(crate) marks: Vec<Mark>,
     path: String,
     /// The number of unknown markers returned so far.
@@ -96,6 +103,7 @@ impl<'a> Evaluator<'a> {
             errors: Diagnostics::new(),
             references: BTreeMap::new(),
             imports: BTreeSet::new(),
+            stack_outputs: BTreeSet::new(),
             marks: Vec::new(),
             path: String::new(),
             unknowns: 0,
@@ -164,7 +172,7 @@ impl<'a> Evaluator<'a> {
             Value::Array(items) => Some(
                 items.iter().enumerate().filter_map(|(index, item)| self.child(&format!("[{index}]"), item)).collect(),
             ),
-            Value::Object(object) => match self.function_in(object) {
+            Value::Object(object) => match function_in(object, &self.path) {
                 Some((name, _)) if object.len() > 1 => {
                     Some(self.fail("intrinsic-invalid", format!("`{name}` must be the only key of its mapping")))
                 }
@@ -206,15 +214,6 @@ impl<'a> Evaluator<'a> {
         value
     }
 
-    fn function_in<'v>(&self, object: &'v Map<String, Value>) -> Option<(&'v String, &'v Value)> {
-        object.iter().find(|(key, argument)| match key.as_str() {
-            // A JSON schema can have a property of this name.
-            "Ref" => object.len() == 1 && argument.as_object().is_none_or(|inner| self.function_in(inner).is_some()),
-            "Condition" => self.path.starts_with("Conditions.") || self.path.starts_with("Rules."),
-            key => key.starts_with("Fn::"),
-        })
-    }
-
     fn call(&mut self, name: &str, argument: &Value) -> Option<Value> {
         match name {
             "Ref" if argument == "AWS::NoValue" => return None,
@@ -239,7 +238,7 @@ impl<'a> Evaluator<'a> {
         let result = match (name, function) {
             ("Fn::FindInMap" | "Fn::GetAZs" | "Fn::Join", _) | (_, Some(_)) if !is_known => self.unknown(),
             // Dependencies and imports must be known before any resource exists.
-            ("Ref" | "Fn::GetAtt" | "Fn::ImportValue", _) if !is_known => {
+            ("Ref" | "Fn::GetAtt" | "Fn::ImportValue" | "Fn::GetStackOutput", _) if !is_known => {
                 self.invalid(name, "independent of resources and imports")
             }
             (_, Some((_, usage, apply))) => apply(&argument).unwrap_or_else(|| self.invalid(name, usage)),
@@ -257,9 +256,22 @@ impl<'a> Evaluator<'a> {
                 self.imports.insert(export);
                 self.marked(value, sensitivity)
             }
+            ("Fn::GetStackOutput", _) => match StackOutput::from_argument(&argument) {
+                Ok(output) => self.stack_output(output),
+                Err(usage) => self.invalid(name, usage),
+            },
             _ => self.fail("intrinsic-unsupported", format!("the function `{name}` is not supported here")),
         };
         Some(self.counted(result))
+    }
+
+    fn stack_output(&mut self, output: StackOutput) -> Value {
+        let found = self.values.stack_output(&output);
+        self.stack_outputs.insert(output);
+        match found {
+            Some((value, sensitivity)) => self.marked(value.into(), sensitivity),
+            None => self.pending("the other stack's output"),
+        }
     }
 
     fn counted(&mut self, value: Value) -> Value {
@@ -292,7 +304,7 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    fn find_in_map(&mut self, argument: &Value) -> Option<Value> {
+    pub(crate) fn find_in_map(&mut self, argument: &Value) -> Option<Value> {
         let found = (0..3).try_fold(&self.document["Mappings"], |level, index| level.get(text(&argument[index])?));
         match (found, &argument[3]) {
             (Some(value), _) => Some(value.clone()),
@@ -351,6 +363,16 @@ impl Scope for Evaluator<'_> {
     }
 }
 
+/// Returns the name and the argument of the function that a mapping at `path` calls.
+pub(crate) fn function_in<'v>(object: &'v Map<String, Value>, path: &str) -> Option<(&'v String, &'v Value)> {
+    object.iter().find(|(key, argument)| match key.as_str() {
+        // A JSON schema can have a property of this name.
+        "Ref" => object.len() == 1 && argument.as_object().is_none_or(|inner| function_in(inner, path).is_some()),
+        "Condition" => path.starts_with("Conditions.") || path.starts_with("Rules."),
+        key => key.starts_with("Fn::"),
+    })
+}
+
 /// Replaces numbers and booleans by their text, and unknown markers by empty strings.
 fn convert_to_strings(value: &mut Value) {
     match value {
@@ -362,7 +384,7 @@ fn convert_to_strings(value: &mut Value) {
     }
 }
 
-fn conditions_in(value: &Value) -> BTreeSet<String> {
+pub(crate) fn conditions_in(value: &Value) -> BTreeSet<String> {
     let own = [&value["Condition"], &value["Fn::If"][0]].into_iter().filter_map(text);
     own.chain(children(value).flat_map(conditions_in)).collect()
 }

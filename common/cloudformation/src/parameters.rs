@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
-use sluice_model::{AwsAccount, Diagnostics, aws_account::dns_suffix};
+use sluice_model::{AwsAccount, Diagnostics, aws_account::dns_suffix, selection_pattern::SelectionPattern};
 
 use crate::{
+    dialect::Dialect,
     document::{entries, failure, one_or_many, text, unless_errors},
     marks::Sensitivity,
     sections::PARAMETERS,
@@ -46,19 +47,20 @@ impl Parameter {
     }
 
     /// Returns the constraint that `value` violates.
-    fn violation(&self, value: &str) -> Option<String> {
+    fn violation(&self, value: &str, dialect: Dialect) -> Option<String> {
         if value.len() > VALUE_BYTES_MAX {
             return Some(format!("must have at most {VALUE_BYTES_MAX} bytes"));
         }
         let items: Vec<_> = if self.is_list() { value.split(',').map(str::trim).collect() } else { vec![value] };
         if let Some(pattern) = text(&self.definition["AllowedPattern"]) {
-            let mut builder = fancy_regex::RegexBuilder::new(&format!("^(?:{pattern})$"));
-            builder.backtrack_limit(BACKTRACKS_MAX / items.len());
-            let Some(Some(regex)) = (pattern.len() <= PATTERN_BYTES_MAX).then(|| builder.build().ok()) else {
-                return Some("has an AllowedPattern that is too large or not a regular expression".to_owned());
-            };
-            if !items.iter().all(|item| regex.is_match(item).unwrap_or(false)) {
-                return Some(format!("must match pattern {pattern}"));
+            match all_match(&pattern, &items, dialect) {
+                Ok(true) => {}
+                Ok(false) => return Some(format!("must match pattern {pattern}")),
+                Err(reason) => {
+                    return Some(format!(
+                        "has an AllowedPattern that is too large or not a regular expression ({reason})"
+                    ));
+                }
             }
         }
         items.iter().find_map(|item| self.item_violation(item))
@@ -66,7 +68,10 @@ impl Parameter {
 
     fn item_violation(&self, item: &str) -> Option<String> {
         if !self.allowed_values.is_empty() && !self.allowed_values.iter().any(|allowed| allowed == item) {
-            return Some("must be one of AllowedValues".to_owned());
+            let has_boolean = one_or_many(&self.definition["AllowedValues"]).iter().any(Value::is_boolean);
+            let hint =
+                if has_boolean { " (without quotes, yes and on mean true, and no and off mean false)" } else { "" };
+            return Some(format!("must be one of AllowedValues{hint}"));
         }
         let number = |text: &str| text.parse::<f64>().ok().filter(|number| number.is_finite());
         let (measure, names) = match self.parameter_type.as_str() {
@@ -80,6 +85,21 @@ impl Parameter {
             (!number(&limit).is_some_and(is_within)).then(|| format!("must satisfy {name} {limit}"))
         })
     }
+}
+
+/// Returns whether `pattern` matches the whole of each item, or why it does not compile.
+fn all_match(pattern: &str, items: &[&str], dialect: Dialect) -> Result<bool, String> {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(format!("it has more than {PATTERN_BYTES_MAX} bytes"));
+    }
+    let steps_max = BACKTRACKS_MAX / items.len();
+    if dialect == Dialect::Aws {
+        let pattern = SelectionPattern::new(pattern, steps_max).map_err(|error| error.to_string())?;
+        return Ok(items.iter().all(|item| pattern.is_match(item)));
+    }
+    let regex = fancy_regex::RegexBuilder::new(&format!("^(?:{pattern})$")).backtrack_limit(steps_max).build();
+    let regex = regex.map_err(|error| error.to_string())?;
+    Ok(items.iter().all(|item| regex.is_match(item).unwrap_or(false)))
 }
 
 /// Returns the parameters that a template declares. Its transforms need not have been applied.
@@ -105,7 +125,7 @@ pub fn parameters(document: &Value) -> Result<Vec<Parameter>, Diagnostics> {
             parameter_type,
             default,
             description: text(&definition["Description"]),
-            // YAML 1.1 has further spellings of true, and a mistake must not reveal the value.
+            // A misspelled flag must not reveal the value.
             no_echo: definition.get("NoEcho").is_some_and(|flag| *flag != false && *flag != "false"),
             allowed_values: one_or_many(&definition["AllowedValues"]).iter().filter_map(text).collect(),
             definition: definition.clone(),
@@ -115,7 +135,7 @@ pub fn parameters(document: &Value) -> Result<Vec<Parameter>, Diagnostics> {
     unless_errors(parameters, errors)
 }
 
-/// Returns the value of each parameter: the given one, or its default.
+/// Returns the value of each parameter in the [strict](Dialect::Strict) dialect.
 ///
 /// # Errors
 /// A value is missing, is not declared, or violates a constraint.
@@ -123,26 +143,40 @@ pub fn parameter_values(
     parameters: &[Parameter],
     given: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, Diagnostics> {
-    let (mut values, mut missing, mut errors) = (BTreeMap::new(), Vec::new(), Diagnostics::new());
-    for parameter @ Parameter { name, .. } in parameters {
-        let Some(value) = given.get(name).or(parameter.default.as_ref()) else {
-            missing.push(name.as_str());
-            continue;
-        };
-        if let Some(violation) = parameter.violation(value) {
-            let advice = text(&parameter.definition["ConstraintDescription"]).map(|advice| format!(": {advice}"));
-            let message = format!("Parameter '{name}' {violation}{}", advice.unwrap_or_default());
-            errors.extend(failure("parameter-invalid", &format!("Parameters.{name}"), message));
+    Dialect::Strict.parameter_values(parameters, given)
+}
+
+impl Dialect {
+    /// Returns the value of each parameter: the given one, or its default.
+    ///
+    /// # Errors
+    /// A value is missing, is not declared, or violates a constraint.
+    pub fn parameter_values(
+        self,
+        parameters: &[Parameter],
+        given: &BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, Diagnostics> {
+        let (mut values, mut missing, mut errors) = (BTreeMap::new(), Vec::new(), Diagnostics::new());
+        for parameter @ Parameter { name, .. } in parameters {
+            let Some(value) = given.get(name).or(parameter.default.as_ref()) else {
+                missing.push(name.as_str());
+                continue;
+            };
+            if let Some(violation) = parameter.violation(value, self) {
+                let advice = text(&parameter.definition["ConstraintDescription"]).map(|advice| format!(": {advice}"));
+                let message = format!("Parameter '{name}' {violation}{}", advice.unwrap_or_default());
+                errors.extend(failure("parameter-invalid", &format!("Parameters.{name}"), message));
+            }
+            values.insert(name.clone(), value.clone());
         }
-        values.insert(name.clone(), value.clone());
-    }
-    let undeclared = given.keys().filter(|name| !values.contains_key(*name)).map(String::as_str).collect();
-    for (names, problem) in [(missing, "must have values"), (undeclared, "do not exist in the template")] {
-        if !names.is_empty() {
-            errors.extend(failure("parameter-invalid", "Parameters", format!("[{}] {problem}", names.join(", "))));
+        let undeclared = given.keys().filter(|name| !values.contains_key(*name)).map(String::as_str).collect();
+        for (names, problem) in [(missing, "must have values"), (undeclared, "do not exist in the template")] {
+            if !names.is_empty() {
+                errors.extend(failure("parameter-invalid", "Parameters", format!("[{}] {problem}", names.join(", "))));
+            }
         }
+        unless_errors(values, errors)
     }
-    unless_errors(values, errors)
 }
 
 /// The values of a stack's parameters and pseudo parameters.

@@ -13,6 +13,7 @@ use crate::{
     order,
     parameters::Inputs,
     sections,
+    stack_output::StackOutput,
 };
 
 /// Whether a resource is deleted when it leaves its stack.
@@ -73,6 +74,7 @@ pub struct Template {
     conditions: BTreeMap<String, bool>,
     resources: Vec<Resource>,
     imports: BTreeSet<String>,
+    stack_outputs: BTreeSet<StackOutput>,
 }
 
 impl Template {
@@ -96,7 +98,7 @@ impl Template {
                 attributes.entry(id).or_default().extend(names);
             }
         }
-        let Evaluator { conditions, imports, errors, .. } = evaluator;
+        let Evaluator { conditions, imports, stack_outputs, errors, .. } = evaluator;
         unless_errors((), errors)?;
 
         let active: BTreeSet<_> = resources.iter().map(|resource| resource.logical_id.clone()).collect();
@@ -107,7 +109,7 @@ impl Template {
         let nodes: Vec<_> = resources.iter().map(|each| (each.logical_id.as_str(), &each.dependencies)).collect();
         let ordered = order::sort("Resources", &nodes)?.into_iter().map(|index| resources[index].clone());
         let resources = postpone_deployments(ordered.collect());
-        Ok(Self { document: document.clone(), inputs, conditions, resources, imports })
+        Ok(Self { document: document.clone(), inputs, conditions, resources, imports, stack_outputs })
     }
 
     /// Returns the resources, each after its dependencies.
@@ -130,6 +132,11 @@ impl Template {
         &self.imports
     }
 
+    /// Returns the outputs of other stacks that the template reads.
+    pub fn stack_outputs(&self) -> &BTreeSet<StackOutput> {
+        &self.stack_outputs
+    }
+
     /// Evaluates the properties of a resource. Parts of them can be [unknown](is_unknown).
     ///
     /// # Errors
@@ -141,7 +148,7 @@ impl Template {
     /// Evaluates the properties of a resource completely.
     ///
     /// # Errors
-    /// Those of [`Self::properties`], or a value is missing.
+    /// A value is missing, a function cannot use one of the `values`, or its result is too large.
     pub fn resolved_properties(
         &self,
         resource: &Resource,
@@ -153,10 +160,21 @@ impl Template {
         })
     }
 
+    /// Evaluates the `Metadata` of a resource; null if there is none. Parts of it can be [unknown](is_unknown).
+    ///
+    /// # Errors
+    /// A function cannot use one of the `values`, or its result is too large.
+    pub fn metadata(&self, resource: &Resource, values: &dyn Values) -> Result<Value, Diagnostics> {
+        let (id, resources) = (&resource.logical_id, &self.document["Resources"]);
+        self.evaluate(values, |evaluator| {
+            evaluator.evaluate(&resources[id]["Metadata"], format!("Resources.{id}.Metadata"))
+        })
+    }
+
     /// Returns the sensitive parts of one field of a resource, such as `Properties`. Their paths start with that field.
     ///
     /// # Errors
-    /// Those of [`Self::properties`].
+    /// A function cannot use one of the `values`, or its result is too large.
     pub fn marks(&self, resource: &Resource, field: &str, values: &dyn Values) -> Result<Marks, Diagnostics> {
         let (definition, at) =
             (&self.document["Resources"][&resource.logical_id], format!("Resources.{}", resource.logical_id));
@@ -169,7 +187,7 @@ impl Template {
     /// Evaluates the outputs.
     ///
     /// # Errors
-    /// Those of [`Self::properties`], or an output is not a string.
+    /// An output is not a string, a function cannot use one of the `values`, or its result is too large.
     pub fn outputs(&self, values: &dyn Values) -> Result<Vec<Output>, Diagnostics> {
         self.evaluate(values, |evaluator| read_outputs(evaluator, &self.document))
     }

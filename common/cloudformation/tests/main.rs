@@ -1,5 +1,7 @@
 //! Templates, from text to resolved properties.
 
+mod aws_dialect;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use sluice_cloudformation::{
-    Inputs, NoValues, Template, expand_includes, include_locations, parameter_values, parameters, parse,
+    Dialect, Inputs, NoValues, Template, apply_language_extensions, expand_includes, include_locations, parameters,
+    validate,
 };
 use sluice_model::{AwsAccount, Diagnostics};
 
@@ -23,6 +24,9 @@ pub const TARGET: Target = Target {
         "!Select ",
         "!Cidr ",
         "!Condition ",
+        "!GetStackOutput ",
+        "'\n",
+        "#",
         "Fn::",
         "AWS::NoValue",
         "${",
@@ -42,13 +46,16 @@ pub const TARGET: Target = Target {
 /// # Errors
 /// The template is rejected.
 pub fn load(input: &[u8]) -> Result<Template, Diagnostics> {
-    let mut document = parse(input)?;
+    let mut document = Dialect::Aws.parse(input)?;
+    // Validation is stricter in branches that are not selected, so it only must not panic.
+    drop(validate(&document));
     let declared = parameters(&document)?;
-    let values = parameter_values(&declared, &BTreeMap::new())?;
+    let values = Dialect::Aws.parameter_values(&declared, &BTreeMap::new())?;
     let inputs = Inputs::new(&declared, &values, &AwsAccount::default(), "stack", "id");
     let files =
         include_locations(&document, &inputs)?.into_iter().map(|at| (at, json!({"a": {"Ref": "Stage"}}))).collect();
     expand_includes(&mut document, &inputs, &files)?;
+    apply_language_extensions(&mut document, &inputs, &BTreeMap::new())?;
     Template::new(&document, inputs)
 }
 

@@ -1,6 +1,6 @@
 //! Parser events, common to JSON and YAML.
 
-use super::scalar::Scalar;
+use super::{Rules, scalar::Scalar};
 
 /// An event from the streaming JSON or YAML parser. Within a mapping, key and value events alternate.
 pub(super) enum Event<'a> {
@@ -25,4 +25,9 @@ pub(super) struct Properties {
 pub(super) trait Sink<'a> {
     /// Handles the next parser event. Returning an error stops the parser, which adds the file position to the message.
     fn accept(&mut self, event: Event<'a>) -> Result<(), String>;
+
+    /// Returns the rules that give unquoted scalars their types.
+    fn rules(&self) -> Rules {
+        Rules::Strict
+    }
 }

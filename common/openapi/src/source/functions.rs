@@ -104,7 +104,7 @@ impl Resolver<'_> {
         Some(match result {
             // Parameters are text, but `maxLength` needs a number.
             Some(Value::String(text)) if context.role == Role::TypedKeyword => {
-                Scalar::from_plain(text.into()).to_value().unwrap_or_default()
+                Scalar::from_plain(text.into(), super::Rules::Strict).to_value().unwrap_or_default()
             }
             Some(value) => value,
             None => {

@@ -18,7 +18,7 @@ mod yaml;
 
 use std::collections::HashMap;
 
-pub use long_form::long_form;
+pub use long_form::{long_form, template_long_form};
 pub use parameters::Parameters;
 pub use resolver::{Resolver, Substitution};
 pub use tree::Tree;
@@ -35,6 +35,14 @@ pub enum Syntax {
     Json,
     /// YAML 1.2, which includes JSON, with merge keys (`<<`).
     Yaml,
+}
+
+/// The rules in which CloudFormation's parser differs from Sluice's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Rules {
+    Strict,
+    /// Booleans are those of YAML 1.1, and a key can be repeated.
+    CloudFormation,
 }
 
 /// A file is malformed, or exceeds a limit.
@@ -54,14 +62,18 @@ pub struct SyntaxError {
 /// # Errors
 /// The first syntax error, duplicate key or exceeded limit.
 pub fn documents(text: &str) -> Result<Vec<Tree<'_>>, SyntaxError> {
-    let mut builder = TreeBuilder::new(Syntax::Yaml, usize::MAX);
+    let mut builder = TreeBuilder::new(Syntax::Yaml, Rules::Strict, usize::MAX);
     parse(text, Syntax::Yaml, &mut builder)?;
     Ok(builder.finish())
 }
 
 /// Parses a file that may contain at most one non-empty document. Returns `None` if it contains none.
 pub(crate) fn document(text: &str, syntax: Syntax) -> Result<Option<Tree<'_>>, SyntaxError> {
-    let mut builder = TreeBuilder::new(syntax, 1);
+    document_with(text, syntax, Rules::Strict)
+}
+
+fn document_with(text: &str, syntax: Syntax, rules: Rules) -> Result<Option<Tree<'_>>, SyntaxError> {
+    let mut builder = TreeBuilder::new(syntax, rules, 1);
     parse(text, syntax, &mut builder)?;
     Ok(builder.finish().into_iter().find(|tree| !tree.is_null()))
 }

@@ -4,6 +4,12 @@ use std::borrow::Cow;
 
 use serde_json::{Number, Value};
 
+use super::Rules;
+
+/// The booleans of YAML 1.1, without `y` and `n`, which CloudFormation reads as text.
+const TRUE_WORDS: [&str; 9] = ["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON"];
+const FALSE_WORDS: [&str; 9] = ["false", "False", "FALSE", "no", "No", "NO", "off", "Off", "OFF"];
+
 /// A scalar as the file spells it.
 #[derive(Debug, Clone)]
 pub(super) struct Scalar<'a> {
@@ -30,12 +36,12 @@ impl<'a> Scalar<'a> {
     ///
     /// Digits with a leading zero are a string: YAML 1.1 reads them as octal and YAML 1.2 as decimal, while authors mean
     /// an identifier, such as an AWS account ID.
-    pub(super) fn from_plain(text: Cow<'a, str>) -> Self {
+    pub(super) fn from_plain(text: Cow<'a, str>, rules: Rules) -> Self {
         let kind = match &*text {
             "" | "~" => ScalarKind::Null,
             "<<" => ScalarKind::MergeKey,
             text if text.eq_ignore_ascii_case("null") => ScalarKind::Null,
-            text if boolean(text).is_some() => ScalarKind::Boolean,
+            text if is_boolean(text, rules) => ScalarKind::Boolean,
             text if !has_leading_zero(text) && number(text).is_some() => ScalarKind::Number,
             _ => ScalarKind::String,
         };
@@ -53,9 +59,17 @@ impl<'a> Scalar<'a> {
     }
 }
 
+pub(super) fn is_boolean(text: &str, rules: Rules) -> bool {
+    match rules {
+        Rules::Strict => text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"),
+        Rules::CloudFormation => TRUE_WORDS.contains(&text) || FALSE_WORDS.contains(&text),
+    }
+}
+
 fn boolean(text: &str) -> Option<bool> {
-    let is_true = text.eq_ignore_ascii_case("true");
-    (is_true || text.eq_ignore_ascii_case("false")).then_some(is_true)
+    let is_among = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    let is_true = is_among(&TRUE_WORDS);
+    (is_true || is_among(&FALSE_WORDS)).then_some(is_true)
 }
 
 fn unsigned(text: &str) -> &str {
@@ -99,7 +113,7 @@ mod tests {
     use super::*;
 
     fn value(text: &str) -> Value {
-        Scalar::from_plain(text.into()).to_value().unwrap()
+        Scalar::from_plain(text.into(), Rules::Strict).to_value().unwrap()
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::{
 use sluice_model::limits::IMPORT_BYTES_MAX;
 
 use super::{
-    Syntax,
+    Rules, Syntax,
     event::{Event, Properties, Sink},
     excerpt,
     scalar::{Scalar, ScalarKind},
@@ -106,6 +106,7 @@ enum Collection<'a> {
 
 pub(super) struct TreeBuilder<'a> {
     syntax: Syntax,
+    rules: Rules,
     /// The number of additional non-empty YAML documents that the file is allowed to contain.
     documents_left: usize,
     documents: Vec<Tree<'a>>,
@@ -115,9 +116,10 @@ pub(super) struct TreeBuilder<'a> {
 }
 
 impl<'a> TreeBuilder<'a> {
-    pub(super) fn new(syntax: Syntax, documents_max: usize) -> Self {
+    pub(super) fn new(syntax: Syntax, rules: Rules, documents_max: usize) -> Self {
         Self {
             syntax,
+            rules,
             documents_left: documents_max,
             documents: Vec::new(),
             stack: Vec::new(),
@@ -185,7 +187,7 @@ impl<'a> TreeBuilder<'a> {
         parent.size.depth = parent.size.depth.max(size.depth + 1);
         match &mut parent.collection {
             Collection::List(items) => items.push(tree),
-            Collection::Mapping(mapping) => mapping.add(tree, self.syntax)?,
+            Collection::Mapping(mapping) => mapping.add(tree, self.syntax, self.rules)?,
         }
         Ok(())
     }
@@ -198,6 +200,10 @@ fn compact<T>(mut items: Vec<T>) -> Vec<T> {
 }
 
 impl<'a> Sink<'a> for TreeBuilder<'a> {
+    fn rules(&self) -> Rules {
+        self.rules
+    }
+
     fn accept(&mut self, event: Event<'a>) -> Result<(), String> {
         if self.stack.is_empty() && !matches!(event, Event::Scalar(Scalar { kind: ScalarKind::Null, .. }, _)) {
             self.documents_left =
@@ -228,9 +234,9 @@ struct MappingBuilder<'a> {
 }
 
 impl<'a> MappingBuilder<'a> {
-    fn add(&mut self, tree: Tree<'a>, syntax: Syntax) -> Result<(), String> {
+    fn add(&mut self, tree: Tree<'a>, syntax: Syntax, rules: Rules) -> Result<(), String> {
         match self.key.take() {
-            None => self.add_key(tree, syntax),
+            None => self.add_key(tree, syntax, rules),
             Some(key) if key.kind == ScalarKind::MergeKey => self.merge(tree),
             Some(key) => {
                 self.entries.push((key.text, tree));
@@ -239,7 +245,7 @@ impl<'a> MappingBuilder<'a> {
         }
     }
 
-    fn add_key(&mut self, tree: Tree<'a>, syntax: Syntax) -> Result<(), String> {
+    fn add_key(&mut self, tree: Tree<'a>, syntax: Syntax, rules: Rules) -> Result<(), String> {
         let key = match tree.into_content() {
             Content::Scalar(key) => key,
             Content::Tagged(tagged) => return Err(format!("a YAML key cannot have the tag `{}`", excerpt(&tagged.0))),
@@ -248,7 +254,9 @@ impl<'a> MappingBuilder<'a> {
         if key.text.len() > KEY_BYTES_MAX {
             return Err(format!("the key `{}` has more than {KEY_BYTES_MAX} bytes", excerpt(&key.text)));
         }
-        if syntax == Syntax::Yaml && key.kind != ScalarKind::MergeKey && !self.keys.insert(key.text.clone()) {
+        let is_repeated =
+            syntax == Syntax::Yaml && key.kind != ScalarKind::MergeKey && !self.keys.insert(key.text.clone());
+        if is_repeated && rules == Rules::Strict {
             return Err(format!("the key `{}` appears twice", excerpt(&key.text)));
         }
         self.key = Some(key);

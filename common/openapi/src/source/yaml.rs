@@ -6,10 +6,10 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_saphyr::granit_parser::{self as parser, Marker, Parser, ScalarStyle, Tag};
 
 use super::{
-    SyntaxError,
+    Rules, SyntaxError,
     event::{Event, Properties, Sink},
     excerpt,
-    scalar::{Scalar, ScalarKind},
+    scalar::{Scalar, ScalarKind, is_boolean},
 };
 
 pub(super) fn parse<'a>(text: &'a str, sink: &mut dyn Sink<'a>) -> Result<(), SyntaxError> {
@@ -18,7 +18,9 @@ pub(super) fn parse<'a>(text: &'a str, sink: &mut dyn Sink<'a>) -> Result<(), Sy
     for next in Parser::new_from_str_with_options(text, options) {
         let (event, span) = next.map_err(|error| syntax_error(error.marker(), error.info()))?;
         let event = match event {
-            parser::Event::Scalar(text, style, anchor, tag) => scalar(text, style, anchor, tag.as_deref()),
+            parser::Event::Scalar(text, style, anchor, tag) => {
+                scalar(text, style, anchor, tag.as_deref(), sink.rules())
+            }
             parser::Event::SequenceStart(_, anchor, tag) => {
                 Ok(Event::StartList(properties(anchor, custom(tag.as_deref(), "seq"))))
             }
@@ -47,10 +49,16 @@ fn custom<'t>(tag: Option<&'t Tag>, standard: &str) -> Option<&'t Tag> {
     tag.filter(|tag| !tag.is_yaml_core_schema_tag(standard) && tag.original() != "!")
 }
 
-fn scalar<'a>(text: Cow<'a, str>, style: ScalarStyle, anchor: usize, tag: Option<&Tag>) -> Result<Event<'a>, String> {
+fn scalar<'a>(
+    text: Cow<'a, str>,
+    style: ScalarStyle,
+    anchor: usize,
+    tag: Option<&Tag>,
+    rules: Rules,
+) -> Result<Event<'a>, String> {
     let Some(tag) = tag else {
         let is_plain = style == ScalarStyle::Plain;
-        let scalar = if is_plain { Scalar::from_plain(text) } else { Scalar::new(text, ScalarKind::String) };
+        let scalar = if is_plain { Scalar::from_plain(text, rules) } else { Scalar::new(text, ScalarKind::String) };
         return Ok(Event::Scalar(scalar, properties(anchor, None)));
     };
     let scalar = match tag.suffix_in_namespace("tag:yaml.org,2002:").as_deref() {
@@ -63,7 +71,9 @@ fn scalar<'a>(text: Cow<'a, str>, style: ScalarStyle, anchor: usize, tag: Option
         _ if tag.original() == "!" => Scalar::new(text, ScalarKind::String),
         _ => return Ok(Event::Scalar(Scalar::new(text, ScalarKind::String), properties(anchor, Some(tag)))),
     };
-    if scalar.to_value().is_none() {
+    let is_other_word =
+        scalar.kind == ScalarKind::Boolean && rules == Rules::Strict && !is_boolean(&scalar.text, rules);
+    if is_other_word || scalar.to_value().is_none() {
         return Err(format!("`{}` is not a valid {}", excerpt(&scalar.text), tag.original()));
     }
     Ok(Event::Scalar(scalar, properties(anchor, None)))

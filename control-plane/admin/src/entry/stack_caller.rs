@@ -143,6 +143,16 @@ impl StackCaller {
         self.audited(snapshot.read(|view| principal.check_actions(&view.unscoped(), &actions)))
     }
 
+    /// Checks an IAM action that the request needs besides its own.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn check_action(&self, snapshot: &StackSnapshot, action: &str, arn: &str) -> Result<(), AdminError> {
+        let Principal::Iam(principal) = &self.call.principal else { return Ok(()) };
+        let actions = [IamAction { action: action.to_owned(), resource: arn.to_owned() }];
+        self.audited(snapshot.read(|view| principal.check_actions(&view.unscoped(), &actions)))
+    }
+
     /// Returns a state that includes everything committed before the call, as the caller's team sees it.
     ///
     /// # Errors
