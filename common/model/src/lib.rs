@@ -28,6 +28,7 @@ pub mod level;
 pub mod limits;
 pub mod log_group;
 pub mod lossy_json;
+pub mod native_settings;
 pub mod nearest;
 pub mod network;
 pub mod owner;

@@ -6,7 +6,6 @@ mod dispatch;
 mod domains;
 mod errors;
 mod members;
-mod native_settings;
 mod pagination;
 mod patch;
 mod routing;

@@ -2,13 +2,14 @@
 //!
 //! The state of a resource records the fields that its properties have set. An update removes those and sets the new ones, in one change.
 //! A property that leaves the template thus returns to its default, and other fields remain: a function's aliases, a stage's web ACL.
+//! So do Sluice's own settings inside a replaced field.
 
 use prost::Message as _;
 use serde_json::{Map, Value, json};
-use sluice_model::{Digest, match_document};
+use sluice_model::{Digest, match_document, native_settings};
 use sluice_proto::{
     admin::{GetRequest, Put},
-    model::{Document, Kind, Ref},
+    model::{Document, Kind, Ref, document},
 };
 
 use super::{
@@ -70,6 +71,18 @@ fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<
     }
 }
 
+fn retain_native_settings(stored: &document::Kind, merged: &mut document::Kind) {
+    match (stored, merged) {
+        (document::Kind::Stage(stored), document::Kind::Stage(merged)) => {
+            native_settings::retain_in_stage(stored, merged)
+        }
+        (document::Kind::Method(stored), document::Kind::Method(merged)) => {
+            native_settings::retain_in_method(stored, merged)
+        }
+        _ => {}
+    }
+}
+
 /// Returns the keys in a resource's `Tags`, which is a map or a list.
 fn tag_keys(properties: &Value) -> Vec<String> {
     match &properties["Tags"] {
@@ -106,15 +119,17 @@ impl Step<'_> {
             let stored = response.into_inner().stored.unwrap_or_default();
             let mut document = stored.document.unwrap_or_default();
             let expected_digest = Some(Digest::of(&document.encode_to_vec()).as_bytes().to_vec());
-            if let Some(sluice_proto::model::document::Kind::Stage(stage)) = &mut document.kind {
+            if let Some(document::Kind::Stage(stage)) = &mut document.kind {
                 *stage = sluice_model::rollout::declared(std::mem::take(stage));
             }
 
             let mut merged = fields(Some(&document));
             merge_fields(&mut merged, &state["fields"], fields(desired.document.as_ref()));
             if let Some(kind) = &mut document.kind {
-                match_document!(kind, one => serde_json::from_value(merged.into()).map(|parsed| *one = parsed))
+                let before = kind.clone();
+                match_document!(&mut *kind, one => serde_json::from_value(merged.into()).map(|parsed| *one = parsed))
                     .map_err(|error| StepError::new(format!("The update cannot be merged: {error}")))?;
+                retain_native_settings(&before, kind);
             }
             // A domain needs the copy of its trust store. Other documents, such as an API's default models, exist already.
             let copies = written.iter().filter(|(other, _)| other.kind() == Kind::TrustStore);

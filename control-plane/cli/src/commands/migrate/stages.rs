@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use sluice_model::native_settings;
 use sluice_proto::{
     admin::operation,
-    model::{AccessLogSettings, Deployment, Kind, Stage, document},
+    model::{Deployment, Kind, Stage, document},
 };
 use sluice_waf::id_from_arn;
 
@@ -171,11 +172,10 @@ pub(super) fn check_settings(migration: &Migration<'_>, stage: &mut Stage, item:
 
 /// Combines the settings from AWS with those that exist only in Sluice.
 pub(super) fn desired_stage(source: Stage, deployment: &Deployment, existing: Stage) -> Stage {
-    let escape_formulas = existing.access_log_settings.as_ref().and_then(|settings| settings.escape_formulas);
     // A migration never removes a web ACL. The cluster may store the same one under an ARN of its own account.
     let local_acl = id_from_arn(existing.web_acl_arn());
     let web_acl_arn = source.web_acl_arn.filter(|arn| id_from_arn(arn) != local_acl).or(existing.web_acl_arn.clone());
-    Stage {
+    let mut stage = Stage {
         web_acl_arn,
         client_certificate_id: source.client_certificate_id.or(existing.client_certificate_id.clone()),
         api_id: deployment.api_id.clone(),
@@ -186,12 +186,14 @@ pub(super) fn desired_stage(source: Stage, deployment: &Deployment, existing: St
         method_settings: source.method_settings,
         cache_cluster_enabled: source.cache_cluster_enabled,
         cache_cluster_size: source.cache_cluster_size,
-        access_log_settings: source.access_log_settings.map(|log| AccessLogSettings { escape_formulas, ..log }),
+        access_log_settings: source.access_log_settings,
         tracing_enabled: source.tracing_enabled,
         tags: source.tags,
         auto_deploy: source.auto_deploy,
         route_settings: source.route_settings,
         allow_missing_backends: Some(true),
-        ..existing
-    }
+        ..existing.clone()
+    };
+    native_settings::retain_in_stage(&existing, &mut stage);
+    stage
 }

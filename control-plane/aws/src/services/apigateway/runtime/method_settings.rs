@@ -4,13 +4,17 @@
 //! has no limit unless one is set.
 
 use serde_json::{Value, json};
-use sluice_model::{check::text::VERBS, limits::CACHE_TTL_SECONDS_DEFAULT};
+use sluice_model::{
+    check::text::VERBS,
+    limits::CACHE_TTL_SECONDS_DEFAULT,
+    native_settings::{self, stored_key},
+};
 use sluice_proto::model::{MethodSetting, Stage};
 
 use super::account::{DEFAULT_BURST_LIMIT, DEFAULT_RATE_LIMIT};
 use crate::{
     error::AwsError,
-    services::apigateway::{errors::bad_request, native_settings, patch::Patch},
+    services::apigateway::{errors::bad_request, patch::Patch},
 };
 
 /// The key of the settings for all methods.
@@ -109,9 +113,8 @@ pub(super) fn replace(stage: &mut Stage, patch: &Patch) -> Result<(), AwsError> 
     let initial = if key == ALL_METHODS { MethodSetting::default() } else { effective(stage, &key, None) };
     let setting = stage.method_settings.entry(key).or_insert_with(|| initial.clone());
     if !native_settings::is_visible(setting) {
-        let (protection, cache_stale_if_error_seconds) =
-            (setting.protection.take(), setting.cache_stale_if_error_seconds);
-        *setting = MethodSetting { protection, cache_stale_if_error_seconds, ..initial };
+        let native = std::mem::replace(setting, initial);
+        native_settings::copy(&native, setting);
     }
     (field.set)(setting, patch)
 }
@@ -122,15 +125,6 @@ pub(super) fn remove(stage: &mut Stage, patch: &Patch) -> Result<(), AwsError> {
     native_settings::remove(&mut stage.method_settings, &stored).then_some(()).ok_or_else(|| {
         bad_request(format!("Cannot remove method setting {key} because there is no method setting for this method "))
     })
-}
-
-/// Finds the spelling under which the stage stores the method `key`, such as `~1pets/GET` for `pets/GET`. Returns `key` if it is not
-/// stored.
-fn stored_key(stage: &Stage, key: &str) -> String {
-    let normalized = |key: &str| key.replace("~1", "/").trim_start_matches('/').to_owned();
-    let wanted = normalized(key);
-    let found = stage.method_settings.keys().find(|stored| normalized(stored) == wanted);
-    found.map_or(key, String::as_str).to_owned()
 }
 
 /// Returns the settings that apply to the method `key`: its `own`, then those for all methods, then the defaults.

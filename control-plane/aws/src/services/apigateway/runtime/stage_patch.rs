@@ -1,5 +1,6 @@
 //! The patch paths of `UpdateStage`.
 
+use sluice_model::native_settings;
 use sluice_proto::model::{AccessLogSettings, CanarySettings, Stage};
 
 use super::method_settings;
@@ -75,7 +76,7 @@ fn remove(stage: &mut Stage, patch: &Patch) -> Result<(), AwsError> {
             if let Some(name) = variable_name(patch, "/variables") {
                 // `/variables/GET` also names the settings of a method.
                 if stage.variables.remove(&name).is_none() {
-                    stage.method_settings.remove(&format!("variables/{name}"));
+                    native_settings::remove(&mut stage.method_settings, &format!("variables/{name}"));
                 }
             } else if let Some(name) = variable_name(patch, OVERRIDES) {
                 if let Some(canary) = &mut stage.canary_settings {

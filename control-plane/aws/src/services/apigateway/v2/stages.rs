@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_model::{ids::StageName, protocol::Protocol};
+use sluice_model::{ids::StageName, native_settings, protocol::Protocol};
 use sluice_proto::model::{MethodSetting, Stage};
 use tonic::Code;
 
@@ -17,7 +17,7 @@ use super::{
 use crate::{
     error::{AwsError, OperationError, Result},
     operation::{Call, Operation, operations},
-    services::apigateway::{commit::diagnostics, members::access_log_value, native_settings, runtime::usage_plans},
+    services::apigateway::{commit::diagnostics, members::access_log_value, runtime::usage_plans},
 };
 
 pub(in crate::services::apigateway) const OPERATIONS: &[Operation] = operations! {
