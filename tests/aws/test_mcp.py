@@ -185,7 +185,7 @@ def test_a_client_finds_the_issuer_of_an_http_api_and_signs_in(cluster, issuer, 
     settings = {"IdentitySource": ["$request.header.Authorization"], "JwtConfiguration": {"Issuer": issuer.url, "Audience": ["shop"]}}
     authorizer = api.client.create_authorizer(ApiId=api.id, Name="jwt", AuthorizerType="JWT", **settings)["AuthorizerId"]
     route = {"AuthorizationType": "JWT", "AuthorizerId": authorizer}
-    api.proxy("GET /orders", echo, route={**route, "AuthorizationScopes": ["read"], "OperationName": "listOrders"})
+    api.proxy("GET /orders", echo, route={**route, "AuthorizationScopes": ["read", "admin"], "OperationName": "listOrders"})
     api.proxy("$default", echo, route=route)
     server = support.Server(cluster, api.deploy().deploy("beta").id, "$default")
     server.set("mcp/enabled=true")

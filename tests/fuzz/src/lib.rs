@@ -20,6 +20,7 @@ pub mod filter_patterns;
 pub mod json_weights;
 pub mod keys;
 pub mod lossy_json;
+pub mod mcp_arguments;
 pub mod openapi;
 pub mod patches;
 pub mod policies;
@@ -64,7 +65,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 30] = [
+pub const TARGETS: [Target; 31] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
@@ -77,6 +78,7 @@ pub const TARGETS: [Target; 30] = [
     policies::TARGET,
     proxy_protocol::TARGET,
     json_weights::TARGET,
+    mcp_arguments::TARGET,
     admin_messages::TARGET,
     query_forms::TARGET,
     request_heads::TARGET,

@@ -284,6 +284,11 @@ fn the_weight_of_any_json_text_covers_its_values() {
 }
 
 #[test]
+fn any_mcp_argument_gives_a_request_or_an_error() {
+    mutated("mcp_arguments");
+}
+
+#[test]
 fn no_dynamic_reference_is_overlooked() {
     mutated("dynamic_references");
 }

@@ -1,3 +1,5 @@
+mod conversion;
+
 use percent_encoding::percent_decode_str;
 use proptest::prelude::*;
 use serde_json::{Value, json};

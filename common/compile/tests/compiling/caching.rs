@@ -171,6 +171,61 @@ fn incomplete_cache_keys_are_reported() {
     );
 }
 
+/// Returns what the key of `GET /pets` omits, with `!` appended if that includes the caller.
+fn omitted(mut api: ApiFixture, declared: &str, key: &str) -> String {
+    let full =
+        |name: &str| if name.starts_with("context.") { name.to_owned() } else { format!("method.request.{name}") };
+    let method = api.method("/pets", "GET");
+    method.request_parameters = declared.split_whitespace().map(|name| (full(name), false)).collect();
+    method.method_integration.as_mut().unwrap().cache_key_parameters = key.split_whitespace().map(full).collect();
+    let keys = dry(&api.entries(), None, None).unwrap().incomplete_cache_keys(&stage(&[("~1pets/GET", caching(true))]));
+    let text = keys.iter().map(|key| key.missing.join(" ") + if key.omits_caller { "!" } else { "" });
+    text.collect::<String>().replace("method.request.", "")
+}
+
+#[test]
+fn a_cache_key_needs_the_declared_parameters_and_the_real_credential() {
+    for (needs_key, declared, key, expected) in [
+        (false, "header.X-Tenant querystring.lang header.X-Request-Id", "", "querystring.lang header.X-Tenant"),
+        (false, "header.X-Tenant querystring.lang", "header.x-tenant multivaluequerystring.lang", ""),
+        (false, "header.Authorization", "", "header.Authorization!"),
+        (true, "", "header.Accept context.stage", "header.x-api-key!"),
+        (true, "header.X-Api-Key", "context.identity.apiKeyId", ""),
+    ] {
+        let mut api = ApiFixture::pets();
+        api.method("/pets", "GET").api_key_required = Some(needs_key);
+        assert_eq!(omitted(api, declared, key), expected, "{declared} {key}");
+    }
+}
+
+#[test]
+fn a_cache_key_needs_the_credentials_of_imported_schemes() {
+    use std::io::Write as _;
+
+    use base64::Engine as _;
+    use serde_json::json;
+
+    let operation = json!({
+        "security": [{"bearer": []}, {"token": [], "session": []}, {}],
+        "parameters": [{"in": "query", "name": "paging", "schema": {"properties": {"page": {}}}}],
+    });
+    let details = json!({"paths": {"/pets": {"get": operation}}, "securitySchemes": {
+        "bearer": {"type": "http", "scheme": "bearer"},
+        "token": {"type": "apiKey", "in": "query", "name": "token"},
+        "session": {"type": "apiKey", "in": "cookie", "name": "sid"},
+        "unused": {"type": "apiKey", "in": "header", "name": "X-Unused"},
+    }});
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(details.to_string().as_bytes()).unwrap();
+    let compressed = json!(base64::engine::general_purpose::STANDARD.encode(encoder.finish().unwrap()));
+    let all = "querystring.page header.Authorization querystring.token header.Cookie!";
+    for (details, expected) in [(details, all), (compressed, all), (json!({"paths": [7]}), ""), (json!("?"), "")] {
+        let mut api = ApiFixture::pets();
+        api.rest_api.documentation = Some(json!({"x-sluice-details": details}).to_string());
+        assert_eq!(omitted(api, "", ""), expected);
+    }
+}
+
 #[test]
 fn an_enabled_cache_that_no_method_uses_gets_a_hint() {
     let hint = |settings: &[(&str, MethodSetting)]| {

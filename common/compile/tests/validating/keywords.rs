@@ -48,6 +48,19 @@ fn openapi_keywords_are_applied() {
 }
 
 #[test]
+fn a_read_only_property_is_found_through_references_and_all_of() {
+    let definitions = json!({"id": {"readOnly": true}, "base": {"properties": {"id": {"$ref": "#/definitions/id"}}}});
+    let (base, required) = (json!({"$ref": "#/definitions/base"}), json!(["id", "a"]));
+    for mut schema in [json!({"allOf": [base], "required": required}), json!({"allOf": [base, {"required": required}]})]
+    {
+        schema["definitions"] = definitions.clone();
+        let model = model(&api(&schema.to_string()));
+        assert_eq!(model.judge(br#"{"a": 1}"#), Ok(()), "{schema}");
+        assert!(model.judge(br#"{"id": 1}"#).is_err(), "{schema}");
+    }
+}
+
+#[test]
 fn a_repeated_name_does_not_evade_a_constraint() {
     let is_admin = json!({"properties": {"role": {"enum": ["admin"]}}});
     for schema in [json!({"not": is_admin}), json!({"if": is_admin, "then": false}), json!({"minProperties": 2})] {
