@@ -32,6 +32,7 @@ const SAMPLES: &str = "src/cli/flag_effects/samples.yaml";
 struct Samples {
     unchecked: Vec<String>,
     local: Vec<String>,
+    implied: BTreeMap<String, String>,
     files: BTreeMap<String, String>,
     values: BTreeMap<String, String>,
     responses: BTreeMap<String, Value>,
@@ -114,10 +115,11 @@ async fn check_commands() -> BTreeSet<String> {
             let prefix = ["sluice"].into_iter().chain(path.split(' ')).chain(confirmation).map(str::to_owned).collect();
             let (session, recorder, results) = (&session, &recorder, BTreeMap::new());
             let mut runner = Runner { cli: &mut cli, session, recorder, prefix, flags: &flags, results };
-            findings.extend(runner.check_pairs(&scenario.with).await);
+            findings.extend(runner.check_pairs(&scenario.with, &samples.implied).await);
             for (line, result) in runner.results.iter().rev() {
                 let names = line.keys().map(|index| flags[*index].name.clone());
                 match result {
+                    Ok(change) if change.is_empty() => unproven.extend(names.map(|name| (name, String::new()))),
                     Ok(_) => proven.extend(names),
                     Err(error) => unproven.extend(names.map(|name| (name, error.clone()))),
                 }
@@ -169,7 +171,7 @@ fn flags(command: &Command, samples: &Samples, scenario: &Scenario) -> Result<Ve
 
 impl Runner<'_> {
     /// Tries each flag alone and with each value of every other flag. Returns a message for each one that is dropped.
-    async fn check_pairs(&mut self, with: &[String]) -> Vec<String> {
+    async fn check_pairs(&mut self, with: &[String], implied: &BTreeMap<String, String>) -> Vec<String> {
         let flags = self.flags;
         assert!(
             with.iter().all(|name| flags.iter().any(|flag| flag.name == *name)),
@@ -187,8 +189,10 @@ impl Runner<'_> {
         for (index, flag) in flags.iter().enumerate() {
             for mut context in contexts.iter().cloned() {
                 context.remove(&index);
-                if self.is_dropped(index, &context).await {
-                    findings.push(format!("{} has no effect in: {}", flag.name, self.words(&context).join(" ")));
+                let words = self.words(&context).join(" ");
+                let is_implied = implied.get(&flag.name).is_some_and(|cause| words.contains(cause));
+                if self.is_dropped(index, &context).await && !is_implied {
+                    findings.push(format!("{} has no effect in: {words}", flag.name));
                 }
             }
         }
@@ -199,18 +203,23 @@ impl Runner<'_> {
     async fn is_dropped(&mut self, index: usize, context: &Line) -> bool {
         let flags = self.flags;
         let without = self.run(context).await;
-        let mut accepted = Vec::<Vec<u8>>::new();
+        let mut is_accepted = false;
         for value in &flags[index].values {
-            accepted.extend(self.run(&context.clone().into_iter().chain([(index, value.clone())]).collect()).await);
+            let with = self.run(&context.clone().into_iter().chain([(index, value.clone())]).collect::<Line>()).await;
+            if with.is_some() && with != without {
+                return false;
+            }
+            is_accepted |= with.is_some();
         }
-        !accepted.is_empty() && accepted.iter().all(|request| without.as_ref() == Some(request))
+        is_accepted
     }
 
     /// Returns the change that a line sends, or `None` if it is rejected.
     async fn run(&mut self, line: &Line) -> Option<Vec<u8>> {
         if !self.results.contains_key(line) {
             let result = self.record(line).await;
-            if result.is_ok() && self.results.values().all(Result::is_err) {
+            let is_change = |result: &Result<Vec<u8>, String>| result.as_ref().is_ok_and(|change| !change.is_empty());
+            if is_change(&result) && !self.results.values().any(is_change) {
                 // Otherwise every flag would seem to have an effect.
                 assert!(
                     self.record(line).await == result,
@@ -229,7 +238,8 @@ impl Runner<'_> {
         let cli = parsed.map_err(|error| error.to_string().lines().take(2).collect::<String>())?;
         let session = Session { requests: Rc::new(RequestIds::new(Some(Uuid::nil()))), ..self.session.clone() };
         let result = Box::pin(cli.command.ask(&session)).await;
-        self.recorder.take_change().ok_or_else(|| format!("{:?}", result.map_err(|error| error.message)))
+        // A success without a change is no rejection.
+        self.recorder.take_change().map_or_else(|| result.map(|_| Vec::new()).map_err(|error| error.message), Ok)
     }
 
     fn words(&self, line: &Line) -> Vec<String> {

@@ -209,7 +209,7 @@ impl Command {
                 let plan = session.id_of(&PLAN, &plan).await?;
                 if !quota.is_empty() {
                     let before = stored_json(&session.get(&PLAN, &[&plan], ShowValue::No).await?);
-                    operations.extend(quota.operations(before.pointer("/quota/period").and_then(Value::as_str)));
+                    operations.extend(quota.operations(before.pointer("/quota/period").and_then(Value::as_str))?);
                 }
                 PLAN.set(session, &[&plan], operations).await
             }

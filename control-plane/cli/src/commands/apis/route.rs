@@ -43,7 +43,7 @@ use crate::{
 const METHOD: ResourceKind =
     ResourceKind { kind: Kind::Method, word: "method", id_chars: None, columns: &[], absent: &[] };
 
-const RESOURCE: ResourceKind =
+pub(crate) const RESOURCE: ResourceKind =
     ResourceKind { kind: Kind::Resource, word: "resource", id_chars: None, columns: &[], absent: &[] };
 
 const COLUMNS: [Column; 7] = [

@@ -57,7 +57,7 @@ Examples:
         #[command(flatten)]
         search_strings: SearchStrings,
         /// Instead of reading a file, apply this managed rule group and allow all other requests; may be repeated
-        #[arg(long, conflicts_with = "file", value_name = "GROUP")]
+        #[arg(long, conflicts_with_all = ["file", "encoding"], value_name = "GROUP")]
         managed: Vec<String>,
     },
     /// Replace the rules and settings of a web ACL; takes effect immediately in the stages that use it

@@ -8,8 +8,10 @@ use ratatui::text::Span;
 
 use super::{Column, GAP, Show, plain, text};
 
-/// Columns are omitted before a value wraps at less than this width.
-const WRAP_PREFERRED: u16 = 24;
+/// Secondary columns are omitted before a value wraps at less than this width.
+const WRAP_WIDE: u16 = 48;
+/// The description is omitted before it is cut, or a value wraps, at less than this width.
+const WRAP_NARROW: u16 = 24;
 /// Generated IDs are shorter than this, so they never wrap.
 const WRAP_MIN: u16 = 14;
 
@@ -24,22 +26,25 @@ pub(super) fn narrowed(columns: &[Column], rows: &[Vec<String>], natural: &[u16]
     }
     let least = |index: usize, wrap: u16| match columns[index].show {
         Show::Time => natural[index],
+        _ if is_description(&columns[index]) => natural[index].min(WRAP_NARROW),
         _ => natural[index].min(wrap.max(u16::try_from(columns[index].title.len()).unwrap_or(u16::MAX))),
     };
     let all = || 0..columns.len();
     let is_empty = |index: usize| rows.iter().all(|row| row[index] == "-");
     // An omitted column has the width 0.
-    let mut widths: Vec<_> =
-        all().map(|index| if is_empty(index) { 0 } else { least(index, WRAP_PREFERRED) }).collect();
-    let secondary = all().rev().filter(|index| columns[*index].is_secondary);
+    let mut widths: Vec<_> = all().map(|index| if is_empty(index) { 0 } else { natural[index] }).collect();
     let mut omitted = Vec::new();
-    for index in secondary.chain(all().filter(|index| is_description(&columns[*index]))) {
-        if !fits(&widths) && std::mem::take(&mut widths[index]) > 0 {
-            omitted.push(columns[index].title);
+    for wrap in [WRAP_WIDE, WRAP_NARROW, WRAP_MIN] {
+        all().for_each(|index| widths[index] = widths[index].min(least(index, wrap)));
+        let may_omit = |column: &Column| column.is_secondary || (wrap != WRAP_WIDE && is_description(column));
+        for index in all().rev().filter(|index| may_omit(&columns[*index])) {
+            if !fits(&widths) && std::mem::take(&mut widths[index]) > 0 {
+                omitted.insert(0, columns[index].title);
+            }
         }
-    }
-    if !fits(&widths) {
-        all().for_each(|index| widths[index] = widths[index].min(least(index, WRAP_MIN)));
+        if fits(&widths) {
+            break;
+        }
     }
     if !fits(&widths) {
         return Some(blocks(columns, rows));

@@ -50,11 +50,14 @@ impl QuotaFlags {
     }
 
     /// Returns the patch operations for the quota flags. `before` is the plan's current quota period.
-    pub(crate) fn operations(self, before: Option<&str>) -> Vec<PatchOperation> {
+    pub(crate) fn operations(self, before: Option<&str>) -> Result<Vec<PatchOperation>, CliError> {
         let offset = self.quota_offset.map(|offset| replace("quota/offset", offset.to_string()));
         let set = match self.quota {
             None => Vec::new(),
-            Some(Limit::None) => return vec![remove("quota")],
+            Some(Limit::None) if offset.is_some() => {
+                return Err(CliError::usage("--quota none cannot be combined with --quota-offset"));
+            }
+            Some(Limit::None) => vec![remove("quota")],
             Some(Limit::To(Quota { limit, period })) => {
                 // Reset the offset only if the period changes: it may be invalid for the new period. Otherwise the quota would restart.
                 let is_other = before != Some(period);
@@ -63,7 +66,7 @@ impl QuotaFlags {
                 set.into_iter().chain(begins).collect()
             }
         };
-        set.into_iter().chain(offset).collect()
+        Ok(set.into_iter().chain(offset).collect())
     }
 }
 
@@ -109,18 +112,20 @@ mod tests {
     #[test]
     fn an_offset_may_be_changed_alone_and_none_takes_all_away() {
         let of = |quota, quota_offset| QuotaFlags { quota, quota_offset };
-        let paths = |flags: QuotaFlags| flags.operations(None).into_iter().map(|one| one.path).collect::<Vec<_>>();
+        let paths =
+            |flags: QuotaFlags| flags.operations(None).unwrap().into_iter().map(|one| one.path).collect::<Vec<_>>();
         let week = Quota { limit: 7, period: "WEEK" };
         assert_eq!(paths(of(None, Some(3))), ["quota/offset"]);
         assert_eq!(paths(of(Some(Limit::To(week)), None)), ["quota/limit", "quota/period", "quota/offset"]);
-        assert_eq!(paths(of(Some(Limit::None), Some(3))), ["quota"]);
+        assert_eq!(paths(of(Some(Limit::None), None)), ["quota"]);
+        assert!(of(Some(Limit::None), Some(3)).operations(None).is_err());
         assert!(of(None, Some(3)).settings().is_err());
     }
 
     #[test]
     fn another_limit_of_the_same_period_leaves_the_offset_as_it_is() {
         let week = QuotaFlags { quota: Some(Limit::To(Quota { limit: 7, period: "WEEK" })), quota_offset: None };
-        let begins_anew = |before| week.clone().operations(before).contains(&replace("quota/offset", "0"));
+        let begins_anew = |before| week.clone().operations(before).unwrap().contains(&replace("quota/offset", "0"));
         assert!(!begins_anew(Some("WEEK")));
         assert!(begins_anew(Some("MONTH")) && begins_anew(None));
     }

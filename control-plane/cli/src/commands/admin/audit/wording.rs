@@ -1,17 +1,21 @@
 //! Rewords audit entries for tables, as the console does: operations in words, and names in place of IDs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use crate::{
     client::{
         kinds::{API, PLAN},
-        session::Session,
+        session::{Session, ShowValue},
     },
-    commands::monitoring::metrics::rows::names,
+    commands::{apis::route::RESOURCE, monitoring::metrics::rows::names},
+    output::document::stored_json,
 };
 
+/// Maximum resource paths to look up. The rest are shown by ID.
+const RESOURCES_MAX: usize = 100;
 const OPERATIONS: [(&str, &str); 14] = [
     ("Config/Change", "change configuration"),
     ("Config/Apply", "apply files"),
@@ -34,6 +38,12 @@ pub(super) async fn reword(session: &Session, entries: &mut [Value]) {
     let ids: Vec<_> = words.filter(|(before, _)| precedes_id(before)).map(|(_, id)| id.to_owned()).collect();
     let mut known = names(session, &API, ids.iter().filter(|id| API.is_id(id))).await;
     known.extend(names(session, &PLAN, ids.iter().filter(|id| PLAN.is_id(id))).await);
+    let resources: BTreeSet<_> = entries.iter().flat_map(rows).filter_map(resource_of).collect();
+    let lookups = resources.into_iter().take(RESOURCES_MAX).map(async |[api_id, id]| {
+        let resource = stored_json(&session.get(&RESOURCE, &[api_id, id], ShowValue::No).await.ok()?);
+        Some((format!("{api_id} {id}"), resource["path"].as_str()?.to_owned()))
+    });
+    known.extend(join_all(lookups).await.into_iter().flatten());
     for entry in entries {
         let more = entry["moreRows"].as_u64().map(|more| format!("and {more} more"));
         let objects: Vec<_> = rows(entry).map(|row| row_text(row, &known)).chain(more).collect();
@@ -47,6 +57,14 @@ pub(super) async fn reword(session: &Session, entries: &mut [Value]) {
 
 fn rows(entry: &Value) -> impl Iterator<Item = &str> {
     entry["rows"].as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Returns the IDs of the API and the resource in a row such as `put method RESOURCE GET of API`.
+fn resource_of(row: &str) -> Option<[&str; 2]> {
+    match row.split(' ').collect::<Vec<_>>()[..] {
+        [_, "resource", id, "of", api_id] | [_, "method", id, _, "of", api_id] => Some([api_id, id]),
+        _ => None,
+    }
 }
 
 fn precedes_id(word: &str) -> bool {
@@ -69,6 +87,7 @@ fn operation_name(path: &str) -> String {
     }
 }
 
+/// Rewords a row. `names` has API and plan names by ID, and resource paths by `API RESOURCE`.
 fn row_text(row: &str, names: &BTreeMap<String, String>) -> String {
     let link = |prefix: &str| row.strip_prefix(prefix)?.strip_prefix(" key of a usage plan ")?.split_once(" of ");
     let row = match (link("put"), link("delete"), row.strip_prefix("put ")) {
@@ -83,6 +102,12 @@ fn row_text(row: &str, names: &BTreeMap<String, String>) -> String {
         .and_then(|row| row.split_once(" ("))
         .map_or((row.as_str(), None), |(row, name)| (row, Some(name)));
     let mut words: Vec<&str> = row.split(' ').collect();
+    if let Some(path) = resource_of(row).and_then(|ids| names.get(&ids.join(" "))) {
+        words[2] = path;
+        if words[1] == "method" {
+            words.swap(2, 3);
+        }
+    }
     let own_id = words.iter().position(|word| *word == "of").unwrap_or(words.len()).saturating_sub(1);
     for index in 1..words.len() {
         if let Some(name) = names.get(words[index]).filter(|_| precedes_id(words[index - 1])) {
@@ -103,10 +128,12 @@ mod tests {
 
     #[test]
     fn rows_name_their_objects() {
-        let names =
-            [("h8z3o6b292", "pets"), ("p1a2b3", "gold")].map(|(id, name)| (id.to_owned(), name.to_owned())).into();
+        let names = [("h8z3o6b292", "pets"), ("p1a2b3", "gold"), ("h8z3o6b292 r1r2r3", "/b")]
+            .map(|(id, name)| (id.to_owned(), name.to_owned()))
+            .into();
         for (row, expected) in [
             ("put method 32mdij GET of h8z3o6b292", "save method 32mdij GET of pets"),
+            ("put method r1r2r3 GET of h8z3o6b292", "save method GET /b of pets"),
             ("put resource 32mdij of h8z3o6b292 (/a)", "save resource /a of pets"),
             ("put api h8z3o6b292 (old (v1))", "save api old (v1)"),
             ("deploy api h8z3o6b292 to stage prod as abc123", "deploy api pets to stage prod as abc123"),

@@ -78,6 +78,12 @@ impl Rollback {
         let target = to["id"].as_str().unwrap_or_default().to_owned();
         // With a stale --from, the control node refuses the rollback.
         let is_current = current["deploymentId"] == from;
+        if restore_variables && is_current && target != from && current["previousDeploymentId"] != target {
+            return Err(CliError::failed(format!(
+                "stage {stage} records the variables of only its previous deployment, not those of {target}; roll back \
+                 without --restore-variables, and set them with `sluice stage set`"
+            )));
+        }
         let changes = if is_current { VariableChange::since(&current, &target) } else { Vec::new() };
         let restores = restore_variables && !changes.is_empty();
         let mut way = format!("at deployment {} instead of {}", in_words(&to), left(&from, &to, canary.as_deref()));
