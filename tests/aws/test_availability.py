@@ -30,14 +30,14 @@ def test_a_teams_idle_keys_are_served_without_a_leader(production, seconds):
         for node in (leader, (leader + 1) % 3):
             stack.enter_context(production.killed("control", node))
         end = time.monotonic() + seconds
-        while count < 2 or time.monotonic() < end:
+        while count < 30 or time.monotonic() < end:
             is_served(busy)
             is_served(idle)
             count += 1
             if count == 1:
                 with production.killed("data", 0):
                     pass
-            time.sleep(seconds / 300)
+            time.sleep(max(0.05, seconds / 300))
 
     def is_counted():
         # The killed node may not have saved its one request.

@@ -219,7 +219,7 @@ impl QuotaAccount {
         }
     }
 
-    /// Lends an empty bucket credits while the leader does not respond, so that its unreported usage reaches at most `allowance`. Returns
+    /// Lends credits while the leader does not respond, so that its unreported usage reaches at most `allowance`. Returns
     /// whether it did, and the final report of a period that has ended.
     pub fn lend(&mut self, now: f64, allowance: u64) -> (bool, Option<QuotaReport>) {
         let has_ended = self.period != 0 && now >= self.until;
@@ -229,9 +229,11 @@ impl QuotaAccount {
             self.bucket.set_exhausted(false);
             self.bucket.set_expiry(u64::MAX);
         }
-        let credits = allowance.saturating_sub(self.loan.max(self.bucket.unreported())).min(CREDITS_MAX as u64);
-        let is_spent = self.bucket.shortage(nanos(now)) == Shortage::UsedUp;
-        let is_lent = credits > 0 && !is_spent && self.bucket.level(nanos(now)) < 1.0;
+        // The loan does not wait for the bucket to be empty, because an empty bucket rejects requests at once after a timeout.
+        let level = self.bucket.level(nanos(now)) as u64;
+        let missing = allowance.saturating_sub(self.loan.max(self.bucket.unreported() + level));
+        let credits = missing.min((CREDITS_MAX as u64).saturating_sub(level));
+        let is_lent = credits > 0 && self.bucket.shortage(nanos(now)) != Shortage::UsedUp;
         if is_lent {
             self.loan += credits;
             self.bucket.put(nanos(now), credits as f64);
@@ -449,8 +451,8 @@ mod tests {
     fn a_loan_includes_the_credits_spent_in_the_outage_and_is_repaid_from_the_next_grant() {
         let (mut account, bucket) = account();
         account.given(0.0, credits(2, 7, 100.0));
-        assert!(!account.lend(1.0, 10).0, "the bucket is not empty");
-        assert_eq!((admitted(&bucket, 1.0, 5), account.lend(1.0, 10).0, admitted(&bucket, 1.0, 5)), (2, true, 5));
+        assert!(!account.lend(1.0, 2).0, "the bucket already holds the allowance");
+        assert_eq!((account.lend(1.0, 10).0, admitted(&bucket, 1.0, 7), account.lend(1.0, 10).0), (true, 7, false));
         account.given(2.0, credits(6, 7, 100.0));
         assert_eq!(admitted(&bucket, 2.0, 20), 1, "five credits repay the loan");
         assert_eq!((account.lend(3.0, 10).0, admitted(&bucket, 3.0, 20), account.lend(3.0, 10).0), (true, 2, false));

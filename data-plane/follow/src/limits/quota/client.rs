@@ -212,7 +212,7 @@ impl UsageReporter {
                 settled = &mut call => return settled,
                 Some(handle) = refills.recv() => tracker.request_refill(tracker.now(), handle),
                 _ = waiter_checks.tick() => {
-                    tracker.start_overdrafts(tracker.now(), pending.iter());
+                    tracker.serve_overdrafts(tracker.now(), pending.iter());
                     tracker.handle_timeout(tracker.now(), tracker.now() - sent_at);
                 }
                 _ = saves.tick() => file.save(|| sequence.batches(pending, &tracker.unsettled(tracker.now()))),

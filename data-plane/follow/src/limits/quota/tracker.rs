@@ -121,14 +121,13 @@ impl UsageTracker {
         self.lend(now, id);
     }
 
-    /// Starts to serve overdrafts, because the leader has not responded to the `pending` batches in time.
-    pub(super) fn start_overdrafts<'a>(&mut self, now: f64, pending: impl Iterator<Item = &'a UsageBatch>) {
-        if self.unconfirmed.is_some() {
-            return;
-        }
-        let unconfirmed = self.unconfirmed.insert(HashMap::new());
-        for usage in pending.flat_map(|batch| &batch.usages) {
-            *unconfirmed.entry((usage.plan_id.clone(), usage.key_id.clone())).or_default() += usage.used;
+    /// Lends to every key that is low on credits, because the leader has not responded to the `pending` batches in time.
+    pub(super) fn serve_overdrafts<'a>(&mut self, now: f64, pending: impl Iterator<Item = &'a UsageBatch>) {
+        if self.unconfirmed.is_none() {
+            let unconfirmed = self.unconfirmed.insert(HashMap::new());
+            for usage in pending.flat_map(|batch| &batch.usages) {
+                *unconfirmed.entry((usage.plan_id.clone(), usage.key_id.clone())).or_default() += usage.used;
+            }
         }
         for id in self.in_flight.union(&self.urgent).copied().collect::<Vec<_>>() {
             self.lend(now, id);

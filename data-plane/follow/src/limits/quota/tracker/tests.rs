@@ -1,3 +1,5 @@
+mod outage;
+
 use std::time::{Duration, Instant};
 
 use sluice_compile::{Changed, KeyId, KeyUsage, MapRows, compile};
@@ -50,7 +52,13 @@ impl Node {
     fn publish_with_key(&mut self, key_id: &str, quota: i64) {
         let mut rows = MapRows::default();
         let quota = QuotaSettings { limit: Some(quota), offset: None, period: Some("DAY".into()) };
-        rows.put_plan(&UsagePlan { id: "gold".into(), quota: Some(quota), ..UsagePlan::default() });
+        let quota_on_unavailable = Some("overdraft".into());
+        rows.put_plan(&UsagePlan {
+            id: "gold".into(),
+            quota: Some(quota),
+            quota_on_unavailable,
+            ..UsagePlan::default()
+        });
         rows.put_key(&KeyView {
             key_id: key_id.into(),
             hash: vec![1; 16].into(),
