@@ -91,3 +91,17 @@ async fn a_failure_without_a_cached_key_has_its_context() {
     let error = signer.keys.find(&signing).await.unwrap_err().to_string();
     assert!(error.contains("maintenance") && error.contains("operation: AssumeRole"), "{error}");
 }
+
+#[tokio::test]
+async fn a_failure_is_reported_while_the_credential_is_idle_and_until_a_fetch_succeeds() {
+    let (sts, signer, signing) = Sts::start("2099-01-01T00:00:00Z").await;
+    sts.is_down.store(true, SeqCst);
+    signer.keys.find(&signing).await.unwrap_err();
+    sleep(RETRY * 100).await;
+    assert!(signer.failure().is_some());
+    sts.is_down.store(false, SeqCst);
+    while signer.keys.find(&signing).await.is_err() {
+        sleep(RETRY).await;
+    }
+    assert!(signer.failure().is_none());
+}
