@@ -177,7 +177,7 @@ async fn the_audit_trail_says_who_did_what_from_where_and_what_was_refused() {
     assert_eq!(shown["actor"], "bootstrap");
     assert_eq!(number(&cli), before, "the trail moves no revision");
     let table = cli.text(&["audit", "list", "--since", "1h", "--page-size", "500"]);
-    assert!(table.lines().next().unwrap().contains("ACTOR") && table.contains("Operators/Create"), "{table}");
+    assert!(table.lines().next().unwrap().contains("ACTOR") && table.contains("create operator"), "{table}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
