@@ -5,13 +5,18 @@ from harness import error_of
 from lambda_support import unique
 
 
-def test_a_standard_grpc_client_gets_the_details_in_a_status(cluster):
+def test_a_grpc_client_can_request_the_details_in_a_status(cluster):
     grpc = pytest.importorskip("grpc")
     from google.protobuf import any_pb2, empty_pb2, unknown_fields
 
     address = cluster.ready["admin"][0].removeprefix("http://")
-    with grpc.insecure_channel(address, [("grpc.enable_http_proxy", 0)]) as channel, pytest.raises(grpc.RpcError) as failure:
-        channel.unary_unary("/sluice.admin.v1.Config/Get")(b"", timeout=60)
+    with grpc.insecure_channel(address, [("grpc.enable_http_proxy", 0)]) as channel:
+        get = channel.unary_unary("/sluice.admin.v1.Config/Get")
+        with pytest.raises(grpc.RpcError) as bare:
+            get(b"", timeout=60)
+        with pytest.raises(grpc.RpcError) as failure:
+            get(b"", timeout=60, metadata=[("sluice-error-format", "google.rpc.Status")])
+    assert dict(bare.value.trailing_metadata())["grpc-status-details-bin"].startswith(b"\n\x07invalid")
     status = empty_pb2.Empty.FromString(dict(failure.value.trailing_metadata())["grpc-status-details-bin"])
     code, message, details = (field.data for field in unknown_fields.UnknownFieldSet(status))
     assert (code, message.decode()) == (grpc.StatusCode.INVALID_ARGUMENT.value[0], failure.value.details())

@@ -1,6 +1,6 @@
 //! Wraps the `ErrorDetails` of a rejected call in `google.rpc.Status`, which standard gRPC clients expect in `grpc-status-details-bin`.
 //!
-//! Sluice's own programs read the details without the wrapper. They identify themselves with tonic's default `User-Agent`.
+//! The released format has no wrapper, and remains the default. Go's library rejects that format, so its clients always get the wrapper.
 
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http::{HeaderMap, Request, Response, header::USER_AGENT};
@@ -12,10 +12,12 @@ use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt as _, service_fn};
 
 const TYPE_URL: &str = "type.googleapis.com/sluice.admin.v1.ErrorDetails";
+/// The metadata by which any client requests the wrapper.
+const FORMAT: (&str, &str) = ("sluice-error-format", "google.rpc.Status");
 /// Clients for C++, Python and Java replace a status whose metadata exceeds 8 KiB. This leaves 1 KiB for the other fields.
 const METADATA_BYTES_MAX: usize = 7 * 1024;
 
-/// Returns `service` with the wrapper added to the errors of standard clients.
+/// Returns `service` with the wrapper added to the errors of the clients that need it.
 pub(crate) fn for_standard_clients<S>(
     service: S,
 ) -> impl Service<
@@ -28,9 +30,10 @@ where
     S: Service<Request<Body>, Response = Response<Body>, Future: Send> + Clone + Send + 'static,
 {
     service_fn(move |request: Request<Body>| {
-        let is_sluice = request.headers().get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"tonic/"));
+        let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let needs_wrapper = header(USER_AGENT.as_str()).contains("grpc-go") || header(FORMAT.0) == FORMAT.1;
         let response = service.clone().oneshot(request);
-        response.map(move |result| if is_sluice { result } else { result.map(wrap_response) }).boxed()
+        response.map(move |result| if needs_wrapper { result.map(wrap_response) } else { result }).boxed()
     })
 }
 
@@ -126,15 +129,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_standard_clients_get_the_wrapper() {
+    async fn only_go_clients_get_the_wrapper_by_default() {
         assert_eq!(unwrap_details(&trailers("grpc-go/1.70.0", &details(2)).await), details(2));
-        let status = Status::from_header_map(&trailers("tonic/0.14.2", &details(1_000)).await).unwrap();
-        assert_eq!(ErrorDetails::decode(status.details()).unwrap(), details(1_000));
+        for agent in ["tonic/0.14.2", "grpc-python/1.70.0"] {
+            let status = Status::from_header_map(&trailers(agent, &details(1_000)).await).unwrap();
+            assert_eq!(ErrorDetails::decode(status.details()).unwrap(), details(1_000));
+        }
     }
 
     #[tokio::test]
     async fn large_details_fit_the_default_metadata_limit() {
-        let metadata = trailers("grpc-java-netty/1.70.0", &details(1_000)).await;
+        let metadata = trailers("grpcurl/1.9.3 grpc-go/1.61.0", &details(1_000)).await;
         let bytes: usize = metadata.iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
         assert!(bytes < 8_000, "{bytes}");
         let mut diagnostics = unwrap_details(&metadata).diagnostics;
