@@ -149,7 +149,7 @@ def test_tables_fit_a_terminal_and_name_objects(cluster):
     assert cluster.cli("route", "list", name)["items"][0]["uri"].startswith("arn:")
     assert "P99 MS" in run_cli(cluster, "metrics").stdout
     audit = run_cli(cluster, "audit", "list").stdout
-    assert "change configuration" in audit and f"GET of {name}" in audit
+    assert "change configuration" in audit and f"save method GET /repos/{{owner}}/{{repo}}/issues of {name}" in audit
 
 
 def test_help_is_grouped_and_suggests_nested_commands(cluster):
