@@ -221,10 +221,15 @@ impl ManagementApi {
         };
         let admin = AdminClient::new(AdminChannel::for_request(self.entry_point.clone(), credential, address));
         reject_migration_loop(&admin, &exchange.head).await?;
+        let (channel, labels) = (admin.channel(), input.labels.clone());
         match services::run(service, operation, Call { admin, input, caller, region: exchange.target.region.clone() })
             .await
         {
-            Ok(output) => Ok(protocol.encode(operation, output)),
+            Ok(mut output) => {
+                let name = (service.signing_name, operation.name);
+                crate::stacks::add_stack_tags(self.entry_point.stack_store(), &channel, name, &labels, &mut output);
+                Ok(protocol.encode(operation, output))
+            }
             Err(OperationError::Aws(error)) => Err(error),
             Err(OperationError::Admin(error)) => Err((service.admin_error)(*error)),
         }

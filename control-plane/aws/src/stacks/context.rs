@@ -134,6 +134,7 @@ impl Context {
         version: Option<&str>,
         bytes_max: usize,
     ) -> Result<Bytes, StepError> {
+        let _wait = self.wait_outside();
         Ok(self.outside()?.get_object(bucket, key, version, bytes_max).await.map_err(Status::from)?)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use sluice_admin::OutsideClient;
-use sluice_cloudformation::{Inputs, Marks, Resource, RetentionPolicy, Sensitivity, Template, Values};
+use sluice_cloudformation::{Inputs, Marks, Resource, RetentionPolicy, Sensitivity, StackOutput, Template, Values};
 use sluice_model::{
     AwsAccount,
     dynamic_reference::{self, START, Segment},
@@ -14,7 +14,7 @@ use tonic::Status;
 use super::{
     errors::{invalid, template_error},
     outside,
-    record::{Retention, Settings, Stack, Version},
+    record::{ReadOutput, Retention, Settings, Stack, Version},
     resource_type::{Physical, Properties, ResourceType, StepError},
     resources,
     secrets::{Secrets, strings},
@@ -65,6 +65,7 @@ pub(super) struct Evaluation {
 pub(super) struct KnownValues {
     pub(super) resources: BTreeMap<String, Physical>,
     exports: BTreeMap<String, (String, Sensitivity)>,
+    stack_outputs: Vec<ReadOutput>,
     /// The sensitivity of the attributes that repeat a property, by logical ID and name.
     repeated_properties: BTreeMap<(String, String), Sensitivity>,
 }
@@ -80,6 +81,14 @@ impl Values for KnownValues {
 
     fn export(&self, name: &str) -> Option<String> {
         Some(self.exports.get(name)?.0.clone())
+    }
+
+    fn stack_output(&self, selected: &StackOutput) -> Option<(String, Sensitivity)> {
+        let is_selected = |one: &&ReadOutput| {
+            one.output.key == selected.key && one.stack == selected.stack && one.region == selected.region
+        };
+        let output = &self.stack_outputs.iter().find(is_selected)?.output;
+        Some((output.value.clone(), output.sensitivity()))
     }
 
     fn attribute_sensitivity(&self, logical_id: &str, name: &str) -> Sensitivity {
@@ -108,11 +117,14 @@ impl Evaluation {
     pub(super) fn new(state: &State, stack: &Stack, version: &Version, document: Value) -> Result<Self> {
         let inputs = inputs(&document, stack, version, &state.account(Some(&stack.region)))?;
         let template = Template::new(&document, inputs).map_err(template_error)?;
-        let mut values = KnownValues::default();
+        let mut values = KnownValues { stack_outputs: version.stack_outputs.clone(), ..KnownValues::default() };
         for name in template.imports() {
-            let export = state.import(stack, name)?.filter(|export| export.stack_id != stack.id);
-            let output =
-                export.ok_or_else(|| invalid(format!("No export named {name} found in another stack")))?.output;
+            // A change set can precede the export. Its execution cannot.
+            let Some(export) = state.import(stack, name)? else { continue };
+            if export.stack_id == stack.id {
+                return Err(invalid(format!("No export named {name} found in another stack")));
+            }
+            let output = export.output;
             values.exports.insert(name.clone(), (output.value.clone(), output.sensitivity()));
         }
         // An attribute with the name of a property has its value, as for an SSM parameter or a mapped resource.

@@ -9,7 +9,7 @@ use super::{
     errors::{invalid, rejection},
     outputs,
     record::{OnFailure, Stack, StackOperation, Status, Version},
-    store::{IDLE, RUNNING, State, Transaction, stack_arn},
+    store::{LIVE, State, Transaction, stack_arn},
 };
 use crate::error::{OperationError, Result};
 
@@ -39,7 +39,7 @@ pub(super) fn new_stack(state: &State, name: &str, region: Option<&str>) -> Resu
         return Err(already_exists(name));
     }
     let count = |group: &str| state.0.read(|view| view.unscoped().by_name(Table::Stack, group).len());
-    if count(IDLE) + count(RUNNING) >= STACKS_MAX {
+    if LIVE.into_iter().map(count).sum::<usize>() >= STACKS_MAX {
         return Err(rejection(
             "LimitExceededException",
             format!("The cluster has {STACKS_MAX} stacks; delete one first"),
@@ -96,6 +96,7 @@ pub(super) fn start(
     if options.token.as_ref().is_some_and(|token| token.len() > NAME_CHARS_MAX) {
         return Err(invalid(format!("ClientRequestToken can have at most {NAME_CHARS_MAX} characters")));
     }
+    let may_have_runner = stack.status.is_running() || !stack.operation.awaited.is_empty();
     stack.operation = StackOperation {
         id: uuid::Uuid::new_v4().to_string(),
         actor: caller.actor().to_owned(),
@@ -113,7 +114,7 @@ pub(super) fn start(
     transaction.summary = format!("{verb} stack {}", stack.name);
     transaction.prune(stack, |change_set| stack.operation.change_set.as_ref() == Some(&change_set.id))?;
     let reason = Some(USER_INITIATED.to_owned());
-    if stack.status.is_running() {
+    if may_have_runner {
         (stack.status, stack.reason, stack.lacks_event) = (status, reason, true);
         transaction.put_stack(stack);
         return Ok(());
@@ -126,12 +127,13 @@ pub(super) fn deploy(
     transaction: &mut Transaction,
     caller: &StackCaller,
     stack: &mut Stack,
-    version: Version,
+    mut version: Version,
     options: StackOperation,
 ) -> Result<()> {
     for name in &version.imports {
         transaction.state.import(stack, name)?.ok_or_else(|| invalid(format!("No export named {name} found")))?;
     }
+    super::plan::stack_outputs::refresh(&transaction.state, caller, stack, &mut version)?;
     let former = std::mem::replace(&mut stack.version, version);
     if stack.status == Status::ReviewInProgress {
         stack.disable_rollback = options.on_failure == OnFailure::DoNothing;

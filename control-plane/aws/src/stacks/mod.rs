@@ -8,7 +8,9 @@
 //! | `api`, `grpc` | CloudFormation's operations, and the `Stacks` admin service |
 //! | `runner` | runs operations on the leader |
 //! | `lifecycle` | starts operations |
-//! | `plan`, `transform` | turns a request into a checked template and its changes |
+//! | `plan` | turns a request into a checked template and its changes |
+//! | `preview`, `references` | finds the changes that the template itself does not show |
+//! | `tags` | names an object's stack in its tags |
 //! | `evaluation`, `outputs` | evaluates a template against the existing resources |
 //! | `resources`, `outside` | the resource types |
 //! | `context`, `resource_type` | the interface of a resource type |
@@ -24,18 +26,21 @@ mod lifecycle;
 mod outputs;
 mod outside;
 mod plan;
+mod preview;
 mod record;
+mod references;
 mod resource_type;
 mod resources;
 mod runner;
 mod secrets;
 mod store;
+mod tags;
 mod teams;
-mod transform;
 
 pub use self::grpc::add_stacks_service;
 pub(crate) use self::{
     api::{SERVICE, iam_actions},
     context::Engine,
     runner::supervise,
+    tags::add_stack_tags,
 };

@@ -4,13 +4,13 @@
 //! physical resource, so a repeated call creates nothing twice. Alternatively, a resource's metadata maps it to an existing one.
 
 mod lookup;
+mod template;
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use sluice_admin::OutsideError;
-use sluice_cloudformation::{Resource, TEMPLATE_BYTES_MAX};
-use sluice_model::dynamic_reference::START;
+use sluice_cloudformation::Resource;
 use sluice_proto::{model::Account, raft::Table};
 use tonic::Status;
 
@@ -208,32 +208,6 @@ impl OutsideType {
         Ok(properties)
     }
 
-    /// Returns the outside stack's template for the result of [`Self::authorize`].
-    async fn template(&self, context: &Context, mut properties: Properties) -> Result<String, StepError> {
-        // The outside service cannot read staged objects.
-        if let Some(location) = properties.shift_remove("DefinitionS3Location") {
-            let [bucket, key] = ["Bucket", "Key"].map(|name| location[name].as_str().unwrap_or_default());
-            let bytes = context.read_object(bucket, key, location["Version"].as_str(), TEMPLATE_BYTES_MAX).await?;
-            properties.insert("DefinitionString".to_owned(), super::plan::parse(bytes).await?.to_string().into());
-        } else if let Some(definition) = properties.shift_remove("Definition") {
-            properties.insert("DefinitionString".to_owned(), definition.to_string().into());
-        }
-        let has_stream = properties.contains_key("StreamSpecification");
-        let mut outputs = json!({"PhysicalId": {"Value": {"Ref": "Resource"}}});
-        for name in self.attributes.iter().filter(|name| has_stream || **name != "StreamArn") {
-            outputs[name] = json!({"Value": {"Fn::GetAtt": ["Resource", name]}});
-        }
-        let template =
-            json!({"Resources": {"Resource": {"Type": self.name, "Properties": properties}}, "Outputs": outputs})
-                .to_string();
-        if template.contains(START) {
-            return Err(StepError::new(
-                "A definition file cannot contain a dynamic reference; use DefinitionSubstitutions",
-            ));
-        }
-        Ok(template)
-    }
-
     /// Calls the outside CloudFormation. Returns `None` if it fails with a message that contains `tolerated`.
     async fn call(
         &self,
@@ -268,12 +242,26 @@ impl OutsideType {
         }
     }
 
-    /// Waits until the outside stack has the status `expected`, and reads its outputs.
-    async fn read(&self, context: &Context, expected: Option<&str>) -> Result<Physical, StepError> {
+    /// Returns the status in which the update should end, or `None` if it changes nothing.
+    async fn start_update(&self, context: &Context, template: &Value) -> Result<Option<&'static str>, StepError> {
+        self.settle(context).await?;
+        let template = template.to_string();
+        let started = self.call(context, "UpdateStack", Some(&template), "No updates are to be performed").await?;
+        Ok(started.map(|_| "UPDATE_COMPLETE"))
+    }
+
+    /// Waits until the outside stack has the status `expected`.
+    async fn settle_as(&self, context: &Context, expected: Option<&str>) -> Result<Elements, StepError> {
         let stack = self.settle(context).await?.ok_or_else(|| StepError::new("The outside stack was deleted"))?;
         if expected.is_some_and(|expected| stack.status() != expected) {
             return Err(self.failure(context, &stack).await);
         }
+        Ok(stack)
+    }
+
+    /// Waits until the outside stack has the status `expected`, and reads its outputs.
+    async fn read(&self, context: &Context, expected: Option<&str>) -> Result<Physical, StepError> {
+        let stack = self.settle_as(context, expected).await?;
         let outputs = stack.all("OutputKey").zip(stack.all("OutputValue"));
         let mut attributes: Properties = outputs.map(|(key, value)| (key.to_owned(), value.into())).collect();
         let id = attributes.shift_remove("PhysicalId").and_then(|id| id.as_str().map(str::to_owned));
@@ -365,7 +353,7 @@ impl ResourceType for OutsideType {
         let template = self.template(context, self.authorize(context, self.actions[0], None, properties)?).await?;
         let exists = format!("[{}] already exists", context.generated_name(128));
         if self.settle(context).await?.is_none()
-            && let Err(error) = self.call(context, "CreateStack", Some(&template), &exists).await
+            && let Err(error) = self.call(context, "CreateStack", Some(&template.to_string()), &exists).await
         {
             if !error.is_transient() && !matches!(self.settle(context).await, Ok(Some(_))) {
                 physical.state = REJECTED.into();
@@ -384,10 +372,29 @@ impl ResourceType for OutsideType {
         new: &Properties,
     ) -> Result<(), StepError> {
         let template = self.template(context, self.authorize(context, self.actions[1], Some(old), new)?).await?;
-        self.settle(context).await?;
-        let started = self.call(context, "UpdateStack", Some(&template), "No updates are to be performed").await?;
-        *physical = self.read(context, started.map(|_| "UPDATE_COMPLETE")).await?;
+        let expected = self.start_update(context, &template).await?;
+        *physical = self.read(context, expected).await?;
         Ok(())
+    }
+
+    /// Sets `DeletionPolicy: Retain` in the outside stack. That stack is not deleted, because some emulators ignore the policy.
+    async fn release(&self, context: &Context, properties: &Properties) -> Result<Option<String>, StepError> {
+        let retained = async {
+            let template = self.template(context, self.authorize(context, self.actions[1], None, properties)?).await?;
+            let expected = self.start_update(context, &template::retaining(template)).await?;
+            self.settle_as(context, expected).await
+        };
+        let name = context.generated_name(128);
+        match retained.await {
+            Ok(_) => Ok(Some(format!("The outside stack {name} can be deleted; it retains the resource"))),
+            Err(mut error) => {
+                error.message = format!(
+                    "Deleting the outside stack {name} would delete the resource, because its DeletionPolicy could not be set: {}",
+                    error.message
+                );
+                Err(error)
+            }
+        }
     }
 
     async fn delete(&self, context: &Context, physical: &Physical, properties: &Properties) -> Result<(), StepError> {

@@ -1,10 +1,15 @@
 //! Turns a request into a checked template and the list of its changes. Nothing is stored here.
 
+pub(super) mod stack_outputs;
+mod transform;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 use sluice_admin::{OutsideClient, StackCaller};
-use sluice_cloudformation::{self as cloudformation, Marks, Resource, Sensitivity, TEMPLATE_BYTES_MAX};
+use sluice_cloudformation::{
+    self as cloudformation, Dialect, Inputs, Marks, Resource, Sensitivity, TEMPLATE_BYTES_MAX,
+};
 use sluice_model::{AwsAccount, Diagnostics, dynamic_reference};
 use tonic::Status;
 
@@ -12,11 +17,11 @@ use super::{
     errors::{invalid, rejection, reworded, template_error},
     evaluation::{self, Evaluation, find_type},
     outputs, outside,
+    preview::Preview,
     record::{Change, ChangeAction, Definition, Instance, ParameterValue, Settings, Stack, Version},
     resource_type::ResourceType,
     resources, secrets,
     store::State,
-    transform,
 };
 use crate::{client::AdminClient, error::Result, services::Gateway};
 
@@ -45,6 +50,7 @@ const SECRET_NAME: &str =
 /// A template with its settings, as a client sends it.
 pub(super) struct Proposal {
     pub(super) text: String,
+    pub(super) dialect: Dialect,
     pub(super) document: Value,
     pub(super) parameters: BTreeMap<String, String>,
     /// The parameters that reuse a `NoEcho` value. They stay masked even if the template drops `NoEcho`.
@@ -69,30 +75,40 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T>
     tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?
 }
 
+/// Parses a file that is not a template, such as a state machine's definition.
 pub(super) async fn parse(bytes: impl AsRef<[u8]> + Send + 'static) -> Result<Value> {
-    blocking(move || cloudformation::parse(bytes.as_ref()).map_err(template_error)).await
+    parse_template(bytes, Dialect::Strict).await
+}
+
+pub(super) async fn parse_template(bytes: impl AsRef<[u8]> + Send + 'static, dialect: Dialect) -> Result<Value> {
+    blocking(move || dialect.parse(bytes.as_ref()).map_err(template_error)).await
 }
 
 pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stack, proposal: Proposal) -> Result<Plan> {
-    let Proposal { text, document, parameters, inherited_secrets, allowed_types, mut version } = proposal;
+    let Proposal { text, dialect, document, parameters, inherited_secrets, allowed_types, mut version } = proposal;
     let state = State::read_as(caller).await?.within(stack);
     let client = admin.channel().outside().in_region(Some(&stack.region)).within(state.0.team());
     let account = state.account(Some(&stack.region));
     drop(state);
     version.definition = uuid::Uuid::new_v4().to_string();
-    version.parameters = parameter_values(&client, &document, &parameters).await?;
+    version.parameters = parameter_values(&client, &document, &parameters, dialect).await?;
     version.parameters.iter_mut().for_each(|(name, value)| value.no_echo |= inherited_secrets.contains(name));
     let secrets = version.secrets();
     let planned = Box::pin(async move {
-        let processed = expand(&client, document, stack, &version, &account).await?;
+        let inputs = evaluation::inputs(&document, stack, &version, &account)?;
+        let processed = expand(&client, document, inputs, dialect, &version, &account).await?;
+        let inputs = evaluation::inputs(&processed, stack, &version, &account)?;
+        version.stack_outputs = stack_outputs::read(caller, stack, &processed, inputs).await?;
         let (gateway, state) = (Gateway::find(admin).await?, State::read_as(caller).await?.within(stack));
+        let mut preview = Preview::new(&client, &state, stack, version.secrets()).await?;
         let stack = stack.clone();
-        blocking(move || {
+        let (plan, preview) = blocking(move || {
             let evaluation = Evaluation::new(&state, &stack, &version, processed)?;
             check(&state, &evaluation, &version, allowed_types.as_deref())?;
-            compare(&state, &stack, evaluation, version, text, &gateway)
+            Ok((compare(&state, &stack, evaluation, version, (text, dialect), &gateway, &mut preview)?, preview))
         })
-        .await
+        .await?;
+        preview.check_sizes(&client).await.map(|()| plan)
     });
     planned.await.map_err(|error| reworded(error, |text| secrets.redact(text)))
 }
@@ -101,9 +117,10 @@ async fn parameter_values(
     client: &OutsideClient,
     document: &Value,
     given: &BTreeMap<String, String>,
+    dialect: Dialect,
 ) -> Result<BTreeMap<String, ParameterValue>> {
     let declared = cloudformation::parameters(document).map_err(template_error)?;
-    let mut values = cloudformation::parameter_values(&declared, given).map_err(template_error)?;
+    let mut values = dialect.parameter_values(&declared, given).map_err(template_error)?;
     let mut parameters = BTreeMap::new();
     for parameter in declared {
         let (value, mut resolved) = (values.remove(&parameter.name).unwrap_or_default(), None);
@@ -124,17 +141,17 @@ async fn parameter_values(
     Ok(parameters)
 }
 
-/// Applies `AWS::Include`, and then the SAM transform.
+/// Applies `AWS::Include`, then `AWS::LanguageExtensions`, and then the SAM transform.
 async fn expand(
     client: &OutsideClient,
     mut document: Value,
-    stack: &Stack,
+    inputs: Inputs,
+    dialect: Dialect,
     version: &Version,
     account: &AwsAccount,
 ) -> Result<Value> {
     let too_large =
         || invalid(format!("The expanded template is larger than {EXPANDED_BYTES_MAX} bytes; split the stack"));
-    let inputs = evaluation::inputs(&document, stack, version, account)?;
     let (mut files, mut total) = (BTreeMap::new(), 0);
     for location in cloudformation::include_locations(&document, &inputs).map_err(template_error)? {
         let in_file = |error| reworded(error, |text| format!("Transform AWS::Include failed for {location}: {text}"));
@@ -145,32 +162,54 @@ async fn expand(
         if total > EXPANDED_BYTES_MAX {
             return Err(too_large());
         }
-        let file = parse(bytes).await.map_err(in_file)?;
+        let file = parse_template(bytes, dialect).await.map_err(in_file)?;
         files.insert(location, file);
     }
-    let mut parameters = inputs.parameters().clone();
-    let mut document = blocking(move || {
+    let (parameters, no_echo) = (inputs.parameters().clone(), version.parameters.iter().filter(|(_, one)| one.no_echo));
+    let mut aliases: BTreeMap<_, _> =
+        no_echo.map(|(name, one)| (name.clone(), secrets::alias(name, one.effective()))).collect();
+    (document, aliases) = blocking(move || {
         cloudformation::expand_includes(&mut document, &inputs, &files).map_err(template_error)?;
-        Ok(document)
+        if !cloudformation::transforms(&document).contains(&SAM_TRANSFORM) {
+            aliases.clear();
+        }
+        if dialect == Dialect::Aws {
+            cloudformation::apply_language_extensions(&mut document, &inputs, &aliases).map_err(template_error)?;
+        }
+        Ok((document, aliases))
     })
     .await?;
-    let transforms = cloudformation::transforms(&document);
-    if transforms.contains(&SAM_TRANSFORM) {
-        // The translator removes the whole section, so a macro would be ignored.
-        if let Some(other) = transforms.iter().find(|name| ![SAM_TRANSFORM, "AWS::LanguageExtensions"].contains(name)) {
-            return Err(invalid(format!("Sluice does not support the transform {other}; remove it from the template")));
-        }
-        let transformed = transform::sam(document.clone(), &parameters, account).await;
-        let mut transformed =
-            transformed.map_err(|error| invalid(format!("Transform {SAM_TRANSFORM} failed with: {error}")))?;
-        parameters.retain(|name, _| version.parameters.get(name).is_some_and(|value| value.no_echo));
-        document = blocking(move || {
-            secrets::restore_references(&document, &mut transformed, &parameters);
-            Ok(transformed)
-        })
-        .await?;
+    if cloudformation::transforms(&document).contains(&SAM_TRANSFORM) {
+        document = translate(document, parameters, aliases, account).await?;
     }
     if document.to_string().len() > EXPANDED_BYTES_MAX { Err(too_large()) } else { Ok(document) }
+}
+
+/// Applies the SAM transform. `aliases` has the [alias](secrets::alias) of each `NoEcho` parameter.
+async fn translate(
+    document: Value,
+    mut parameters: Map<String, Value>,
+    aliases: BTreeMap<String, String>,
+    account: &AwsAccount,
+) -> Result<Value> {
+    // The translator removes the whole section, so a macro would be ignored.
+    if let Some(other) = cloudformation::transforms(&document).iter().find(|name| **name != SAM_TRANSFORM) {
+        return Err(invalid(format!("Sluice does not support the transform {other}; remove it from the template")));
+    }
+    for (name, alias) in &aliases {
+        let value = parameters.get(name).cloned().unwrap_or_default();
+        parameters.insert(alias.clone(), value);
+    }
+    let mut transformed = transform::sam(document.clone(), &parameters, account).await.map_err(|error| {
+        invalid(format!("Transform {SAM_TRANSFORM} failed with: {}", secrets::without_aliases(&error, &aliases)))
+    })?;
+    parameters.retain(|name, _| aliases.contains_key(name));
+    blocking(move || {
+        secrets::restore_references(&document, &mut transformed, &parameters);
+        secrets::rewrite_strings(&mut transformed, &|text| secrets::without_aliases(text, &aliases));
+        Ok(transformed)
+    })
+    .await
 }
 
 /// Returns the IAM capability that a resource needs.
@@ -217,7 +256,8 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
         }
         let settings = evaluation.settings(resource, resource.preview.clone())?;
         let section = evaluation::section(resource);
-        for (path, problem) in property_problems(resource, resource_type, &settings, &evaluation.marks(resource)?) {
+        let misplaced = property_problems(resource, resource_type, &settings, &evaluation.marks(resource)?);
+        for (path, problem) in resource_type.check(&settings.declared).into_iter().chain(misplaced) {
             report(format!(".{section}.{path}").trim_end_matches('.'), problem);
         }
         for attribute in &resource.attributes {
@@ -242,13 +282,14 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
     missing.map_or(Ok(()), |name| Err(missing_capability(name)))
 }
 
-fn property_problems(
+/// Returns the invalid dynamic references of a resource, and the names that use a secret.
+pub(super) fn property_problems(
     resource: &Resource,
     resource_type: &dyn ResourceType,
     settings: &Settings,
     marks: &Marks,
 ) -> Vec<(String, String)> {
-    let mut problems = resource_type.check(&settings.declared);
+    let mut problems = Vec::new();
     let is_secret = |path: &str| marks.at(&format!("{}.{path}", evaluation::section(resource))) == Sensitivity::Secret;
     for (property, value) in &settings.declared {
         let errors = secrets::strings(value).into_iter().filter_map(|text| dynamic_reference::parse(text).err());
@@ -277,8 +318,9 @@ fn compare(
     stack: &Stack,
     mut evaluation: Evaluation,
     mut version: Version,
-    original: String,
+    (original, dialect): (String, Dialect),
     gateway: &Gateway,
+    preview: &mut Preview,
 ) -> Result<Plan> {
     let (existing, mut changes, mut artifacts) = (state.resources(stack)?, Vec::new(), BTreeSet::new());
     let mut removed: BTreeMap<_, _> = existing.iter().collect();
@@ -302,12 +344,13 @@ fn compare(
     if let Some(outputs) = &outputs {
         outputs::check_exports(state, stack, outputs)?;
     }
+    let changes = preview.complete(&mut evaluation, &existing, changes)?;
     let is_current = changes.is_empty()
         && !stack.status.has_failed_changes()
         && (&version.parameters, &version.tags) == (&stack.version.parameters, &stack.version.tags)
         && outputs.as_ref() == Some(&stack.outputs)
         && state.definition(stack, &stack.version.definition)?.is_some_and(|old| old.processed == evaluation.document);
-    let definition = Definition { original, processed: evaluation.document };
+    let definition = Definition { original, processed: evaluation.document, is_aws_dialect: dialect == Dialect::Aws };
     Ok(Plan { version, definition, artifacts, changes: (!is_current).then_some(changes) })
 }
 
@@ -320,6 +363,7 @@ fn change_of(resource: &Resource, settings: &Settings, current: Option<&Instance
             physical_id: None,
             resource_type,
             properties: BTreeMap::new(),
+            details: None,
         }));
     };
     let is_same_type =
@@ -337,13 +381,14 @@ fn change_of(resource: &Resource, settings: &Settings, current: Option<&Instance
     Ok(is_modified.then(|| change_to(current, ChangeAction::Modify, properties)))
 }
 
-fn change_to(instance: &Instance, action: ChangeAction, properties: BTreeMap<String, bool>) -> Change {
+pub(super) fn change_to(instance: &Instance, action: ChangeAction, properties: BTreeMap<String, bool>) -> Change {
     Change {
         action,
         logical_id: instance.logical_id.clone(),
         physical_id: instance.physical.as_ref().map(|physical| physical.id.clone()),
         resource_type: instance.resource_type.clone(),
         properties,
+        details: None,
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sluice_admin::{StackCaller, StackOwner};
-use sluice_cloudformation::Sensitivity;
+use sluice_cloudformation::{Dialect, Sensitivity};
 
 use super::{
     resource_type::{Physical, Properties},
@@ -115,6 +115,9 @@ pub(super) struct Version {
     /// Only reported. A stack always has its caller's rights.
     pub(super) role_arn: Option<String>,
     pub(super) imports: BTreeSet<String>,
+    /// Level 4. The values of `Fn::GetStackOutput`. The other stacks can change during the operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) stack_outputs: Vec<ReadOutput>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +148,23 @@ pub(super) struct Definition {
     pub(super) original: String,
     /// The template after includes and transforms, so that a new leader needs neither.
     pub(super) processed: Value,
+    /// Level 4. Whether `original` and its included files are read by CloudFormation's rules.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_aws_dialect: bool,
+}
+
+impl Definition {
+    pub(super) fn dialect(&self) -> Dialect {
+        if self.is_aws_dialect { Dialect::Aws } else { Dialect::Strict }
+    }
+}
+
+/// An output of another stack, with the `StackName` and `Region` by which the template selects that stack.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct ReadOutput {
+    pub(super) stack: String,
+    pub(super) region: Option<String>,
+    pub(super) output: Output,
 }
 
 /// The running or last operation of a stack.
@@ -152,7 +172,7 @@ pub(super) struct Definition {
 pub(super) struct StackOperation {
     pub(super) id: String,
     pub(super) actor: String,
-    /// The caller's identity, until the operation ends.
+    /// The caller's identity, until the operation and its deferred cleanup end.
     pub(super) identity: Vec<u8>,
     /// The generation of the configuration. It differs after a restore.
     pub(super) generation: String,
@@ -163,6 +183,17 @@ pub(super) struct StackOperation {
     pub(super) retain_except_on_create: bool,
     /// The logical IDs that a deletion retains or a rollback skips.
     pub(super) skipped: BTreeSet<String>,
+    /// Level 4. The stages whose promotion a complete update awaits, in order to finish its cleanup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) awaited: Vec<DeclaredStage>,
+}
+
+/// A stage of a REST API, and the deployment that the template gives it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct DeclaredStage {
+    /// The API's ID and the stage's name.
+    pub(super) key: [String; 2],
+    pub(super) deployment_id: String,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -232,6 +263,9 @@ pub(super) struct Instance {
     pub(super) attempt: Option<Settings>,
     /// An epoch, and the settings before the first update in it.
     pub(super) previous: Option<(u64, Settings)>,
+    /// Level 4. The epoch in which this replaced instance became the current one again, and its `sequence` until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reinstated: Option<(u64, u64)>,
 }
 
 impl Instance {
@@ -306,6 +340,18 @@ pub(super) struct Change {
     pub(super) resource_type: String,
     /// Each modified property, and whether it replaces the resource.
     pub(super) properties: BTreeMap<String, bool>,
+    /// Level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) details: Option<ChangeDetails>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct ChangeDetails {
+    /// The properties that change only if a value that they read does, each with the resource or attribute that has this value.
+    pub(super) dynamic: BTreeMap<String, Option<String>>,
+    /// The properties before and after the change, with their secrets masked.
+    pub(super) before: Option<Properties>,
+    pub(super) after: Option<Properties>,
 }
 
 impl Change {

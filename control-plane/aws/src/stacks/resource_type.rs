@@ -64,6 +64,11 @@ pub(crate) trait ResourceType: Send + Sync {
 
     /// Deletes the resource. A not-found error counts as success.
     async fn delete(&self, context: &Context, physical: &Physical, properties: &Properties) -> Result<(), StepError>;
+
+    /// Prepares a resource that remains when it leaves the stack. Returns a note for its last event.
+    async fn release(&self, _: &Context, _: &Properties) -> Result<Option<String>, StepError> {
+        Ok(None)
+    }
 }
 
 /// The error of a step.

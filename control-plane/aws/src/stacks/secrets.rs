@@ -1,6 +1,6 @@
 //! Protects secrets in text that the evaluator cannot mark: the messages of services, and the result of the SAM transform.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -11,6 +11,7 @@ pub(super) const MASK: &str = "****";
 const WORD_BYTES_MAX: usize = 5;
 /// Messages may truncate a value, so this much of its start counts as the value.
 const PREFIX_CHARS: usize = 24;
+const ALIAS_PREFIX: &str = "NoEcho";
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Secrets(BTreeSet<String>);
@@ -65,6 +66,26 @@ pub(super) fn strings(value: &Value) -> Vec<&str> {
         }
     }
     found
+}
+
+pub(super) fn rewrite_strings(value: &mut Value, rewrite: &dyn Fn(&str) -> String) {
+    match value {
+        Value::String(text) => *text = rewrite(text),
+        Value::Array(items) => items.iter_mut().for_each(|item| rewrite_strings(item, rewrite)),
+        Value::Object(members) => members.values_mut().for_each(|member| rewrite_strings(member, rewrite)),
+        _ => {}
+    }
+}
+
+/// Returns the name of a `NoEcho` parameter for the SAM translator. The name changes with the value, and so do the logical IDs
+/// of the versions and deployments that use it.
+pub(super) fn alias(name: &str, value: &str) -> String {
+    format!("{ALIAS_PREFIX}{}", blake3::hash(format!("{name}={value}").as_bytes()).to_hex())
+}
+
+pub(super) fn without_aliases(text: &str, aliases: &BTreeMap<String, String>) -> String {
+    let used = aliases.iter().take(if text.contains(ALIAS_PREFIX) { aliases.len() } else { 0 });
+    used.fold(text.to_owned(), |text, (name, alias)| text.replace(alias.as_str(), name))
 }
 
 /// Replaces the values of `no_echo` parameters that a transform has copied into resources by references, which the evaluator marks.

@@ -22,8 +22,11 @@ use crate::error::Result;
 
 /// The indexed names of stack rows.
 pub(super) const RUNNING: &str = "running";
-pub(super) const IDLE: &str = "idle";
+const IDLE: &str = "idle";
+/// Level 4. Idle, with a cleanup that awaits a rollout.
+pub(super) const DEFERRED: &str = "deferred";
 pub(super) const DELETED: &str = "deleted";
+pub(super) const LIVE: [&str; 3] = [RUNNING, IDLE, DEFERRED];
 
 /// The classes of records: the second part of their keys.
 pub(super) const INSTANCE: &str = "resource";
@@ -83,7 +86,7 @@ impl State {
         AwsAccount::from_document(&self.settings()).in_region(region)
     }
 
-    /// Returns the keys of the stacks that are [`RUNNING`], [`IDLE`] or [`DELETED`].
+    /// Returns the keys of the stacks in a group, such as [`RUNNING`].
     pub(super) fn stack_keys(&self, group: &str) -> Vec<String> {
         self.0.read(|view| view.by_name(Table::Stack, group)).into_iter().flatten().collect()
     }
@@ -99,6 +102,20 @@ impl State {
     /// Returns whether a stack of any team has this name.
     pub(super) fn is_taken(&self, name: &str) -> bool {
         self.0.read(|view| view.unscoped().by_unique(Table::Stack, &unique(name))).is_some()
+    }
+
+    /// Finds a stack of any team by its name or ID.
+    pub(super) fn stack_of_any_team(&self, name: &str) -> Result<Option<Stack>> {
+        let key = match name.rsplit_once('/') {
+            Some((_, key)) => key.to_owned(),
+            None => {
+                self.0.read(|view| view.unscoped().by_unique(Table::Stack, &unique(name))).unwrap_or_default().concat()
+            }
+        };
+        let key = [key.as_str()];
+        let stored = key_is_valid(&key).then(|| self.0.read(|view| view.unscoped().get(Table::Stack, &key))).flatten();
+        let stack: Option<Stack> = stored.map(|stored| self.open(&stored.bytes)).transpose()?;
+        Ok(stack.filter(|stack| stack.name == name || stack.id == name))
     }
 
     /// Finds a stack by its name or ID, and checks the request's IAM action on it. A deleted stack has no name.
@@ -235,7 +252,8 @@ impl Transaction {
         let imports: BTreeSet<_> = stack.previous.iter().chain([&stack.version]).flat_map(|one| &one.imports).collect();
         let (group, unique) = match stack.status {
             Status::DeleteComplete => (DELETED, Bytes::new()),
-            status => (if status.is_running() { RUNNING } else { IDLE }, unique(&stack.name)),
+            status if status.is_running() => (RUNNING, unique(&stack.name)),
+            _ => (if stack.operation.awaited.is_empty() { IDLE } else { DEFERRED }, unique(&stack.name)),
         };
         let options = PutRow {
             name: group.to_owned(),
@@ -252,7 +270,7 @@ impl Transaction {
     /// Sets the stack's status, adds the event, and writes the stack's row.
     pub(super) fn set_status(&mut self, stack: &mut Stack, status: Status, reason: Option<String>) -> Result<()> {
         (stack.status, stack.reason, stack.lacks_event) = (status, reason.clone(), false);
-        if !status.is_running() {
+        if !status.is_running() && stack.operation.awaited.is_empty() {
             stack.operation.identity.clear();
         }
         self.put_stack(stack);

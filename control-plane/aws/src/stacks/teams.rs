@@ -6,7 +6,7 @@ use sluice_proto::{model::Team, raft::Table};
 use super::{
     errors::{invalid, rejection},
     record::{Export, Stack},
-    store::{IDLE, RUNNING, State},
+    store::{LIVE, State},
 };
 use crate::error::Result;
 
@@ -41,17 +41,19 @@ impl State {
     pub(super) fn import(&self, stack: &Stack, name: &str) -> Result<Option<Export>> {
         let is_imported =
             stack.previous.iter().chain([&stack.version]).flat_map(|one| &one.imports).any(|one| one == name);
-        let is_usable = |export: &Export| {
-            self.0.read(|view| {
-                let exporter = view.ownership(Table::Stack, export.stack_key());
-                // A new stack has no recorded owner yet.
-                match view.team().map_or_else(|| view.owner(Table::Stack, &stack.key), Owner::from_name) {
-                    Owner::Platform => view.may_refer(&Owner::Platform, &exporter),
-                    team => team.may_use(&exporter),
-                }
-            })
-        };
-        Ok(self.export_of_any_team(name)?.filter(|export| is_imported || is_usable(export)))
+        Ok(self.export_of_any_team(name)?.filter(|export| is_imported || self.may_read(stack, export.stack_key())))
+    }
+
+    /// Returns whether `stack` may read another stack's outputs and exports.
+    pub(super) fn may_read(&self, stack: &Stack, other_key: &str) -> bool {
+        self.0.read(|view| {
+            let other = view.ownership(Table::Stack, other_key);
+            // A new stack has no recorded owner yet.
+            match view.team().map_or_else(|| view.owner(Table::Stack, &stack.key), Owner::from_name) {
+                Owner::Platform => view.may_refer(&Owner::Platform, &other),
+                team => team.may_use(&other),
+            }
+        })
     }
 
     /// Names another stack in a message about `stack`, unless the team of `stack` may not see it.
@@ -90,7 +92,7 @@ impl State {
         if let Some((_, command)) = BOOTSTRAP_STACKS.iter().find(|(known, _)| *known == name) {
             return Err(invalid(format!("All teams share the stack {name}; ask an admin to run `{command}`")));
         }
-        let count = self.stack_keys(IDLE).len() + self.stack_keys(RUNNING).len();
+        let count: usize = LIVE.into_iter().map(|group| self.stack_keys(group).len()).sum();
         let capacity = sluice_model::team_limits::capacity(&team, super::lifecycle::STACKS_MAX as u64);
         let limit = team.max_objects.map(u64::from).into_iter().chain(capacity).min();
         if let Some(limit) = limit.filter(|limit| count as u64 >= *limit) {

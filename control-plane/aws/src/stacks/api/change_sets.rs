@@ -4,6 +4,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use super::{
+    changes::{Detail, render_change},
     describe::{render_version, timestamp},
     request::{Request, required},
 };
@@ -14,7 +15,7 @@ use crate::{
         errors::{invalid, rejection},
         lifecycle::{self, USER_INITIATED},
         plan,
-        record::{Change, ChangeAction, ChangeSet, OnFailure, Stack, StackOperation, Status},
+        record::{ChangeSet, OnFailure, Stack, StackOperation, Status},
         store::{CHANGE_SET, State, Transaction},
     },
 };
@@ -127,11 +128,15 @@ pub(super) fn require(request: &Request, state: &State) -> Result<(Stack, Change
 
 async fn describe(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
+    let detail = if request.members.include_property_values { Detail::Values } else { Detail::Names };
+    if detail == Detail::Values {
+        request.caller.require_deployer()?;
+    }
     let (stack, change_set) = require(&request, &request.state().await?)?;
     let mut members = summary(&stack, &change_set);
     render_version(&mut members, &change_set.version, &request.caller);
     members["OnStackFailure"] = json!(change_set.on_failure);
-    members["Changes"] = change_set.changes.iter().flatten().map(render_change).collect();
+    members["Changes"] = change_set.changes.iter().flatten().map(|change| render_change(change, detail)).collect();
     Ok(members)
 }
 
@@ -214,21 +219,4 @@ fn summary(stack: &Stack, change_set: &ChangeSet) -> Value {
         "ExecutionStatus": execution_status(stack, change_set),
         "IncludeNestedStacks": false,
     })
-}
-
-fn render_change(change: &Change) -> Value {
-    let details = change.properties.iter().map(|(name, replaces)| {
-        let target = json!({"Attribute": "Properties", "Name": name, "RequiresRecreation": if *replaces { "Always" } else { "Never" }});
-        json!({"Target": target, "Evaluation": "Static", "ChangeSource": "DirectModification"})
-    });
-    let replacement = if change.is_replacement() { "True" } else { "False" };
-    json!({"Type": "Resource", "ResourceChange": {
-        "Action": change.action,
-        "LogicalResourceId": change.logical_id,
-        "PhysicalResourceId": change.physical_id,
-        "ResourceType": change.resource_type,
-        "Replacement": (change.action == ChangeAction::Modify).then_some(replacement),
-        "Scope": Vec::from_iter((!change.properties.is_empty()).then_some("Properties")),
-        "Details": details.collect::<Value>(),
-    }})
 }

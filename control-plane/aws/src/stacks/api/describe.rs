@@ -10,7 +10,12 @@ use crate::{
     protocol::Timestamp,
     stacks::{
         errors::invalid,
+        evaluation::Evaluation,
+        plan::blocking,
+        preview::masked,
         record::{Instance, Stack, Status, Version},
+        secrets::strings,
+        store::State,
     },
 };
 
@@ -147,13 +152,30 @@ async fn describe_resource(call: Call) -> Result<Value> {
     let stack = state.find(&request.caller, name)?.ok_or_else(|| invalid(format!("Stack '{name}' does not exist")))?;
     let instance = state.resources(&stack)?.remove(id);
     let instance = instance.ok_or_else(|| invalid(format!("Resource {id} does not exist for stack {name}")))?;
-    Ok(json!({"StackResourceDetail": render_resource(Some(&stack), &instance, "LastUpdatedTimestamp")}))
+    let mut detail = render_resource(Some(&stack), &instance, "LastUpdatedTimestamp");
+    // Viewers cannot read templates.
+    if request.caller.is_deployer() {
+        detail["Metadata"] = json!(blocking(move || Ok(metadata(&state, &stack, &instance.logical_id))).await?);
+    }
+    Ok(json!({"StackResourceDetail": detail}))
+}
+
+/// Returns the `Metadata` of a resource in the stack's template as JSON, with its secrets masked.
+fn metadata(state: &State, stack: &Stack, id: &str) -> Option<String> {
+    let document = state.definition(stack, &stack.version.definition).ok()??.processed;
+    document["Resources"][id].get("Metadata")?;
+    let Evaluation { template, mut values, .. } = Evaluation::new(state, stack, &stack.version, document).ok()?;
+    let resources = state.resources(stack).ok()?.into_iter();
+    values.resources.extend(resources.filter_map(|(id, instance)| Some((id, instance.physical?))));
+    let (resource, mut secrets) = (template.resource(id)?, stack.version.secrets());
+    secrets.extend(template.marks(resource, "Metadata", &values).ok()?.values().flat_map(strings));
+    Some(masked(&template.metadata(resource, &values).ok()?, &secrets).to_string())
 }
 
 async fn describe_resources(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
     let state = request.state().await?;
-    crate::stacks::plan::blocking(move || {
+    blocking(move || {
         let stack = match (request.members.stack(), &request.members.physical_resource_id) {
             (None, Some(id)) => {
                 let has_resource = |stack: &Stack| {

@@ -1,6 +1,7 @@
 //! The operations of AWS CloudFormation.
 
 mod change_sets;
+mod changes;
 mod describe;
 mod request;
 mod stacks;

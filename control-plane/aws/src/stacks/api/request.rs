@@ -6,8 +6,11 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde_json::Value;
 use sluice_admin::StackCaller;
-use sluice_cloudformation::TEMPLATE_BYTES_MAX;
-use sluice_model::limits::{TAG_KEY_CHARS_MAX, TAG_VALUE_CHARS_MAX, TAGS_MAX};
+use sluice_cloudformation::{Dialect, TEMPLATE_BYTES_MAX};
+use sluice_model::{
+    level,
+    limits::{TAG_KEY_CHARS_MAX, TAG_VALUE_CHARS_MAX, TAGS_MAX},
+};
 
 use crate::{
     client::AdminClient,
@@ -58,6 +61,7 @@ pub(super) struct Members {
     pub(super) physical_resource_id: Option<String>,
     pub(super) stack_status_filter: Vec<String>,
     pub(super) export_name: Option<String>,
+    pub(super) include_property_values: bool,
     pub(super) next_token: Option<String>,
 }
 
@@ -160,15 +164,19 @@ impl Request {
                 "The capability {unknown} is not valid; use {IAM}, {NAMED_IAM} or {AUTO_EXPAND}"
             )));
         }
-        let text = match (self.template().await?, members.use_previous_template) {
-            (text, false) => text,
-            (None, true) => state.definition(stack, &stack.version.definition)?.map(|definition| definition.original),
+        // Below level 4, a node of release 0.3.0 may read the stored template again.
+        let dialect = if state.0.read(|view| view.level()) >= level::FOURTH { Dialect::Aws } else { Dialect::Strict };
+        let source = match (self.template().await?, members.use_previous_template) {
+            (text, false) => text.map(|text| (dialect, text)),
+            (None, true) => {
+                state.definition(stack, &stack.version.definition)?.map(|stored| (stored.dialect(), stored.original))
+            }
             (Some(_), true) => None,
         };
-        let text = text.ok_or_else(|| {
+        let (dialect, text) = source.ok_or_else(|| {
             invalid("Specify exactly one of TemplateBody, TemplateURL and, in an update, UsePreviousTemplate")
         })?;
-        let document = plan::parse(text.clone()).await?;
+        let document = plan::parse_template(text.clone(), dialect).await?;
         let version = Version {
             tags: members.tags.as_deref().map(read_tags).transpose()?.unwrap_or_else(|| stack.version.tags.clone()),
             capabilities: members.capabilities.iter().cloned().collect(),
@@ -178,6 +186,7 @@ impl Request {
         let (parameters, inherited_secrets) = self.parameters(stack)?;
         Ok(Proposal {
             text,
+            dialect,
             document,
             parameters,
             inherited_secrets,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use sluice_cloudformation::Dialect;
 
 use super::{
     change_sets,
@@ -15,7 +16,7 @@ use crate::{
         errors::{invalid, template_error},
         plan::{self, AUTO_EXPAND},
         record::{Definition, Version},
-        secrets::{MASK, Secrets},
+        secrets::{MASK, rewrite_strings},
     },
 };
 
@@ -41,12 +42,14 @@ async fn get(call: Call) -> Result<Value> {
     let body = match (stored(&request).await?, request.members.template_stage.as_deref()) {
         (None, _) => String::new(),
         (Some((definition, _)), Some("Original")) => definition.original,
-        (Some((Definition { original, mut processed }, version)), None | Some("Processed")) => {
-            if plan::parse(original.clone()).await? == processed {
+        (Some((definition, version)), None | Some("Processed")) => {
+            let (dialect, Definition { original, mut processed, .. }) = (definition.dialect(), definition);
+            if plan::parse_template(original.clone(), dialect).await? == processed {
                 original
             } else {
                 // A transform can copy the value of a parameter into the template.
-                redact(&mut processed, &version.secrets());
+                let secrets = version.secrets();
+                rewrite_strings(&mut processed, &|text| secrets.redact(text));
                 processed.to_string()
             }
         }
@@ -55,30 +58,28 @@ async fn get(call: Call) -> Result<Value> {
     Ok(json!({"TemplateBody": body, "StagesAvailable": ["Original", "Processed"]}))
 }
 
-fn redact(value: &mut Value, secrets: &Secrets) {
-    match value {
-        Value::String(text) => *text = secrets.redact(text),
-        Value::Array(items) => items.iter_mut().for_each(|item| redact(item, secrets)),
-        Value::Object(members) => members.values_mut().for_each(|member| redact(member, secrets)),
-        _ => {}
-    }
-}
-
 async fn get_summary(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let text = match request.template().await? {
-        Some(text) => Some(text),
-        None => stored(&request).await?.map(|(definition, _)| definition.original),
-    };
-    match text {
-        Some(text) => summarize(&plan::parse(text).await?),
-        None => Ok(json!({"Parameters": []})),
+    if let Some(text) = request.template().await? {
+        return check_and_summarize(text).await;
     }
+    let Some((definition, _)) = stored(&request).await? else { return Ok(json!({"Parameters": []})) };
+    let dialect = definition.dialect();
+    summarize(&plan::parse_template(definition.original, dialect).await?)
 }
 
 async fn validate(call: Call) -> Result<Value> {
-    let text = required(Request::new(call)?.template().await?, "TemplateBody or TemplateURL")?;
-    summarize(&plan::parse(text).await?)
+    check_and_summarize(required(Request::new(call)?.template().await?, "TemplateBody or TemplateURL")?).await
+}
+
+async fn check_and_summarize(text: String) -> Result<Value> {
+    let document = plan::parse_template(text, Dialect::Aws).await?;
+    plan::blocking(move || {
+        let summary = summarize(&document)?;
+        sluice_cloudformation::validate(&document).map_err(template_error)?;
+        Ok(summary)
+    })
+    .await
 }
 
 fn summarize(document: &Value) -> Result<Value> {

@@ -3,11 +3,16 @@
 //! All progress is stored. After any interruption, a new [`Run`] takes the stack's lease and continues from the stored state.
 
 mod phases;
+mod rollouts;
 mod run;
 pub(super) mod slots;
 mod steps;
 
-use std::{collections::BTreeMap, panic::AssertUnwindSafe, time::Duration};
+use std::{
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    time::{Duration, Instant},
+};
 
 use futures_util::FutureExt as _;
 use sluice_identity::Backoff;
@@ -18,11 +23,17 @@ use self::run::Run;
 use super::{
     context::Engine,
     errors::message,
-    store::{DELETED, RUNNING, Transaction},
+    store::{DEFERRED, DELETED, RUNNING, State, Transaction},
 };
 use crate::error::Result;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time between two checks of the stacks that wait for a slot or a rollout.
+const WAIT_INTERVAL: Duration = Duration::from_millis(500);
+/// Limits the delay that reporting queued stacks adds to starting them.
+const QUEUE_REPORTS_MAX: usize = 20;
+/// The start of the status reason of a stack that waits for a slot.
+const QUEUED: &str = "Queued until other stack operations end. ";
 const BACKOFF_FIRST: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The deleted stacks that stay readable by their IDs.
@@ -31,6 +42,7 @@ const DELETED_STACKS_MAX: usize = 100;
 /// Runs stacks whenever this node is the leader. May be dropped at any time.
 pub(crate) async fn supervise(engine: Engine) {
     let (mut tasks, mut active) = (JoinSet::new(), BTreeMap::<String, Option<String>>::new());
+    let mut waits_checked = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
         if !engine.store().is_leader() {
@@ -46,24 +58,64 @@ pub(crate) async fn supervise(engine: Engine) {
         }
         let Ok(state) = engine.state() else { continue };
         let mut slots = engine.outside_waits.slots(&active);
-        for key in state.stack_keys(RUNNING) {
+        let (mut keys, mut queued) = (state.stack_keys(RUNNING), Vec::new());
+        let checks_waits = waits_checked.elapsed() >= WAIT_INTERVAL;
+        if checks_waits {
+            keys.extend(due_cleanups(&state));
+        }
+        keys.retain(|key| !active.contains_key(key));
+        for key in keys {
             let team = state.team_of(&key);
-            if slots.admits(&team, 1) && active.insert(key.clone(), team.clone()).is_none() {
+            if slots.admits(&team, 1) {
                 slots.add(&team, 1);
+                active.insert(key.clone(), team);
                 tasks.spawn(run_until_idle(engine.clone(), key));
+            } else {
+                queued.push(key);
             }
         }
+        if checks_waits {
+            if let Err(error) = report_queued(&engine, queued).await {
+                warn!(error = message(&error), "cannot report that a stack is queued");
+            }
+            waits_checked = Instant::now();
+        }
     }
+}
+
+fn due_cleanups(state: &State) -> Vec<String> {
+    let stacks = state.stack_keys(DEFERRED).into_iter().filter_map(|key| state.stack_by_key(&key).ok().flatten());
+    stacks.filter(|stack| state.is_cleanup_due(stack)).map(|stack| stack.key).collect()
+}
+
+/// Adds [`QUEUED`] to the status reasons of stacks that have no runner. The runner removes it.
+async fn report_queued(engine: &Engine, keys: Vec<String>) -> Result<()> {
+    let mut reports = 0;
+    for key in keys {
+        let mut transaction = Transaction::new(engine.state()?);
+        let Some(mut stack) = transaction.state.stack_by_key(&key)? else { continue };
+        let (status, reason) = (stack.status, stack.reason.clone().unwrap_or_default());
+        if !status.is_running() || reason.starts_with(QUEUED) {
+            continue;
+        }
+        transaction.set_status(&mut stack, status, Some(format!("{QUEUED}{reason}")))?;
+        engine.store().commit(transaction.rows).await?;
+        reports += 1;
+        if reports == QUEUE_REPORTS_MAX {
+            break;
+        }
+    }
+    Ok(())
 }
 
 async fn run_until_idle(engine: Engine, key: String) -> String {
     let (mut retries, mut backoff) = (0, Backoff::new(BACKOFF_FIRST, BACKOFF_MAX));
     loop {
         let phase = Box::pin(async {
-            match Run::start(&engine, &key, retries).await? {
-                Some(mut run) => run.run_phase().await.map(|()| true),
-                None => Ok(false),
-            }
+            let Some(mut run) = Run::start(&engine, &key, retries).await? else { return Ok(false) };
+            let result = run.run_phase().await;
+            retries = run.retries;
+            result.map(|()| true)
         });
         let result = AssertUnwindSafe(phase).catch_unwind().await;
         match result.unwrap_or_else(|_| Err(tonic::Status::internal("the runner panicked").into())) {

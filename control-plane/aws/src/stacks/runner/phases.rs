@@ -5,13 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{run::Run, steps::Outcome};
+use sluice_model::level;
+
+use super::{QUEUED, run::Run, steps::Outcome};
 use crate::{
     error::{OperationError, Result},
     services::Gateway,
     stacks::{
         errors::{invalid, message},
         evaluation::Evaluation,
+        lifecycle::USER_INITIATED,
         outputs,
         plan::blocking,
         record::{Instance, OnFailure, Output, Retention, Settings, Stack, Status, Version},
@@ -20,6 +23,9 @@ use crate::{
     },
 };
 
+/// Leaves room in a stack's status reason for the failure of its rollback.
+const CAUSE_CHARS_MAX: usize = 800;
+
 impl Run {
     pub(super) async fn run_phase(&mut self) -> Result<()> {
         let status = self.stack.status;
@@ -27,12 +33,16 @@ impl Run {
             let reason = "The operation was stopped, because the cluster was restored from a backup";
             return self.transition(stopped(status), Some(reason.to_owned()), unchanged).await;
         }
+        if let Some(reason) = self.stack.reason.as_deref().and_then(|reason| reason.strip_prefix(QUEUED)) {
+            let reason = (!["", USER_INITIATED].contains(&reason)).then(|| reason.to_owned());
+            return self.transition(status, reason, unchanged).await;
+        }
         if self.stack.lacks_event {
             return self.transition(status, self.stack.reason.clone(), unchanged).await;
         }
         let result = match status {
             Status::CreateInProgress | Status::UpdateInProgress => Box::pin(self.deploy()).await,
-            Status::UpdateCompleteCleanupInProgress => Box::pin(self.clean_up()).await,
+            Status::UpdateCompleteCleanupInProgress | Status::UpdateComplete => Box::pin(self.clean_up()).await,
             Status::UpdateRollbackInProgress => Box::pin(self.restore_settings()).await,
             _ => Box::pin(self.tear_down()).await,
         };
@@ -52,7 +62,24 @@ impl Run {
             (Status::UpdateInProgress, _) => Status::UpdateRollbackInProgress,
             (status, _) => stopped(status),
         };
-        self.transition(next, Some(self.stack.version.secrets().redact(reason)), unchanged).await
+        self.transition(next, self.with_cause(Some(self.stack.version.secrets().redact(reason))), unchanged).await
+    }
+
+    /// Puts the failure that started a rollback or a deletion before `reason`, so that the stack's final status explains it.
+    fn with_cause(&self, reason: Option<String>) -> Option<String> {
+        let undoes = self.stack.status.is_rollback() || self.stack.status == Status::DeleteInProgress;
+        let cause = self.stack.reason.clone().filter(|cause| undoes && cause != USER_INITIATED);
+        cause
+            .into_iter()
+            .chain(reason)
+            .reduce(|cause, reason| format!("{}. {reason}", cause.trim_end_matches(['.', ' '])))
+    }
+
+    /// Returns CloudFormation's error for failed resources, followed by the reason of the first.
+    fn failed_to(&self, verb: &str, ids: BTreeSet<String>) -> OperationError {
+        let first = self.failures.iter().find(|(id, _)| ids.contains(id));
+        let cause = first.map(|(id, reason)| format!("{id}: {reason:.CAUSE_CHARS_MAX$}")).unwrap_or_default();
+        invalid(format!("The following resource(s) failed to {verb}: [{}]. {cause}", Vec::from_iter(ids).join(", ")))
     }
 
     async fn evaluation(&self) -> Result<Evaluation> {
@@ -77,10 +104,9 @@ impl Run {
             let id = &resource.logical_id;
             self.check_continues()?;
             if Box::pin(self.converge(&evaluation, resource)).await? == Outcome::Failed {
-                return Err(failed_to(
-                    if self.current(id).is_some() { "update" } else { "create" },
-                    [id.clone()].into(),
-                ));
+                return Err(
+                    self.failed_to(if self.current(id).is_some() { "update" } else { "create" }, [id.clone()].into())
+                );
             }
             let physical = self.current(id).and_then(|instance| instance.physical.clone());
             evaluation.values.resources.insert(id.clone(), physical.unwrap_or_default());
@@ -134,7 +160,7 @@ impl Run {
         }
     }
 
-    /// Deletes the resources that an update has replaced or removed.
+    /// Deletes the resources that an update has replaced or removed, except those that the baseline of a rollout may need.
     async fn clean_up(&mut self) -> Result<()> {
         let evaluation = self.evaluation().await?;
         let in_template: BTreeSet<_> =
@@ -149,10 +175,39 @@ impl Run {
             };
             obsolete.push((instance.clone(), policy != Retention::Delete && instance.is_usable()));
         }
+        let state = self.engine.state()?;
+        let stages = in_template.iter().filter_map(|id| self.current(id)?.declared_stage());
+        let awaited: Vec<_> = stages.filter(|stage| state.serves_baseline(stage)).collect();
+        let can_resume = state.0.read(|view| view.level()) >= level::FOURTH;
+        drop(state);
+        let (deferred, obsolete): (Vec<_>, Vec<_>) = obsolete
+            .into_iter()
+            .partition(|(instance, is_retained)| !awaited.is_empty() && !is_retained && instance.may_back_deployment());
+        if self.stack.status == Status::UpdateComplete {
+            // Data nodes must have left the baseline.
+            self.wait_for_data_nodes().await;
+        }
         let failed = self.remove(obsolete).await?;
-        let reason =
-            (!failed.is_empty()).then(|| "Update successful. One or more resources could not be deleted.".to_owned());
-        self.transition(Status::UpdateComplete, reason, unchanged).await
+        let mut notes = Vec::new();
+        if !failed.is_empty() {
+            let error = self.failed_to("delete", failed);
+            notes.push(format!("Update successful. One or more resources could not be deleted. {}", message(&error)));
+        }
+        if let Some(stage) = awaited.first().filter(|_| !deferred.is_empty()) {
+            let ids: BTreeSet<_> = deferred.iter().map(|(instance, _)| instance.logical_id.as_str()).collect();
+            let when = if can_resume { "after" } else { "by the first update after" };
+            notes.push(format!(
+                "Stage {} still serves its previous deployment. Old resources are deleted {when} a rollout is promoted: [{}]",
+                stage.key[1],
+                Vec::from_iter(ids).join(", ")
+            ));
+        }
+        let awaited = if can_resume && !deferred.is_empty() { awaited } else { Vec::new() };
+        self.transition(Status::UpdateComplete, (!notes.is_empty()).then(|| notes.join(" ")), |_, stack| {
+            stack.operation.awaited.clone_from(&awaited);
+            Ok(())
+        })
+        .await
     }
 
     /// Returns the resources that existed before a failed update to their former settings.
@@ -170,6 +225,10 @@ impl Run {
         let mut failed = BTreeSet::new();
         for (mut instance, target) in dependencies_first(targets.collect(), |(_, target)| target) {
             let id = instance.logical_id.clone();
+            if let Some((_, sequence)) = instance.reinstated.take_if(|(reinstated, _)| *reinstated == epoch) {
+                instance.sequence = sequence;
+                self.save(&mut instance, None).await?;
+            }
             if self.stack.operation.skipped.contains(&id) {
                 self.succeed(&mut instance, Status::UpdateComplete).await?;
             } else if self.update(instance, target).await? == Outcome::Failed {
@@ -177,10 +236,10 @@ impl Run {
             }
         }
         if !failed.is_empty() {
-            return Err(failed_to("update", failed));
+            return Err(self.failed_to("update", failed));
         }
         self.wait_for_data_nodes().await;
-        self.transition(Status::UpdateRollbackCompleteCleanupInProgress, None, unchanged).await
+        self.transition(Status::UpdateRollbackCompleteCleanupInProgress, self.with_cause(None), unchanged).await
     }
 
     /// Deletes all resources of a deleted stack, or those that a failed operation has created.
@@ -192,19 +251,19 @@ impl Run {
         let doomed = doomed.map(|instance| (instance.clone(), self.is_retained(instance))).collect();
         let failed = self.remove(doomed).await?;
         if status == Status::UpdateRollbackCompleteCleanupInProgress {
-            let reason = (!failed.is_empty()).then(|| message(&failed_to("delete", failed)).to_owned());
+            let reason = (!failed.is_empty()).then(|| message(&self.failed_to("delete", failed)).to_owned());
             let restore = |_: &mut Transaction, stack: &mut Stack| {
                 stack.version = stack.previous.take().unwrap_or_else(|| stack.version.clone());
                 stack.epoch += 1;
                 Ok(())
             };
-            return self.transition(Status::UpdateRollbackComplete, reason, restore).await;
+            return self.transition(Status::UpdateRollbackComplete, self.with_cause(reason), restore).await;
         }
         if !failed.is_empty() {
-            return Err(failed_to("delete", failed));
+            return Err(self.failed_to("delete", failed));
         }
         let next = if status == Status::DeleteInProgress { Status::DeleteComplete } else { Status::RollbackComplete };
-        self.transition(next, None, |transaction, stack| {
+        self.transition(next, self.with_cause(None), |transaction, stack| {
             transaction.rows.extend(transaction.state.0.release_all(&stack.key));
             stack.version.imports.clear();
             if next == Status::DeleteComplete {
@@ -231,11 +290,11 @@ impl Run {
     async fn remove(&mut self, instances: Vec<(Instance, bool)>) -> Result<BTreeSet<String>> {
         let (mut failed, mut needed) = (BTreeSet::new(), BTreeSet::new());
         let mut instances = dependencies_first(instances, |(instance, _)| &instance.settings);
-        while let Some((mut instance, is_retained)) = instances.pop() {
+        while let Some((instance, is_retained)) = instances.pop() {
             self.check_unchanged(&self.engine.state()?)?;
             let (id, dependencies) = (instance.logical_id.clone(), instance.settings.dependencies.clone());
             if is_retained {
-                self.succeed(&mut instance, Status::DeleteSkipped).await?;
+                self.release(instance).await?;
             } else if needed.contains(&id) {
                 needed.extend(dependencies);
             } else if self.delete(instance).await? == Outcome::Failed {
@@ -270,12 +329,9 @@ fn stopped(status: Status) -> Status {
         Status::RollbackInProgress => Status::RollbackFailed,
         Status::UpdateInProgress | Status::UpdateCompleteCleanupInProgress => Status::UpdateFailed,
         Status::DeleteInProgress => Status::DeleteFailed,
+        Status::UpdateComplete => Status::UpdateComplete,
         _ => Status::UpdateRollbackFailed,
     }
-}
-
-fn failed_to(verb: &str, ids: BTreeSet<String>) -> OperationError {
-    invalid(format!("The following resource(s) failed to {verb}: [{}]. ", Vec::from_iter(ids).join(", ")))
 }
 
 /// Sorts instances so that each follows its dependencies, and otherwise by age. Instances from different templates can form a

@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// How often a phase is repeated before an unavailable service fails the resource.
+/// How often a phase is repeated without progress before an unavailable service fails the resource.
 const RETRIES_MAX: u32 = 3;
 pub(super) const REASON_CHARS_MAX: usize = 2_000;
 
@@ -29,16 +29,20 @@ pub(super) struct Run {
     /// The instances of each logical ID, oldest first.
     pub(super) instances: BTreeMap<String, Vec<Instance>>,
     pub(super) last_sequence: u64,
+    /// The interruptions since the last step that completed.
+    pub(super) retries: u32,
+    /// The logical ID and the reason of each failed step, oldest first.
+    pub(super) failures: Vec<(String, String)>,
     stack_version: u64,
     lease: String,
-    retries: u32,
 }
 
 impl Run {
-    /// Takes the stack's lease and loads its state. Returns `None` if the stack has no operation.
+    /// Takes the stack's lease and loads its state. Returns `None` if the stack has nothing to do.
     pub(super) async fn start(engine: &Engine, key: &str, retries: u32) -> Result<Option<Self>> {
-        let running =
-            |state: &State| -> Result<_> { Ok(state.stack_by_key(key)?.filter(|stack| stack.status.is_running())) };
+        let running = |state: &State| -> Result<_> {
+            Ok(state.stack_by_key(key)?.filter(|stack| stack.status.is_running() || state.is_cleanup_due(stack)))
+        };
         let state = State(engine.store().fresh_snapshot().await?);
         if running(&state)?.is_none() {
             return Ok(None);
@@ -55,7 +59,8 @@ impl Run {
             instances.entry(instance.logical_id.clone()).or_default().push(instance);
         }
         let (stack_version, stack) = (state.version(Table::Stack, &[key]), Arc::new(stack));
-        Ok(Some(Self { engine: engine.clone(), stack, instances, last_sequence, stack_version, lease, retries }))
+        let (engine, failures) = (engine.clone(), Vec::new());
+        Ok(Some(Self { engine, stack, instances, last_sequence, retries, failures, stack_version, lease }))
     }
 
     /// Returns the instance that a logical ID refers to.
@@ -100,6 +105,7 @@ impl Run {
         self.commit(|transaction| {
             self.check_unchanged(&transaction.state)?;
             let mut stack = Stack::clone(&self.stack);
+            stack.operation.awaited.clear();
             edit(transaction, &mut stack)?;
             transaction.prune(&stack, |_| status != Status::DeleteComplete)?;
             let reason = reason.as_ref().map(|reason| reason.chars().take(REASON_CHARS_MAX).collect());
@@ -115,19 +121,22 @@ impl Run {
         event: Option<(Status, Option<String>)>,
     ) -> Result<()> {
         let is_removed = matches!(event, Some((Status::DeleteComplete | Status::DeleteSkipped, _)));
+        let replaces = self.current(&instance.logical_id).is_some_and(|current| current.id != instance.id);
         let (stack, unsaved) = (&*self.stack, &*instance);
         let saved = self.commit(|transaction| {
             let mut instance = unsaved.clone();
             let receipt = apply_receipt(&transaction.state, stack, &mut instance, Precedence::Instance)?;
             transaction.rows.extend(receipt);
             if let Some((status, reason)) = event.clone() {
-                (instance.status, instance.reason, instance.updated_ms) =
-                    (status, reason.clone(), transaction.state.0.now_ms());
+                let reported = if replaces { as_replacement(status) } else { status };
+                // The stored status of an unfinished replacement must show that it is not usable.
+                instance.status = if status == Status::CreateComplete { reported } else { status };
+                (instance.reason, instance.updated_ms) = (reason.clone(), transaction.state.0.now_ms());
                 let (logical_id, resource_type) = (instance.logical_id.clone(), instance.resource_type.clone());
                 let physical_id = instance.physical_id().to_owned();
                 transaction.add_event(
                     stack,
-                    Event { logical_id, physical_id, resource_type, status, reason, ..Event::default() },
+                    Event { logical_id, physical_id, resource_type, status: reported, reason, ..Event::default() },
                 )?;
             }
             if is_removed {
@@ -140,7 +149,12 @@ impl Run {
             }
             Ok(instance)
         });
+        let former_status = instance.status;
         *instance = saved.await?;
+        let is_complete = matches!(instance.status, Status::CreateComplete | Status::UpdateComplete);
+        if is_removed || (is_complete && instance.status != former_status) {
+            self.retries = 0;
+        }
         let siblings = self.instances.entry(instance.logical_id.clone()).or_default();
         siblings.retain(|other| other.id != instance.id);
         siblings.extend((!is_removed).then(|| instance.clone()));
@@ -171,6 +185,16 @@ impl Run {
 pub(super) fn type_of(instance: &Instance) -> Result<&'static dyn ResourceType, StepError> {
     find_type(&instance.resource_type, &instance.logical_id, instance.is_mapped)
         .ok_or_else(|| StepError::new(format!("The leader's release does not support {}", instance.resource_type)))
+}
+
+/// Returns the status that CloudFormation reports for a step that creates a replacement.
+fn as_replacement(status: Status) -> Status {
+    match status {
+        Status::CreateInProgress => Status::UpdateInProgress,
+        Status::CreateComplete => Status::UpdateComplete,
+        Status::CreateFailed => Status::UpdateFailed,
+        other => other,
+    }
 }
 
 fn own_row(instance: &Instance) -> Option<RowRef> {

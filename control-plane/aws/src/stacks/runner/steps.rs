@@ -1,9 +1,9 @@
 //! Creates, updates and deletes one resource. Each step records its intent, makes its calls, and records the result.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use sluice_cloudformation::Resource;
-use sluice_model::ids::id_from_random;
+use sluice_model::{ids::id_from_random, level};
 
 use super::run::{REASON_CHARS_MAX, Run, type_of};
 use crate::{
@@ -11,9 +11,10 @@ use crate::{
     stacks::{
         errors::template_error,
         evaluation::Evaluation,
-        outside,
+        outside, plan,
         record::{Instance, Settings, Status},
-        resource_type::{Properties, StepError},
+        references::LatestParameters,
+        resource_type::{Properties, ResourceType, StepError},
     },
 };
 
@@ -21,6 +22,7 @@ use crate::{
 const STEP_TIMEOUT: Duration = Duration::from_secs(3_600);
 const INSTANCE_ID_CHARS: usize = 12;
 const REPLACEMENT: &str = "Requested update requires the creation of a new physical resource; hence creating one.";
+const REINSTATED: &str = "The replaced resource still exists, and is used again";
 const LOST: &str = "The resource was deleted outside the stack";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,8 +44,32 @@ impl Run {
             }
             (Err(error), None) => self.fail(&mut new, Status::CreateFailed, &error).await,
             (Ok(false), Some(current)) => self.update(current, new.settings).await,
-            (Ok(_), current) => self.create(new, current.map(|_| REPLACEMENT.to_owned())).await,
+            (Ok(_), current) => match Box::pin(self.reinstate(&new)).await? {
+                Some(former) => self.update(former, new.settings).await,
+                None => self.create(new, current.map(|_| REPLACEMENT.to_owned())).await,
+            },
         }
+    }
+
+    /// Makes a replaced instance the current one again, if it awaits its deletion and can serve as `new`. A template that is reverted
+    /// after a failed rollout would otherwise need the name that this instance still has.
+    async fn reinstate(&mut self, new: &Instance) -> Result<Option<Instance>> {
+        let fits = |former: &&Instance| {
+            let differences = type_of(former).map(|found| resolved_differences(&former.settings, &new.settings, found));
+            former.may_back_deployment() && differences.is_ok_and(|all| !all.values().any(|replaces| *replaces))
+        };
+        let former = self.instances.get(&new.logical_id).and_then(|siblings| siblings.iter().rfind(fits)).cloned();
+        // The properties of a version do not identify its code.
+        let Some(mut former) = former.filter(|_| new.resource_type != "AWS::Lambda::Version") else { return Ok(None) };
+        if self.engine.state()?.0.read(|view| view.level()) < level::FOURTH || self.is_lost(&former)? {
+            return Ok(None);
+        }
+        if former.reinstated.is_none_or(|(epoch, _)| epoch != self.stack.epoch) {
+            former.reinstated = Some((self.stack.epoch, former.sequence));
+        }
+        former.sequence = new.sequence;
+        self.save(&mut former, Some((Status::UpdateComplete, Some(REINSTATED.to_owned())))).await?;
+        Ok(Some(former))
     }
 
     fn new_instance(&mut self, resource: &Resource) -> Instance {
@@ -70,30 +96,40 @@ impl Run {
         let properties =
             evaluation.template.resolved_properties(resource, &evaluation.values).map_err(template_error)?;
         new.settings = evaluation.settings(resource, properties)?;
-        // As in CloudFormation, dynamic references are resolved again only when the resource changes.
-        if let Some(old) = current.map(|current| &current.settings).filter(|old| old.declared == new.settings.declared)
+        // As in CloudFormation, secrets are read again only when the resource changes.
+        if let Some(current) = current.filter(|current| current.settings.declared == new.settings.declared)
+            && !Box::pin(self.has_outdated_parameter(current)).await?
         {
+            let old = &current.settings;
             new.settings.resolved.clone_from(&old.resolved);
             new.settings.secrets.extend(old.secrets.iter());
             return Ok(false);
         }
         if !new.settings.references().is_empty() {
-            let client = self.context(new)?.outside()?;
+            let context = self.context(new)?;
+            let (client, _wait) = (context.outside()?, context.wait_outside());
             Box::pin(new.settings.resolve(&client)).await?;
         }
         let resource_type = type_of(new)?;
-        let problems = resource_type.check(&new.settings.properties());
+        let mut problems = resource_type.check(&new.settings.properties());
+        // An export that did not exist for the change set may be a secret.
+        if !evaluation.template.imports().is_empty() {
+            problems.extend(plan::property_problems(
+                resource,
+                resource_type,
+                &new.settings,
+                &evaluation.marks(resource)?,
+            ));
+        }
         if !problems.is_empty() {
             let problems: Vec<_> = problems.iter().map(|(path, problem)| format!("[{path}] {problem}")).collect();
             return Err(StepError::new(format!("Properties validation failed: {}", problems.join("; "))));
         }
         let Some(current) = current else { return Ok(true) };
         // A new value behind an unchanged reference must not rename the resource in place.
-        let [old, target] = [&current.settings, &new.settings]
-            .map(|one| Settings { declared: one.properties(), ..Settings::default() });
-        let differences = old.differences(&target, resource_type);
+        let differences = resolved_differences(&current.settings, &new.settings, resource_type);
         let replaces = differences.values().any(|replaces| *replaces);
-        let is_same_name = |name: &str| target.declared.contains_key(name) && !differences.contains_key(name);
+        let is_same_name = |name: &str| new.settings.declared.contains_key(name) && !differences.contains_key(name);
         if replaces && resource_type.name_property().is_some_and(is_same_name) {
             return Err(StepError::new(format!(
                 "CloudFormation cannot update a stack when a custom-named resource requires replacing. Rename {} and update \
@@ -102,6 +138,15 @@ impl Run {
             )));
         }
         Ok(replaces)
+    }
+
+    async fn has_outdated_parameter(&self, instance: &Instance) -> Result<bool, StepError> {
+        if instance.settings.resolved.is_empty() {
+            return Ok(false);
+        }
+        let context = self.context(instance)?;
+        let (client, _wait) = (context.outside()?, context.wait_outside());
+        Ok(!LatestParameters::new(&client).outdated_properties(&instance.settings).await.is_empty())
     }
 
     async fn create(&mut self, mut instance: Instance, reason: Option<String>) -> Result<Outcome> {
@@ -207,17 +252,42 @@ impl Run {
         self.save(&mut instance, Some((Status::DeleteComplete, reason))).await.map(|()| Outcome::Succeeded)
     }
 
+    /// Removes a resource from the stack without deleting it. This cannot fail, because it is the way out of a failed deletion.
+    pub(super) async fn release(&mut self, mut instance: Instance) -> Result<()> {
+        let mut reason = None;
+        if instance.is_usable() {
+            let (context, properties) = (self.context(&instance)?, instance.settings.properties());
+            reason = match limited(async { type_of(&instance)?.release(&context, &properties).await }).await {
+                Ok(note) => note,
+                Err(error) => Some(self.final_reason(&instance, &error)?),
+            };
+        }
+        self.save(&mut instance, Some((Status::DeleteSkipped, reason))).await
+    }
+
     pub(super) async fn succeed(&mut self, instance: &mut Instance, status: Status) -> Result<Outcome> {
         self.save(instance, Some((status, None))).await.map(|()| Outcome::Succeeded)
     }
 
     async fn fail(&mut self, instance: &mut Instance, status: Status, error: &StepError) -> Result<Outcome> {
+        let reason = self.final_reason(instance, error)?;
+        self.failures.push((instance.logical_id.clone(), reason.clone()));
+        self.save(instance, Some((status, Some(reason)))).await.map(|()| Outcome::Failed)
+    }
+
+    /// Returns the text of a step's error without secrets, or interrupts the run if the step should be repeated.
+    fn final_reason(&self, instance: &Instance, error: &StepError) -> Result<String> {
         let all_settings = instance.attempt.iter().chain([&instance.settings]);
         let reason = all_settings.fold(error.message.clone(), |text, settings| settings.redact(&text));
         let reason: String = self.stack.version.secrets().redact(&reason).chars().take(REASON_CHARS_MAX).collect();
-        self.retry_if_transient(error, &reason)?;
-        self.save(instance, Some((status, Some(reason)))).await.map(|()| Outcome::Failed)
+        self.retry_if_transient(error, &reason).map(|()| reason)
     }
+}
+
+/// Like [`Settings::differences`], with the values of dynamic references instead of their text.
+fn resolved_differences(old: &Settings, new: &Settings, resource_type: &dyn ResourceType) -> BTreeMap<String, bool> {
+    let [old, new] = [old, new].map(|one| Settings { declared: one.properties(), ..Settings::default() });
+    old.differences(&new, resource_type)
 }
 
 async fn limited<T>(step: impl Future<Output = Result<T, StepError>>) -> Result<T, StepError> {

@@ -1,0 +1,188 @@
+//! Completes the changes of a plan with their effects on other resources, new values of `ssm` references, and property values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use sluice_admin::OutsideClient;
+use sluice_cloudformation::{Resource, Values as _, is_unknown};
+use sluice_model::{Diagnostics, level};
+
+use super::{
+    errors::template_error,
+    evaluation::{Evaluation, find_type},
+    outside::{self, OutsideType},
+    plan::change_to,
+    record::{Change, ChangeAction, ChangeDetails, Instance, Settings, Stack},
+    references::LatestParameters,
+    resource_type::Properties,
+    resources,
+    secrets::Secrets,
+    store::State,
+};
+use crate::error::Result;
+
+/// CloudFormation's text for a value that only the execution determines.
+const UNKNOWN: &str = "{{changeSet:KNOWN_AFTER_APPLY}}";
+/// The property values that a change set stores. Beyond this, a long one is replaced by its hash, as in CloudFormation.
+const VALUES_BYTES_MAX: usize = 1 << 20;
+const SHORT_VALUE_BYTES_MAX: usize = 100;
+
+pub(super) struct Preview {
+    /// The properties whose `ssm` references have new values, by logical ID.
+    outdated: BTreeMap<String, BTreeSet<String>>,
+    /// The outside resources to create or update, with their logical IDs.
+    outside: Vec<(String, &'static OutsideType, Properties)>,
+    secrets: Secrets,
+    stores_details: bool,
+    value_bytes: usize,
+}
+
+impl Preview {
+    /// `secrets` are those of the proposed version.
+    pub(super) async fn new(
+        client: &OutsideClient,
+        state: &State,
+        stack: &Stack,
+        mut secrets: Secrets,
+    ) -> Result<Self> {
+        let (mut parameters, mut outdated) = (LatestParameters::new(client), BTreeMap::new());
+        for (id, instance) in state.resources(stack)? {
+            outdated.insert(id, parameters.outdated_properties(&instance.settings).await);
+        }
+        secrets.extend(stack.version.secrets().iter());
+        let stores_details = state.0.read(|view| view.level()) >= level::FOURTH;
+        Ok(Self { outdated, outside: Vec::new(), secrets, stores_details, value_bytes: 0 })
+    }
+
+    /// Completes the `direct` changes, which assume that attributes stay the same. Removes the values that may change from `evaluation`.
+    pub(super) fn complete(
+        &mut self,
+        evaluation: &mut Evaluation,
+        existing: &BTreeMap<String, Instance>,
+        direct: Vec<Change>,
+    ) -> Result<Vec<Change>> {
+        let mut direct: BTreeMap<_, _> = direct.into_iter().map(|change| (change.logical_id.clone(), change)).collect();
+        let mut changes = Vec::new();
+        for resource in evaluation.template.resources() {
+            let (id, type_name) = (&resource.logical_id, resource.resource_type.as_str());
+            let properties = evaluation.template.properties(resource, &evaluation.values).map_err(template_error)?;
+            let (settings, current) =
+                (evaluation.settings(resource, properties)?, existing.get(id).filter(|one| one.is_usable()));
+            let (mut change, mut dynamic) = (direct.remove(id), BTreeMap::new());
+            if let Some(current) = current {
+                for (name, replaces) in self.differences(current, &settings) {
+                    let change =
+                        change.get_or_insert_with(|| change_to(current, ChangeAction::Modify, BTreeMap::new()));
+                    if change.properties.insert(name.clone(), replaces).is_none() {
+                        dynamic.insert(name.clone(), cause(evaluation, resource, &name));
+                    }
+                }
+            }
+            let Some(mut change) = change else { continue };
+            if current.is_none() || !change.properties.is_empty() {
+                let is_managed = outside::mapping(resource).is_none() && resources::find(type_name, id).is_none();
+                let outside_type = outside::find(type_name).filter(|_| is_managed);
+                self.outside.extend(outside_type.map(|found| (id.clone(), found, settings.declared.clone())));
+                if change.is_replacement() {
+                    evaluation.values.resources.remove(id);
+                } else if let Some(physical) = evaluation.values.resources.get_mut(id) {
+                    physical.attributes.retain(|name, _| is_identifier(name));
+                }
+            }
+            change.details = self.details(dynamic, current.map(|current| &current.settings), Some(&settings));
+            changes.push(change);
+        }
+        for (id, mut removal) in direct {
+            removal.details = self.details(BTreeMap::new(), existing.get(&id).map(|one| &one.settings), None);
+            changes.push(removal);
+        }
+        Ok(changes)
+    }
+
+    /// Rejects the outside resources that are too large.
+    pub(super) async fn check_sizes(self, client: &OutsideClient) -> Result<()> {
+        let mut problems = Diagnostics::new();
+        for (id, outside_type, properties) in self.outside {
+            if let Some(problem) = outside_type.size_problem(client, properties).await {
+                problems.error("unsupported", format!("Resources.{id}"), problem);
+            }
+        }
+        if problems.has_errors() { Err(template_error(problems)) } else { Ok(()) }
+    }
+
+    /// Returns the properties that may change, and whether each replaces the resource.
+    fn differences(&self, current: &Instance, settings: &Settings) -> BTreeMap<String, bool> {
+        let Some(handler) = find_type(&current.resource_type, &current.logical_id, current.is_mapped) else {
+            return BTreeMap::new();
+        };
+        let mut differences = current.settings.differences(settings, handler);
+        let outdated = self.outdated.get(&current.logical_id).into_iter().flatten();
+        differences.extend(outdated.map(|name| (name.clone(), handler.is_replaced_by(name))));
+        differences
+    }
+
+    fn details(
+        &mut self,
+        dynamic: BTreeMap<String, Option<String>>,
+        before: Option<&Settings>,
+        after: Option<&Settings>,
+    ) -> Option<ChangeDetails> {
+        if !self.stores_details {
+            return None;
+        }
+        let mut secrets = self.secrets.clone();
+        secrets.extend(before.into_iter().chain(after).flat_map(|settings| settings.secrets.iter()));
+        let mut values = |settings: &Settings| -> Properties {
+            settings
+                .declared
+                .iter()
+                .map(|(name, value)| (name.clone(), self.shortened(masked(value, &secrets))))
+                .collect()
+        };
+        Some(ChangeDetails { dynamic, before: before.map(&mut values), after: after.map(&mut values) })
+    }
+
+    fn shortened(&mut self, value: Value) -> Value {
+        let text = value.to_string();
+        if text.len() > SHORT_VALUE_BYTES_MAX && self.value_bytes + text.len() > VALUES_BYTES_MAX {
+            return format!("(Truncated-Signature):{}", blake3::hash(text.as_bytes()).to_hex()).into();
+        }
+        self.value_bytes += text.len();
+        value
+    }
+}
+
+/// Returns an evaluated value for display, without its secrets.
+pub(super) fn masked(value: &Value, secrets: &Secrets) -> Value {
+    match value {
+        _ if is_unknown(value) => UNKNOWN.into(),
+        Value::String(text) => secrets.redact(text).into(),
+        Value::Array(items) => items.iter().map(|item| masked(item, secrets)).collect(),
+        Value::Object(members) => {
+            members.iter().map(|(name, member)| (name.clone(), masked(member, secrets))).collect()
+        }
+        other => other.clone(),
+    }
+}
+
+/// Returns whether an attribute identifies its resource, so that only a replacement changes it.
+fn is_identifier(attribute: &str) -> bool {
+    (attribute.ends_with("Arn") || attribute.ends_with("Id")) && !["StreamArn", "DefaultVersionId"].contains(&attribute)
+}
+
+/// Returns the first resource, or `RESOURCE.ATTRIBUTE`, that a property reads and whose value is unknown.
+fn cause(evaluation: &Evaluation, resource: &Resource, property: &str) -> Option<String> {
+    let source = evaluation.document["Resources"][&resource.logical_id]["Properties"][property].to_string();
+    let reads = |name: &str, call: String| source.contains(&call) || source.contains(&format!("${{{name}}}"));
+    resource.dependencies.iter().find_map(|id| {
+        if evaluation.values.reference(id).is_none() && reads(id, format!(r#""Ref":"{id}""#)) {
+            return Some(id.clone());
+        }
+        evaluation.template.resource(id)?.attributes.iter().find_map(|attribute| {
+            let name = format!("{id}.{attribute}");
+            let is_read =
+                reads(&name, format!(r#""{name}""#)) || source.contains(&format!(r#"["{id}","{attribute}"]"#));
+            (is_read && evaluation.values.attribute(id, attribute).is_none()).then_some(name)
+        })
+    })
+}
