@@ -1,11 +1,14 @@
 """One hello-world project for each of the SAM CLI, the CDK and osls, with a common interface."""
 
+import functools
 import json
 import os
 import re
 import shutil
 import subprocess
+import tempfile
 import urllib.parse
+from pathlib import Path
 
 import pytest
 from function_support import EXAMPLES
@@ -50,11 +53,27 @@ class SamProject(Project):
         (self.directory / "template.yaml").write_text(template.replace("Resources:\n", f"Resources:\n{lines}"))
 
 
+@functools.cache
+def cdk_flags(program):
+    """Returns the feature flags of a new CDK app."""
+    with tempfile.TemporaryDirectory() as home:
+        app = Path(home, "app")
+        app.mkdir()
+        command = [program, "init", "app", "--language", "javascript", "--generate-only", "--no-notices"]
+        subprocess.run(command, cwd=app, env=os.environ | {"HOME": home, "CDK_DISABLE_CLI_TELEMETRY": "true"}, capture_output=True, timeout=120, check=True)
+        return json.loads((app / "cdk.json").read_text())["context"]
+
+
 class CdkProject(Project):
     variable, example, stack = "CDK_CLI", "cdk", "hello-cdk"
     deploy_flags, unchanged = ("--require-approval=never",), "(no changes)"
     logs, delete = None, ("destroy", "--force")
     assumes_roles = True
+
+    def __init__(self, directory, environment):
+        super().__init__(directory, environment)
+        settings = self.directory / "cdk.json"
+        settings.write_text(json.dumps(json.loads(settings.read_text()) | {"context": cdk_flags(self.program)}))
 
     def run(self, *arguments, status=0):
         output = super().run(*arguments, "--no-notices", status=status)

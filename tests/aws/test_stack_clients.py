@@ -30,6 +30,30 @@ def test_sam_deploys_the_example(tmp_path, addon_env):
         expect_message(url, "Hello")
 
 
+TWO_STACKS = """
+const cdk = require("aws-cdk-lib");
+const app = new cdk.App();
+const handler = new cdk.aws_lambda.Function(new cdk.Stack(app, "backend"), "Hello", {
+  code: cdk.aws_lambda.Code.fromAsset(`${__dirname}/function`),
+  runtime: cdk.aws_lambda.Runtime.NODEJS_22_X,
+  handler: "hello.handler",
+  timeout: cdk.Duration.seconds(30),
+});
+new cdk.aws_apigateway.LambdaRestApi(new cdk.Stack(app, "gateway"), "Api", { handler });
+"""
+
+
+@pytest.mark.slow
+@loopback_only
+def test_the_cdk_deploys_an_app_whose_stacks_refer_to_each_other(tmp_path, addon_env):
+    with start_cluster(tmp_path / "dev.log", env=addon_env) as cluster:
+        project = CdkProject(tmp_path, {"AWS_ENDPOINT_URL": cluster.endpoint})
+        (project.directory / "app.js").write_text(TWO_STACKS)
+        project.bootstrap()
+        expect_message(printed_url(project.run("deploy", "--all", *project.deploy_flags)), "Hello")
+        assert "Fn::GetStackOutput" in str(cluster.client("cloudformation").get_template(StackName="gateway"))
+
+
 class Deployment:
     """A project on three control nodes with TLS and verified signatures. Its client uses a follower."""
 
