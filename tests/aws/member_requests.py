@@ -51,6 +51,7 @@ def reads(inventory):
         yield "Config/List", request, "items"
         yield "Config/List", request | {"stale": True}, "items"
         yield "Console/Search", request, "items"
+    yield "Config/List", {"kind": "KIND_REST_API", "summary": True, "withStages": True}, "stages"
     yield "Config/List", {"kind": "KIND_REST_API", "name": "pets"}, "items"
     for file in inventory.files:
         yield "Config/Export", {"kind": file["kind"]}, "objects"
