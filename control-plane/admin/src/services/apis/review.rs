@@ -103,7 +103,10 @@ fn compare(before: &Objects, after: &Objects, changes_max: usize) -> ReviewReply
         implied.extend(path.match_indices('/').map(|(end, _)| &path[..end]));
     }
     let (mut reply, mut bytes) = (ReviewReply::default(), 0);
-    for &key in changed.iter().filter(|key| key.0 != "resource" || !implied.contains(key.1.as_str())) {
+    let listed = changed.iter().filter(|key| key.0 != "resource" || !implied.contains(key.1.as_str()));
+    // Removals come first, so that the limits do not hide one.
+    let (removed, others): (Vec<_>, Vec<_>) = listed.copied().partition(|key| !after.contains_key(*key));
+    for key in removed.into_iter().chain(others) {
         reply.total += 1;
         if reply.changes.len() < changes_max && bytes <= JSON_BYTES_MAX {
             let [before_json, after_json] =
@@ -141,5 +144,10 @@ mod tests {
     fn changes_beyond_the_limit_are_counted() {
         let reply = compare(&Objects::new(), &objects(json!({"models": {"A": {}, "B": {}}, "version": "1"})), 1);
         assert_eq!((reply.changes.len(), reply.total), (1, 3));
+    }
+
+    #[test]
+    fn removals_come_first() {
+        assert_eq!(changed(json!({"routes": {"z": {}}}), json!({"routes": {"a": {}}})), ["route z", "route a"]);
     }
 }
