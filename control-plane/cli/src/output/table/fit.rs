@@ -21,7 +21,7 @@ pub(super) fn narrowed(columns: &[Column], rows: &[Vec<String>], natural: &[u16]
         let shown = widths.iter().filter(|own| **own > 0);
         shown.map(|own| usize::from(*own) + usize::from(GAP)).sum::<usize>() <= usize::from(width) + usize::from(GAP)
     };
-    if rows.is_empty() || fits(natural) {
+    if fits(natural) {
         return None;
     }
     let least = |index: usize, wrap: u16| match columns[index].show {
@@ -30,7 +30,7 @@ pub(super) fn narrowed(columns: &[Column], rows: &[Vec<String>], natural: &[u16]
         _ => natural[index].min(wrap.max(u16::try_from(columns[index].title.len()).unwrap_or(u16::MAX))),
     };
     let all = || 0..columns.len();
-    let is_empty = |index: usize| rows.iter().all(|row| row[index] == "-");
+    let is_empty = |index: usize| !rows.is_empty() && rows.iter().all(|row| row[index] == "-");
     // An omitted column has the width 0.
     let mut widths: Vec<_> = all().map(|index| if is_empty(index) { 0 } else { natural[index] }).collect();
     let mut omitted = Vec::new();
