@@ -34,10 +34,12 @@ interface PairsProps extends FieldProps {
   /** Make the keys or the values expressions with these locations. */
   keys?: readonly Location[];
   values?: readonly Location[];
+  /** The heading of the keys of a mapping. Its values are headed “Source”. */
+  target?: string;
 }
 
 /** A map of strings or booleans. */
-export function Pairs({ path, item, keyPlaceholder = "Name", valuePlaceholder = "Value", flag, keys, values, ...group }: PairsProps) {
+export function Pairs({ path, item, keyPlaceholder = "Name", valuePlaceholder = "Value", flag, keys, values, target, ...group }: PairsProps) {
   const { get, set } = useDraft();
   const { readOnly } = useForm();
   const stored = get(path) ?? {};
@@ -66,6 +68,7 @@ export function Pairs({ path, item, keyPlaceholder = "Name", valuePlaceholder = 
   };
   return (
     <Group {...group} errors={errors}>
+      {target && rows.length > 0 && <div class="pair headings hint"><span>{target}</span><span>Source</span></div>}
       {rows.map((pair, index) => (
         <div class="pair">
           {keyControl(pair, index)}

@@ -8,6 +8,8 @@ export interface Problem {
   at: string;
   message: string;
   hint: string;
+  /** Anything but `warning` is an error. */
+  severity?: string;
 }
 
 /** The API and stage that a diagnostic is about. Either may be empty. */
@@ -47,7 +49,7 @@ export const mentionsCli = (text: string) => /`sluice |(^|[\s`])--[a-z]{3}/.test
 /** Links to an object of an API by its name, such as the method `GET /pets`. */
 export const objectHref = (apiId: string, kind: string, name: string, tab?: string) => href(["apis", apiId, "find"], { kind, name, tab });
 
-function fieldLabel(name: string): string {
+export function fieldLabel(name: string): string {
   if (/^\d{1,2}$/.test(name)) return String(Number(name) + 1);
   return FIELD_LABELS.get(name) ?? (/^[a-z][a-zA-Z]*$/.test(name) ? capitalize(name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)) : name.replaceAll("~1", "/"));
 }

@@ -51,10 +51,10 @@ export function StatusBadge({ status }: { status: number }) {
   return <Badge tone={status >= 500 ? "danger" : status >= 400 ? "warning" : status ? "success" : "neutral"}>{status || NONE}</Badge>;
 }
 
-export function Notice({ tone = "accent", children }: Parent & { tone?: Tone }) {
+export function Notice({ tone = "accent", role = tone === "danger" ? "alert" : "status", children }: Parent & { tone?: Tone; role?: "alert" | "status" }) {
   const icon = tone === "danger" ? CircleAlert : tone === "warning" ? TriangleAlert : tone === "success" ? Check : Info;
   return (
-    <div class={`notice ${tone}`} role={tone === "danger" ? "alert" : "status"}>
+    <div class={`notice ${tone}`} role={role}>
       <Icon shape={icon} />
       <div>{children}</div>
     </div>

@@ -1,7 +1,8 @@
 // Shows diagnostics with names instead of IDs, links to their places and remedies, and CLI commands folded away.
-import { findItem } from "../api/documents";
+import { findSummary } from "../api/documents";
 import { canWrite } from "../api/session";
-import { capitalize } from "../lib/format";
+import { capitalize, count } from "../lib/format";
+import { groupProblems, type ProblemGroup } from "../lib/problem-groups";
 import { useQuery } from "../lib/query";
 import { locate, mentionsCli, remedy, type Problem, type Subject } from "../lib/remedies";
 import { href, useRoute } from "../lib/router";
@@ -17,7 +18,7 @@ export function fieldOf({ at }: Problem): string {
 }
 
 function ObjectName({ kind, id }: { kind: "restApi" | "usagePlan"; id: string }) {
-  const { data } = useQuery([kind, id], (signal) => findItem(kind, [id], signal));
+  const { data } = useQuery([kind, id], (signal) => findSummary(kind, id, signal));
   return data ? <a href={href([kind === "restApi" ? "apis" : "plans", id])}>{data.value.name || id}</a> : <>{id}</>;
 }
 
@@ -67,6 +68,28 @@ export function DiagnosticText({ problem, subject, atField }: { problem: Problem
   );
 }
 
+function GroupRow({ group: { problems: [first, ...others], count: total }, subject }: { group: ProblemGroup; subject?: Subject }) {
+  const unlisted = total - others.length - 1;
+  return (
+    <li>
+      <DiagnosticText problem={first} subject={subject} />
+      {total > 1 && (
+        <details>
+          <summary>{count(total - 1)} more of this kind</summary>
+          <ul class="diagnostics">
+            {others.map((problem) => <li><DiagnosticText problem={problem} subject={subject} /></li>)}
+            {unlisted > 0 && <li class="muted">{count(unlisted)} not listed.</li>}
+          </ul>
+        </details>
+      )}
+    </li>
+  );
+}
+
+export function GroupList({ groups, subject }: { groups: ProblemGroup[]; subject?: Subject }) {
+  return <ul class="diagnostics">{groups.map((group) => <GroupRow group={group} subject={subject} />)}</ul>;
+}
+
 export function DiagnosticList({ diagnostics, subject }: { diagnostics: Problem[]; subject?: Subject }) {
-  return <ul class="diagnostics">{diagnostics.map((problem) => <li><DiagnosticText problem={problem} subject={subject} /></li>)}</ul>;
+  return <GroupList groups={groupProblems(diagnostics)} subject={subject} />;
 }

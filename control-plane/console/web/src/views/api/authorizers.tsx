@@ -2,7 +2,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import { Play } from "lucide";
 import { functionName } from "../../api/arns";
-import type { Item } from "../../api/documents";
+import { useAll, type Item } from "../../api/documents";
 import { canWrite } from "../../api/session";
 import { Expressions, Items } from "../../forms/composites";
 import { Checkbox, Lines, Numeric, Select, Text } from "../../forms/controls";
@@ -73,8 +73,10 @@ export function AuthorizationFields({ api }: { api: RestApi }) {
   if (protocol !== "WEBSOCKET") options.push(["JWT", "JWT authorizer"]);
   if (protocol === "REST") options.push(["COGNITO_USER_POOLS", "Cognito authorizer"]);
   const hasScopes = type === "JWT" || type === "COGNITO_USER_POOLS";
-  const onType = () => {
-    set("authorizerId", undefined);
+  const authorizers = useAll("authorizer", [api.id]).data ?? [];
+  const onType = (next: string) => {
+    const fitting = authorizers.filter((one) => (usesFunction(one.type) ? "CUSTOM" : one.type) === next);
+    set("authorizerId", fitting.length === 1 ? fitting[0]?.id : undefined);
     set("authorizationScopes", undefined);
   };
   return (

@@ -1,7 +1,16 @@
 // The in-flight limit, circuit breaker and retries of a method setting.
+import type { Stage } from "@gen/model/v1/stage_pb";
 import { Optional } from "../../forms/composites";
 import { Lines, Numeric } from "../../forms/controls";
+import { capitalize } from "../../lib/format";
 import type { Protocol } from "./common";
+
+/** Names the kinds of protection that any method or route of a stage has. */
+export function describeProtection({ methodSettings, routeSettings }: Stage): string {
+  const settings = [...Object.values(methodSettings), ...Object.values(routeSettings)];
+  const kinds = [["maxInFlight", "in-flight limit"], ["breakerFailures", "circuit breaker"], ["retries", "retries"]] as const;
+  return capitalize(kinds.filter(([field]) => settings.some(({ protection }) => protection?.[field])).map(([, name]) => name).join(", "));
+}
 
 /** `at` is the path of the method setting. `inherited` is the placeholder of an override's fields. */
 export function BackendProtection({ protocol, at, inherited }: { protocol: Protocol; at: string[]; inherited: string | undefined }) {

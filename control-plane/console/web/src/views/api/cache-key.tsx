@@ -1,27 +1,30 @@
 // The cache keys of REST methods. As on AWS, all requests of a method share one cached response unless its key separates them.
+import type { IncompleteCacheKey, ObjectChange } from "@gen/admin/v1/api_pb";
 import { Config, MethodDetail } from "@gen/admin/v1/config_pb";
 import type { Authorizer } from "@gen/model/v1/authorizer_pb";
 import { Kind } from "@gen/model/v1/document_pb";
 import type { Method } from "@gen/model/v1/method_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { useState } from "preact/hooks";
-import { PAGE_SIZE_MAX, change, listValues, patch, toItem, type Operation } from "../../api/documents";
+import { usePreview, useReview } from "../../api/deployments";
+import { PAGE_SIZE_MAX, change, listValues, patch, toItem } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
 import { canWrite } from "../../api/session";
 import { Field, Section, useDraft, useForm } from "../../forms/form";
 import { plural } from "../../lib/format";
-import { useAction, useQuery } from "../../lib/query";
+import { useAction } from "../../lib/query";
 import { href, navigate } from "../../lib/router";
 import { Button, Notice } from "../../ui/basics";
 import { ErrorNotice } from "../../ui/states";
 import { notify } from "../../ui/toasts";
-import { HTTP_METHODS, pathParameters } from "./common";
+import { pathParameters } from "./common";
 
 const FIELD = "cacheKeyParameters";
 const PATH_PREFIX = "method.request.path.";
-const LISTED_MAX = 10;
+const LISTED_MAX = 5;
 /** Methods in one change, whose size is limited. */
 const BATCH_SIZE = 50;
+const conjunction = new Intl.ListFormat("en");
 
 export const pathKey = (path: string) => pathParameters(path).map((name) => PATH_PREFIX + name);
 
@@ -34,7 +37,7 @@ function callerKey({ authorizationType, authorizerId, apiKeyRequired }: Method, 
   return sent.length > 0 ? sent : ["method.request.header.Authorization"];
 }
 
-/** Returns the parameters that a method's key needs to separate its paths and its callers. */
+/** Returns the parameters that a new method's key needs to separate its paths and its callers. */
 export function missingKey(method: Method, path: string, authorizers: Authorizer[]): string[] {
   const integration = method.methodIntegration;
   const sources = integration?.cacheKeyParameters.map((name) => integration.requestParameters[name] ?? name.replace(/^integration\./, "method.")) ?? [];
@@ -70,71 +73,74 @@ export function CacheKeyFields({ path }: { path: string }) {
   );
 }
 
-/** Returns a function that decides whether a stage caches a method. The settings for all methods cover only GET. */
-function cachedBy({ methodSettings }: Stage): (method: Method, path: string) => boolean {
-  const normalize = (key: string) => key.replaceAll("~1", "/").replaceAll("~0", "~").replace(/^\/+/, "");
-  const settings = new Map(Object.entries(methodSettings).map(([key, setting]) => [normalize(key), setting]));
-  const all = settings.get("*/*");
-  return ({ httpMethod, methodIntegration }, path) => {
-    if (!methodIntegration || methodIntegration.type === "MOCK") return false;
-    return (httpMethod === "ANY" ? HTTP_METHODS : [httpMethod]).some((name) => {
-      const own = settings.get(normalize(`${path}/${name}`));
-      return (own?.cachingEnabled ?? (httpMethod === "GET" && all?.cachingEnabled)) && (own?.cacheTtlInSeconds ?? all?.cacheTtlInSeconds) !== 0;
-    });
-  };
-}
-
-interface IncompleteKey {
-  method: Method;
-  path: string;
-  missing: string[];
-}
-
-async function loadIncompleteKeys(stage: Stage, signal: AbortSignal): Promise<IncompleteKey[]> {
-  if (!stage.cacheClusterEnabled) return [];
-  const [authorizers, isCached] = [await loadAuthorizers(stage.apiId, signal), cachedBy(stage)];
-  const { items } = await collect(async (pageToken) => {
-    const page = await call(Config.method.list, { kind: Kind.RESOURCE, parent: [stage.apiId], pageSize: PAGE_SIZE_MAX, pageToken, methods: MethodDetail.DOCUMENTS }, signal);
-    const paths = new Map(page.items.map((stored) => toItem("resource", stored).value).map(({ id, path }) => [id, path]));
-    const methods = page.methods.map((stored) => toItem("method", stored).value);
-    return { ...page, items: methods.map((method) => ({ method, path: paths.get(method.resourceId) ?? "" })) };
+/** Appends the missing parameters to each key, and removes the path parameters that were renamed. */
+async function extendKeys(apiId: string, keys: IncompleteCacheKey[]): Promise<void> {
+  const { items: methods } = await collect(async (pageToken) => {
+    const page = await call(Config.method.list, { kind: Kind.RESOURCE, parent: [apiId], pageSize: PAGE_SIZE_MAX, pageToken, methods: MethodDetail.DOCUMENTS });
+    return { ...page, items: page.methods.map((stored) => toItem("method", stored).value) };
   });
-  return items.flatMap(({ method, path }) => {
-    const missing = isCached(method, path) ? missingKey(method, path, authorizers) : [];
-    return missing.length > 0 ? [{ method, path, missing }] : [];
+  const operations = keys.map(({ resourceId, httpMethod, path, missing }) => {
+    const stored = methods.find((method) => method.resourceId === resourceId && method.httpMethod === httpMethod)?.methodIntegration?.cacheKeyParameters ?? [];
+    const valid = stored.filter((name) => !name.startsWith(PATH_PREFIX) || pathKey(path).includes(name));
+    return patch("method", [apiId, resourceId, httpMethod], "/methodIntegration/cacheKeyParameters", JSON.stringify([...new Set([...valid, ...missing])]));
   });
+  for (let start = 0; start < operations.length; start += BATCH_SIZE) await change(...operations.slice(start, start + BATCH_SIZE));
 }
 
-/** Also removes the path parameters that were renamed. */
-function completion({ method: { apiId, resourceId, httpMethod, methodIntegration }, path, missing }: IncompleteKey): Operation {
-  const valid = methodIntegration?.cacheKeyParameters.filter((name) => !name.startsWith(PATH_PREFIX) || pathKey(path).includes(name)) ?? [];
-  return patch("method", [apiId, resourceId, httpMethod], "/methodIntegration/cacheKeyParameters", JSON.stringify([...valid, ...missing]));
-}
+const deployHref = ({ apiId, stageName }: Stage) => href(["apis", apiId, "deploy"], { stage: stageName });
 
-/** Lists the methods in the API's current definition whose cached responses different paths or callers would share. */
-export function CacheKeyWarning({ stage }: { stage: Stage }) {
-  const { apiId, stageName } = stage;
-  const { data = [], error } = useQuery([apiId, stage.cacheClusterEnabled, stage.methodSettings], (signal) => loadIncompleteKeys(stage, signal));
+/**
+ * Lists the methods in the API's current definition whose cached responses different requests or callers would share.
+ * `isDraft` means that `stage` has the unsaved settings of a form, which must stay open.
+ */
+export function IncompleteKeys({ stage, isDraft }: { stage: Stage; isDraft?: boolean }) {
+  const { data, error } = usePreview(stage);
+  const keys = data?.cacheKeys.toSorted((a, b) => Number(b.omitsCaller) - Number(a.omitsCaller)) ?? [];
   const action = useAction();
   const fix = async () => {
-    for (let start = 0; start < data.length; start += BATCH_SIZE) await change(...data.slice(start, start + BATCH_SIZE).map(completion));
-    navigate(href(["apis", apiId, "deploy"], { stage: stageName }));
+    await extendKeys(stage.apiId, keys);
+    if (!isDraft) navigate(deployHref(stage));
     notify("Cache keys extended. Deploy the API to apply them.");
   };
-  if (data.length === 0) return <ErrorNotice error={error} />;
+  const list = (shown: IncompleteCacheKey[]) => (
+    <ul>
+      {shown.map(({ resourceId, httpMethod, path, missing }) => (
+        <li>The cache key of <a href={href(["apis", stage.apiId, "resources", resourceId, httpMethod])}>{httpMethod} {path}</a> omits {conjunction.format(missing)}.</li>
+      ))}
+    </ul>
+  );
+  if (keys.length === 0 && !error) return null;
   return (
     <div class="wide stack">
-      <Notice tone="warning">
-        <p>Different requests share one cached response on {stageName}:</p>
-        <ul>
-          {data.slice(0, LISTED_MAX).map(({ method: { resourceId, httpMethod }, path, missing }) => (
-            <li>The cache key of <a href={href(["apis", apiId, "resources", resourceId, httpMethod])}>{httpMethod} {path}</a> omits {missing.join(" and ")}.</li>
-          ))}
-          {data.length > LISTED_MAX && <li>And {plural(data.length - LISTED_MAX, "more method")}.</li>}
-        </ul>
-        {canWrite() && <Button busy={action.busy} onClick={() => action.run(fix)}>Extend the cache keys</Button>}
-      </Notice>
-      <ErrorNotice error={action.error} />
+      {keys.length > 0 && (
+        <Notice tone="warning">
+          <div class="stack">
+            <div>
+              <p><strong>Different {keys[0]?.omitsCaller ? "callers" : "requests"} {isDraft ? "would share" : "share"} one cached response on {stage.stageName}:</strong></p>
+              {list(keys.slice(0, LISTED_MAX))}
+              {keys.length > LISTED_MAX && <details><summary>{plural(keys.length - LISTED_MAX, "more method")}</summary>{list(keys.slice(LISTED_MAX))}</details>}
+            </div>
+            {canWrite() && <div><Button busy={action.busy} onClick={() => action.run(fix)}>Extend the cache keys</Button></div>}
+          </div>
+        </Notice>
+      )}
+      <ErrorNotice error={action.error ?? error} />
     </div>
   );
+}
+
+function extendsKey({ kind, beforeJson, afterJson }: ObjectChange): boolean {
+  const key = (json: string): string[] => JSON.parse(json).methodIntegration?.cacheKeyParameters ?? [];
+  return kind === "method" && Boolean(beforeJson && afterJson) && key(afterJson).some((name) => !key(beforeJson).includes(name));
+}
+
+/** Warns until keys that were extended in the API's current definition are deployed. */
+function UndeployedKeys({ stage }: { stage: Stage }) {
+  const { data } = useReview(stage.apiId, stage.stageName, "changes");
+  if (!data?.changes.some(extendsKey)) return null;
+  return <div class="wide"><Notice tone="warning">This stage still has the old cache keys. <a href={deployHref(stage)}>Deploy the API</a> to apply the extended ones.</Notice></div>;
+}
+
+export function CacheKeyWarning(props: { stage: Stage; isDraft?: boolean }) {
+  return props.stage.cacheClusterEnabled ? <><IncompleteKeys {...props} /><UndeployedKeys stage={props.stage} /></> : null;
 }

@@ -12,6 +12,9 @@ export type Protocol = "REST" | "HTTP" | "WEBSOCKET";
 
 export const HTTP_METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS", "ANY"];
 
+/** The time range of an API's recent traffic. */
+export const DAY_MS = 86_400_000n;
+
 /** The name that is proposed for an API's first stage. */
 export const FIRST_STAGE = "prod";
 

@@ -3,7 +3,7 @@ import type { RestApi } from "@gen/model/v1/rest_api_pb";
 import { RolloutPolicySchema } from "@gen/model/v1/rollout_pb";
 import type { Stage } from "@gen/model/v1/stage_pb";
 import { Rocket } from "lucide";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { useReview, waitUntilServed } from "../../api/deployments";
 import { change, listAll, patch, type Item, type Operation } from "../../api/documents";
 import { listRoutes } from "../../api/routes";
@@ -11,18 +11,19 @@ import { canWrite } from "../../api/session";
 import { Optional, Pairs } from "../../forms/composites";
 import { Checkbox, Numeric, Text } from "../../forms/controls";
 import { Field, Form, RemainingError, Section, rejectFields } from "../../forms/form";
-import { getAt } from "../../lib/json";
+import { getAt, setAt } from "../../lib/json";
 import { useAction, useDebounced, useQuery } from "../../lib/query";
 import { NEW, href, navigate, useParameter } from "../../lib/router";
 import { Button, Dropdown, Notice } from "../../ui/basics";
 import { Loaded } from "../../ui/states";
 import { notify } from "../../ui/toasts";
 import { RevealedSecret } from "../secret";
-import { CacheKeyWarning } from "./cache-key";
+import { IncompleteKeys } from "./cache-key";
 import { EndCanary } from "./canary";
 import { Changes } from "./changes";
 import { FIRST_STAGE, protocolOf, type ApiProps } from "./common";
-import { ProblemGroups } from "./problems";
+import { ProblemNotice } from "./problems";
+import { RejectionNotice, findRejection, loadRejections, repeatRollout, type Rejection } from "./rejected-rollouts";
 import { PolicyFields } from "./rollout-fields";
 import { accessLogFormat } from "./stage-settings";
 
@@ -53,15 +54,23 @@ function ActiveCanary({ item }: { item?: Item<"stage"> }) {
   );
 }
 
-function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
+function DeployForm({ api, items, rejections }: { api: RestApi; items: Item<"stage">[]; rejections: Rejection[] }) {
   const stages = items.map(({ value }) => value);
   const [selected, select] = useParameter("stage", stages[0]?.stageName ?? NEW);
   const stage = stages.find((one) => one.stageName === selected);
   const [draft, setDraft] = useState<JsonObject>({ stageName: stages.length === 0 ? FIRST_STAGE : "", accessLog: true });
   const newName = useDebounced(String(draft.stageName || "new"), 500);
   const review = useReview(api.id, stage?.stageName ?? newName, "changes");
-  // `CacheKeyWarning` shows these with a button that applies the fix.
+  // `IncompleteKeys` shows these with a button that applies the fix.
   const problems = review.data?.problems.filter(({ code }) => code !== "cache-key" || protocolOf(api) !== "REST") ?? [];
+  const about = { problems, subject: { apiId: api.id, stage: stage?.stageName ?? "" } };
+  const rejection = findRejection(rejections, stage);
+  // Rejected changes go to all requests only if the user clears the rollout.
+  useLayoutEffect(() => {
+    if (!rejection || !stage?.deploymentId) return undefined;
+    setDraft((current) => ({ ...(setAt(current, ["canary"], undefined) as JsonObject), rollout: repeatRollout(rejection) }));
+    return () => setDraft((current) => setAt(current, ["rollout"], undefined) as JsonObject);
+  }, [selected, rejection?.rollout.updatedMs]);
   const offersLog = !stage?.deploymentId && !stage?.accessLogSettings;
   const rollsOut = Boolean(stage && getAt(draft, ["rollout", "policy"]));
   const action = useAction();
@@ -78,12 +87,19 @@ function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
   };
   const options = [...stages.map((one) => one.stageName), ...(canWrite() ? [[NEW, "A new stage"] as const] : [])];
   return (
-    <div class="halves narrow-first">
+    <div class="halves wide-first">
+      <div class="stack">
+        {rejection && <RejectionNotice rejection={rejection} hasChanges={review.data?.total !== 0} />}
+        {!action.error && <ProblemNotice show="errors" {...about} />}
+        <Changes key={selected} apiId={api.id} deployed={stage?.deploymentId ? stage : undefined} review={review} isWebSocket={protocolOf(api) === "WEBSOCKET"} />
+        <ProblemNotice show="warnings" {...about} />
+        <ProblemNotice show="notes" {...about} />
+      </div>
       <Form draft={draft} setDraft={setDraft} error={action.error} onSubmit={() => action.run(submit)}>
         <Section title={canWrite() ? "Deploy the API" : "Compare with a stage"}>
           {protocolOf(api) === "REST" && <NoMethodsWarning api={api} />}
           {stages.length > 0 && <Field path="stage" label="Stage" wide>{(attributes) => <Dropdown {...attributes} options={options} value={stage ? selected : NEW} onChange={select} />}</Field>}
-          {stage && protocolOf(api) === "REST" && <CacheKeyWarning stage={stage} />}
+          {stage?.cacheClusterEnabled && <IncompleteKeys stage={stage} />}
           {stage?.autoDeploy ? (
             <div class="wide"><Notice>This stage deploys every change automatically. {stage.lastDeploymentStatusMessage}</Notice></div>
           ) : canWrite() && (
@@ -108,15 +124,14 @@ function DeployForm({ api, items }: { api: RestApi; items: Item<"stage">[] }) {
           )}
         </Section>
       </Form>
-      <div class="stack">
-        {!action.error && <ProblemGroups problems={problems} subject={{ apiId: api.id, stage: stage?.stageName ?? "" }} />}
-        <Changes key={selected} apiId={api.id} deployed={stage?.deploymentId ? stage : undefined} review={review} isWebSocket={protocolOf(api) === "WEBSOCKET"} />
-      </div>
     </div>
   );
 }
 
 export function Deploy({ api }: ApiProps) {
-  const query = useQuery([api.id], (signal) => listAll("stage", [api.id], signal));
-  return <><RevealedSecret id={api.id} label="key's value" /><Loaded query={query}>{(items) => <DeployForm api={api} items={items} />}</Loaded></>;
+  const query = useQuery([api.id], async (signal) => {
+    const items = await listAll("stage", [api.id], signal);
+    return { items, rejections: await loadRejections(items.map(({ value }) => value), signal) };
+  });
+  return <><RevealedSecret id={api.id} label="key's value" /><Loaded query={query}>{(data) => <DeployForm api={api} {...data} />}</Loaded></>;
 }

@@ -61,7 +61,7 @@ export function GatewayResponses({ api, path }: ApiProps) {
         <Section title="Gateway response">
           <Select path="responseType" label="Type" options={Object.keys(DEFAULT_STATUSES)} required fixed />
           <Text path="statusCode" label="Status" placeholder="Default" />
-          <Pairs path="responseParameters" label="Headers" item="header" keys={[header("gatewayresponse.")]} values={GATEWAY_RESPONSE_SOURCES} />
+          <Pairs path="responseParameters" label="Headers" item="header" keys={[header("gatewayresponse.")]} values={GATEWAY_RESPONSE_SOURCES} target="Response's header" />
           <Entries path="responseTemplates" label="Bodies" item="body" keyLabel="Content type" defaultKey="application/json" initial={() => DEFAULT_BODY}>
             <Code path={[]} label="Body" language="velocity" keepEmpty hint="Variables such as $context.error.messageString are replaced." />
           </Entries>

@@ -66,7 +66,7 @@ function Integration({ path }: { path: string }) {
       <Section title="Backend"><BackendFields protocol="REST" /></Section>
       {type !== "AWS_PROXY" && type !== "AGGREGATE" && (
         <Section title="Request mapping" description={type === "MOCK" ? "The template for the request's content type selects the mock's status. It is not the response body." : "How the client's request becomes the backend's request."}>
-          <Pairs path="requestParameters" label="Parameters" item="mapping" keys={targets} values={sources} hint="Each row sets a parameter of the backend's request from a source." />
+          <Pairs path="requestParameters" label="Parameters" item="mapping" target="Backend's parameter" keys={targets} values={sources} hint="Each row sets a parameter of the backend's request from a source." />
           {hasMappings(type) && (
             <>
               <Templates path="requestTemplates" label="Body templates" />
@@ -90,7 +90,7 @@ function IntegrationResponses() {
         <Entries path="integrationResponses" label="Responses by the client's status" item="response" keyLabel="Status" defaultKey="200" initial={(statusCode) => ({ statusCode })}>
           <Text path="selectionPattern" label="Selection pattern" placeholder="Default response" hint="Matches the backend's status, or a function's error message." />
           <Select path="contentHandling" label="Content handling" options={CONTENT_HANDLING} none="No conversion" />
-          <Pairs path="responseParameters" label="Headers" item="header" keys={RESPONSE_HEADERS} values={REST_RESPONSE_SOURCES} />
+          <Pairs path="responseParameters" label="Headers" item="header" keys={RESPONSE_HEADERS} values={REST_RESPONSE_SOURCES} target="Response's header" />
           <Templates path="responseTemplates" label="Body templates" />
         </Entries>
       </Scope>

@@ -1,8 +1,10 @@
 // The controls of a rollout policy, for a stage's defaults and for a single deployment.
 import type { RolloutPolicy } from "@gen/model/v1/rollout_pb";
+import { useAll } from "../../api/documents";
 import { Optional } from "../../forms/composites";
-import { Checkbox, Lines, Numeric, Text } from "../../forms/controls";
+import { Checkbox, Numeric, Text } from "../../forms/controls";
 import { Field, Section, useDraft } from "../../forms/form";
+import { NameList } from "../../forms/name-list";
 import { SigningSecret } from "../monitor/alarm-form";
 
 const NUMBERS = [
@@ -26,13 +28,19 @@ function Steps({ placeholder }: { placeholder: string }) {
   );
 }
 
+function Alarms({ inherited }: { inherited: string[] }) {
+  const { data, error } = useAll("alarm");
+  const hint = error ? `Cannot load the alarms: ${error.message}` : data?.length === 0 ? "There are no alarms yet." : inherited.length > 0 && `Without a selection: ${inherited.join(", ")}.`;
+  return <NameList path="alarms" label="Alarms that roll back" hint={hint} choices={data?.map(({ alarmName }) => alarmName) ?? []} />;
+}
+
 /** An empty field takes its value from `inherited`, and then from the defaults. */
 export function PolicyFields({ inherited }: { inherited?: RolloutPolicy }) {
   return (
     <>
       <Steps placeholder={inherited?.steps.join(",") || "10,50"} />
       {NUMBERS.map(([path, label, fallback]) => <Numeric key={path} path={path} label={label} placeholder={String(inherited?.[path] ?? fallback)} decimal={!Number.isInteger(fallback)} />)}
-      <Lines path="alarms" label="Alarms that roll back" placeholder={inherited?.alarms.join("\n")} wide />
+      <Alarms inherited={inherited?.alarms ?? []} />
     </>
   );
 }

@@ -18,6 +18,18 @@ const TONES: Record<string, Tone> = { RUNNING: "accent", WAITING: "warning", PAU
 
 export const isActive = (rollout?: Rollout): boolean => ["RUNNING", "WAITING", "PAUSED"].includes(rollout?.state ?? "");
 
+/** The states of a rollout whose deployment was taken out of service. */
+const REJECTIONS: Record<string, string> = { ROLLED_BACK: "was rolled back", FAILED: "failed", ABORTED: "was aborted" };
+
+export const isRejected = (rollout?: Rollout): boolean => (rollout?.state ?? "") in REJECTIONS;
+
+/** Completes a sentence whose subject is a rejected rollout. */
+export const describeRejection = ({ state, updatedMs, reason }: Rollout) => `${REJECTIONS[state]} at ${timestamp(updatedMs)}: ${reason}.`;
+
+export function RolloutBadge({ rollout: { state } }: { rollout: Rollout }) {
+  return <Badge tone={TONES[state]}>{capitalize(state.toLowerCase().replace("_", " "))}</Badge>;
+}
+
 type RolloutProps = { stage: Stage; rollout: Rollout };
 
 function Actions({ stage: { apiId, stageName }, rollout }: RolloutProps) {
@@ -53,7 +65,7 @@ export function RolloutCard(props: RolloutProps) {
   const steps = rollout.policy?.steps ?? [];
   const stepEndMs = Number(rollout.stepStartedMs) + 1000 * (rollout.policy?.stepSeconds ?? 0);
   const sides = [{ label: "Baseline", id: rollout.baselineDeploymentId, ...rollout.baseline }, { label: "Canary", id: rollout.deploymentId, ...rollout.canary }];
-  const title = <>Rollout <Badge tone={TONES[rollout.state]}>{capitalize(rollout.state.toLowerCase().replace("_", " "))}</Badge></>;
+  const title = <>Rollout <RolloutBadge rollout={rollout} /></>;
   return (
     <Card title={title} actions={isActive(rollout) && <Actions {...props} />}>
       <Facts

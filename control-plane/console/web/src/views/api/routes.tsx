@@ -74,14 +74,14 @@ function IntegrationFields({ protocol }: { protocol: Protocol }) {
       <Section title="Backend"><BackendFields protocol={protocol} /><Text path="description" label="Description" /><TransportFields protocol={protocol} /></Section>
       {protocol === "HTTP" ? (
         <Section title="Parameter mappings">
-          {!text("integrationSubtype") && <Pairs path="requestParameters" label="Request" item="request mapping" keys={HTTP_REQUEST_EDITS} values={HTTP_SOURCES} />}
+          {!text("integrationSubtype") && <Pairs path="requestParameters" label="Request" item="request mapping" target="Backend's parameter" keys={HTTP_REQUEST_EDITS} values={HTTP_SOURCES} />}
           <Entries path="responseParameters" label="Responses by the backend's status" item="response" keyLabel="Status">
-            <Pairs path="mappings" label="Mappings" item="response mapping" keys={HTTP_RESPONSE_EDITS} values={HTTP_RESPONSE_SOURCES} />
+            <Pairs path="mappings" label="Mappings" item="response mapping" target="Part of the response" keys={HTTP_RESPONSE_EDITS} values={HTTP_RESPONSE_SOURCES} />
           </Entries>
         </Section>
       ) : (
         <Section title="Mappings">
-          <Pairs path="requestParameters" label="Request parameters" item="mapping" keys={INTEGRATION_PARAMETERS} values={WEBSOCKET_SOURCES} />
+          <Pairs path="requestParameters" label="Request parameters" item="mapping" target="Backend's parameter" keys={INTEGRATION_PARAMETERS} values={WEBSOCKET_SOURCES} />
           {hasMappings(type) && (
             <>
               <Text path="templateSelectionExpression" label="Template selection expression" placeholder="\$default" />

@@ -1,4 +1,6 @@
 import type { RestApi } from "@gen/model/v1/rest_api_pb";
+import type { Stage } from "@gen/model/v1/stage_pb";
+import { fromDraft } from "../../api/documents";
 import { useRouteChoices } from "../../api/routes";
 import { Entries, Optional, Pairs, Tags } from "../../forms/composites";
 import { Checkbox, Lines, Numeric, Select, Text, TextArea } from "../../forms/controls";
@@ -7,6 +9,7 @@ import { Reference, byName } from "../../forms/references";
 import { href } from "../../lib/router";
 import { Dropdown } from "../../ui/basics";
 import { BackendProtection } from "./backend-protection";
+import { CacheKeyWarning } from "./cache-key";
 import { protocolOf, type Protocol } from "./common";
 import { McpFields } from "./mcp";
 import { RolloutSettings } from "./rollout-fields";
@@ -27,8 +30,19 @@ const METHOD_KEYS = {
   store: (key: string) => key.replace(/^\/.*(?=\/)/, (path) => path.replaceAll("~", "~0").replaceAll("/", "~1")),
 };
 
+/** Returns the stage with the form's settings, unless they are incomplete. */
+function useDraftStage(): Stage | undefined {
+  const { draft } = useForm();
+  try {
+    return draft.stageName ? fromDraft("stage", draft) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 function MethodSetting({ protocol, at }: { protocol: Protocol; at: string[] }) {
   const hasCache = Boolean(useForm().draft.cacheClusterEnabled);
+  const preview = useDraftStage();
   const inherited = at.length === 0 ? "As the stage" : undefined;
   return (
     <>
@@ -44,6 +58,7 @@ function MethodSetting({ protocol, at }: { protocol: Protocol; at: string[] }) {
           <Numeric path={[...at, "cacheStaleIfErrorSeconds"]} label="Seconds to serve stale responses" placeholder={inherited ?? "0"} hint="An expired response replaces the error of a failing backend." />
         </>
       )}
+      {protocol === "REST" && !inherited && preview && <CacheKeyWarning stage={preview} isDraft />}
       <BackendProtection protocol={protocol} at={at} inherited={inherited} />
     </>
   );
@@ -68,6 +83,7 @@ function CacheMode() {
 export function StageFields({ api }: { api: RestApi }) {
   const protocol = protocolOf(api);
   const choices = useRouteChoices(api.id);
+  const preview = useDraftStage();
   const isAutomatic = Boolean(useDraft().get("autoDeploy"));
   return (
     <>
@@ -93,7 +109,7 @@ export function StageFields({ api }: { api: RestApi }) {
         )}
       </Section>
       {protocol === "REST" && <RolloutSettings />}
-      {protocol !== "WEBSOCKET" && <McpFields />}
+      {protocol !== "WEBSOCKET" && <McpFields preview={preview} />}
       <Section title="Access log and tracing">
         <Optional path="accessLogSettings" label="Write an access log" initial={{ format: accessLogFormat(api) }}>
           <TextArea path="format" label="Format" required rows={3} hint="One line, in which each $context variable is replaced. It must contain $context.requestId." />

@@ -55,6 +55,12 @@ export function useRange(): Range {
   return span ? { label, ...period(span, span), parameters: { range: label } } : { label: "1h", ...period(HOUR, HOUR), parameters: {} };
 }
 
+/** Returns the part of a range from `sinceMs` on, with a period that suits its length. */
+export function since(range: Range, sinceMs: number): Range {
+  const span = Math.max(1, (range.end ?? now()) - Math.floor(sinceMs / 1000));
+  return span < range.spanSeconds ? { ...range, ...period(span, now() - sinceMs / 1000) } : range;
+}
+
 /** Returns the range in Unix milliseconds. Without `toMs`, the cluster uses its own clock. */
 export function bounds({ end, spanSeconds }: Range): { fromMs: bigint; toMs?: bigint } {
   return { fromMs: BigInt(((end ?? now()) - spanSeconds) * 1000), toMs: end === undefined ? undefined : BigInt(end * 1000) };

@@ -10,7 +10,7 @@ import { href } from "../../lib/router";
 import { MethodBadge, Notice } from "../../ui/basics";
 import { Empty } from "../../ui/states";
 import type { Column } from "../../ui/table";
-import { bounds, useRange, type Range } from "./range";
+import { bounds, since, useRange, type Range } from "./range";
 
 export { RangePicker, useRange } from "./range";
 
@@ -33,8 +33,8 @@ export function RouteName({ method, resource }: { method: string; resource: stri
 export function useMetrics(filter: MetricsFilter, shape: "total" | "series" = "total", sinceMs = 0) {
   const range = useRange();
   const spanMs = () => BigInt(Math.max(1000, Math.min(range.spanSeconds * 1000, Number(bounds(range).toMs ?? Date.now()) - sinceMs)));
-  const request = { ...filter, toMs: bounds(range).toMs, periodS: shape === "series" ? range.periodSeconds : 0, percentiles: [50, 99] };
-  return useQuery([filter, shape, range, sinceMs], (signal) => call(Metrics.method.get, { ...request, spanMs: spanMs() }, signal), REFRESH_MS);
+  const request = { ...filter, toMs: bounds(range).toMs, periodS: shape === "series" ? since(range, sinceMs).periodSeconds : 0, percentiles: [50, 99] };
+  return useQuery([filter, request.periodS, range, sinceMs], (signal) => call(Metrics.method.get, { ...request, spanMs: spanMs() }, signal), REFRESH_MS);
 }
 
 /** Returns the start of each period in the range, and a function that aligns points with them. */

@@ -15,8 +15,7 @@ import { Loaded } from "../../../ui/states";
 import { notify } from "../../../ui/toasts";
 import { REFRESH_MS } from "../../monitor/traffic";
 import { UseTable, useStageUses } from "../../used-by";
-
-const DAY_MS = 86_400_000n;
+import { DAY_MS } from "../common";
 
 function RecentTraffic({ apiId, stage }: { apiId: string; stage: string }) {
   const { data, error } = useQuery([apiId, stage], (signal) => call(Metrics.method.get, { apiId, stage, spanMs: DAY_MS }, signal), REFRESH_MS);
