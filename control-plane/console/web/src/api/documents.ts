@@ -1,7 +1,7 @@
 // Reads and writes configuration documents of every kind.
 import { create, fromJson, toJson } from "@bufbuild/protobuf";
 import type { DescField, DescMessage, JsonObject, Message, MessageInitShape } from "@bufbuild/protobuf";
-import { Config, type ChangeReply, type OperationSchema, type Stored } from "@gen/admin/v1/config_pb";
+import { Config, type ChangeReply, type ListReply, type OperationSchema, type Stored } from "@gen/admin/v1/config_pb";
 import { Console } from "@gen/admin/v1/console_pb";
 import { DocumentSchema, type Document, type Kind } from "@gen/model/v1/document_pb";
 import { isEqual } from "../lib/json";
@@ -18,6 +18,19 @@ export interface Item<K extends KindName> {
   ids: string[];
   version: bigint;
   value: DocumentOf<K>;
+  /** The team that owns it. Absent if none does, if the caller is a team's member, or in a list of whole documents. */
+  team?: string;
+}
+
+interface ListOptions {
+  /** Only documents whose name or ID contains this text. */
+  text?: string;
+  /** Only the objects of this team or, if it is empty, of no team. */
+  team?: string;
+  /** Omits large fields, such as documentation, schemas and code. A summary must never be saved. */
+  summary?: boolean;
+  pageToken?: string;
+  pageSize?: number;
 }
 
 export const PAGE_SIZE = 50;
@@ -52,13 +65,14 @@ export function fromDraft<K extends KindName>(kind: K, draft: JsonObject): Docum
   return fromJson(field(kind).message as DescMessage, draft) as DocumentOf<K>;
 }
 
-export function toItem<K extends KindName>(kind: K, stored: Stored | undefined): Item<K> {
+export function toItem<K extends KindName>(kind: K, stored: Stored | undefined, team?: string): Item<K> {
   if (stored?.document?.kind.case !== kind) throw new RpcError(`The control node returned no ${kind} document`);
-  return { kind, ids: stored.ref?.ids ?? [], version: stored.version, value: stored.document.kind.value as DocumentOf<K> };
+  return { kind, ids: stored.ref?.ids ?? [], version: stored.version, value: stored.document.kind.value as DocumentOf<K>, team: team || undefined };
 }
 
 export async function getItem<K extends KindName>(kind: K, ids: string[], signal?: AbortSignal): Promise<Item<K>> {
-  return toItem(kind, (await call(Config.method.get, { ref: { kind: kindNumber(kind), ids } }, signal)).stored);
+  const { stored, team } = await call(Config.method.get, { ref: { kind: kindNumber(kind), ids } }, signal);
+  return toItem(kind, stored, team);
 }
 
 /** Returns `undefined` instead of failing if the document does not exist. */
@@ -71,41 +85,66 @@ export async function findItem<K extends KindName>(kind: K, ids: string[], signa
   }
 }
 
-/** Returns one page of the documents whose name or ID contains `text`. */
-export async function listPage<K extends KindName>(
-  kind: K,
-  parent: string[],
-  { text = "", pageToken, pageSize = PAGE_SIZE }: { text?: string; pageToken?: string; pageSize?: number },
-  signal?: AbortSignal,
-): Promise<Page<Item<K>>> {
-  const request = { kind: kindNumber(kind), parent, pageSize };
-  const { items, nextPageToken } = text
-    ? await collect((next) => call(Console.method.search, { ...request, text, pageToken: next }, signal), 1, pageToken)
-    : await call(Config.method.list, { ...request, pageToken }, signal);
-  return { items: items.map((stored) => toItem(kind, stored)), nextPageToken };
+/** Returns the items of a response to `Config.List` or `Console.Search`. */
+export function toPage<K extends KindName>(kind: K, { items, teams, nextPageToken }: ListReply): Page<Item<K>> {
+  const owners = new Map(Object.entries(teams));
+  return { items: items.map((stored) => toItem(kind, stored, owners.get(stored.ref?.ids.join() ?? ""))), nextPageToken };
 }
 
-export async function listAll<K extends KindName>(kind: K, parent: string[] = [], signal?: AbortSignal): Promise<Item<K>[]> {
-  return (await collect((pageToken) => listPage(kind, parent, { pageToken, pageSize: PAGE_SIZE_MAX }, signal))).items;
+export function listPage<K extends KindName>(kind: K, parent: string[], options: ListOptions, signal?: AbortSignal): Promise<Page<Item<K>>> {
+  const { text = "", team, summary, pageSize = PAGE_SIZE } = options;
+  const load = async (pageToken?: string) => {
+    const request = { kind: kindNumber(kind), parent, summary, pageSize, pageToken };
+    return toPage(kind, await (text || team !== undefined ? call(Console.method.search, { ...request, text, team }, signal) : call(Config.method.list, request, signal)));
+  };
+  return collect(load, 1, options.pageToken);
 }
 
+export async function listAll<K extends KindName>(kind: K, parent: string[] = [], signal?: AbortSignal, options: ListOptions = {}): Promise<Item<K>[]> {
+  return (await collect((pageToken) => listPage(kind, parent, { ...options, pageToken, pageSize: PAGE_SIZE_MAX }, signal))).items;
+}
+
+/** Returns the summaries of all documents of a kind. */
 export async function listValues<K extends KindName>(kind: K, parent: string[] = [], signal?: AbortSignal): Promise<DocumentOf<K>[]> {
-  return (await listAll(kind, parent, signal)).map((item) => item.value);
+  return (await listAll(kind, parent, signal, { summary: true })).map((item) => item.value);
+}
+
+/** Returns the summary of a top-level object, if it exists. */
+export async function findSummary<K extends KindName>(kind: K, id: string, signal?: AbortSignal): Promise<Item<K> | undefined> {
+  return (await listAll(kind, [], signal, { text: id, summary: true })).find(({ ids }) => ids[0] === id);
 }
 
 export function useItem<K extends KindName>(kind: K, ids: string[]): Query<Item<K>> {
   return useQuery([kind, ids], (signal) => getItem(kind, ids, signal));
 }
 
-/** Loads every document of a kind. There are no documents under an empty parent ID. */
+/** Loads the summary of every document of a kind. There are no documents under an empty parent ID. */
 export function useAll<K extends KindName>(kind: K, parent: string[] = []): Query<DocumentOf<K>[]> {
   return useQuery([kind, parent], async (signal) => (parent.includes("") ? [] : listValues(kind, parent, signal)));
 }
 
+/** Like `useAll`, with the keys and owners of the documents. */
+export function useSummaries<K extends KindName>(kind: K, parent: string[] = []): Query<Item<K>[]> {
+  return useQuery([kind, parent], async (signal) => (parent.includes("") ? [] : listAll(kind, parent, signal, { summary: true })));
+}
+
+/** Returns a label for each item. A label that objects of different owners have in common names the owner. */
+export function distinctLabels<K extends KindName>(items: Item<K>[], label: (value: DocumentOf<K>) => string): string[] {
+  const owners = new Map<string, Set<string | undefined>>();
+  for (const { value, team } of items) owners.set(label(value), (owners.get(label(value)) ?? new Set<string | undefined>()).add(team));
+  return items.map(({ value, team }) => label(value) + (owners.get(label(value))?.size === 1 ? "" : ` (${team ?? "no team"})`));
+}
+
+/** Returns the names of APIs or usage plans by ID. */
+export function namesById<K extends "restApi" | "usagePlan">(items: Item<K>[] = []): Map<string, string> {
+  const labels = distinctLabels(items, (value) => value.name || value.id);
+  return new Map(items.map(({ value }, index) => [value.id, labels[index] ?? ""]));
+}
+
 /** Returns a function that gives the name of an API or usage plan, or else its ID. */
 export function useNames(kind: "restApi" | "usagePlan"): (id: string) => string {
-  const { data } = useAll(kind);
-  return (id) => data?.find((value) => value.id === id)?.name ?? id;
+  const names = namesById(useSummaries(kind).data);
+  return (id) => names.get(id) ?? id;
 }
 
 /** Returns the operation that stores a document. Version 0 requires that it does not exist. */

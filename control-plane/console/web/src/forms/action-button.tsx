@@ -59,11 +59,11 @@ export function ActionButton(props: ActionProps) {
 }
 
 /** Deletes a document and then opens `after`. */
-export function DeleteButton<K extends KindName>({ item, name, after, consequence }: { item: Item<K>; name: string; after: string; consequence?: string }) {
+export function DeleteButton<K extends KindName>({ item, name, after, consequence, children }: Parent & { item: Item<K>; name: string; after: string; consequence?: string }) {
   const run = async () => {
     await remove(item);
     navigate(after);
     notify(`Deleted ${name}`);
   };
-  return <ActionButton label="Delete" title={`Delete ${name}?`} description={`${consequence ?? ""} This cannot be undone.`} icon={Trash2} variant="danger" run={run} />;
+  return <ActionButton label="Delete" title={`Delete ${name}?`} description={`${consequence ?? ""} This cannot be undone.`} icon={Trash2} variant="danger" run={run}>{children}</ActionButton>;
 }

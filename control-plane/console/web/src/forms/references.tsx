@@ -1,7 +1,7 @@
 // Controls that choose another document.
 import type { JsonObject } from "@bufbuild/protobuf";
 import { arn, functionName, functionUri } from "../api/arns";
-import { change, put, useAll, type DocumentOf, type KindName } from "../api/documents";
+import { change, distinctLabels, put, useAll, useSummaries, type DocumentOf, type KindName } from "../api/documents";
 import { DEFAULT_RUNTIME, STARTER_RUNTIMES, newFunction } from "../api/function-starters";
 import { Dropdown, type Option } from "../ui/basics";
 import { notify } from "../ui/toasts";
@@ -16,11 +16,16 @@ interface ReferenceProps<K extends KindName> extends Omit<SelectProps, "options"
 }
 
 export function Reference<K extends KindName>({ kind, parent, option, ...select }: ReferenceProps<K>) {
-  const { data, error } = useAll(kind, parent);
+  const { data = [], error } = useSummaries(kind, parent);
+  const labels = distinctLabels(data, (value) => [option(value)].flat().at(-1) ?? "");
+  const options = data.map(({ value }, index): Option => {
+    const one = option(value);
+    return typeof one === "string" ? one : [one[0], labels[index] ?? ""];
+  });
   // A stored ARN stands for the document whose ID it ends with.
   const stored = useDraft().text(select.path);
   const resolve = (one: Option): Option => (typeof one !== "string" && stored.startsWith("arn:") && stored.endsWith(`/${one[0]}`) ? [stored, one[1]] : one);
-  return <Select {...select} options={data?.map(option).map(resolve) ?? []} hint={error ? `Cannot load the choices: ${error.message}` : select.hint} />;
+  return <Select {...select} options={options.map(resolve)} hint={error ? `Cannot load the choices: ${error.message}` : select.hint} />;
 }
 
 export const byName = (value: { id: string; name: string }): Option => [value.id, value.name || value.id];

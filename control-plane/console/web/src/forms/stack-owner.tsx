@@ -9,5 +9,5 @@ import { Notice } from "../ui/basics";
 export function StackOwner({ kind, ids }: { kind: KindName; ids: string[] }) {
   const owner = useQuery([kind, ids], (signal) => call(Stacks.method.findOwner, { ref: { kind: kindNumber(kind), ids } }, signal)).data;
   if (!owner?.stackId) return null;
-  return <Notice>This is <code>{owner.logicalId}</code> of the stack <a href={href(["stacks", owner.stackName])}>{owner.stackName}</a>. An update of the stack can overwrite changes made here.</Notice>;
+  return <Notice>The stack <a href={href(["stacks", owner.stackId])}>{owner.stackName}</a> manages this object as its resource <code>{owner.logicalId}</code>. An update of the stack can overwrite changes made here.</Notice>;
 }

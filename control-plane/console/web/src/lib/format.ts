@@ -9,7 +9,7 @@ const zones = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
 const PHASES: Record<string, string> = {
   gateway: "Request parsing",
   resolve: "Stage lookup",
-  inspect: "Web ACL",
+  waf: "Web ACL",
   route: "Routing",
   guard: "Shared rate limits",
   authorize: "Authorization",
@@ -69,6 +69,11 @@ export function timestamp(unixMs: Numeric | undefined): string {
 
 export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** Joins log messages. As on AWS, a message of several lines, such as a traceback, separates them with carriage returns. */
+export function logText(messages: string[]): string {
+  return messages.join("\n").replace(/\r\n?/g, "\n");
 }
 
 /** Indents a JSON text, unless that would change a number in it. Any other text is returned unchanged. */

@@ -40,6 +40,9 @@ const DAY_SECONDS = 86_400;
 const compact = new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 3 });
 const WHOLE_STEPS = Array.from({ length: 13 }, (_, exponent) => [1, 2, 5].map((digit) => digit * 10 ** exponent)).flat();
 const DRAG_PIXELS_MIN = 6;
+/** Marks that are closer than this are drawn as one. */
+const MARK_PIXELS_MIN = 24;
+const MARK_LABELS_MAX = 10;
 
 const utcDay = (seconds: number) => new Date(seconds * 1000).toISOString().slice(0, 10);
 const periodOf = ([first = 0, second = first + 1]: number[]) => second - first;
@@ -50,9 +53,18 @@ function visibleMarks({ marks = [], times }: ChartProps): Mark[] {
 
 function drawMarks(plot: uPlot, props: ChartProps): void {
   plot.over.querySelectorAll(".chart-mark").forEach((mark) => mark.remove());
-  for (const { time, label } of visibleMarks(props)) {
-    const mark = Object.assign(document.createElement("div"), { className: "chart-mark", title: `${label}\n${timestamp(time * 1000)}` });
-    mark.style.left = `${plot.valToPos(time, "x")}px`;
+  // Each group is drawn at its newest mark.
+  const groups: { left: number; labels: string[] }[] = [];
+  for (const { time, label } of visibleMarks(props).sort((a, b) => b.time - a.time)) {
+    const [left, previous, text] = [plot.valToPos(time, "x"), groups.at(-1), `${label}\n${timestamp(time * 1000)}`];
+    if (previous && previous.left - left < MARK_PIXELS_MIN) previous.labels.push(text);
+    else groups.push({ left, labels: [text] });
+  }
+  for (const { left, labels } of groups) {
+    const more = labels.length > MARK_LABELS_MAX ? [`and ${labels.length - MARK_LABELS_MAX} more`] : [];
+    const mark = Object.assign(document.createElement("div"), { className: "chart-mark", title: [...labels.slice(0, MARK_LABELS_MAX), ...more].join("\n") });
+    if (labels.length > 1) mark.dataset.count = String(labels.length);
+    mark.style.left = `${left}px`;
     plot.over.append(mark);
   }
 }

@@ -51,6 +51,7 @@ export function VpcLinks({ path }: { path: string[] }) {
       name={(link) => link.name}
       columns={[["ID", (link) => <code>{link.id}</code>], ["Targets", (link) => link.targetArns.join(", ")]]}
       tabs={[["health", "Target health", Health], ["used-by", "Used by", VpcLinkUses]]}
+      Uses={VpcLinkUses}
       fields={
         <Section title="VPC link">
           <Text path="name" label="Name" required />

@@ -14,6 +14,8 @@ import { Button, Card, SearchBox } from "../ui/basics";
 import { Page, Tabs, type Link } from "../ui/page";
 import { Empty, Loaded, NotFound } from "../ui/states";
 import { PagedTable, type Column } from "../ui/table";
+import { OBJECT_KINDS } from "./object-kinds";
+import { OwnerBadge, useOwnerFilter } from "./owner";
 
 export type ItemView<K extends KindName> = ComponentType<{ item: Item<K> }>;
 
@@ -35,6 +37,8 @@ export interface CollectionProps<K extends KindName> {
   searchLabel?: string;
   /** The columns after the name. */
   columns: Column<DocumentOf<K>>[];
+  /** Shows each row as a card on a phone. */
+  cards?: boolean;
   /** Replaces the link to the creation page. */
   createHref?: string;
   listActions?: ComponentChildren;
@@ -52,11 +56,14 @@ export interface CollectionProps<K extends KindName> {
   Actions?: ItemView<K>;
   /** The effect of a deletion. */
   consequence?: string;
+  /** Lists what refers to the object, in the dialog that deletes it. */
+  Uses?: ItemView<K>;
 }
 
 /** The field of a new document that the URL's parameter `name` fills. */
 const NAME_FIELDS: Partial<Record<KindName, string>> = { function: "functionName", credential: "name", domainName: "domainName", gatewayResponse: "responseType" };
 
+const hasOwner = (kind: KindName) => OBJECT_KINDS.some(({ document }) => document === kind);
 const itemPath = (base: string[], { ids }: { ids: string[] }) => [...base, ids.at(-1) ?? ""];
 
 export function NoMatches({ text }: { text: string }) {
@@ -68,13 +75,15 @@ export function CollectionList<K extends KindName>(props: Omit<CollectionProps<K
   const [search, setSearch] = useParameter("q");
   const text = useDebounced(search.trim());
   const create = canWrite() && <Button variant="primary" icon={Plus} href={createHref}>Create {noun}</Button>;
+  const { team, ...owners } = useOwnerFilter<Item<K>>((item) => item.team, hasOwner(kind));
   const columns: Column<Item<K>>[] = [
-    [nameHeader, (item) => <a href={href(itemPath(base, item))}>{name(item.value) || item.ids.at(-1)}</a>],
+    [nameHeader, (item) => <a href={href(itemPath(base, item))}>{name(item.value) || item.ids.at(-1)}</a>, nameHeader === "ID" ? "nowrap" : undefined],
+    ...owners.columns,
     ...props.columns.map(([header, cell, style]): Column<Item<K>> => [header, (item) => cell(item.value), style]),
   ];
   // The control node sorts by ID, so only a list that fits on one page can be sorted by name.
   const load = async (pageToken: string | undefined, signal: AbortSignal) => {
-    const page = await listPage(kind, parent, { text, pageToken }, signal);
+    const page = await listPage(kind, parent, { text, team, summary: true, pageToken }, signal);
     if (!pageToken && !page.nextPageToken) page.items.sort((a, b) => name(a.value).localeCompare(name(b.value)));
     return page;
   };
@@ -82,14 +91,15 @@ export function CollectionList<K extends KindName>(props: Omit<CollectionProps<K
     <Page title={title} description={description} actions={<>{props.listActions}{create}</>}>
       {siblings && <Tabs label="Related lists" links={siblings} current={href(base)} />}
       <Card flush>
-        <div class="toolbar"><SearchBox label={props.searchLabel ?? "Search by name or ID"} value={search} onInput={setSearch} /></div>
+        <div class="toolbar"><SearchBox label={props.searchLabel ?? "Search by name or ID"} value={search} onInput={setSearch} />{owners.control}</div>
         <PagedTable
+          cards={props.cards}
           label={title}
-          source={[kind, parent, text]}
+          source={[kind, parent, text, team]}
           load={load}
           rowKey={(item) => item.ids.join()}
           columns={columns}
-          empty={text ? <NoMatches text={text} /> : <Empty title="Nothing here yet">{canWrite() ? <a href={createHref}>Create the first {noun}</a> : `A deployer or an admin can create the first ${noun}.`}</Empty>}
+          empty={text ? <NoMatches text={text} /> : team !== undefined ? <Empty icon={SearchX} title="No matches" /> : <Empty title="Nothing here yet">{canWrite() ? <a href={createHref}>Create the first {noun}</a> : `A deployer or an admin can create the first ${noun}.`}</Empty>}
         />
       </Card>
     </Page>
@@ -97,7 +107,7 @@ export function CollectionList<K extends KindName>(props: Omit<CollectionProps<K
 }
 
 function Detail<K extends KindName>(props: CollectionProps<K>) {
-  const { kind, base, parent = [], tabs = [], Summary, Actions } = props;
+  const { kind, base, parent = [], tabs = [], Summary, Actions, Uses } = props;
   const [id = "", segment = tabs[0]?.[0] ?? "settings"] = props.path;
   const View = tabs.find(([known]) => known === segment)?.[2];
   const links = [...tabs, ["settings", "Settings"] as const].map(([known, label]): Link => [label, href([...base, id, known])]);
@@ -105,9 +115,10 @@ function Detail<K extends KindName>(props: CollectionProps<K>) {
     <Loaded query={useItem(kind, [...parent, id])}>
       {(item) => {
         const name = props.name(item.value) || id;
-        const actions = <>{Actions && <Actions item={item} />}<DeleteButton item={item} name={`${props.noun} ${name}`} after={href(base)} consequence={props.consequence} /></>;
+        const uses = Uses && <div class="wide stack"><Uses item={item} /></div>;
+        const actions = <>{Actions && <Actions item={item} />}<DeleteButton item={item} name={`${props.noun} ${name}`} after={href(base)} consequence={props.consequence}>{uses}</DeleteButton></>;
         return (
-          <Page title={name} parents={[[props.title, href(base)]]} actions={actions}>
+          <Page title={name} badges={hasOwner(kind) && <OwnerBadge team={item.team} />} parents={[[props.title, href(base)]]} actions={actions}>
             {Summary && <Summary item={item} />}
             {tabs.length > 0 && <Tabs label={`Sections of ${name}`} links={links} current={href([...base, id, segment])} />}
             {View ? <><StackOwner kind={kind} ids={item.ids} /><View item={item} /></> : segment === "settings" ? <DocumentEditor kind={kind} item={item} validate={props.validate}>{props.fields}</DocumentEditor> : <NotFound />}

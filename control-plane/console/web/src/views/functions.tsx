@@ -1,6 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 import { Functions as FunctionService, type InvokeReply } from "@gen/admin/v1/function_pb";
-import { Play, ScrollText } from "lucide";
+import { Play } from "lucide";
 import { useState } from "preact/hooks";
 import { change, useAll, type Item } from "../api/documents";
 import { DEFAULT_RUNTIME, STARTER_RUNTIMES, isCompiled, newFunction, starter } from "../api/function-starters";
@@ -11,16 +11,15 @@ import { Code, Numeric, Select, Text } from "../forms/controls";
 import { FileInput } from "../forms/file";
 import { Form, Section, useDraft, useForm } from "../forms/form";
 import { CredentialReference, Reference } from "../forms/references";
-import { indented, microseconds, timestamp } from "../lib/format";
+import { indented, logText, microseconds } from "../lib/format";
 import { pretty } from "../lib/json";
-import { useAction, useQuery } from "../lib/query";
+import { useAction } from "../lib/query";
 import { Badge, Button, Card, Notice, Pre } from "../ui/basics";
 import type { Link } from "../ui/page";
-import { Empty, ErrorNotice, Loaded, lazy } from "../ui/states";
-import { Table } from "../ui/table";
+import { ErrorNotice, lazy } from "../ui/states";
 import { Collection } from "./collection";
+import { Output } from "./function/output";
 import { Versions } from "./function/versions";
-import { REFRESH_MS } from "./monitor/traffic";
 import { FunctionUses } from "./used-by";
 
 type FunctionProps = { item: Item<"function"> };
@@ -102,28 +101,10 @@ function Invoke({ item: { value: { functionName } } }: FunctionProps) {
       {reply && (
         <Card title="Result" actions={<><span class="muted">{microseconds(reply.latencyUs)}</span>{reply.failed ? <Badge tone="danger">Failed</Badge> : <Badge tone="success">Succeeded</Badge>}</>}>
           <Pre>{indented(new TextDecoder().decode(reply.payload))}</Pre>
-          {reply.logEvents.length > 0 && <><h3>Output</h3><Pre>{reply.logEvents.map((event) => event.message).join("\n")}</Pre></>}
+          {reply.logEvents.length > 0 && <><h3>Output</h3><Pre>{logText(reply.logEvents.map((event) => event.message))}</Pre></>}
         </Card>
       )}
     </>
-  );
-}
-
-function Output({ item: { value: { functionName, code } } }: FunctionProps) {
-  const query = useQuery([functionName], async (signal) => (code ? (await call(FunctionService.method.getLogEvents, { functionName }, signal)).events : []), REFRESH_MS);
-  return (
-    <Card flush>
-      <Loaded query={query}>
-        {(events) => (
-          <Table
-            label="Recent output"
-            rows={events.slice(-500).reverse()}
-            empty={<Empty icon={ScrollText} title="No recent output">The lines that the function prints on data nodes appear here.</Empty>}
-            columns={[["Time", (event) => timestamp(event.timestamp), "nowrap"], ["Line", (event) => <code class="line">{event.message}</code>, "wide"]]}
-          />
-        )}
-      </Loaded>
-    </Card>
   );
 }
 
@@ -150,6 +131,7 @@ export function Functions({ path }: { path: string[] }) {
       create={async (draft) => change(await newFunction(draft, archive))}
       fields={<FunctionFields onArchive={setArchive} />}
       tabs={[["code", "Code and test", CodeAndTest], ["output", "Output", Output], ["versions", "Versions", Versions], ["used-by", "Used by", FunctionUses]]}
+      Uses={FunctionUses}
     />
   );
 }

@@ -1,17 +1,28 @@
-// The identities that sign requests to methods with AWS_IAM authorization.
+// The identities that sign requests to methods with AWS_IAM authorization, and to the AWS management API.
+import type { IamAccessKey } from "@gen/model/v1/iam_pb";
 import { Tags } from "../forms/composites";
-import { Code, Lines, Numeric, Select, Text } from "../forms/controls";
+import { Code, Numeric, Select, Text } from "../forms/controls";
 import { Section } from "../forms/form";
+import { NameList } from "../forms/name-list";
 import { Reference } from "../forms/references";
-import type { Item } from "../api/documents";
+import { useAll, type Item } from "../api/documents";
 import { date } from "../lib/format";
 import { pretty } from "../lib/json";
 import type { Link } from "../ui/page";
+import { GrantActions, GrantList, GrantedRole, KeyGrant, findGrant, useGrants } from "./cluster/grants";
 import { Collection } from "./collection";
 import { RevealedSecret, reveal } from "./secret";
 
 const SIBLINGS: Link[] = [["Users", "#/iam-users"], ["Access keys", "#/iam-access-keys"], ["Roles", "#/iam-roles"], ["Policies", "#/iam-policies"]];
 const NEW_POLICY = { Version: "2012-10-17", Statement: [{ Effect: "Allow", Action: "execute-api:Invoke", Resource: "arn:aws:execute-api:*:*:API_ID/STAGE/GET/*" }] };
+
+function AttachedPolicies() {
+  const { data, error } = useAll("iamPolicy");
+  const hint = error ? `Cannot load the policies: ${error.message}` : data?.length === 0 && "There are no policies yet.";
+  return <NameList path="attachedPolicies" label="Attached policies" hint={hint} choices={data?.map(({ policyName }) => policyName) ?? []} />;
+}
+
+const UserGrants = ({ item }: { item: Item<"iamUser"> }) => <GrantList user={item.value.userName} />;
 
 export function Users({ path }: { path: string[] }) {
   return (
@@ -25,10 +36,11 @@ export function Users({ path }: { path: string[] }) {
       siblings={SIBLINGS}
       name={(user) => user.userName}
       columns={[["Policies", (user) => user.attachedPolicies.join(", ")], ["Created", (user) => date(user.createDate)]]}
+      Summary={UserGrants}
       fields={
         <Section title="User">
           <Text path="userName" label="Name" required fixed />
-          <Lines path="attachedPolicies" label="Attached policies" />
+          <AttachedPolicies />
           <Tags />
         </Section>
       }
@@ -36,9 +48,13 @@ export function Users({ path }: { path: string[] }) {
   );
 }
 
-const Secret = ({ item }: { item: Item<"iamAccessKey"> }) => <RevealedSecret id={item.value.accessKeyId} label="secret access key" />;
+function KeySummary({ item: { value: { accessKeyId } } }: { item: Item<"iamAccessKey"> }) {
+  return <><RevealedSecret id={accessKeyId} label="secret access key" /><KeyGrant id={accessKeyId} /></>;
+}
 
 export function AccessKeys({ path }: { path: string[] }) {
+  const grants = useGrants().data;
+  const role = ({ accessKeyId }: IamAccessKey, grant = findGrant(grants, accessKeyId)) => grant && <GrantedRole grant={grant} />;
   return (
     <Collection
       kind="iamAccessKey"
@@ -50,9 +66,16 @@ export function AccessKeys({ path }: { path: string[] }) {
       siblings={SIBLINGS}
       nameHeader="ID"
       name={(key) => key.accessKeyId}
-      columns={[["User", (key) => key.userName], ["Status", (key) => key.status ?? "Active"], ["Created", (key) => date(key.createDate)]]}
+      cards
+      columns={[
+        ["User", (key) => key.userName],
+        ["Status", (key) => key.status ?? "Active", "nowrap"],
+        ["Management role", role, "main"],
+        ["Created", (key) => date(key.createDate), "optional"],
+        ["Actions", ({ accessKeyId }) => grants && <GrantActions id={accessKeyId} grant={findGrant(grants, accessKeyId)} />, "actions"],
+      ]}
       onCreated={({ value }) => reveal(value.accessKeyId, value.secretAccessKey)}
-      Summary={Secret}
+      Summary={KeySummary}
       fields={
         <Section title="Access key">
           <Reference kind="iamUser" path="userName" label="User" option={(user) => user.userName} required fixed />
@@ -80,7 +103,7 @@ export function Roles({ path }: { path: string[] }) {
           <Text path="roleName" label="Name" required fixed />
           <Text path="description" label="Description" />
           <Numeric path="maxSessionDuration" label="Longest session in seconds" placeholder="3600" />
-          <Lines path="attachedPolicies" label="Attached policies" />
+          <AttachedPolicies />
           <Code path="assumeRolePolicyDocument" label="Trust policy" language="json" />
           <Tags />
         </Section>

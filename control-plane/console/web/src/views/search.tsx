@@ -20,6 +20,7 @@ interface Result {
   href: string;
   /** The name of the API that contains the object, unless that is the open API. */
   api?: string;
+  team?: string;
 }
 
 type Source = (text: string, signal: AbortSignal) => Promise<Page<Result>>;
@@ -31,11 +32,11 @@ const CONCURRENT_APIS = 4;
 
 function documents(type: string, kind: KindName, base: string[], parent: string[] = []): Source {
   return async (text, signal) => {
-    const page = await listPage(kind, parent, { text, pageSize: 100 }, signal);
-    const items = page.items.map(({ ids, value }) => {
+    const page = await listPage(kind, parent, { text, summary: true, pageSize: 100 }, signal);
+    const items = page.items.map(({ ids, value, team }) => {
       const id = ids.at(-1) ?? "";
       const name = ("name" in value && value.name) || ("domainName" in value && value.domainName) || id.replaceAll("%2F", "/");
-      return { type, name, id, href: href([...base, id]) };
+      return { type, name, id, team, href: href([...base, id]) };
     });
     return { ...page, items };
   };
@@ -151,7 +152,7 @@ export function SearchDialog({ onClose }: { onClose: () => void }) {
       <div id="results" class="search-results" role="listbox" aria-label="Results" hidden={results.length === 0}>
         {results.map((result, index) => (
           <a id={`result-${index}`} role="option" tabIndex={-1} aria-selected={index === position} href={result.href} onClick={onClose}>
-            <span>{result.name} {result.id !== result.name && <code class="muted">{result.id}</code>}</span><span class="hint">{result.type}{result.api && ` of ${result.api}`}</span>
+            <span>{result.name} {result.id !== result.name && <code class="muted">{result.id}</code>}</span><span class="hint">{result.type}{result.api && ` of ${result.api}`}{result.team && ` of team ${result.team}`}</span>
           </a>
         ))}
       </div>

@@ -22,7 +22,7 @@ export function Settings() {
             <Section title="Account">
               <Text path="accountId" label="AWS account ID" placeholder="000000000000" hint="Used in ARNs and function events." />
               <Text path="region" label="AWS region" placeholder="us-east-1" />
-              <Select path="foreignAccounts" label="Other accounts in policies" options={["separate", "merged"]} none="Unchanged" hint="Separate accounts never grant access. Needs the admin role." />
+              <Select path="foreignAccounts" label="Other accounts in policies" options={[["separate", "Never grant access"], ["merged", "Count as this cluster"]]} none={item?.value.foreignAccounts ? undefined : "Not set"} hint="The meaning of another account's ID. Needs the admin role." />
               <Lines path="additionalAccountIds" label="Further IDs of this cluster" hint="Policies can name them too. Needs the admin role." />
               <Text path="executeApiUrl" label="Public URL of the data nodes" placeholder="https://execute-api.example.com" hint="An API's endpoint is this URL with its ID as a subdomain." />
               <Optional path="throttleSettings" label="Limit the rate of all requests" initial={{ rateLimit: 10_000, burstLimit: 5000 }}>{throttleFields}</Optional>

@@ -1,44 +1,73 @@
-import { Stacks as StackService, type GetStackReply, type StackEvent, type StackResource } from "@gen/admin/v1/stack_pb";
+import { Stacks as StackService, type GetStackReply, type StackEvent, type StackResource, type StackSummary } from "@gen/admin/v1/stack_pb";
+import { Teams } from "@gen/admin/v1/team_pb";
 import { Boxes, Trash2 } from "lucide";
-import { PAGE_SIZE } from "../api/documents";
-import { call } from "../api/rpc";
+import { PAGE_SIZE, PAGE_SIZE_MAX } from "../api/documents";
+import { call, collect } from "../api/rpc";
+import { isMember } from "../api/session";
 import { ActionButton } from "../forms/action-button";
 import { timestamp } from "../lib/format";
 import { reloadQueries, useQuery } from "../lib/query";
 import { href, navigate } from "../lib/router";
-import { Badge, Card, Facts } from "../ui/basics";
+import { Badge, Card, Facts, Notice } from "../ui/basics";
 import { Page, Tabs } from "../ui/page";
 import { Empty, Loaded } from "../ui/states";
 import { PagedTable, Table, type Column } from "../ui/table";
 import { REFRESH_MS } from "./monitor/traffic";
+import { OwnerBadge, useOwnerFilter } from "./owner";
+import { PhysicalId } from "./stack-links";
 
-function Status({ status, statusReason }: { status: string; statusReason: string }) {
+const hasFailed = (status: string) => /FAILED|ROLLBACK/.test(status);
+
+function Status({ status, statusReason }: { status: string; statusReason?: string }) {
   const tone = status.endsWith("FAILED") ? "danger" : status.includes("ROLLBACK") ? "warning" : status.endsWith("COMPLETE") ? "success" : "neutral";
   return <><Badge tone={tone}>{status}</Badge>{statusReason && <p class="hint">{statusReason}</p>}</>;
 }
 
 const RESOURCE_COLUMNS: Column<StackResource | StackEvent>[] = [
-  ["Resource", (row) => row.logicalId],
-  ["Type", (row) => row.resourceType],
+  ["Resource", (row) => <strong>{row.logicalId}</strong>],
+  ["Type", (row) => row.resourceType, "nowrap"],
   ["Status", (row) => <Status {...row} />],
 ];
 
+/** Returns a function that gives the team of one of `stacks`, once it is known. It is empty for a stack without a team. */
+function useOwners(stacks: (StackSummary | undefined)[] = []): (stack: StackSummary) => string | undefined {
+  const { data } = useQuery(stacks.map((stack) => stack?.stackId), async (signal) => {
+    if (isMember() || stacks.length === 0) return [];
+    const { items } = await collect(async (pageToken) => {
+      const { objects, nextPageToken } = await call(Teams.method.listObjects, { kind: "stack", pageSize: PAGE_SIZE_MAX, pageToken }, signal);
+      return { items: objects, nextPageToken };
+    });
+    return items;
+  });
+  return ({ stackId }) => data?.find(({ id }) => stackId.endsWith(`/${id}`))?.team;
+}
+
+function StackOwnerBadge({ stack }: { stack: StackSummary }) {
+  const team = useOwners([stack])(stack);
+  return team === undefined ? null : <OwnerBadge team={team} />;
+}
+
 function StackList() {
   const query = useQuery([], (signal) => call(StackService.method.list, {}, signal), REFRESH_MS);
+  const ownerOf = useOwners(query.data?.stacks);
+  const { team, ...owners } = useOwnerFilter(ownerOf);
   return (
     <Page title="Stacks" description="A stack is the set of resources that one CloudFormation template deploys.">
       <Card flush>
+        {owners.control && <div class="toolbar">{owners.control}</div>}
         <Loaded query={query}>
           {({ stacks }) => (
             <Table
+              cards
               label="Stacks"
-              rows={stacks}
+              rows={stacks.filter((stack) => team === undefined || ownerOf(stack) === team)}
               rowKey={(stack) => stack.stackId}
               empty={<Empty icon={Boxes} title="Nothing here yet">Deploy a stack with the SAM CLI, the CDK or the Serverless Framework.</Empty>}
               columns={[
-                ["Name", (stack) => <a href={href(["stacks", stack.stackName])}>{stack.stackName}</a>],
+                ["Name", (stack) => <a href={href(["stacks", stack.stackId])}>{stack.stackName}</a>],
+                ...owners.columns,
                 ["Status", (stack) => <Status {...stack} />],
-                ["Description", (stack) => stack.description],
+                ["Description", (stack) => stack.description, "main"],
                 ["Updated", (stack) => timestamp(stack.updatedMs || stack.createdMs), "nowrap"],
               ]}
             />
@@ -49,14 +78,21 @@ function StackList() {
   );
 }
 
-function Contents({ reply: { outputs, parameters, resources } }: { reply: GetStackReply }) {
+function Contents({ reply, reply: { outputs, parameters, resources } }: { reply: GetStackReply }) {
   return (
     <>
       <Card title="Outputs" flush>
-        <Table label="Outputs" rows={outputs} empty={<Empty title="No outputs" />} columns={[["Name", (output) => output.key], ["Value", (output) => <code>{output.value}</code>], ["Export", (output) => output.exportName]]} />
+        <Table cards label="Outputs" rows={outputs} empty={<Empty title="No outputs" />} columns={[["Name", (output) => <strong>{output.key}</strong>], ["Value", (output) => <code class="line">{output.value}</code>, "main"], ["Export", (output) => output.exportName]]} />
       </Card>
       <Card title="Resources" flush>
-        <Table<StackResource> label="Resources" rows={resources} empty={<Empty title="No resources" />} columns={[...RESOURCE_COLUMNS, ["ID", (resource) => resource.physicalId]]} />
+        <Table<StackResource>
+          cards
+          label="Resources"
+          rows={resources}
+          rowKey={(resource) => resource.logicalId}
+          empty={<Empty title="No resources" />}
+          columns={[...RESOURCE_COLUMNS, ["ID", (resource) => resource.physicalId && <PhysicalId reply={reply} resource={resource} />, "main"]]}
+        />
       </Card>
       {Object.keys(parameters).length > 0 && <Card title="Parameters"><Facts entries={parameters} /></Card>}
     </>
@@ -70,7 +106,7 @@ function Events({ stack }: { stack: string }) {
   };
   return (
     <Card flush>
-      <PagedTable<StackEvent> label="Events" source={[stack]} load={load} refreshMs={REFRESH_MS} empty={<Empty title="No events" />} columns={[["Time", (event) => timestamp(event.timeMs), "nowrap"], ...RESOURCE_COLUMNS]} />
+      <PagedTable<StackEvent> cards label="Events" source={[stack]} load={load} refreshMs={REFRESH_MS} empty={<Empty title="No events" />} columns={[["Time", (event) => timestamp(event.timeMs), "nowrap"], ...RESOURCE_COLUMNS]} />
     </Card>
   );
 }
@@ -91,9 +127,11 @@ function StackDetail({ id, segment = "contents" }: { id: string; segment?: strin
         if (!stack) return null;
         const consequence = "Its resources are deleted too, including tables and queues at other services. This cannot be undone.";
         const actions = stack.status !== "DELETE_COMPLETE" && <ActionButton label="Delete" title={`Delete stack ${stack.stackName}?`} description={consequence} icon={Trash2} variant="danger" run={() => deleteStack(stack.stackId)} />;
+        const failure = hasFailed(stack.status) && stack.statusReason;
         return (
-          <Page title={stack.stackName} description={stack.description} parents={[["Stacks", href(["stacks"])]]} actions={actions}>
-            <Card><Facts entries={{ Status: <Status {...stack} />, Updated: timestamp(stack.updatedMs || stack.createdMs), "Last changed by": stack.actor, "Termination protection": stack.terminationProtection ? "On" : "Off" }} /></Card>
+          <Page title={stack.stackName} badges={<StackOwnerBadge stack={stack} />} description={stack.description} parents={[["Stacks", href(["stacks"])]]} actions={actions}>
+            {failure && <Notice tone="warning"><p>{failure}</p>{segment !== "events" && <a href={link("events")}>Show the events</a>}</Notice>}
+            <Card><Facts entries={{ Status: <Status status={stack.status} statusReason={failure ? "" : stack.statusReason} />, Updated: timestamp(stack.updatedMs || stack.createdMs), "Last changed by": stack.actor, "Termination protection": stack.terminationProtection ? "On" : "Off" }} /></Card>
             <Tabs label={`Sections of ${stack.stackName}`} links={[["Contents", link("contents")], ["Events", link("events")]]} current={link(segment)} />
             {segment === "events" ? <Events stack={stack.stackId} /> : <Contents reply={reply} />}
           </Page>

@@ -5,8 +5,6 @@ import { call, collect } from "../../api/rpc";
 import { caller, isAdmin } from "../../api/session";
 import { ActionButton } from "../../forms/action-button";
 import { Select, Text } from "../../forms/controls";
-import { useDraft } from "../../forms/form";
-import { Reference } from "../../forms/references";
 import { date } from "../../lib/format";
 import { reloadQueries } from "../../lib/query";
 import { href } from "../../lib/router";
@@ -16,23 +14,18 @@ import { Empty } from "../../ui/states";
 import { PagedTable } from "../../ui/table";
 import { notify } from "../../ui/toasts";
 import { RevealedSecret, reveal } from "../secret";
+import { GrantList } from "./grants";
+import { RoleFields } from "./role-fields";
 
 const TOKEN = "operator-token";
-const MEMBER_ROLES = [["viewer", "Viewer: reads"], ["deployer", "Deployer: changes and deploys"]] as const;
-const CLUSTER_ROLES = [["admin", "Admin: also manages the cluster"], ["backup", "Backup: only creates backups"]] as const;
 
-function OperatorFields() {
-  const { text, set } = useDraft();
-  const onTeamChange = (team: string) => team && CLUSTER_ROLES.some(([role]) => role === text("role")) && set("role", "viewer");
-  return (
-    <>
-      <Text path="name" label="Name" required />
-      <Reference kind="team" path="team" label="Team" option={(team) => team.name} none="None: the whole cluster" onChange={onTeamChange} />
-      <Select path="role" label="Role" options={[...MEMBER_ROLES, ...(text("team") ? [] : CLUSTER_ROLES)]} />
-      <Select path="ttlSeconds" label="Expires" none="Never" options={[7, 30, 90, 365].map((days) => [String(days * 86_400), `In ${days} days`])} />
-    </>
-  );
-}
+const fields = (
+  <>
+    <Text path="name" label="Name" required />
+    <RoleFields clusterRoles={["admin", "backup"]} />
+    <Select path="ttlSeconds" label="Expires" none="Never" options={[7, 30, 90, 365].map((days) => [String(days * 86_400), `In ${days} days`])} />
+  </>
+);
 
 function showToken({ token }: { token: string }): void {
   reveal(TOKEN, token);
@@ -62,14 +55,14 @@ function Actions({ name }: OperatorLine) {
   );
 }
 
-/** Lists all operators, or the members of `team`. */
+/** Lists all operators and all access keys with a role, or those of `team`. */
 export function OperatorList({ team }: { team?: string }) {
   const load = (start: string | undefined, signal: AbortSignal) =>
     collect(async (pageToken) => {
       const page = await call(OperatorService.method.list, { pageToken }, signal);
       return { ...page, items: page.items.filter((operator) => !team || operator.team === team) };
     }, 1, start);
-  const add = isAdmin() && <ActionButton label="Create operator" icon={Plus} variant="primary" initial={{ role: "viewer", team: team ?? "" }} run={create}><OperatorFields /></ActionButton>;
+  const add = isAdmin() && <ActionButton label="Create operator" icon={Plus} variant="primary" initial={{ role: "viewer", team: team ?? "" }} run={create}>{fields}</ActionButton>;
   return (
     <>
       <RevealedSecret id={TOKEN} label="token" />
@@ -79,7 +72,7 @@ export function OperatorList({ team }: { team?: string }) {
           source={[team]}
           load={load}
           rowKey={(operator) => operator.name}
-          empty={<Empty title="No operators yet">Single sign-on users and IAM access keys are not listed here.</Empty>}
+          empty={<Empty title="No operators yet">Single sign-on users are not listed here.</Empty>}
           columns={[
             ["Name", (operator) => operator.name],
             ["Role", (operator) => <Badge>{operator.role}</Badge>],
@@ -90,10 +83,11 @@ export function OperatorList({ team }: { team?: string }) {
           ]}
         />
       </Card>
+      <GrantList team={team} />
     </>
   );
 }
 
 export function Operators() {
-  return <Page title="Operators" description="People and programs that sign in to the console or use the CLI with a token."><OperatorList /></Page>;
+  return <Page title="Operators" description="People and programs that manage the cluster: with a token for the console and the CLI, or with an access key for AWS's tools."><OperatorList /></Page>;
 }

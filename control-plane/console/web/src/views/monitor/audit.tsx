@@ -20,11 +20,18 @@ const OPERATIONS: Record<string, string> = {
   "Teams/Assign": "Assign to a team",
   "Teams/Share": "Share with a team",
   "Grants/Put": "Grant a role",
+  "Grants/Delete": "Revoke a role",
   "Fleet/Drain": "Drain a node",
   "Cluster/Promote": "Promote a node",
   "Cluster/Demote": "Demote a node",
   "Management/Authorize": "Call the AWS API",
 };
+const OUTCOMES = new Map([
+  ["done", "Done"], ["denied", "Denied"], ["invalid", "Invalid"], ["not-found", "Not found"], ["conflict", "Conflict"],
+  ["version-changed", "Changed by someone else"], ["referenced", "Still in use"], ["capacity", "Limit reached"], ["disk-full", "Disk full"],
+  ["request-reused", "Request ID reused"], ["request-too-old", "Request ID too old"], ["level", "Needs an upgrade"], ["expired", "Expired"],
+  ["members", "Not possible now"], ["not-leader", "Not the leader"], ["silent", "Upload stalled"], ["outcome-unknown", "Outcome unknown"], ["unavailable", "Unavailable"],
+]);
 const SERVICES = ["Operators", "Backups", "Cluster", "Functions", "Stacks", "Usage"].map((name) => [`${name}/`, `${name}: any operation`] as const);
 
 /** Names a gRPC method. By default, `Operators/Create` becomes "Create operator", and `Cluster/RotateKey` "Rotate key". */
@@ -48,7 +55,7 @@ function useRowText(): (row: string) => string {
 }
 
 function Outcome({ line: { outcome, count } }: { line: AuditLine }) {
-  return <Badge tone={outcome === "done" ? "success" : outcome === "denied" ? "danger" : "warning"}>{outcome}{count > 1n && ` × ${count}`}</Badge>;
+  return <Badge tone={outcome === "done" ? "success" : outcome === "denied" ? "danger" : "warning"}>{OUTCOMES.get(outcome) ?? capitalize(outcome.replaceAll("-", " "))}{count > 1n && ` × ${count}`}</Badge>;
 }
 
 export function AuditTrail() {
@@ -63,7 +70,7 @@ export function AuditTrail() {
         <div class="toolbar">
           <SearchBox label="Exact name of the caller" value={actor} onInput={setActor} />
           <Dropdown aria-label="Operation" options={[["", "Any operation"], ...Object.entries(OPERATIONS), ...SERVICES]} value={method} onChange={setMethod} />
-          <Dropdown aria-label="Outcome" options={[["", "Any outcome"], "done", "denied", "invalid", "version-changed"]} value={outcome} onChange={setOutcome} />
+          <Dropdown aria-label="Outcome" options={[["", "Any outcome"], ...OUTCOMES]} value={outcome} onChange={setOutcome} />
         </div>
         <PagedTable
           cards

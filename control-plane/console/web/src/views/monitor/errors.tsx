@@ -1,7 +1,7 @@
 // Recent failed requests of all data nodes, grouped by route, status and reason.
 import { Errors as ErrorService, type ErrorGroup, type ListErrorsReply } from "@gen/admin/v1/logs_pb";
 import { CircleCheck, X } from "lucide";
-import { useAll, useNames } from "../../api/documents";
+import { namesById, useAll, useNames, useSummaries } from "../../api/documents";
 import { call } from "../../api/rpc";
 import { capitalize, count, microseconds, phaseName, plural, timestamp } from "../../lib/format";
 import { useQuery } from "../../lib/query";
@@ -91,7 +91,7 @@ export function ErrorViewer({ apiId }: { apiId: string }) {
 export function Errors() {
   const range = useRange();
   const [status] = useParameter("status");
-  const apis = useAll("restApi").data?.map((api) => [api.id, api.name] as const) ?? [];
+  const apis = namesById(useSummaries("restApi").data);
   const picker = <Dropdown aria-label="API" options={[["", "All APIs"], ...apis]} value="" onChange={(apiId) => navigate(errorsHref({ apiId }, range, status))} />;
   return <Page title="Errors" description="Failed requests by route, status and reason. Server errors come first." actions={picker}><ErrorViewer apiId="" /></Page>;
 }

@@ -3,13 +3,12 @@ import type { Stage } from "@gen/model/v1/stage_pb";
 import { Log } from "@gen/telemetry/v1/telemetry_pb";
 import { Pause, Play, ScrollText } from "lucide";
 import { useState } from "preact/hooks";
-import { useAll } from "../../api/documents";
+import { namesById, useAll, useSummaries } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
 import { Tags } from "../../forms/composites";
 import { Numeric, Text } from "../../forms/controls";
 import { Section } from "../../forms/form";
-import { byName } from "../../forms/references";
-import { capitalize, count, date, isRequestId, milliseconds, timestamp } from "../../lib/format";
+import { capitalize, count, date, isRequestId, logText, milliseconds, timestamp } from "../../lib/format";
 import { isObject } from "../../lib/json";
 import { useDebounced } from "../../lib/query";
 import { href, setParameters, useParameter } from "../../lib/router";
@@ -26,7 +25,7 @@ const LIVE_MS = 2000;
 const PAGE_LINES = 100;
 
 export function lineText({ lost, killed, text }: LogLine): string {
-  return lost ? `(${count(lost)} lines were lost)` : killed ? "(The data node was killed; its last lines may be missing)" : text;
+  return lost ? `(${count(lost)} lines were lost)` : killed ? "(The data node was killed; its last lines may be missing)" : logText([text]);
 }
 
 /** Returns the first of the named fields that a JSON access log line has. */
@@ -138,9 +137,9 @@ export function LogViewer({ apiId }: { apiId: string }) {
 }
 
 export function Logs() {
-  const apis = useAll("restApi");
-  const [apiId] = useParameter("api", apis.data?.[0]?.id);
-  const picker = apis.data?.length ? <Dropdown aria-label="API" options={apis.data.map(byName)} value={apiId} onChange={(api) => setParameters({ api, stage: "" })} /> : null;
+  const apis = useSummaries("restApi");
+  const [apiId] = useParameter("api", apis.data?.[0]?.value.id);
+  const picker = apis.data?.length ? <Dropdown aria-label="API" options={[...namesById(apis.data)]} value={apiId} onChange={(api) => setParameters({ api, stage: "" })} /> : null;
   return (
     <Page title="Logs" description="Access and execution logs from all data nodes, newest first. Select a row to see everything about that request." actions={picker}>
       <Tabs label="Related lists" links={SIBLINGS} current="#/logs" />

@@ -4,7 +4,7 @@ import { Fleet, type NodeLine } from "@gen/admin/v1/fleet_pb";
 import { Problems } from "@gen/admin/v1/problem_pb";
 import { By } from "@gen/telemetry/v1/telemetry_pb";
 import { BellOff, Plus, Upload, Webhook } from "lucide";
-import { useAll } from "../../api/documents";
+import { namesById } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
 import { caller, canWrite, isMember } from "../../api/session";
 import { plural, timestamp } from "../../lib/format";
@@ -19,6 +19,7 @@ import { Breakdown } from "./breakdown";
 import { Dashboard, useDeploymentMarks } from "./dashboard";
 import { TopErrors } from "./errors";
 import { RangePicker } from "./range";
+import { Rollouts, useApisWithStages } from "./rollouts";
 import { REFRESH_MS, useMetrics } from "./traffic";
 
 const NODE_TONES: Record<string, Tone> = { leader: "accent", voter: "success", serving: "success", down: "danger", broken: "danger", gone: "danger", draining: "warning" };
@@ -108,19 +109,20 @@ function ProblemSummary() {
 }
 
 export function Overview() {
-  const apis = useAll("restApi").data;
-  // The list includes each API's documentation, so the cards share one copy.
-  const apiName = (id: string) => apis?.find((api) => api.id === id)?.name ?? id;
+  const { apis, stages = [] } = useApisWithStages().data ?? {};
+  const names = namesById(apis);
+  const apiName = (id: string) => names.get(id) ?? id;
   const alarms = useAlarms();
   const firing = alarms.data?.filter((line) => line.stateValue === "ALARM").length ?? 0;
   const busiest = useMetrics({ by: By.API, pageSize: 8 }).data?.items.filter((metric) => metric.apiId) ?? [];
-  const marks = useDeploymentMarks(apis?.filter((api) => busiest.some((metric) => metric.apiId === api.id)) ?? []);
+  const marks = useDeploymentMarks([...names].filter(([id]) => busiest.some((metric) => metric.apiId === id)).map(([id, name]) => ({ id, name })));
   const start = canWrite() && <><Button variant="primary" icon={Plus} href={href(["apis", NEW])}>Create API</Button><Button icon={Upload} href="#/apis/~import">Import OpenAPI</Button></>;
   return (
     <Page title="Overview" badges={isMember() && <Badge tone="accent">Team {caller.value?.team}</Badge>} actions={<RangePicker />}>
       {firing > 0 && <Notice tone="warning"><a href="#/alarms">{plural(firing, "alarm")}</a> {firing === 1 ? "is" : "are"} in the state ALARM.</Notice>}
       <PendingRequests />
       <ProblemSummary />
+      <Rollouts stages={stages} apiName={apiName} />
       {apis?.length === 0 ? (
         <Card><Empty icon={Webhook} title={`This ${isMember() ? "team" : "cluster"} has no APIs yet`} action={start}>Create a REST, HTTP or WebSocket API, connect its routes to a backend or a function, and deploy it to a stage.</Empty></Card>
       ) : (
