@@ -162,13 +162,16 @@ export function givenExample(file: OpenApi, media: Media): unknown {
   return media.example ?? Object.values(media.examples ?? {})[0]?.value ?? schema.example ?? listOf(schema.examples)[0];
 }
 
-/** Returns the names and texts of a body's examples. A JSON body without one gets one from its schema. */
+/** Returns the names and texts of a body's examples. A JSON body without one gets them from its schema. */
 export function examplesOf(file: OpenApi, message: Message | undefined, mediaType: string, direction: Direction): [name: string, text: string][] {
   const media = message?.content?.[mediaType];
   const format = (value: unknown) => (typeof value === "string" && (!isJson(mediaType) || /^\s*[[{]/.test(value)) ? value : JSON.stringify(value, null, 2));
   if (media?.examples) return Object.entries(media.examples).map(([name, { summary, value }]) => [summary ?? name, format(value)]);
   if (media?.example !== undefined) return [["Example", format(media.example)]];
-  return media && isJson(mediaType) ? [["Example", format(exampleOf(file, media.schema, direction))]] : [];
+  if (!media || !isJson(mediaType)) return [];
+  const full = format(exampleOf(file, media.schema, direction, "all"));
+  const minimal = direction === "request" ? format(exampleOf(file, media.schema, direction, "required")) : full;
+  return minimal === full ? [["Example", full]] : [["Required fields", minimal], ["All fields", full]];
 }
 
 /** A model's author may have put any JSON where a list belongs. */
@@ -201,8 +204,11 @@ const PLACEHOLDERS = new Map([
   ["uuid", "00000000-0000-4000-8000-000000000000"],
 ]);
 
-/** Returns the schema's own example, or a value with placeholders. A request omits read-only properties. */
-function exampleOf(file: OpenApi, root: Schema | undefined, direction: Direction): unknown {
+/**
+ * Returns the schema's own example, or a value with placeholders. A request omits read-only properties.
+ * An object that requires no property has all of them, because an empty one would show nothing.
+ */
+function exampleOf(file: OpenApi, root: Schema | undefined, direction: Direction, fields: "all" | "required"): unknown {
   let budget = 300;
   function build(source: Schema | undefined, open: string[]): unknown {
     if (budget-- <= 0 || (source?.$ref && open.includes(source.$ref))) return undefined;
@@ -226,7 +232,8 @@ function exampleOf(file: OpenApi, root: Schema | undefined, direction: Direction
         return [build(schema.items, inner)].filter((item) => item !== undefined);
       default: {
         const properties = Object.entries(schema.properties ?? {}).filter(([, property]) => isSentIn(direction, property));
-        return Object.fromEntries(properties.map(([name, property]) => [name, build(property, inner)]));
+        const required = fields === "required" ? properties.filter(([name]) => listOf(schema.required).includes(name)) : [];
+        return Object.fromEntries((required.length > 0 ? required : properties).map(([name, property]) => [name, build(property, inner)]));
       }
     }
   }
