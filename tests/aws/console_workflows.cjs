@@ -205,7 +205,7 @@ async function remedies(ui) {
   await ui.open(problems);
   await ui.see("No problems");
   await ui.act("Clear");
-  await ui.page.getByRole("link", { name: /\d problem/ }).waitFor({ state: "detached" });
+  await ui.page.getByRole("link", { name: /\d (problem|warning|note)/ }).waitFor({ state: "detached" });
 
   for (const values of [{}, { "Deploy as a canary": true }]) {
     await ui.follow(DEPLOY);

@@ -88,6 +88,7 @@ function pageOfCommand(command: string, subject: Subject): Pointer | undefined {
     if (["create", "import", "publish"].includes(verb)) return { label: `Create the ${label}`, href: href([list, NEW], { name: first }) };
     return first ? { label: `Edit the ${label}`, href: href([list, first, "settings"]) } : { label: `Find the ${label}`, href: href([list]) };
   }
+  if (noun === "logs" && verb === "errors") return { label: "See the errors", href: href(subject.apiId ? ["apis", subject.apiId, "errors"] : ["errors"], { stage: subject.stage }) };
   if (noun === "account") return { label: "Open the cluster's settings", href: "#/settings" };
   const [apiId, stage] = [first ?? subject.apiId, second ?? subject.stage];
   if (!["api", "stage", "route", "deployment"].includes(noun)) return undefined;

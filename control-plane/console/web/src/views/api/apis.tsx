@@ -1,17 +1,16 @@
-// The list of APIs, and the frame around the views of one API.
-import { Rocket, TriangleAlert, Upload } from "lucide";
+// The frame around the views of one API.
+import { Rocket } from "lucide";
 import type { ComponentType } from "preact";
 import { useReview } from "../../api/deployments";
 import { useAll, useItem, type Item } from "../../api/documents";
 import { canWrite } from "../../api/session";
-import { date, plural } from "../../lib/format";
 import { NEW, href } from "../../lib/router";
 import { Button } from "../../ui/basics";
 import { Page, Tabs, type Link } from "../../ui/page";
 import { Loaded, NotFound } from "../../ui/states";
-import { CollectionList } from "../collection";
 import { ErrorViewer } from "../monitor/errors";
 import { LogViewer } from "../monitor/logs";
+import { OwnerBadge } from "../owner";
 import { Authorizers } from "./authorizers";
 import { FIRST_STAGE, ProtocolBadge, protocolOf, type ApiProps, type Protocol } from "./common";
 import { CreateApi } from "./create";
@@ -19,17 +18,16 @@ import { Deploy } from "./deploy";
 import { ExportButton } from "./export";
 import { Find } from "./find";
 import { GatewayResponses } from "./gateway-responses";
+import { ApiList, IMPORT } from "./list";
 import { ApiMetrics } from "./metrics";
 import { DocumentationVersions, Models, Validators } from "./parts";
-import { Problems } from "./problems";
+import { Problems, ProblemsButton } from "./problems";
 import { Resources } from "./resources";
 import { Integrations, Routes } from "./routes";
 import { ApiSettings } from "./settings";
 import { Stages } from "./stages";
 import { Test } from "./test/request";
 import { ImportApi } from "./workflows/import";
-
-const IMPORT = "~import";
 
 type Section = readonly [segment: string, label: string, View: ComponentType<ApiProps & { item: Item<"restApi"> }>, only?: Protocol[]];
 
@@ -54,17 +52,16 @@ const SECTIONS: Section[] = [
   ["documentation-versions", "", DocumentationVersions, ["REST"]],
 ];
 
-/** Links to the problems and the undeployed changes on the stage that is shown, or else on the first one. */
+/** Links to the problems and the undeployed changes on the stage that is shown, or else on the first one that needs deployments. */
 function DeployActions({ api, path: [section, name] }: ApiProps) {
-  const stages = useAll("stage", [api.id]).data?.map(({ stageName }) => stageName);
-  const stage = stages?.find((one) => section === "stages" && one === name) ?? stages?.[0];
+  const stages = useAll("stage", [api.id]).data;
+  const { stageName: stage, autoDeploy } = stages?.find((one) => section === "stages" && one.stageName === name) ?? stages?.find((one) => !one.autoDeploy) ?? stages?.[0] ?? {};
   const review = useReview(api.id, stages ? (stage ?? FIRST_STAGE) : "", "count").data;
-  const problems = (review?.problems.length ?? 0) + api.warnings.length;
   const count = stage && review?.total ? ` (${review.total})` : "";
   return (
     <>
-      {problems > 0 && <Button variant="danger" icon={TriangleAlert} href={href(["apis", api.id, "problems"], { stage })}>{plural(problems, "problem")}</Button>}
-      <Button variant="primary" icon={Rocket} href={href(["apis", api.id, "deploy"], { stage })}>{canWrite() ? `Deploy${count || "…"}` : `Undeployed changes${count}`}</Button>
+      <ProblemsButton api={api} stage={stage} problems={review?.problems ?? []} />
+      <Button variant={stages && !autoDeploy ? "primary" : undefined} icon={Rocket} href={href(["apis", api.id, "deploy"], { stage })}>{canWrite() ? `Deploy${count || "…"}` : `Undeployed changes${count}`}</Button>
     </>
   );
 }
@@ -82,7 +79,7 @@ function Api({ item, path }: { item: Item<"restApi">; path: string[] }) {
     </>
   );
   return (
-    <Page title={api.name} badges={<><ProtocolBadge api={api} /><code class="muted">{api.id}</code></>} parents={[["APIs", "#/apis"]]} actions={actions}>
+    <Page title={api.name} badges={<><ProtocolBadge api={api} /><OwnerBadge team={item.team} /><code class="muted">{api.id}</code></>} parents={[["APIs", "#/apis"]]} actions={actions}>
       <Tabs label="Sections of the API" links={sections.filter(([, label]) => label).map(([known, label]): Link => [label, link(known)])} current={link(segment)} />
       {View ? <View key={segment} api={api} item={item} path={rest} /> : <NotFound />}
     </Page>
@@ -97,21 +94,5 @@ export function Apis({ path: [id, ...rest] }: { path: string[] }) {
   if (id === NEW) return <CreateApi />;
   if (id === IMPORT) return <ImportApi />;
   if (id) return <ApiById id={id} path={rest} />;
-  return (
-    <CollectionList
-      kind="restApi"
-      base={["apis"]}
-      title="APIs"
-      noun="API"
-      description="REST, HTTP and WebSocket APIs. Clients reach an API after you deploy it to a stage."
-      name={(api) => api.name}
-      columns={[
-        ["Type", (api) => <ProtocolBadge api={api} />],
-        ["ID", (api) => <code>{api.id}</code>],
-        ["Description", (api) => api.description && <span class="clamp">{api.description}</span>],
-        ["Created", (api) => date(api.createdDate), "nowrap"],
-      ]}
-      listActions={canWrite() && <Button icon={Upload} href={href(["apis", IMPORT])}>Import OpenAPI</Button>}
-    />
-  );
+  return <ApiList />;
 }

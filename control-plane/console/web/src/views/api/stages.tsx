@@ -65,6 +65,7 @@ function Deployments({ item }: StageProps) {
   return (
     <Card flush title="Deployments">
       <PagedTable
+        cards
         label="Deployments"
         source={[apiId]}
         load={(pageToken, signal) => listPage("deployment", [apiId], { pageToken, pageSize: 10 }, signal)}
@@ -72,7 +73,7 @@ function Deployments({ item }: StageProps) {
         empty={<Empty icon={Rocket} title="No deployments yet" />}
         columns={[
           ["ID", ({ value }) => <><code>{value.id}</code> {role(value) || outcome(value)}</>, "nowrap"],
-          ["Description", ({ value }) => value.description],
+          ["Description", ({ value }) => value.description, "main"],
           ["Created", ({ value }) => date(value.createdDate), "nowrap"],
           ["Actions", ({ value }) => !autoDeploy && value.id !== deploymentId && value.id !== canarySettings?.deploymentId && <Switch item={item} deployment={value} />, "actions"],
         ]}
@@ -130,6 +131,7 @@ export function Stages({ api, path }: ApiProps) {
   const protocol = protocolOf(api);
   return (
     <Collection
+      cards
       kind="stage"
       base={["apis", api.id, "stages"]}
       path={path}
@@ -141,9 +143,9 @@ export function Stages({ api, path }: ApiProps) {
       name={(stage) => stage.stageName}
       columns={[
         ["Deployment", (stage) => <><code>{stage.deploymentId}</code> {stage.canarySettings && <Badge tone="warning">Canary {stage.canarySettings.percentTraffic}%</Badge>} {stage.autoDeploy && <Badge>Automatic</Badge>}</>],
-        ["State", (stage) => (stage.deploymentId ? <DeploymentState stage={stage} /> : "Not deployed")],
+        ["State", (stage) => (stage.deploymentId ? <DeploymentState stage={stage} /> : "Not deployed"), "nowrap"],
         ...(protocol === "REST" ? [ROLLOUT_COLUMN] : []),
-        ["Description", (stage) => stage.description],
+        ["Description", (stage) => stage.description, "main"],
         ["Updated", (stage) => date(stage.lastUpdatedDate), "nowrap"],
       ]}
       initial={{ apiId: api.id, ...(protocol === "HTTP" ? { stageName: "$default", autoDeploy: true } : {}) }}

@@ -32,9 +32,15 @@ export function RouteName({ method, resource }: { method: string; resource: stri
 /** Queries the selected range as one point per item or, with `"series"`, as one per period. It starts at `sinceMs` or later. */
 export function useMetrics(filter: MetricsFilter, shape: "total" | "series" = "total", sinceMs = 0) {
   const range = useRange();
-  const spanMs = () => BigInt(Math.max(1000, Math.min(range.spanSeconds * 1000, Number(bounds(range).toMs ?? Date.now()) - sinceMs)));
-  const request = { ...filter, toMs: bounds(range).toMs, periodS: shape === "series" ? since(range, sinceMs).periodSeconds : 0, percentiles: [50, 99] };
-  return useQuery([filter, request.periodS, range, sinceMs], (signal) => call(Metrics.method.get, { ...request, spanMs: spanMs() }, signal), REFRESH_MS);
+  const interval = () => {
+    const { fromMs, toMs } = bounds(range);
+    if (sinceMs <= fromMs) return { toMs, spanMs: BigInt(range.spanSeconds * 1000) };
+    // With an open end, the start would move by the time that the call takes.
+    const [start, end] = [Math.floor(sinceMs / 1000), range.end ?? Math.ceil(Date.now() / 1000)];
+    return { toMs: BigInt(end * 1000), spanMs: BigInt(Math.max(1, end - start) * 1000) };
+  };
+  const request = { ...filter, periodS: shape === "series" ? since(range, sinceMs).periodSeconds : 0, percentiles: [50, 99] };
+  return useQuery([request, range, sinceMs], (signal) => call(Metrics.method.get, { ...request, ...interval() }, signal), REFRESH_MS);
 }
 
 /** Returns the start of each period in the range, and a function that aligns points with them. */
