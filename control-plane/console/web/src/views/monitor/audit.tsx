@@ -27,7 +27,7 @@ const OPERATIONS: Record<string, string> = {
   "Management/Authorize": "Call the AWS API",
 };
 const OUTCOMES = new Map([
-  ["done", "Done"], ["denied", "Denied"], ["invalid", "Invalid"], ["not-found", "Not found"], ["conflict", "Conflict"],
+  ["done", "Done"], ["denied", "Denied"], ["invalid", "Invalid"], ["not-found", "No such object"], ["conflict", "Conflict"],
   ["version-changed", "Changed by someone else"], ["referenced", "Still in use"], ["capacity", "Limit reached"], ["disk-full", "Disk full"],
   ["request-reused", "Request ID reused"], ["request-too-old", "Request ID too old"], ["level", "Needs an upgrade"], ["expired", "Expired"],
   ["members", "Not possible now"], ["not-leader", "Not the leader"], ["silent", "Upload stalled"], ["outcome-unknown", "Outcome unknown"], ["unavailable", "Unavailable"],

@@ -29,8 +29,10 @@ export async function findRoute(record: RequestStory, signal: AbortSignal): Prom
   const sampled = groups.filter(({ samples }) => samples.some((sample) => sample.requestId === requestId));
   const [group, ...others] = sampled.length > 0 ? sampled : groups.filter((one) => couldMatch(one, record));
   if (!group?.resource || others.some((other) => nameOf(other) !== nameOf(group))) return undefined;
+  // A path with a placeholder for each parameter selects the same route on the stage.
+  const path = group.resource.startsWith("/") ? group.resource.replace(/\{[^}]*\}/g, "~") : "/~";
   // The stage or its method may have been deleted since.
-  const matches = await call(Apis.method.matchRoute, { apiId, stageName, httpMethod, path: group.resource.replace(/\{[^}]*\}|^\$/g, "~").replace(/^~/, "/~") }, signal).catch(() => undefined);
+  const matches = await call(Apis.method.matchRoute, { apiId, stageName, httpMethod, path }, signal).catch(() => undefined);
   const route = matches?.items[0]?.route;
   const invoked = route && (route.path || route.routeKey) === group.resource ? functionName(route.uri).split(":")[0] : "";
   return { name: nameOf(group), functionName: invoked?.includes("$") ? undefined : invoked };

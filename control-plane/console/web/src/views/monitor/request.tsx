@@ -31,7 +31,8 @@ async function load(requestId: string, knownApiId: string, signal: AbortSignal) 
   const apiId = described?.story?.apiId || knownApiId;
   const [access] = await lines(Log.ACCESS, apiId);
   const execution = await lines(Log.EXECUTION, access?.apiId ?? apiId, access && access.timeMs + END_MARGIN_MS);
-  const route = described?.story && (await findRoute(described.story, signal));
+  // The page is complete without the route, which only adds links.
+  const route = described?.story && (await findRoute(described.story, signal).catch(() => undefined));
   return { record: described?.story, output: described?.logEvents ?? [], access, execution, route };
 }
 
