@@ -17,15 +17,12 @@ const FORMAT: (&str, &str) = ("sluice-error-format", "google.rpc.Status");
 /// Clients for C++, Python and Java replace a status whose metadata exceeds 8 KiB. This leaves 1 KiB for the other fields.
 const METADATA_BYTES_MAX: usize = 7 * 1024;
 
+type ResponseFuture<E> = BoxFuture<'static, Result<Response<Body>, E>>;
+
 /// Returns `service` with the wrapper added to the errors of the clients that need it.
 pub(crate) fn for_standard_clients<S>(
     service: S,
-) -> impl Service<
-    Request<Body>,
-    Response = Response<Body>,
-    Error = S::Error,
-    Future = BoxFuture<'static, Result<Response<Body>, S::Error>>,
-> + Clone
+) -> impl Service<Request<Body>, Response = Response<Body>, Error = S::Error, Future = ResponseFuture<S::Error>> + Clone
 where
     S: Service<Request<Body>, Response = Response<Body>, Future: Send> + Clone + Send + 'static,
 {
