@@ -6,10 +6,12 @@ use sluice_proto::model::Stage;
 use crate::{
     api::{
         deployment::CompiledApi,
+        field_path::method_path,
         method::{CompiledMethod, SignatureNeed},
     },
     mcp::exclusion::ExcludedPath,
     routing::verb::{MethodVerb, Verb},
+    stage::cache_key_check::imported::ImportedDetails,
 };
 
 /// The longest name that common model APIs accept for a tool or an argument.
@@ -119,10 +121,11 @@ pub(super) fn reference_path(method: &CompiledMethod) -> &str {
     if method.resource.path.starts_with('/') { &method.resource.path } else { DEFAULT_ROUTE_PATH }
 }
 
-/// Warns about each entry of a stage's `mcp.methods` that matches no method that can be a tool.
+/// Warns about each entry of a stage's `mcp.methods` that matches no method that can be a tool, and about each tool whose
+/// method requires a cookie.
 pub(crate) fn check(stage: &Stage, api: &CompiledApi, problems: &mut Diagnostics) {
     let Some(settings) = stage.mcp.as_ref().filter(|settings| settings.enabled()) else { return };
-    let Selection { included, excluded } = Selection::new(settings.methods());
+    let selection = Selection::new(settings.methods());
     let methods = || api.methods().iter().filter(|method| method.signature == SignatureNeed::NotRequired);
     let matches = |method: &CompiledMethod, verb: Verb, test: &dyn Fn(&Candidate<'_>) -> bool| {
         let id = match method.verb {
@@ -139,13 +142,26 @@ pub(crate) fn check(stage: &Stage, api: &CompiledApi, problems: &mut Diagnostics
     };
     // A greedy variable can stand for any excluded path.
     let has_greedy = methods().any(|method| reference_path(method).ends_with("+}"));
-    let excluded = excluded.iter().filter(|exclusion| {
+    let excluded = selection.excluded.iter().filter(|exclusion| {
         !(has_greedy && exclusion.path.is_some()) && matches_none(&|candidate| exclusion.covers(candidate))
     });
-    let included = included.into_iter().filter(|entry| matches_none(&|candidate| candidate.matches(entry)));
+    let included =
+        selection.included.iter().copied().filter(|entry| matches_none(&|candidate| candidate.matches(entry)));
     for entry in included.chain(excluded.map(|exclusion| exclusion.entry)) {
         let message = format!("{entry:?} matches no method of the deployment that can be an MCP tool");
         let hint = "write the operation ID or the resource path as the API defines it; AWS_IAM methods cannot be tools";
         problems.push(Diagnostic::warning("mcp-no-method", "mcp.methods", message).hint(hint));
+    }
+    let details = ImportedDetails::from_api(api);
+    for method in methods() {
+        let cookies = details.required_cookies(method).join(", ");
+        if !cookies.is_empty()
+            && Verb::ALL.into_iter().any(|verb| matches(method, verb, &|candidate| selection.includes(candidate)))
+        {
+            let message =
+                format!("the method requires a cookie ({cookies}), which an MCP tool cannot take as an argument");
+            let hint = "configure the Cookie header in each MCP client, or exclude the method in mcp/methods";
+            problems.push(Diagnostic::warning("mcp-cookie", method_path(method), message).hint(hint));
+        }
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// The most schemas that one schema is considered to consist of. References may be circular.
-const PARTS_MAX: usize = 64;
+pub(crate) const PARTS_MAX: usize = 64;
 
 /// A schema with the context in which its references resolve.
 pub(crate) type Located<'v, C> = (C, &'v Value);

@@ -2,26 +2,30 @@
 //!
 //! As on AWS, the cache itself uses only the configured key. This check is the operator's only notice that callers share responses.
 
-mod imported;
+pub(crate) mod imported;
+mod query_object;
 
 use std::{cell::LazyCell, sync::Arc};
 
 use sluice_model::Diagnostic;
 use sluice_proto::model::Stage;
 
-use self::imported::ImportedDetails;
+use self::imported::{ImportedDetails, ImportedParameters};
 use crate::{
     api::{
         cache_key::CacheKeyParameter,
         deployment::CompiledApi,
         field_path::integration_path,
-        method::{CompiledMethod, KeyNeed, SignatureNeed},
+        method::{CompiledMethod, KeyNeed, MethodIntegration, SignatureNeed},
     },
     expression::{context::ContextVariable, value_source::ValueSource},
+    routing::verb::Verb,
     stage::caching::StageCaching,
 };
 
 const AUTHORIZATION: &str = "method.request.header.Authorization";
+const QUERY: &str = "method.request.querystring";
+const BODY: &str = "method.request.body";
 /// Separates IAM callers. The signature is unsuitable, because it differs for each request.
 const IAM_CALLER: &str = "context.identity.caller";
 const SIGNATURE_HEADERS: [&str; 3] = ["authorization", "x-amz-date", "x-amz-security-token"];
@@ -36,9 +40,9 @@ const IGNORED_HEADERS: &str = "accept-encoding cache-control content-length corr
 pub struct IncompleteCacheKey {
     /// The method.
     pub method: Arc<CompiledMethod>,
-    /// The entries to add to `cacheKeyParameters`, in the syntax of REST APIs.
+    /// The entries to add to `cacheKeyParameters`, in the syntax of REST APIs. Empty if no key can cover the method's parameters.
     pub missing: Vec<String>,
-    /// Whether one of them is a credential or the caller's identity.
+    /// Whether the key omits a credential or the caller's identity.
     pub omits_caller: bool,
     /// The `cache-key` warning. Its field path is relative to the stage.
     pub warning: Diagnostic,
@@ -65,34 +69,71 @@ impl CompiledApi {
     /// Returns the methods that `stage` would cache with an incomplete key.
     pub fn incomplete_cache_keys(&self, stage: &Stage) -> Vec<IncompleteCacheKey> {
         let Some(caching) = StageCaching::of(stage) else { return Vec::new() };
-        let details = LazyCell::new(|| {
-            ImportedDetails::parse(self.parts.iter().find_map(|part| part.rest_api.as_ref()?.documentation.as_deref()))
-        });
-        let cached = self.methods().iter().filter(|method| !caching.method(method).is_empty());
-        let incomplete = cached.filter_map(|method| {
-            let inputs = self.omitted_inputs(method, &details);
-            (!inputs.is_empty()).then(|| IncompleteCacheKey {
+        let details = LazyCell::new(|| ImportedDetails::from_api(self));
+        let incomplete = self.methods().iter().filter_map(|method| {
+            let verbs: Vec<_> = caching.method(method).iter().map(|(verb, _)| *verb).collect();
+            if verbs.is_empty() {
+                return None;
+            }
+            let mut imported = details.parameters(method);
+            let inputs = self.omitted_inputs(method, &verbs, details.credentials(method), &imported);
+            if parameters(method).iter().any(|parameter| parameter.source == ValueSource::QueryString) {
+                imported.free_form.clear();
+            }
+            let free_form = &imported.free_form[..];
+            if inputs.is_empty() && free_form.is_empty() {
+                return None;
+            }
+            // Only the key of an HTTP API's route can have the whole query string.
+            let (hint, missing) = match free_form.is_empty() || method.route.is_some() {
+                true => (
+                    extension_hint(&stage.api_id, method, &inputs, !free_form.is_empty()),
+                    inputs
+                        .iter()
+                        .map(|input| input.name.clone())
+                        .chain(free_form.first().map(|_| QUERY.to_owned()))
+                        .collect(),
+                ),
+                false => (disabling_hint(stage, method, &verbs), Vec::new()),
+            };
+            let at = integration_path(method, "cacheKeyParameters");
+            Some(IncompleteCacheKey {
                 method: Arc::clone(method),
+                missing,
                 omits_caller: inputs.iter().any(|input| input.is_caller),
-                warning: warning(&stage.api_id, method, &inputs),
-                missing: inputs.into_iter().map(|input| input.name).collect(),
+                warning: Diagnostic::warning("cache-key", at, message(&inputs, free_form)).hint(hint),
             })
         });
         incomplete.collect()
     }
 
-    /// Returns the inputs that a method's key omits. Those that identify the caller come last.
-    fn omitted_inputs(&self, method: &CompiledMethod, details: &ImportedDetails) -> Vec<Input> {
+    /// Returns the inputs that a method's key omits, if it is cached for `verbs`. Those that identify the caller come last.
+    fn omitted_inputs(
+        &self,
+        method: &CompiledMethod,
+        verbs: &[Verb],
+        credentials: Vec<String>,
+        imported: &ImportedParameters,
+    ) -> Vec<Input> {
         let input = |name: String, is_caller: bool| {
             let source = ValueSource::parse(&name, &method.resource.variables).ok()?;
             let is_credential = header_name(&source).is_some_and(|name| CREDENTIAL_HEADERS.contains(&name));
             Some(Input { name, source, is_caller: is_caller || is_credential })
         };
         let Authentication { missing, replaced } = self.authentication(method);
-        let callers = missing.into_iter().chain(details.credentials(method)).filter_map(|name| input(name, true));
+        let callers = missing.into_iter().chain(credentials).filter_map(|name| input(name, true));
         let paths = method.resource.variables.iter().map(|name| format!("method.request.path.{name}"));
-        let declared = method.declared_parameters.iter().map(ToString::to_string).chain(details.parameters(method));
-        let others = paths.chain(declared).filter_map(|name| input(name, false)).filter(|input| {
+        // Any other integration may read a parameter by its declared name.
+        let is_proxy = matches!(
+            method.integration,
+            MethodIntegration::HttpProxy(_) | MethodIntegration::StagedHttpProxy(_) | MethodIntegration::Function(_)
+        );
+        let declared = method.declared_parameters.iter().map(ToString::to_string);
+        let declared =
+            declared.filter(|name| !(is_proxy && imported.unsent.contains(name))).chain(imported.names.iter().cloned());
+        let has_body = verbs.iter().any(|verb| !matches!(verb, Verb::Get | Verb::Head | Verb::Options));
+        let others = paths.chain(declared).chain(has_body.then(|| BODY.to_owned()));
+        let others = others.filter_map(|name| input(name, false)).filter(|input| {
             header_name(&input.source).is_none_or(|name| IGNORED_HEADERS.split(' ').all(|ignored| ignored != name))
         });
         let mut covered: Vec<_> = parameters(method).iter().map(|parameter| parameter.source.clone()).collect();
@@ -181,35 +222,47 @@ fn covers(source: &ValueSource, input: &ValueSource) -> bool {
     }
 }
 
-fn warning(api_id: &str, method: &CompiledMethod, inputs: &[Input]) -> Diagnostic {
+fn message(inputs: &[Input], free_form: &[String]) -> String {
     let describe = |Input { name, source, .. }: &Input| {
         let name = name.splitn(4, '.').last().unwrap_or_default();
         match source {
             ValueSource::Path(_) => format!("the path parameter {{{name}}}"),
             ValueSource::Header(_) | ValueSource::MultiHeader(_) => format!("the header {name}"),
             ValueSource::Query(_) | ValueSource::MultiQuery(_) => format!("the query parameter {name}"),
+            ValueSource::Body => "the body".to_owned(),
             _ => IAM_CALLER.to_owned(),
         }
     };
     let described = |is_caller: bool| inputs.iter().filter(move |input| input.is_caller == is_caller).map(describe);
     let callers = described(true).reduce(|all, next| format!("{all}, {next}"));
-    let omitted: Vec<_> = described(false).chain(callers.map(|all| format!("the caller's identity ({all})"))).collect();
-    let message =
-        format!("different requests share one cached response, because the cache key omits {}", omitted.join(" and "));
-    let hint = format!("if that is not intended, {}", remedy(api_id, method, inputs));
-    Diagnostic::warning("cache-key", integration_path(method, "cacheKeyParameters"), message).hint(hint)
+    let free_form = free_form.iter().map(|name| format!("the free-form query parameter {name}"));
+    let omitted: Vec<_> =
+        described(false).chain(free_form).chain(callers.map(|all| format!("the caller's identity ({all})"))).collect();
+    format!("different requests share one cached response, because the cache key omits {}", omitted.join(" and "))
 }
 
-fn remedy(api_id: &str, method: &CompiledMethod, inputs: &[Input]) -> String {
+fn disabling_hint(stage: &Stage, method: &CompiledMethod, verbs: &[Verb]) -> String {
+    let path = method.resource.path.replace('/', "~1");
+    let settings: Vec<_> = verbs.iter().map(|verb| format!("'{path}/{verb}/caching/enabled=false'")).collect();
+    format!(
+        "no cache key can cover a free-form parameter, so turn caching off for this method: `sluice stage set {} {} {}`; or \
+         import a file that lists all of the parameter's properties",
+        stage.api_id,
+        stage.stage_name,
+        settings.join(" ")
+    )
+}
+
+fn extension_hint(api_id: &str, method: &CompiledMethod, inputs: &[Input], needs_query: bool) -> String {
     /// The form in which AWS, too, accepts a context variable in a cache key.
     const MAPPED_CALLER: &str = "integration.request.header.caller";
     let missing = inputs.iter().map(|input| input.name.as_str());
     if method.route.is_some() {
         let mut names: Vec<_> = missing.map(|name| format!("${}", name.trim_start_matches("method."))).collect();
         // The query string is in the key only until the integration has parameters of its own.
-        let query = parameters(method).iter().find(|parameter| parameter.source == ValueSource::QueryString);
-        names.extend(query.map(|parameter| parameter.name.to_string()));
-        return format!("add these to cacheKeyParameters: {}", names.join(", "));
+        let has_query = parameters(method).iter().any(|parameter| parameter.source == ValueSource::QueryString);
+        names.extend((has_query || needs_query).then(|| "$request.querystring".to_owned()));
+        return format!("if that is not intended, add these to cacheKeyParameters: {}", names.join(", "));
     }
     let mapping = match missing.clone().any(|name| name == IAM_CALLER) {
         true => format!("'methodIntegration/requestParameters/{MAPPED_CALLER}={IAM_CALLER}' "),
@@ -219,7 +272,7 @@ fn remedy(api_id: &str, method: &CompiledMethod, inputs: &[Input]) -> String {
     let names: Vec<_> = parameters(method).iter().map(|parameter| &*parameter.name).chain(missing).collect();
     let (verb, path, names) = (method.verb.as_str(), &method.resource.path, names.join(","));
     format!(
-        "extend the cache key and redeploy: `sluice route set {api_id} {verb} '{path}' \
+        "if that is not intended, extend the cache key and redeploy: `sluice route set {api_id} {verb} '{path}' \
          {mapping}'methodIntegration/cacheKeyParameters={names}'`"
     )
 }

@@ -227,6 +227,49 @@ fn a_cache_key_needs_the_credentials_of_imported_schemes() {
 }
 
 #[test]
+fn a_cache_key_needs_every_name_under_which_an_object_is_sent() {
+    use serde_json::json;
+
+    let (pair, reference) =
+        (json!({"properties": {"a": {}, "b": {}}}), |name| json!({"$ref": format!("#/components/schemas/{name}")}));
+    let schemas =
+        json!({"Pair": pair, "Color": {"type": "string"}, "Loop": {"properties": {"next": reference("Loop")}}});
+    // `None` means that no key is complete.
+    for (style, schema, expected) in [
+        ("form", reference("Pair"), Some("a b")),
+        ("form", reference("Color"), Some("f")),
+        (
+            "form",
+            json!({"allOf": [reference("Pair"), {"properties": {"c": reference("Pair")}}]}),
+            Some("c[a] c[b] a b"),
+        ),
+        ("form", json!({"type": "array"}), Some("f")),
+        ("pipeDelimited", json!({"type": "object"}), Some("f")),
+        ("deepObject", pair.clone(), Some("f[a] f[b]")),
+        ("deepObject", json!({"anyOf": [pair, {"type": "integer"}]}), Some("f f[a] f[b]")),
+        ("deepObject", json!({"type": "object"}), None),
+        ("deepObject", json!(null), None),
+        ("deepObject", json!({"properties": {"a": {"type": "array"}}}), None),
+        ("form", json!({"type": "object"}), None),
+        ("form", json!({"properties": {"a": {}}, "additionalProperties": true}), None),
+        ("form", reference("Loop"), None),
+        ("form", reference("Unknown"), None),
+    ] {
+        let operation = json!({"parameters": [{"in": "query", "name": "f", "style": style, "schema": schema}]});
+        let details = json!({"paths": {"/pets": {"get": operation}}, "schemas": schemas});
+        let mut api = ApiFixture::pets();
+        api.rest_api.documentation = Some(json!({"x-sluice-details": details}).to_string());
+        api.method("/pets", "GET").request_parameters = [("method.request.querystring.f".to_owned(), false)].into();
+        let keys =
+            dry(&api.entries(), None, None).unwrap().incomplete_cache_keys(&stage(&[("~1pets/GET", caching(true))]));
+        let [key] = &*keys else { panic!("{style} {schema}: {keys:?}") };
+        let missing = key.missing.join(" ").replace("method.request.querystring.", "");
+        assert_eq!(missing, expected.unwrap_or_default(), "{style} {schema}");
+        assert_eq!(key.warning.hint.contains("'~1pets/GET/caching/enabled=false'"), expected.is_none());
+    }
+}
+
+#[test]
 fn an_enabled_cache_that_no_method_uses_gets_a_hint() {
     let hint = |settings: &[(&str, MethodSetting)]| {
         let api = dry(&ApiFixture::pets().entries(), Some(&stage(settings)), None).unwrap();

@@ -20,7 +20,8 @@ const VALUE_SIZE: usize = 48;
 
 /// Returns `None` if the file's references expand beyond the limit.
 pub(super) fn extract<'a>(file: &'a Value, protocol: Protocol, base: &PathTemplate<'a>) -> Option<Value> {
-    let mut extractor = Extractor { file, protocol, schemas: Schemas::new(file), schemes: Map::new(), copied: 0 };
+    let (schemas, query_schemas) = (Schemas::new(file), Schemas::new(file));
+    let mut extractor = Extractor { file, protocol, schemas, query_schemas, schemes: Map::new(), copied: 0 };
     let mut paths = Map::new();
     for (path, item) in members(&file["paths"]) {
         let path = match PathTemplate::parse(path) {
@@ -34,9 +35,10 @@ pub(super) fn extract<'a>(file: &'a Value, protocol: Protocol, base: &PathTempla
             paths.entry(path.clone()).or_insert(Value::Null)[field] = extractor.operation(item, operation).into();
         }
     }
-    let mut schemas = extractor.schemas.into_used();
+    let (mut schemas, query_schemas) = (extractor.schemas.into_used(), extractor.query_schemas.into_used());
     // A REST API has a model of the same name, unless the name has other characters.
-    schemas.retain(|name, _| protocol != Protocol::Rest || !name.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+    let is_model = |name: &str| protocol == Protocol::Rest && name.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    schemas.retain(|name, _| !is_model(name) || query_schemas.contains_key(name));
     let mut details = Map::new();
     set(&mut details, "info", pick(&file["info"], &["description", "termsOfService", "contact", "license"]).into());
     set(&mut details, "externalDocs", copy(&file["externalDocs"], &["url", "description"]).into());
@@ -52,6 +54,8 @@ struct Extractor<'a> {
     file: &'a Value,
     protocol: Protocol,
     schemas: Schemas<'a>,
+    /// The schemas of query parameters. The check of cache keys needs them, and cannot read the API's models.
+    query_schemas: Schemas<'a>,
     /// The security schemes in use that the gateway does not enforce.
     schemes: Map<String, Value>,
     copied: usize,
@@ -87,7 +91,10 @@ impl<'a> Extractor<'a> {
             match (parameter["in"].as_str(), parameter["name"].as_str()) {
                 (Some("body"), _) => body = copy(parameter, &["description"]),
                 (Some("formData"), Some(name)) => form.push((name, parameter)),
-                (Some(location @ ("path" | "query" | "header")), Some(name)) => {
+                (Some(location @ ("path" | "query" | "header" | "cookie")), Some(name)) => {
+                    if location == "query" {
+                        self.query_schemas.copy(&parameter["schema"]);
+                    }
                     let mut fields = Value::from(self.parameter(parameter));
                     fields["name"] = name.trim_end_matches('+').into();
                     fields["in"] = location.into();
@@ -111,7 +118,7 @@ impl<'a> Extractor<'a> {
     /// Describes a parameter or a response header.
     fn parameter(&mut self, source: &'a Value) -> Map<String, Value> {
         let mut parameter = copy(source, &["description", "deprecated", "style", "explode"]);
-        if self.protocol != Protocol::Rest && source["in"] != "path" {
+        if source["in"] == "cookie" || (self.protocol != Protocol::Rest && source["in"] != "path") {
             parameter.extend(copy(source, &["required"]));
         }
         if source["type"] == "array" && source["in"] == "query" && source["collectionFormat"] != "multi" {

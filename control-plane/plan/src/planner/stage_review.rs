@@ -23,7 +23,7 @@ use super::{
 use crate::{StateView, cache::compiler::uncached_entries, document::read};
 
 /// The codes of the warnings that mean that a route cannot work or a setting is not enforced. Other warnings are advice.
-const LISTED_WARNINGS: [&str; 23] = [
+const LISTED_WARNINGS: [&str; 24] = [
     "ambiguous-variable",
     "binary-mock",
     "cache-disabled",
@@ -35,6 +35,7 @@ const LISTED_WARNINGS: [&str; 23] = [
     "integration-missing",
     "invalid-mapping",
     "mapping-unused",
+    "mcp-no-method",
     "method-not-served",
     "model-media-type",
     "model-unused",

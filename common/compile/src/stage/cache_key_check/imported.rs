@@ -10,21 +10,36 @@ use serde::Deserialize;
 use serde_json::Value;
 use sluice_model::json::check_weight;
 
-use super::AUTHORIZATION;
-use crate::{api::method::CompiledMethod, routing::verb::MethodVerb};
+use super::{AUTHORIZATION, query_object};
+use crate::{
+    api::{deployment::CompiledApi, method::CompiledMethod},
+    routing::verb::MethodVerb,
+};
 
 /// The limits within which an import stores details.
 const BYTES_MAX: u64 = 8 << 20;
 const WEIGHT_MAX: usize = 1_000_000;
 
 #[derive(Default, Deserialize)]
-pub(super) struct ImportedDetails {
+pub(crate) struct ImportedDetails {
     #[serde(default, rename = "x-sluice-details")]
     details: Value,
 }
 
+/// The parameters of an imported operation.
+#[derive(Default)]
+pub(super) struct ImportedParameters {
+    /// The cache key parameters that the method cannot declare itself: those of a route, cookies, and the properties of objects.
+    pub(super) names: Vec<String>,
+    /// The cache key parameters that never have a value, because clients send an object's properties instead.
+    pub(super) unsent: Vec<String>,
+    /// The query parameters that clients send under names which the file does not list.
+    pub(super) free_form: Vec<String>,
+}
+
 impl ImportedDetails {
-    pub(super) fn parse(documentation: Option<&str>) -> Self {
+    pub(crate) fn from_api(api: &CompiledApi) -> Self {
+        let documentation = api.parts.iter().find_map(|part| part.rest_api.as_ref()?.documentation.as_deref());
         match documentation.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default() {
             Self { details: Value::String(text) } => Self { details: decompress(&text).unwrap_or_default() },
             plain => plain,
@@ -37,27 +52,49 @@ impl ImportedDetails {
         let credentials = requirements.flat_map(names).filter_map(|name| {
             let scheme = self.details["securitySchemes"].get(name)?;
             match scheme["in"].as_str().filter(|_| scheme["type"] == "apiKey").map(str::to_ascii_lowercase).as_deref() {
-                Some("cookie") => Some("method.request.header.Cookie".to_owned()),
-                Some(location) => parameter(location, scheme["name"].as_str()?),
+                Some(location) => parameter(location, scheme["name"].as_str().unwrap_or_default()),
                 None => Some(AUTHORIZATION.to_owned()),
             }
         });
         credentials.collect()
     }
 
-    /// Returns the parameters that the method cannot declare itself: those of a route, and the properties of an object in the query.
-    pub(super) fn parameters(&self, method: &CompiledMethod) -> Vec<String> {
-        let mut found = Vec::new();
-        for source in self.operation(method)["parameters"].as_array().into_iter().flatten() {
-            let (Some(location), Some(name)) = (source["in"].as_str(), source["name"].as_str()) else { continue };
-            found.extend(parameter(location, name).filter(|_| method.route.is_some()));
-            let properties = names(&source["schema"]["properties"]).filter(|_| location == "query");
-            found.extend(properties.filter_map(|property| match source["style"].as_str() {
-                Some("deepObject") => parameter(location, &format!("{name}[{property}]")),
-                _ => parameter(location, property).filter(|_| source["explode"] != false),
-            }));
+    pub(super) fn parameters(&self, method: &CompiledMethod) -> ImportedParameters {
+        let mut found = ImportedParameters::default();
+        for (location, name, source) in self.declared(method) {
+            let own = parameter(location, name);
+            if location != "query" {
+                found.names.extend(own.filter(|_| method.route.is_some() || location == "cookie"));
+                continue;
+            }
+            let Some(sent) = query_object::sent_names(name, source, &self.details["schemas"]) else {
+                found.free_form.push(name.to_owned());
+                found.unsent.extend(own);
+                continue;
+            };
+            found.unsent.extend(own.filter(|_| sent.iter().all(|sent| sent != name)));
+            let undeclared = sent.iter().filter(|sent| method.route.is_some() || *sent != name);
+            found.names.extend(undeclared.filter_map(|sent| parameter(location, sent)));
         }
+        // One object may have a property with the name of another.
+        found.unsent.retain(|name| !found.names.contains(name));
         found
+    }
+
+    /// Returns the names of the cookies that a method requires.
+    pub(crate) fn required_cookies(&self, method: &CompiledMethod) -> Vec<&str> {
+        let required =
+            self.declared(method).filter(|(location, _, source)| *location == "cookie" && source["required"] == true);
+        required.map(|(_, name, _)| name).collect()
+    }
+
+    /// Returns the location, the name and the definition of each parameter.
+    fn declared<'a>(
+        &'a self,
+        method: &CompiledMethod,
+    ) -> impl Iterator<Item = (&'a str, &'a str, &'a Value)> + use<'a> {
+        let all = self.operation(method)["parameters"].as_array().into_iter().flatten();
+        all.filter_map(|source| Some((source["in"].as_str()?, source["name"].as_str()?, source)))
     }
 
     fn operation(&self, method: &CompiledMethod) -> &Value {
@@ -73,6 +110,7 @@ fn parameter(location: &str, name: &str) -> Option<String> {
     match location {
         "query" => Some(format!("method.request.querystring.{name}")),
         "header" => Some(format!("method.request.header.{name}")),
+        "cookie" => Some("method.request.header.Cookie".to_owned()),
         _ => None,
     }
 }

@@ -103,7 +103,7 @@ function pageOfCommand(command: string, subject: Subject): Pointer | undefined {
 /** Returns the console's remedy for a problem: by its code, or else the equivalent of the command that it recommends. */
 export function remedy({ code, at, message, hint }: Problem, subject: Subject): Pointer | undefined {
   const editor = locate(at, subject).href;
-  if (editor && code === "cache-key") return { label: "Edit the cache key", href: editor };
+  if (editor && code === "cache-key" && !hint.includes("caching/enabled=false")) return { label: "Edit the cache key", href: editor };
   if (editor && code === "integration-missing") return { label: "Choose a backend", href: editor };
   if (editor && code === "required" && /credentials(Arn)?$/.test(at)) return { label: "Choose a credential", href: editor };
   if (subject.apiId && code === "security-not-enforced") return { label: "Create an authorizer", href: href(["apis", subject.apiId, "authorizers", NEW]) };

@@ -96,17 +96,22 @@ const deployHref = ({ apiId, stageName }: Stage) => href(["apis", apiId, "deploy
 export function IncompleteKeys({ stage, isDraft }: { stage: Stage; isDraft?: boolean }) {
   const { data, error } = usePreview(stage);
   const keys = data?.cacheKeys.toSorted((a, b) => Number(b.omitsCaller) - Number(a.omitsCaller)) ?? [];
+  // A method without suggestions has a parameter that no key can cover.
+  const extensible = keys.filter(({ missing }) => missing.length > 0);
   const action = useAction();
   const fix = async () => {
-    await extendKeys(stage.apiId, keys);
+    await extendKeys(stage.apiId, extensible);
     if (!isDraft) navigate(deployHref(stage));
     notify("Cache keys extended. Deploy the API to apply them.");
   };
   const list = (shown: IncompleteCacheKey[]) => (
     <ul>
-      {shown.map(({ resourceId, httpMethod, path, missing }) => (
-        <li>The cache key of <a href={href(["apis", stage.apiId, "resources", resourceId, httpMethod])}>{httpMethod} {path}</a> omits {conjunction.format(missing)}.</li>
-      ))}
+      {shown.map(({ resourceId, httpMethod, path, missing }) => {
+        const link = <a href={href(["apis", stage.apiId, "resources", resourceId, httpMethod])}>{httpMethod} {path}</a>;
+        return missing.length > 0
+          ? <li>The cache key of {link} omits {conjunction.format(missing)}.</li>
+          : <li>No cache key can cover the free-form query parameter of {link}. Turn caching off for this method in the stage's settings.</li>;
+      })}
     </ul>
   );
   if (keys.length === 0 && !error) return null;
@@ -120,7 +125,9 @@ export function IncompleteKeys({ stage, isDraft }: { stage: Stage; isDraft?: boo
               {list(keys.slice(0, LISTED_MAX))}
               {keys.length > LISTED_MAX && <details><summary>{plural(keys.length - LISTED_MAX, "more method")}</summary>{list(keys.slice(LISTED_MAX))}</details>}
             </div>
-            {canWrite() && <div><Button busy={action.busy} onClick={() => action.run(fix)}>Extend the cache keys</Button></div>}
+            {canWrite() && extensible.length > 0 && (
+              <div><Button busy={action.busy} onClick={() => action.run(fix)}>Extend the {extensible.length < keys.length ? "other " : ""}cache keys</Button></div>
+            )}
           </div>
         </Notice>
       )}
