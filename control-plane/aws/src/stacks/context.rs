@@ -174,6 +174,19 @@ impl Context {
         self.stack.status.is_rollback()
     }
 
+    /// Returns the number that an update of the stack shares with its rollback.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.stack.epoch
+    }
+
+    pub(crate) fn has_fourth_level(&self) -> bool {
+        self.engine.state().is_ok_and(|state| state.0.read(|view| view.level()) >= sluice_model::level::FOURTH)
+    }
+
+    pub(crate) fn has_deployment(&self, api_id: &str, id: &str) -> bool {
+        self.engine.state().is_ok_and(|state| state.0.read(|view| view.deployment(api_id, id).is_some()))
+    }
+
     /// Returns whether a stage serves a deployment only because the automatic rollout of its successor was not promoted.
     pub(crate) fn is_rollout_baseline(&self, stage_key: [&str; 2], deployment_id: &str) -> bool {
         let key = stage_key.map(str::to_owned);

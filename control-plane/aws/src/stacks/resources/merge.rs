@@ -112,8 +112,8 @@ impl Step<'_> {
         };
         let mut updated = physical.clone();
         record(&mut updated.state[self.row.name], &reference, desired);
-        self.context.set_receipt(&updated);
         for _ in 0..ATTEMPTS_MAX {
+            let mut updated = updated.clone();
             let request = GetRequest { r#ref: Some(reference.clone()), ..GetRequest::default() };
             let response = admin.config().get(request).await.map_err(|status| self.error(status.into()))?;
             let stored = response.into_inner().stored.unwrap_or_default();
@@ -130,7 +130,11 @@ impl Step<'_> {
                 match_document!(&mut *kind, one => serde_json::from_value(merged.into()).map(|parsed| *one = parsed))
                     .map_err(|error| StepError::new(format!("The update cannot be merged: {error}")))?;
                 retain_native_settings(&before, kind);
+                if let (document::Kind::Stage(stored), document::Kind::Stage(merged)) = (&before, kind) {
+                    self.retain_traffic(stored, merged, &mut updated.state);
+                }
             }
+            self.context.set_receipt(&updated);
             // A domain needs the copy of its trust store. Other documents, such as an API's default models, exist already.
             let copies = written.iter().filter(|(other, _)| other.kind() == Kind::TrustStore);
             let mut puts: Vec<_> = copies.map(|(_, put)| put.clone()).collect();

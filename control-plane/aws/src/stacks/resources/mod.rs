@@ -13,6 +13,7 @@ mod monitoring;
 mod rest_methods;
 mod row;
 mod shape;
+mod stage_traffic;
 mod stages;
 mod step;
 mod usage;

@@ -176,8 +176,12 @@ impl Lifecycle for Deployment {
             [&defaults].into_iter().chain(items(&properties["MethodSettings"])).cloned().collect();
         properties["DeploymentId"] = Self::stage(step).await?["deploymentId"].take();
         (properties["RestApiId"], properties["StageName"]) = (json!(api_id), json!(name));
-        let old = Some(json!(step.old.as_ref().map(|old| &old["StageDescription"])));
-        let stage = Step { old, ..Step::new(&STAGE, step.context, properties, physical) };
+        let mut old = json!(step.old.as_ref().map(|old| &old["StageDescription"]));
+        if step.old.is_some() {
+            // An update in place does not move the stage.
+            old["DeploymentId"] = properties["DeploymentId"].clone();
+        }
+        let stage = Step { old: Some(old), ..Step::new(&STAGE, step.context, properties, physical) };
         stage.merge_into(&[&api_id, &name], physical).await
     }
 

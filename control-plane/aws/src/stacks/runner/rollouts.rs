@@ -4,6 +4,7 @@
 //! promotion. If the rollout ends in another way, the baseline stays in service, and so do its resources.
 
 use serde_json::Value;
+use sluice_model::rollout::PROMOTED;
 use sluice_plan::document::read;
 use sluice_proto::model::Stage;
 
@@ -13,12 +14,16 @@ use crate::stacks::{
 };
 
 impl State {
-    /// Returns whether a stage serves the baseline of a rollout instead of its declared deployment.
+    /// Returns whether a stage serves the baseline of a rollout instead of its declared deployment. Any deployment that an operator
+    /// chooses after the declared one was rejected counts as the baseline.
     pub(super) fn serves_baseline(&self, declared: &DeclaredStage) -> bool {
         let Some(found) = self.0.read(|view| read::find::<Stage>(view, &declared.key)) else { return false };
         let Stage { deployment_id, rollout, .. } = found.document;
         deployment_id != declared.deployment_id
-            && rollout.is_some_and(|rollout| rollout.baseline_deployment_id == deployment_id)
+            && rollout.is_some_and(|rollout| {
+                rollout.baseline_deployment_id == deployment_id
+                    || (rollout.deployment_id == declared.deployment_id && rollout.state != PROMOTED)
+            })
     }
 
     /// Returns whether a stack has a deferred cleanup that can run now.
