@@ -36,6 +36,7 @@ mod compat;
 mod domain;
 mod expression;
 mod hash;
+mod imported;
 mod input;
 mod integration;
 mod mcp;

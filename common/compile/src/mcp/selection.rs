@@ -9,9 +9,9 @@ use crate::{
         field_path::method_path,
         method::{CompiledMethod, SignatureNeed},
     },
+    imported::ImportedDetails,
     mcp::exclusion::ExcludedPath,
     routing::verb::{MethodVerb, Verb},
-    stage::cache_key_check::imported::ImportedDetails,
 };
 
 /// The longest name that common model APIs accept for a tool or an argument.

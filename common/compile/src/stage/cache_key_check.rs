@@ -2,15 +2,11 @@
 //!
 //! As on AWS, the cache itself uses only the configured key. This check is the operator's only notice that callers share responses.
 
-pub(crate) mod imported;
-mod query_object;
-
 use std::{cell::LazyCell, sync::Arc};
 
 use sluice_model::Diagnostic;
 use sluice_proto::model::Stage;
 
-use self::imported::{ImportedDetails, ImportedParameters};
 use crate::{
     api::{
         cache_key::CacheKeyParameter,
@@ -19,11 +15,11 @@ use crate::{
         method::{CompiledMethod, KeyNeed, MethodIntegration, SignatureNeed},
     },
     expression::{context::ContextVariable, value_source::ValueSource},
+    imported::{AUTHORIZATION, ImportedDetails, ImportedParameters},
     routing::verb::Verb,
     stage::caching::StageCaching,
 };
 
-const AUTHORIZATION: &str = "method.request.header.Authorization";
 const QUERY: &str = "method.request.querystring";
 const BODY: &str = "method.request.body";
 /// Separates IAM callers. The signature is unsuitable, because it differs for each request.

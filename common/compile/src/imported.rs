@@ -2,6 +2,8 @@
 //!
 //! `sluice-openapi` writes the details, in the shape of OpenAPI 3. Anyone who edits the API can change them, so they may have any shape.
 
+mod query_object;
+
 use std::io::Read as _;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -10,12 +12,12 @@ use serde::Deserialize;
 use serde_json::Value;
 use sluice_model::json::check_weight;
 
-use super::{AUTHORIZATION, query_object};
 use crate::{
     api::{deployment::CompiledApi, method::CompiledMethod},
     routing::verb::MethodVerb,
 };
 
+pub(crate) const AUTHORIZATION: &str = "method.request.header.Authorization";
 /// The limits within which an import stores details.
 const BYTES_MAX: u64 = 8 << 20;
 const WEIGHT_MAX: usize = 1_000_000;
@@ -28,13 +30,13 @@ pub(crate) struct ImportedDetails {
 
 /// The parameters of an imported operation.
 #[derive(Default)]
-pub(super) struct ImportedParameters {
+pub(crate) struct ImportedParameters {
     /// The cache key parameters that the method cannot declare itself: those of a route, cookies, and the properties of objects.
-    pub(super) names: Vec<String>,
+    pub(crate) names: Vec<String>,
     /// The cache key parameters that never have a value, because clients send an object's properties instead.
-    pub(super) unsent: Vec<String>,
+    pub(crate) unsent: Vec<String>,
     /// The query parameters that clients send under names which the file does not list.
-    pub(super) free_form: Vec<String>,
+    pub(crate) free_form: Vec<String>,
 }
 
 impl ImportedDetails {
@@ -47,7 +49,7 @@ impl ImportedDetails {
     }
 
     /// Returns the cache key parameters that carry the credentials which the backend checks.
-    pub(super) fn credentials(&self, method: &CompiledMethod) -> Vec<String> {
+    pub(crate) fn credentials(&self, method: &CompiledMethod) -> Vec<String> {
         let requirements = self.operation(method)["security"].as_array().into_iter().flatten();
         let credentials = requirements.flat_map(names).filter_map(|name| {
             let scheme = self.details["securitySchemes"].get(name)?;
@@ -59,7 +61,7 @@ impl ImportedDetails {
         credentials.collect()
     }
 
-    pub(super) fn parameters(&self, method: &CompiledMethod) -> ImportedParameters {
+    pub(crate) fn parameters(&self, method: &CompiledMethod) -> ImportedParameters {
         let mut found = ImportedParameters::default();
         for (location, name, source) in self.declared(method) {
             let own = parameter(location, name);
