@@ -160,7 +160,8 @@ def test_mcp_warns_about_required_cookies_and_lists_an_outdated_exclusion(
     assert problems(cluster, api_id) == []
 
     cluster.cli("route", "set", api_id, "GET", "/me", "operationName=whoami")
-    cluster.cli("api", "deploy", api_id, "--stage", "prod")
+    deployed = cluster.cli("api", "deploy", api_id, "--stage", "prod")
+    assert "mcp-no-method" in [warning["code"] for warning in deployed["diagnostics"]]
     assert [problem["code"] for problem in problems(cluster, api_id)] == [
         "mcp-no-method"
     ]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sluice_model::protocol::{DEFAULT, Protocol};
 use sluice_proto::{
     admin::{Deploy, operation},
-    model::Revision,
+    model::{Diagnostic, Revision},
 };
 
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
         rollout::{Served, Wait, nodes_json},
         session::{Session, ShowValue},
     },
-    error::CliError,
+    error::{CliError, diagnostic_json},
     output::{document::stored_json, revision_json},
 };
 
@@ -77,9 +77,21 @@ pub(crate) async fn deploy(
     let milliseconds = began.elapsed().as_millis();
     let EndpointKind { is_private, is_edge, is_web_socket } = endpoint_kind(session, &api_id).await;
     let scheme = if is_web_socket { "ws" } else { "http" };
-    let revision = reply.revision;
+    let (revision, diagnostics) = (reply.revision, reply.diagnostics);
     Ok((
-        Deployed { origin, api_id, is_private, is_edge, scheme, stage, deployment_id, revision, served, milliseconds },
+        Deployed {
+            origin,
+            api_id,
+            is_private,
+            is_edge,
+            scheme,
+            stage,
+            deployment_id,
+            revision,
+            served,
+            milliseconds,
+            diagnostics,
+        },
         waited,
     ))
 }
@@ -131,6 +143,7 @@ pub(crate) struct Deployed {
     revision: Option<Revision>,
     served: Option<Served>,
     milliseconds: u128,
+    diagnostics: Vec<Diagnostic>,
 }
 
 impl Deployed {
@@ -146,6 +159,9 @@ impl Deployed {
             "nodes": self.served.as_ref().map_or_else(|| json!([]), |served| nodes_json(&served.nodes)),
             "addresses": self.addresses(),
         });
+        if !self.diagnostics.is_empty() {
+            value["diagnostics"] = self.diagnostics.iter().map(diagnostic_json).collect();
+        }
         match &self.origin {
             Origin::New | Origin::Rollout => {}
             Origin::Canary(percent) => value["percentTraffic"] = (*percent).into(),
@@ -294,6 +310,7 @@ mod tests {
             revision: Some(Revision { generation: "g".into(), number: 9 }),
             served: Some(Served { nodes: nodes.iter().map(node).collect(), controls_uncertain: Vec::new() }),
             milliseconds: 12,
+            diagnostics: Vec::new(),
         }
     }
 
