@@ -36,7 +36,6 @@ mod compat;
 mod domain;
 mod expression;
 mod hash;
-mod imported;
 mod input;
 mod integration;
 mod mcp;

@@ -7,6 +7,7 @@ pub(crate) mod cors;
 pub(crate) mod deployment;
 pub(crate) mod field_path;
 pub(crate) mod gateway_response;
+pub(crate) mod imported;
 pub(crate) mod method;
 pub(crate) mod part;
 pub(crate) mod resource;

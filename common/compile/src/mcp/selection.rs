@@ -7,9 +7,9 @@ use crate::{
     api::{
         deployment::CompiledApi,
         field_path::method_path,
+        imported::ImportedDetails,
         method::{CompiledMethod, SignatureNeed},
     },
-    imported::ImportedDetails,
     mcp::exclusion::ExcludedPath,
     routing::verb::{MethodVerb, Verb},
 };

@@ -12,10 +12,10 @@ use crate::{
         cache_key::CacheKeyParameter,
         deployment::CompiledApi,
         field_path::integration_path,
+        imported::{AUTHORIZATION, ImportedDetails, ImportedParameters},
         method::{CompiledMethod, KeyNeed, MethodIntegration, SignatureNeed},
     },
     expression::{context::ContextVariable, value_source::ValueSource},
-    imported::{AUTHORIZATION, ImportedDetails, ImportedParameters},
     routing::verb::Verb,
     stage::caching::StageCaching,
 };
