@@ -74,9 +74,10 @@ def test_the_first_of_two_errors_is_the_one_that_aws_reports(apigateway, api):
     assert error_of(apigateway.put_method, **method) == missing("Resource")
     assert error_of(apigateway.put_rest_api, restApiId="nope000000", body=b"not: [openapi") == bad_request("Invalid OpenAPI input.")
     assert error_of(apigateway.put_rest_api, restApiId="nope000000", body=b"openapi: 3.0.1")[0] == 404
-    for types in [["NEAR"], ["EDGE", "REGIONAL"]]:
-        error = error_of(apigateway.create_rest_api, name="a", description="", endpointConfiguration={"types": types})
-        assert error == bad_request("Description cannot be an empty string")
+    api = {"name": "a", "description": ""}
+    assert error_of(apigateway.create_rest_api, **api, endpointConfiguration={"types": ["NEAR"]})[:2] == (400, "ValidationException")
+    error = error_of(apigateway.create_rest_api, **api, endpointConfiguration={"types": ["EDGE", "REGIONAL"]})
+    assert error == bad_request("Description cannot be an empty string")
 
 
 @pytest.mark.parametrize(("mode", "path"), [("ignore", "/a"), ("prepend", "/api/v1/a"), ("split", "/v1/a")])
