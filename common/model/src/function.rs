@@ -40,6 +40,12 @@ pub fn role_name(function: &Function) -> Option<&str> {
     function.lambda_settings.as_ref()?.role.as_deref()?.rsplit('/').next()
 }
 
+/// Returns whether the function uses a field or value of feature level 4.
+pub fn needs_level_4(function: &Function) -> bool {
+    policies(function).any(|(_, text)| crate::iam::has_team_condition(text))
+        || !function.event_source_mappings.is_empty()
+}
+
 /// Returns whether the function uses a field or value of feature level 3.
 pub fn needs_level_3(function: &Function) -> bool {
     let latest = (&function.runtime, &function.environment, &function.sealed_variables);

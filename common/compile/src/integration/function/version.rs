@@ -47,9 +47,15 @@ pub(super) struct Versions {
 impl LocalFunction {
     fn new(function: &Function, number: &str, version: FunctionVersion, account: &AwsAccount) -> Self {
         let account = account.in_region(function.region.as_deref());
-        let role = version.lambda_settings.as_ref().and_then(|settings| settings.role.clone());
-        let lambda_settings = role.map(|role| LambdaSettings { role: Some(role), ..LambdaSettings::default() });
         // A change of the omitted settings does not restart processes.
+        let lambda_settings = version.lambda_settings.clone().map(|settings| LambdaSettings {
+            ephemeral_storage_size: None,
+            tracing_mode: None,
+            dead_letter_target_arn: None,
+            snap_start_apply_on: None,
+            ..settings
+        });
+        let lambda_settings = lambda_settings.filter(|settings| *settings != LambdaSettings::default());
         let version = FunctionVersion { description: None, last_modified: None, lambda_settings, ..version };
         let provisioned_concurrent_executions = function.provisioned_concurrent_executions.filter(|_| number == LATEST);
         let document = Function { provisioned_concurrent_executions, ..at_version(function, version) };
