@@ -3,14 +3,18 @@
 //! Each line is tagged with the request that its process was handling. Only the newest [`LOG_BYTES_MAX`] bytes per function are retained.
 //! The buffer is lost on restart; `printed` sends each request's output to the control nodes for storage.
 
+pub(crate) mod output;
+pub(crate) mod owner;
+pub(crate) mod printed;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use sluice_proto::admin::LogEvent;
 
-use crate::output_owner::OutputOwner;
-use crate::printed::Sinks;
+use self::owner::OutputOwner;
+use self::printed::Sinks;
 
 /// Maximum bytes of buffered log lines per function.
 const LOG_BYTES_MAX: usize = 256 * 1024;

@@ -16,9 +16,9 @@ use tracing::warn;
 use crate::error::{error, executable_memory_hint, exited, out_of_memory, timed_out};
 use crate::isolation::Sandbox;
 use crate::logs::Logs;
+use crate::logs::output::Output;
+use crate::logs::printed::Printed;
 use crate::memory;
-use crate::output::Output;
-use crate::printed::Printed;
 use crate::runtime::program;
 use crate::warden::Group;
 

@@ -86,6 +86,7 @@ pub(super) async fn invoke<R: Replica>(
         latency_us: reply.latency_us,
         executed_version,
         log_events: tested.log_events,
+        log_tail: tested.log_tail,
     })
 }
 

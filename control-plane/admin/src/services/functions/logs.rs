@@ -2,6 +2,8 @@
 //!
 //! The response names the nodes that did not respond and includes the lines of the others.
 
+use std::collections::HashMap;
+
 use sluice_model::log_group::function_group;
 use sluice_plan::{StateView, document::read, error::AdminError};
 use sluice_proto::{
@@ -21,7 +23,7 @@ use crate::{
 pub(super) async fn log_events<R: Replica>(
     admin: &Admin<R>,
     call: &Call,
-    GetLogEventsRequest { function_name }: GetLogEventsRequest,
+    GetLogEventsRequest { function_name, include_platform_events }: GetLogEventsRequest,
 ) -> Result<GetLogEventsReply, AdminError> {
     let view = fresh_view(&admin.replica, call, false).await?;
     let function = read::find::<Function>(&view, std::slice::from_ref(&function_name));
@@ -29,20 +31,23 @@ pub(super) async fn log_events<R: Replica>(
         AdminError::not_found(format!("function {function_name} does not exist"))
             .about(Kind::Function, &[&function_name])
     })?;
-    let now_ms = admin.replica.clock_ms();
-    let cutoffs = view.log_cutoffs(&function_group(&function.document), now_ms, now_ms);
     drop(view);
     if function.document.code.is_none() {
         let message = format!("function {function_name} runs at an external endpoint, so Sluice has no logs for it");
         return Err(AdminError::invalid("functionName", message, "check the logs of the server behind its endpoint"));
     }
-    let answers = ask_everywhere(admin, call, &Test { logs_of: function_name.clone(), ..Test::default() }).await;
+    let query = Test { logs_of: function_name.clone(), include_platform_events, ..Test::default() };
+    let answers = ask_everywhere(admin, call, &query).await;
     let mut events: Vec<LogEvent> = Vec::new();
     for (node_id, tested) in answers.given {
         events.extend(tested.log_events.into_iter().map(|event| LogEvent { node_id: node_id.clone(), ..event }));
     }
     let view = admin.replica.view();
+    let (now_ms, present_group) = (admin.replica.clock_ms(), function_group(&function.document));
+    let mut by_group = HashMap::new();
     events.retain(|event| {
+        let group = if event.log_group.is_empty() { &present_group } else { &event.log_group };
+        let cutoffs = by_group.entry(group.clone()).or_insert_with(|| view.log_cutoffs(group, now_ms, now_ms));
         event.timestamp >= cutoffs.for_owner(&event.owner_id) && may_read(&view, call, &function_name, event)
     });
     // The stable sort preserves each node's event order.

@@ -40,7 +40,7 @@ async fn the_log_of_a_function_elsewhere_is_elsewhere() {
     let (function_name, endpoint) = ("far".into(), "http://b".into());
     drop(admin.done(put(Function { function_name, endpoint, ..Function::default() })).await);
     let ask = async |function: &str| {
-        let request = GetLogEventsRequest { function_name: function.into() };
+        let request = GetLogEventsRequest { function_name: function.into(), ..Default::default() };
         admin.get_log_events(as_admin(request)).await.map(Response::into_inner)
     };
     assert!(ask("hello").await.unwrap().events.is_empty());

@@ -126,7 +126,10 @@ async fn read_stream(
         Stream::Stage { log, api_id, stage } => (*log, api_id.clone(), stage.clone()),
         Stream::Function(name) => {
             let mut client = FunctionsClient::new(admin.channel()).max_decoding_message_size(usize::MAX);
-            let output = match client.get_log_events(GetLogEventsRequest { function_name: name.clone() }).await {
+            let output = match client
+                .get_log_events(GetLogEventsRequest { function_name: name.clone(), include_platform_events: true })
+                .await
+            {
                 Err(status) if status.code() == Code::NotFound => return Ok(None),
                 result => result?.into_inner().events.into_iter(),
             };

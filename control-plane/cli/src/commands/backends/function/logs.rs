@@ -12,7 +12,7 @@ use crate::{
 
 /// Prints a function's log lines, oldest first, optionally filtered by request ID.
 pub(super) async fn show(session: &Session, function_name: String, request: Option<&str>) -> Result<(), CliError> {
-    let message = GetLogEventsRequest { function_name };
+    let message = GetLogEventsRequest { function_name, include_platform_events: false };
     let send = async |channel, request| FunctionsClient::new(channel).get_log_events(request).await;
     let reply = session.client.read(session.timeout, message, send).await?;
     let events = reply.events.iter().filter(|event| request.is_none_or(|id| event.request_id == id));
