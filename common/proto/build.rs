@@ -9,7 +9,7 @@ use prost::Message as _;
 use prost_build::Config;
 
 /// Document fields that never appear in JSON: they are bookkeeping, not configuration.
-const HIDDEN: [&str; 4] = ["level", "sealed_value", "value_hash", "empty_maps"];
+const HIDDEN: [&str; 5] = ["level", "sealed_value", "value_hash", "empty_maps", "read_only_from_version"];
 /// Wrapper messages in the model package. They appear only in gRPC, so they need no JSON form.
 const ENVELOPES: [&str; 2] = ["Document", "Ref"];
 

@@ -3,6 +3,8 @@
 //! Values are encrypted with the [`CredentialKey`], which survives key rotation and restores into another cluster. Each ciphertext is bound
 //! to its function, version and variable name. Variable names are not encrypted.
 
+pub mod runtime;
+
 use std::collections::BTreeMap;
 
 use sluice_proto::model::{Environment, Function, FunctionCode, FunctionLayer, FunctionVersion};
@@ -44,6 +46,7 @@ pub fn role_name(function: &Function) -> Option<&str> {
 pub fn needs_level_4(function: &Function) -> bool {
     policies(function).any(|(_, text)| crate::iam::has_team_condition(text))
         || !function.event_source_mappings.is_empty()
+        || function.read_only_from_version.is_some()
 }
 
 /// Returns whether the function uses a field or value of feature level 3.

@@ -7,6 +7,7 @@
 
 pub mod addons;
 mod failure;
+pub mod interpreters;
 mod memory_limit;
 mod quantity;
 mod source;

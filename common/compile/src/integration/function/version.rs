@@ -58,7 +58,11 @@ impl LocalFunction {
         let lambda_settings = lambda_settings.filter(|settings| *settings != LambdaSettings::default());
         let version = FunctionVersion { description: None, last_modified: None, lambda_settings, ..version };
         let provisioned_concurrent_executions = function.provisioned_concurrent_executions.filter(|_| number == LATEST);
-        let document = Function { provisioned_concurrent_executions, ..at_version(function, version) };
+        // `$LATEST` is no number.
+        let is_covered = |first: &i32| number.parse().ok().is_none_or(|number: i32| number >= *first);
+        let read_only_from_version = function.read_only_from_version.filter(is_covered);
+        let document =
+            Function { read_only_from_version, provisioned_concurrent_executions, ..at_version(function, version) };
         let names = [account.id(), account.region(), number].join(" ");
         let digest = Digest::of(&[&document.encode_to_vec()[..], names.as_bytes()].concat());
         Self { digest, document, account, version: number.into() }
