@@ -32,6 +32,7 @@ fn main() -> Result<()> {
         "raft/v1/peer",
         "sync/v1/sync",
         "limit/v1/limit",
+        "limit/v1/queue_permits",
         "limit/v1/waf_rate",
         "health/v1/health",
         "peer/v1/peer",

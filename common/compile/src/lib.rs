@@ -99,6 +99,7 @@ pub use integration::{
     function::{
         Deadline, Functions, Invocation, StagedFunction,
         policy::{InvokePermission, read_function_policy},
+        queue_source::QueueSource,
         version::{LocalFunction, WeightedVersion},
     },
     http_proxy::{HeaderMapping, HttpProxy, QueryMapping, StagedHttpProxy, TlsPolicy},

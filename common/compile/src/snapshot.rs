@@ -20,7 +20,7 @@ use crate::{
     domain::Domains,
     integration::{
         credential::Credentials,
-        function::{FunctionNames, version::LocalFunction},
+        function::{FunctionNames, queue_source::QueueSource, version::LocalFunction},
     },
     mcp::McpServers,
     portal::Portals,
@@ -139,6 +139,16 @@ impl Snapshot {
     /// Returns every version of the functions that data nodes run, sorted by name.
     pub fn local_functions(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
         self.callees.functions.local()
+    }
+
+    /// Returns the enabled event source mappings of all functions.
+    pub fn queue_sources(&self) -> impl Iterator<Item = &Arc<QueueSource>> {
+        self.callees.functions.queue_sources()
+    }
+
+    /// Returns an event source mapping of `function`, if it is enabled.
+    pub fn queue_source(&self, function: &str, id: u64) -> Option<&Arc<QueueSource>> {
+        self.callees.functions.queue_source(function, id)
     }
 
     /// Returns the credentials for AWS services.

@@ -178,6 +178,7 @@ pub const METHODS: &[Method] = &[
     row("/sluice.limit.v1.Coordinator/Share", DATA, MethodRouting::Local, AS_IT_COMES),
     row("/sluice.limit.v1.Coordinator/Settle", DATA, MethodRouting::Local, BATCH),
     row("/sluice.limit.v1.WafRates/Exchange", DATA, MethodRouting::Local, BATCH),
+    row("/sluice.limit.v1.QueuePermits/Exchange", DATA, MethodRouting::Local, BATCH),
     row("/sluice.health.v1.Health/Report", DATA, MethodRouting::Local, BATCH),
     row("/sluice.peer.v1.Directory/Register", DATA, MethodRouting::Local, SMALL),
     row("/sluice.peer.v1.Cache/Ask", DATA, MethodRouting::Peer, AS_IT_COMES),

@@ -51,6 +51,8 @@ pub const FILE: &str = "file";
 pub const VPC_LINK: &str = "vpc_link";
 /// The address of a VPC link target.
 pub const TARGET: &str = "target";
+/// The name of a function.
+pub const FUNCTION: &str = "function";
 /// The metric name of a web ACL.
 pub const WEB_ACL: &str = "web_acl";
 /// The metric name of a web ACL's rule.
@@ -300,7 +302,12 @@ pub const ALARM_WEBHOOKS: Metric = metric(
 pub const COUNTERS: &[Metric] = &[
     BOUNDS_HIT,
     SHED_REQUESTS,
+    FUNCTION_INVOCATIONS,
+    FUNCTION_ERRORS,
+    FUNCTION_THROTTLES,
     FUNCTION_ASYNC_EVENTS,
+    FUNCTION_QUEUE_MESSAGES,
+    FUNCTION_QUEUE_POLLS,
     CERTIFICATE_RENEWALS,
     RAFT_ELECTIONS,
     RAFT_PROPOSALS,
@@ -392,6 +399,7 @@ pub const GAUGES: &[Metric] = &[
     TARGET_HEALTHY,
     SPOOLED_BYTES,
     FUNCTION_PROCESSES,
+    FUNCTION_CONCURRENT_EXECUTIONS,
     FUNCTION_ASYNC_EVENTS_PENDING,
     APIS_BROKEN,
     DOMAINS,
@@ -409,6 +417,7 @@ pub const HISTOGRAMS: &[Metric] = &[
     ADMIN_CALL_SECONDS,
     REQUEST_SECONDS,
     INTEGRATION_SECONDS,
+    FUNCTION_DURATION_SECONDS,
     COMPILE_SECONDS,
     WORKER_QUEUE_SECONDS,
 ];

@@ -121,6 +121,7 @@ impl Wiring {
             .add_service(limits.into_service())
             .add_service(health.into_service())
             .add_service(sluice_sync::WafRateServer::service(self.raft.clone()))
+            .add_service(sluice_sync::QueuePermitServer::service(self.raft.clone()))
             .add_service(directory.into_service())
             .add_service(keepers.this().telemetry_service())
             .add_service(keepers.metrics_service())

@@ -5,8 +5,8 @@
 //! - `source` abstracts Raft, so that tests run without it.
 //! - `fleet` tracks which data node serves which revision, and reports that to the leader.
 //! - `stream` sends deltas and snapshots from any control node to its data nodes.
-//! - `limits`, `waf_rates`, `health` and `directory` run on the leader. They coordinate rate limits and quotas, web ACL counts, VPC link
-//!   health checks and peer discovery.
+//! - `limits`, `waf_rates`, `queue_permits`, `health` and `directory` run on the leader. They coordinate rate limits and quotas, web ACL
+//!   counts, the concurrency of event source mappings, VPC link health checks and peer discovery.
 //!
 //! # Invariants
 //!
@@ -24,6 +24,7 @@ mod health;
 mod leader_state;
 mod limits;
 mod liveness;
+mod queue_permits;
 mod source;
 mod stream;
 #[cfg(test)]
@@ -39,6 +40,7 @@ pub use directory::DirectoryServer;
 pub use fleet::{DrainCommand, Fleet};
 pub use health::HealthServer;
 pub use limits::{LimitAllocation, LimitServer};
+pub use queue_permits::QueuePermitServer;
 pub use source::{BlockingMode, Proposer, Source};
 pub use stream::{Caller, SyncServer};
 pub use waf_rates::WafRateServer;

@@ -113,6 +113,11 @@ impl UpstreamTls {
     pub fn signer(&self, runtime: Handle) -> Signer {
         Signer::new(runtime, Arc::clone(&self.verified))
     }
+
+    /// Returns a client for calls off the request path, which verifies certificates.
+    pub fn http_client(&self) -> sluice_http_client::HttpClient {
+        sluice_http_client::HttpClient::new(Arc::clone(&self.verified))
+    }
 }
 
 fn client_config(verifier: Arc<Verifier>) -> Result<Arc<ClientConfig>, UpstreamTlsError> {

@@ -6,6 +6,7 @@
 //! data nodes, and is forwarded to the endpoint of any other. Other AWS services are in `service`.
 
 pub(crate) mod policy;
+pub(crate) mod queue_source;
 pub(crate) mod version;
 
 use std::{
@@ -28,6 +29,7 @@ use sluice_proto::{
 
 use self::{
     policy::{InvokePermission, Policies},
+    queue_source::QueueSource,
     version::{LocalFunction, Versions, WeightedVersion},
 };
 use crate::{
@@ -65,6 +67,7 @@ struct CompiledFunction {
     timeout: Duration,
     /// The function's versions and aliases if it runs on data nodes. `None` for an external function.
     local: Option<Versions>,
+    queues: Vec<Arc<QueueSource>>,
     policies: Policies,
     /// The credential that its calls are signed with.
     credential: Option<String>,
@@ -147,9 +150,10 @@ impl Functions {
             let (name, uri) = (function.function_name.as_str().into(), invocation_uri(&function).into());
             let credential = function.credential.clone();
             let local = function.code.is_some().then(|| Versions::new(&function, account));
+            let queues = local.as_ref().map(|versions| QueueSource::all(&function, versions)).unwrap_or_default();
             let policies = Policies::new(&function, account);
             let role = function.lambda_settings.and_then(|settings| settings.role);
-            Some((name, Arc::new(CompiledFunction { uri, timeout, local, policies, credential, role })))
+            Some((name, Arc::new(CompiledFunction { uri, timeout, local, queues, policies, credential, role })))
         });
         Self { by_name: Arc::new(functions.collect()), ..Self::default() }
     }
@@ -177,6 +181,14 @@ impl Functions {
     /// Returns every version of the functions that run on data nodes.
     pub fn local(&self) -> impl Iterator<Item = &Arc<LocalFunction>> {
         self.by_name.values().filter_map(|function| function.local.as_ref()).flat_map(Versions::all)
+    }
+
+    pub(crate) fn queue_sources(&self) -> impl Iterator<Item = &Arc<QueueSource>> {
+        self.by_name.values().flat_map(|function| &function.queues)
+    }
+
+    pub(crate) fn queue_source(&self, function: &str, id: u64) -> Option<&Arc<QueueSource>> {
+        self.by_name.get(function)?.queues.iter().find(|queue| queue.id == id)
     }
 
     pub(crate) fn contains(&self, name: &str) -> bool {

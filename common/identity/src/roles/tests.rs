@@ -125,6 +125,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "limit.v1.Coordinator/Share",
             "limit.v1.Coordinator/Settle",
             "limit.v1.WafRates/Exchange",
+            "limit.v1.QueuePermits/Exchange",
             "health.v1.Health/Report",
             "peer.v1.Directory/Register",
             "peer.v1.Cache/Ask",
@@ -197,6 +198,7 @@ const LARGE: &[(&str, usize)] = &[
     ("/sluice.admin.v1.Teams/Share", 1024 * 1024),
     ("/sluice.limit.v1.Coordinator/Settle", 1024 * 1024),
     ("/sluice.limit.v1.WafRates/Exchange", 1024 * 1024),
+    ("/sluice.limit.v1.QueuePermits/Exchange", 1024 * 1024),
     ("/sluice.health.v1.Health/Report", 1024 * 1024),
     ("/sluice.telemetry.v1.Telemetry/Report", 1024 * 1024),
 ];

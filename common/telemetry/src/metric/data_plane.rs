@@ -297,6 +297,37 @@ pub const SPOOLED_BYTES: Metric = metric(
     "bytes of metrics and logs on disk that wait to be sent to a control node or an access log URL",
     &[],
 );
+/// Completed invocations of a function.
+pub const FUNCTION_INVOCATIONS: Metric = metric(
+    "sluice_function_invocations_total",
+    Unit::Count,
+    "completed invocations of a function, including failed ones",
+    &[super::FUNCTION],
+);
+/// Failed invocations of a function.
+pub const FUNCTION_ERRORS: Metric =
+    metric("sluice_function_errors_total", Unit::Count, "failed invocations of a function", &[super::FUNCTION]);
+/// Calls of a function that got no process.
+pub const FUNCTION_THROTTLES: Metric = metric(
+    "sluice_function_throttles_total",
+    Unit::Count,
+    "calls of a function that got no process because of a limit",
+    &[super::FUNCTION],
+);
+/// Time that a function spent on an event.
+pub const FUNCTION_DURATION_SECONDS: Metric = metric(
+    "sluice_function_duration_seconds",
+    Unit::Seconds,
+    "time that a function spent on an event, without initialization",
+    &[super::FUNCTION],
+);
+/// Invocations of a function that are running.
+pub const FUNCTION_CONCURRENT_EXECUTIONS: Metric = metric(
+    "sluice_function_concurrent_executions",
+    Unit::Count,
+    "invocations of a function that are running on this node",
+    &[super::FUNCTION],
+);
 /// Function processes running on this node.
 pub const FUNCTION_PROCESSES: Metric =
     metric("sluice_function_processes", Unit::Count, "function processes running on this node", &[]);
@@ -306,6 +337,20 @@ pub const FUNCTION_ASYNC_EVENTS: Metric = metric(
     Unit::Count,
     "asynchronous function events, by outcome: accepted, rejected, retried, succeeded, dropped",
     &["outcome"],
+);
+/// Counts the messages that event source mappings received, and their outcomes.
+pub const FUNCTION_QUEUE_MESSAGES: Metric = metric(
+    "sluice_function_queue_messages_total",
+    Unit::Count,
+    "messages of event source mappings, by outcome: received, deleted, failed, delete_failed, released",
+    &["outcome"],
+);
+/// Counts the attempts to receive messages for event source mappings.
+pub const FUNCTION_QUEUE_POLLS: Metric = metric(
+    "sluice_function_queue_polls_total",
+    Unit::Count,
+    "polls of the queues of event source mappings, by result: messages, empty, failed",
+    &["result"],
 );
 /// Accepted asynchronous function events that are queued, running or waiting for a retry.
 pub const FUNCTION_ASYNC_EVENTS_PENDING: Metric = metric(

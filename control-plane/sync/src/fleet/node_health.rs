@@ -7,6 +7,11 @@ use sluice_proto::{admin::NodeHealth, sync::Beat};
 /// The maximum length of each error message in a data node's health status, so that the status of all nodes fits in one gRPC message.
 const TEXT_BYTES_MAX: usize = 200;
 const BREAKERS_MAX: usize = 32;
+const RUNTIMES_MAX: usize = 32;
+const RUNTIME_BYTES_MAX: usize = 24;
+const EVENT_SOURCE_ERRORS_MAX: usize = 8;
+/// An event source's error includes two names and the service's own message.
+const EVENT_SOURCE_ERROR_BYTES_MAX: usize = 500;
 /// The threshold for reporting a change in a data node's clock offset to the leader. Smaller changes may only be network delay.
 const JITTER_SECONDS: u64 = 5;
 
@@ -14,6 +19,11 @@ const JITTER_SECONDS: u64 = 5;
 pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemTime) -> Option<NodeHealth> {
     let mut health = beat.health.clone()?;
     health.open_breakers.truncate(BREAKERS_MAX);
+    health.function_runtimes.take_if(|runtimes| runtimes.architecture.len() > RUNTIME_BYTES_MAX);
+    for ids in health.function_runtimes.iter_mut().flat_map(|one| [&mut one.installed, &mut one.defaults]) {
+        ids.retain(|id| id.len() <= RUNTIME_BYTES_MAX);
+        ids.truncate(RUNTIMES_MAX);
+    }
     for text in [
         &mut health.last_good_error,
         &mut health.function_code_error,
@@ -25,6 +35,10 @@ pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemT
     .chain(health.open_breakers.iter_mut())
     {
         text.truncate((0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0));
+    }
+    health.event_source_errors.truncate(EVENT_SOURCE_ERRORS_MAX);
+    for text in &mut health.event_source_errors {
+        text.truncate((0..=EVENT_SOURCE_ERROR_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0));
     }
     let now_seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let measured = beat.time_seconds.wrapping_sub(now_seconds).cast_signed();

@@ -35,6 +35,11 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
         problems.extend(compile_errors(&at, line));
         let Some(health) = &line.health else { continue };
         problems.extend(local_faults(&at, health));
+        problems.extend(health.event_source_errors.iter().map(|error| {
+            Diagnostic::error("event-source-failing", &at, error.as_str()).hint(
+                "correct the queue or the function's credential, or disable the mapping; the node retries by itself",
+            )
+        }));
         problems.extend(health.confinement_gaps.split_terminator(',').map(|gap| confinement::problem(&at, gap)));
         let offset = health.clock_offset_seconds.saturating_add(clock_offset_ms(&members, &line.control_node) / 1_000);
         problems.extend((offset.unsigned_abs() > DATA_CLOCK_TOLERANCE_SECONDS).then(|| wrong_clock(&at, offset)));
