@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, Response};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use sluice_model::{AwsAccount, json};
+use sluice_model::{AwsAccount, check::account::is_region, json};
 use sluice_proto::model::Kind;
 
 use crate::{
@@ -96,6 +96,11 @@ pub(crate) struct Call {
     pub(crate) caller: Caller,
     /// The region in the signature's scope, also under `sluice dev`. `None` if there is no signature or the name is malformed.
     pub(crate) region: Option<String>,
+}
+
+/// Returns the region to store with a new resource: that of the request's signature, unless it is the account's.
+pub(crate) fn own_region(signed: Option<&str>, account: &AwsAccount) -> Option<String> {
+    signed.filter(|region| is_region(region) && *region != account.region()).map(str::to_owned)
 }
 
 /// The client that sent a request.

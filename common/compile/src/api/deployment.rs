@@ -55,6 +55,8 @@ pub struct CompiledApi {
     pub payloads: Option<Box<Payloads>>,
     /// The API's ARN, without a stage.
     pub arn: Box<str>,
+    /// The API's own region, which replaces the account's as the default of AWS service integrations.
+    pub region: Option<Box<str>>,
     /// The account ID and region that `arn` and `policy` were compiled with.
     pub(crate) account: AwsAccount,
     /// The resource policy. With `None`, only authorizers restrict access.

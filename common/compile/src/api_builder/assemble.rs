@@ -97,6 +97,7 @@ impl CompiledApi {
             warnings: problems,
             payloads,
             arn,
+            region: settings.region.as_deref().map(Box::from),
             account: account.clone(),
             policy,
             key_source,

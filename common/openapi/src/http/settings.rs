@@ -85,6 +85,7 @@ pub(super) fn canonical(api: RestApi) -> RestApi {
         created_date: None,
         warnings: Vec::new(),
         import_info: Vec::new(),
+        region: None,
         ..api
     }
 }

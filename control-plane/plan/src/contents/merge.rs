@@ -89,5 +89,6 @@ fn merged_api(present: RestApi, desired: RestApi) -> RestApi {
         cors_configuration: desired.cors_configuration.or(present.cors_configuration),
         disable_schema_validation: desired.disable_schema_validation.or(present.disable_schema_validation),
         import_info: desired.import_info,
+        region: desired.region.or(present.region),
     })
 }

@@ -41,6 +41,7 @@ pub fn settled(mut desired: Contents, present: Option<&Contents>, owner: &Owner,
     let root = desired.resources.iter().find(|one| one.path == "/").map_or("/", |one| one.id.as_str());
     desired.rest_api.root_resource_id = resources.get(root).cloned().unwrap_or_default();
     desired.rest_api.created_date = present.rest_api.created_date.or(Some(owner.now));
+    desired.rest_api.region = desired.rest_api.region.take().or_else(|| present.rest_api.region.clone());
     for one in &mut desired.resources {
         replace(&mut one.id, &resources);
         one.parent_id.as_mut().into_iter().for_each(|parent| replace(parent, &resources));

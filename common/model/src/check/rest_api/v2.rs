@@ -32,6 +32,7 @@ pub(super) fn check(api: &RestApi, checker: &mut Checker) {
     checker.optional_one_of("protocolType", api.protocol_type.as_ref(), &["HTTP", "WEBSOCKET"]);
     let protocol = Protocol::from_api(api);
     unsupported_settings(api, protocol, checker);
+    crate::check::account::check_region(api.region.as_deref(), checker);
     let (at, expression) = ("routeSelectionExpression", api.route_selection_expression.as_ref());
     match protocol {
         Protocol::Rest => return,
@@ -66,6 +67,7 @@ fn unsupported_settings(api: &RestApi, protocol: Protocol, checker: &mut Checker
         ("apiKeySelectionExpression", is_rest && api.api_key_selection_expression.is_some()),
         ("disableSchemaValidation", is_rest && api.disable_schema_validation.is_some()),
         ("corsConfiguration", protocol != Protocol::Http && api.cors_configuration.is_some()),
+        ("region", protocol != Protocol::Http && api.region.is_some()),
     ];
     for (at, _) in settings.into_iter().filter(|(_, is_unsupported)| *is_unsupported) {
         let message = format!("{} does not support this setting", protocol.with_article());
@@ -124,6 +126,10 @@ mod tests {
         assert_eq!(errors(&api("GRPC")), ["protocolType"]);
         assert_eq!(errors(&api("WEBSOCKET")), ["routeSelectionExpression"]);
         assert_eq!(errors(&RestApi { policy: Some("{}".to_owned()), ..api("HTTP") }), ["policy"]);
+        let in_region = |region: &str, api| RestApi { region: Some(region.to_owned()), ..api };
+        assert!(errors(&in_region("eu-west-1", api("HTTP"))).is_empty());
+        assert_eq!(errors(&in_region("europe", api("HTTP"))), ["region"]);
+        assert_eq!(errors(&in_region("eu-west-1", RestApi { protocol_type: None, ..api("") })), ["region"]);
         let cors_configuration = Some(CorsConfiguration::default());
         assert_eq!(errors(&RestApi { protocol_type: None, cors_configuration, ..api("") }), ["corsConfiguration"]);
     }

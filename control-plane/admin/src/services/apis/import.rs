@@ -376,6 +376,9 @@ fn planned(
     };
     name.into_iter().for_each(|name| contents.rest_api.name = name);
     if let Some(aws) = &parsed.aws {
+        if parsed.update.is_none() && view.level() >= sluice_model::level::FOURTH {
+            contents.rest_api.region.clone_from(&aws.region);
+        }
         contents.rest_api = aws_import::apply_settings(contents.rest_api, existing, aws);
     }
     contents.rest_api.warnings = parsed.warnings.iter().map(in_words).collect();

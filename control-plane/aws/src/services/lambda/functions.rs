@@ -13,13 +13,13 @@ use super::{
     errors::{check_enum, check_revision, conflict, invalid_parameter, required},
     pagination::page,
     settings::{Settings, set_architecture},
-    target::{Target, own_region},
+    target::Target,
     versions,
 };
 use crate::{
     client::{self, Versioned},
     error::{OperationError, Result},
-    operation::{Call, Operation, operations},
+    operation::{Call, Operation, operations, own_region},
 };
 
 pub(super) const OPERATIONS: &[Operation] = operations! {

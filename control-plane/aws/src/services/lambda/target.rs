@@ -4,10 +4,7 @@ use std::sync::OnceLock;
 
 use sluice_model::{
     AwsAccount,
-    check::{
-        account::is_region,
-        function::{is_alias_name, is_name},
-    },
+    check::function::{is_alias_name, is_name},
     function::{LATEST, arn, has_policy},
 };
 use sluice_proto::{admin::ChangeReply, model::Function};
@@ -33,11 +30,6 @@ pub(super) struct Target {
     /// The function's own region, which is known once the function has been read.
     region: OnceLock<Option<String>>,
     admin: AdminClient,
-}
-
-/// Returns the region to store with a new function or layer: that of the request's signature, unless it is the account's.
-pub(super) fn own_region(signed: Option<&str>, account: &AwsAccount) -> Option<String> {
-    signed.filter(|region| is_region(region) && *region != account.region()).map(str::to_owned)
 }
 
 /// Splits a function's name, partial ARN or full ARN into the name and the qualifier.

@@ -89,7 +89,7 @@ async fn copy_stage(
     let mut others = stages::local_stages(target, api_id).await?;
     let existing =
         others.iter().position(|other| other.stage_name == stage.stage_name).map(|index| others.remove(index));
-    let Some(definition) = served_definition(migration, current, &stage, item).await? else {
+    let Some(mut definition) = served_definition(migration, current, &stage, item).await? else {
         let message = "the stage serves no routes on AWS, so it is not copied";
         if existing.is_some() {
             return Err(CliError::new(Exit::Failed, "not-deployed", message));
@@ -101,6 +101,11 @@ async fn copy_stage(
     Dependencies::from_route_api(&definition).provide(migration, &stage, item).await?;
 
     let deployment = stages::deployment(api_id, definition.deployment_id(), &stage);
+    // The region is not part of the deployment's ID, and an earlier copy retains its own.
+    if !local.exists && Protocol::from_api(&definition.api) == Protocol::Http {
+        definition.api.region =
+            Some(migration.aws.region.clone()).filter(|one| one != migration.aws_account().region());
+    }
     let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());
     let effect = Effect::between(existing.as_ref(), &desired);
     if effect == Effect::Unchanged {

@@ -26,6 +26,10 @@ impl Planner<'_> {
             api.id = self.ids.api(|id| read::api_exists(view, id));
         }
         check_id(&api.id, "id")?;
+        if api.region.is_none() {
+            let stored = read::find::<RestApi>(self.view, std::slice::from_ref(&api.id));
+            api.region = stored.and_then(|stored| stored.document.region);
+        }
         self.leveled(&mut api)?;
         let (found, expected) = self.present(&api, expected)?;
         reject(check_compilable(self.view, &api, Protocol::from_api(&api), None))?;

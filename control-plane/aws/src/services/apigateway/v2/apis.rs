@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_model::ids::API_ID_CHARS;
+use sluice_model::{ids::API_ID_CHARS, protocol::Protocol};
 use sluice_proto::model::{CorsConfiguration, RestApi};
 use tonic::Code;
 
@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     client::{Versioned, put},
-    error::{AwsError, Result},
-    operation::{Call, Operation, operations},
+    error::{AwsError, OperationError, Result},
+    operation::{Call, Operation, operations, own_region},
     services::apigateway::{
         api::support::random_id,
         commit::{commit, commit_retrying, first_document},
@@ -113,9 +113,19 @@ async fn create(call: Call) -> Result<Value> {
     let mut api =
         RestApi { id: random_id(API_ID_CHARS), protocol_type, tags: tags.unwrap_or_default(), ..RestApi::default() };
     call.input.members::<Settings>()?.apply(&mut api)?;
+    if Protocol::from_api(&api) == Protocol::Http {
+        api.region = own_region(call.region.as_deref(), &call.admin.account().await?);
+    }
     let managed = call.input.members::<QuickCreate>()?.create(&api)?;
-    let reply = commit(&call.admin, std::iter::once(put(api, Some(0))).chain(managed).collect()).await?;
-    respond(&call, first_document(reply)?).await
+    let create = |api| commit(&call.admin, std::iter::once(put(api, Some(0))).chain(managed.clone()).collect());
+    let mut reply = create(api.clone()).await;
+    // Until all nodes are upgraded, an API has the account's region.
+    if matches!(&reply, Err(OperationError::Admin(error)) if error.details.code == "level")
+        && api.region.take().is_some()
+    {
+        reply = create(api).await;
+    }
+    respond(&call, first_document(reply?)?).await
 }
 
 async fn list(call: Call) -> Result<Value> {

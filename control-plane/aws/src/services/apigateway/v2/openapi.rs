@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     error::{AwsError, Result},
-    operation::{Call, Input, Operation, operations},
+    operation::{Call, Input, Operation, operations, own_region},
     services::apigateway::api::import,
 };
 
@@ -66,7 +66,9 @@ async fn import_file(call: &Call, api_id: Option<String>) -> Result<Value> {
         fail_on_warnings: flag(&call.input, "failOnWarnings").unwrap_or(false),
         ..ImportStart::default()
     };
-    let imported = import::run(&call.admin, start, AwsImport::default(), Protocol::Http, file.as_bytes()).await;
+    let options =
+        AwsImport { region: own_region(call.region.as_deref(), &call.admin.account().await?), ..AwsImport::default() };
+    let imported = import::run(&call.admin, start, options, Protocol::Http, file.as_bytes()).await;
     apis::respond(call, imported.map_err(import::file_error)?).await
 }
 

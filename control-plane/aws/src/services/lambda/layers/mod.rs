@@ -11,14 +11,11 @@ use sluice_model::{
 };
 use sluice_proto::model::Layer;
 
-use super::{
-    errors::{invalid_parameter, not_found, pattern_mismatch},
-    target::own_region,
-};
+use super::errors::{invalid_parameter, not_found, pattern_mismatch};
 use crate::{
     client::AdminClient,
     error::{AwsError, Result},
-    operation::Call,
+    operation::{Call, own_region},
 };
 
 const NAME_PATTERN: &str = r"(arn:[a-zA-Z0-9-]+:lambda:[a-zA-Z0-9-]+:\d{12}:layer:[a-zA-Z0-9-_]+)|[a-zA-Z0-9-_]+";
