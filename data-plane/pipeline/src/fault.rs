@@ -5,6 +5,7 @@
 
 mod http_api;
 pub(crate) mod integration;
+pub(crate) mod service_error;
 
 use std::borrow::Cow;
 use std::sync::Arc;

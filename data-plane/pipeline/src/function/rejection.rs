@@ -4,22 +4,17 @@
 //! gets the parser's message instead.
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use serde_json::{Value, json};
+use serde_json::json;
 use sluice_integrate::{BackendResponse, Body};
 
 use super::{JSON, held};
-use crate::{
-    fault::{ErrorDetails, Fault, FaultKind},
-    util::text::beginning,
-};
+use crate::fault::{ErrorDetails, Fault, FaultKind, service_error::ServiceError};
 
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
 /// The error type of a payload that is not JSON.
 pub(super) const INVALID_CONTENT: &str = "InvalidRequestContentException";
 /// The prefix of Lambda's error message for a payload that is not JSON.
 pub(super) const NOT_JSON: &str = "Could not parse request body into json";
-/// The length in bytes to which an error type or message from the Invoke API is truncated.
-const TEXT_BYTES_MAX: usize = 1_024;
 
 /// Builds a rejection in the format of the Invoke API.
 pub(super) fn response(status: StatusCode, error_type: &'static str, message: &str) -> BackendResponse {
@@ -30,25 +25,15 @@ pub(super) fn response(status: StatusCode, error_type: &'static str, message: &s
 
 /// Converts an error response from Lambda's Invoke API into a gateway error.
 pub(super) fn fault(response: &BackendResponse) -> Fault {
-    let body: Value = serde_json::from_slice(held(response)).unwrap_or_default();
-    let field = |names: [&str; 2]| names.into_iter().find_map(|name| body.get(name)?.as_str());
-    let error_type = response.headers.get(&ERROR_TYPE).and_then(|value| value.to_str().ok());
-    // The header may end with `:URL`, and the field may start with `NAMESPACE#`.
-    let error_type = error_type.or_else(|| field(["__type", "code"]));
-    let error_type = error_type.and_then(|name| name.split(':').next()?.rsplit('#').next());
-    let message = field(["message", "Message"]).map(|message| beginning(message, TEXT_BYTES_MAX));
-    if error_type == Some(INVALID_CONTENT) {
+    let error = ServiceError::parse(&response.headers, held(response));
+    if error.error_type.as_deref() == Some(INVALID_CONTENT) {
         // The message quotes the payload, so it stays out of the detail.
         let detail = format!("the function was not invoked: {INVALID_CONTENT}: its input is not JSON");
-        let message = Some(message.unwrap_or(NOT_JSON).to_owned());
+        let message = error.message.or_else(|| Some(NOT_JSON.to_owned()));
         return Fault::new(FaultKind::BadRequestBody, detail)
             .with_details(ErrorDetails { message, ..ErrorDetails::default() });
     }
-    let mut detail = format!("the function was not invoked, status {}", response.status.as_u16());
-    for text in [error_type, message].into_iter().flatten() {
-        detail.push_str(": ");
-        detail.push_str(beginning(text, TEXT_BYTES_MAX));
-    }
+    let detail = format!("the function was not invoked, status {}{}", response.status.as_u16(), error.summary());
     Fault::new(FaultKind::FunctionRejected, detail)
 }
 

@@ -1,10 +1,10 @@
 //! Prepares the call of an HTTP API's AWS service integration, and checks the service's response.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sluice_compile::{HttpProxy, HttpRoute, Mapping, ServiceAction, ValueSource};
-use sluice_integrate::{BackendResponse, RequestBody};
+use sluice_integrate::{BackendResponse, RequestBody, Upstreams};
 
 use super::{Next, Prepared, TemplateState};
 use crate::{
@@ -15,8 +15,12 @@ use crate::{
         routed::{Caller, Routed},
         values::RequestValues,
     },
-    fault::{Fault, FaultKind, integration::call_fault},
+    fault::{Fault, FaultKind, integration::call_fault, service_error::ServiceError},
 };
+
+/// The limits for reading the body of a service's error.
+const ERROR_BYTES_MAX: u64 = 64 << 10;
+const ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Builds the AWS service request from the route's parameters, and stores its payload as the request body in `routed`.
 pub(super) fn prepare<'v>(
@@ -26,7 +30,7 @@ pub(super) fn prepare<'v>(
     (mapping, lowered, action): (&'v Mapping, &HttpProxy, &ServiceAction),
 ) -> Result<Prepared<'v>, Fault> {
     let values = routed.values(caller, exchange);
-    let region = routed.stage.account.region();
+    let region = routed.variant.api.region.as_deref().unwrap_or_else(|| routed.stage.account.region());
     let request = action.request(lowered, region, |source| bytes(&values, source), |data| STANDARD.encode(data));
     let (proxy, body) = request.map_err(|reason| Fault::new(FaultKind::MalformedRequest, reason))?;
     routed.received.body = RequestBody::full(core.upstreams.keep(body.into()).map_err(call_fault)?);
@@ -41,15 +45,19 @@ fn bytes<'a>(values: &'a RequestValues<'_>, source: &'a ValueSource) -> Option<C
     }
 }
 
-/// Turns an AWS service error into a generic 500, unless the route maps its status code. This hides the service's message, which can
-/// contain the role ARN and the signed request.
-pub(crate) fn check_response(route: &HttpRoute, response: &BackendResponse) -> Result<(), Fault> {
+/// Returns whether `response` is an AWS service error that the route does not map.
+pub(crate) fn is_unmapped_error(route: &HttpRoute, response: &BackendResponse) -> bool {
     let status = response.status;
-    if route.action.is_none() || status.is_success() || route.responses.iter().any(|mapped| mapped.status == status) {
-        return Ok(());
-    }
-    let error_type = response.headers.get("x-amzn-errortype").and_then(|value| value.to_str().ok());
-    let error_type = error_type.map(|name| format!(" ({name})")).unwrap_or_default();
-    let detail = format!("the AWS service responded with status {}{error_type}", status.as_u16());
-    Err(Fault::new(FaultKind::FunctionFailed, detail))
+    route.action.is_some() && !status.is_success() && route.responses.iter().all(|mapped| mapped.status != status)
+}
+
+/// Turns an AWS service error into a generic 500. Only the log has the service's reason, which can contain the role ARN.
+pub(crate) async fn fault(prepared: &Prepared<'_>, response: BackendResponse, upstreams: &Upstreams) -> Fault {
+    let BackendResponse { status, headers, body } = response;
+    let body = upstreams.whole(body, ERROR_BYTES_MAX, ERROR_TIMEOUT).await.ok().flatten().unwrap_or_default();
+    let signing = prepared.backend().and_then(|proxy| proxy.signing.as_deref());
+    let region = signing.map(|signing| format!(" in {}", signing.region)).unwrap_or_default();
+    let reason = ServiceError::parse(&headers, &body).summary();
+    let detail = format!("the AWS service{region} responded with status {}{reason}", status.as_u16());
+    Fault::new(FaultKind::FunctionFailed, detail)
 }

@@ -17,7 +17,7 @@ use crate::{
     fault::Fault,
     flow::{Flow, Halt, Reply},
     function, http_api,
-    mapping::{self, aggregate},
+    mapping::{self, aggregate, service_action},
     phases::{
         integrate::Integrated,
         map_request::{Mapped, Target},
@@ -65,7 +65,11 @@ fn passed(answer: BackendResponse) -> Reply {
 async fn finished(mapped: &Mapped<'_>, mut answer: BackendResponse, exchange: &Exchange) -> Result<Reply, Fault> {
     let relays_body = mapped.routed.route.method.transfer.relays_body();
     if let Some(route) = mapped.routed.route.method.http_route() {
-        mapping::service_action::check_response(route, &answer)?;
+        if let Target::Prepared(prepared) = &mapped.target
+            && service_action::is_unmapped_error(route, &answer)
+        {
+            return Err(Box::pin(service_action::fault(prepared, answer, exchange.upstreams())).await);
+        }
         let reply = match &mapped.target {
             Target::Function(invoked) if relays_body => function::stream_reply(invoked, answer, Protocol::Http).await?,
             Target::Function(_) => function::http_reply(route.payload, &answer, exchange.upstreams())?,
