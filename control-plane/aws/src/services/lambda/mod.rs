@@ -14,6 +14,7 @@ mod runtimes;
 mod settings;
 mod tags;
 mod target;
+mod urls;
 mod versions;
 
 use crate::operation::Service;
@@ -27,6 +28,7 @@ pub(super) const SERVICE: Service = Service {
         permissions::OPERATIONS,
         concurrency::OPERATIONS,
         tags::OPERATIONS,
+        urls::OPERATIONS,
         invoke::OPERATIONS,
         layers::resources::OPERATIONS,
         layers::versions::OPERATIONS,
