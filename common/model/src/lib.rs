@@ -17,6 +17,7 @@ pub mod digest;
 pub mod domain;
 pub mod dynamic_reference;
 pub mod error_report;
+pub mod event_source;
 pub mod fair_share;
 pub mod function;
 pub mod iam;

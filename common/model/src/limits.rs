@@ -134,6 +134,8 @@ pub const FUNCTION_TIMEOUT_S_MAX: i32 = 900;
 pub const FUNCTION_TIMEOUT_S_DEFAULT: i32 = 3;
 /// Maximum characters in a function's handler name. AWS: 128.
 pub const FUNCTION_HANDLER_CHARS_MAX: usize = 128;
+/// Maximum event source mappings of a function. Every data node that runs functions polls each of them.
+pub const FUNCTION_EVENT_SOURCES_MAX: usize = 50;
 /// Maximum layers of a function. AWS: 5.
 pub const FUNCTION_LAYERS_MAX: usize = 5;
 /// Maximum characters in a layer's name. AWS: 140.

@@ -1,5 +1,7 @@
 //! Validates functions, which `AWS` and `AWS_PROXY` integrations invoke.
 
+mod event_source;
+
 use sluice_proto::model::{Function, FunctionAlias, FunctionVersion};
 
 use super::{
@@ -34,6 +36,7 @@ pub fn check(function: &Function) -> Diagnostics {
         for (name, alias) in &function.aliases {
             checker.absorb(&at_key("aliases", name), check_alias(function, name, alias));
         }
+        event_source::check_all(function, &mut checker);
     }
     checker.tags(&function.tags);
     checker.finish()
@@ -131,6 +134,7 @@ fn check_endpoint(function: &Function, checker: &mut Checker) {
         ("layers", !function.layers.is_empty()),
         ("versions", !function.versions.is_empty()),
         ("aliases", !function.aliases.is_empty()),
+        ("eventSourceMappings", !function.event_source_mappings.is_empty()),
     ];
     for (at, _) in of_code.into_iter().filter(|(_, is_set)| *is_set) {
         let message = "this field applies only to functions whose code runs on data nodes";

@@ -16,7 +16,7 @@ use super::{Input, Operation, Service};
 const ACCEPTS_TAGS: &str = "CreateApi CreateApiKey CreateChangeSet CreateDomainName CreateFunction CreateIPSet CreateLayer \
     CreateLogGroup CreatePolicy CreateRegexPatternSet CreateRestApi CreateRole CreateRuleGroup CreateStack CreateStage \
     CreateUsagePlan CreateUser CreateVpcLink CreateWebACL GenerateClientCertificate ImportCertificate PutMetricAlarm \
-    RequestCertificate UpdateStack";
+    RequestCertificate UpdateStack CreateEventSourceMapping";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

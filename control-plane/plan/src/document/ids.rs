@@ -54,6 +54,15 @@ impl Ids {
         of(&self.next(IAM_ID_CHARS, |id| taken(&of(id))))
     }
 
+    /// Generates a UUID in the form of version 4, skipping those for which `taken` returns true.
+    pub(crate) fn uuid(&mut self, taken: impl Fn(&str) -> bool) -> String {
+        let to_uuid = |id: &str| {
+            let hex = blake3::hash(id.as_bytes()).to_hex();
+            format!("{}-{}-4{}-8{}-{}", &hex[..8], &hex[8..12], &hex[12..15], &hex[15..18], &hex[18..30])
+        };
+        to_uuid(&self.next(IAM_ID_CHARS, |id| taken(&to_uuid(id))))
+    }
+
     fn next(&mut self, chars: usize, taken: impl Fn(&str) -> bool) -> String {
         let nth = self.made;
         self.made += 1;

@@ -72,6 +72,9 @@ pub(super) fn usage_plan(view: &StateView, id: &str) -> Option<(String, Value)> 
 pub(super) fn function_spec(function: &Function) -> Value {
     let mut spec = json_of(function);
     without(&mut spec, &["functionName", "lastVersion", "lastModified"]);
+    for mapping in spec.get_mut("eventSourceMappings").and_then(Value::as_array_mut).into_iter().flatten() {
+        without(mapping, &["uuid", "lastModified"]);
+    }
     spec
 }
 

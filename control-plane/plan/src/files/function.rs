@@ -6,7 +6,7 @@
 //!   timeout: 10                      # seconds
 //! ```
 //!
-//! A spec without `versions` or `aliases` leaves the stored ones in place, because the Lambda API adds them.
+//! A spec without `versions`, `aliases` or `eventSourceMappings` leaves the stored ones in place, because the Lambda API adds them.
 
 use sluice_proto::{
     admin::Object,
@@ -33,6 +33,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
     spec.write_out("policy");
     ["versions", "aliases"].into_iter().for_each(|field| spec.write_out_each(field, "policy"));
     let [has_versions, has_aliases] = ["versions", "aliases"].map(|field| spec.names().any(|name| name == field));
+    let has_mappings = spec.contains("eventSourceMappings");
     let desired = spec.document::<Function>(&[("functionName", NAME_IS_OUTSIDE)]);
     let Some(desired) = desired.filter(|_| spec.faults.is_empty()) else { return Err(AdminError::faults(spec.faults)) };
     let mut desired = Function { function_name: object.name.clone(), ..desired };
@@ -45,6 +46,9 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
     }
     if !has_aliases {
         desired.aliases = stored.aliases;
+    }
+    if !has_mappings {
+        desired.event_source_mappings = stored.event_source_mappings;
     }
     let planned = planner.put_function(desired, None).map_err(|error| error.under("spec"))?;
     // The planned function has stored values in place of masked ones.

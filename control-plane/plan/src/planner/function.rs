@@ -1,5 +1,6 @@
 //! Plans changes to the functions that `AWS` and `AWS_PROXY` integrations invoke.
 
+mod event_source;
 mod layer;
 mod version;
 
@@ -64,6 +65,7 @@ impl Planner<'_> {
         let texts = policies(&function).map(|(_, text)| text);
         warnings.extend(crate::team::caller_warnings(self.view, Table::Function, &function.function_name, texts));
         version::check_immutable(&function, before.as_ref())?;
+        self.identify_mappings(&mut function, before.as_ref())?;
         version::record_history(&mut function, before.as_ref(), self.now_ms);
         self.leveled(&mut function)?;
         if function.code.is_some() {

@@ -55,6 +55,11 @@ fn read_tags(view: &StateView, arn: &str) -> Option<Tags> {
     Some(match (service, kind) {
         ("apigateway", _) => gateway_tags(view, resource),
         ("lambda", "function") => stored_tags!(view, Function, name),
+        ("lambda", "event-source-mapping") => {
+            let mut mappings =
+                read::all::<Function>(view).into_iter().flat_map(|function| function.event_source_mappings);
+            mappings.find(|mapping| mapping.uuid == name).unwrap_or_default().tags
+        }
         ("lambda", "layer") => stored_tags!(view, Layer, name),
         // The request can select any role or web ACL.
         ("iam" | "wafv2", _) if matches!(rest, "*" | "*/*") => return None,

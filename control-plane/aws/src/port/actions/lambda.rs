@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, de::IgnoredAny};
-use sluice_model::{layer::LayerRef, limits::FUNCTION_LAYERS_MAX};
+use sluice_model::{event_source::uuid_in_arn, layer::LayerRef, limits::FUNCTION_LAYERS_MAX};
 use sluice_proto::raft::IamAction;
 
 use super::ActionSource;
@@ -35,10 +35,19 @@ struct Members {
 impl ActionSource<'_> {
     pub(super) fn lambda(&self) -> Result<Vec<IamAction>, AwsError> {
         let (name, input) = (self.operation.name, self.input);
-        let has_members = matches!(name, "CreateFunction" | "UpdateFunctionConfiguration" | "CreateLayer");
+        let has_members = matches!(
+            name,
+            "CreateFunction"
+                | "UpdateFunctionConfiguration"
+                | "CreateLayer"
+                | "CreateEventSourceMapping"
+                | "UpdateEventSourceMapping"
+        );
         let members: Members = if has_members { input.members()? } else { Members::default() };
         let label = |name: &str| input.labels.get(name).map(String::as_str);
+        let mapping = label("uuid").or_else(|| uuid_in_arn(label("resource")?));
         let resource = match (name, label("layer"), label("version")) {
+            _ if mapping.is_some() => mapping.map(|uuid| self.arn("lambda", &format!("event-source-mapping:{uuid}"))),
             ("CreateLayer", ..) => members.layer_name.and_then(|layer| self.layer(&layer)),
             ("GetLayerVersionByArn", ..) => input.query("Arn").and_then(|arn| self.layer(arn)),
             ("ListTags" | "TagResource" | "UntagResource", ..) => {
@@ -59,6 +68,9 @@ impl ActionSource<'_> {
         // The handler rejects further layers, and those that cannot be parsed.
         let layers = members.layers.iter().flatten().take(FUNCTION_LAYERS_MAX).filter_map(|layer| self.layer(layer));
         actions.extend(layers.map(|layer| action("GetLayerVersion", layer)));
+        // Otherwise, a caller could create a mapping for one function and move it to another.
+        let destination = members.function_name.filter(|_| name == "UpdateEventSourceMapping");
+        actions.extend(destination.map(|function| action("CreateEventSourceMapping", self.function(&function))));
         Ok(actions)
     }
 

@@ -5,6 +5,7 @@ mod code_source;
 mod concurrency;
 mod configuration;
 mod errors;
+mod event_sources;
 mod functions;
 mod invoke;
 mod layers;
@@ -27,6 +28,7 @@ pub(super) const SERVICE: Service = Service {
         aliases::OPERATIONS,
         permissions::OPERATIONS,
         concurrency::OPERATIONS,
+        event_sources::OPERATIONS,
         tags::OPERATIONS,
         urls::OPERATIONS,
         invoke::OPERATIONS,

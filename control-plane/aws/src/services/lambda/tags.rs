@@ -1,14 +1,15 @@
-//! The tags of a function or layer.
+//! The tags of a function, a layer or an event source mapping.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_model::layer::LayerRef;
+use sluice_model::{event_source::uuid_in_arn, layer::LayerRef};
 use sluice_proto::model::Function;
 
 use super::{
     errors::{invalid_parameter, pattern_mismatch, required},
+    event_sources,
     layers::LayerTarget,
     target::Target,
 };
@@ -34,10 +35,15 @@ struct TagRequest {
 enum TagOwner {
     Function(Target),
     Layer(LayerTarget),
+    /// The UUID of an event source mapping.
+    Mapping(String),
 }
 
 async fn owner(call: &Call) -> Result<TagOwner> {
     let arn = call.input.label("resource");
+    if let Some(uuid) = uuid_in_arn(arn) {
+        return Ok(TagOwner::Mapping(uuid.to_owned()));
+    }
     if LayerRef::parse(arn).is_some_and(|layer| layer.account.is_some()) {
         return Ok(TagOwner::Layer(LayerTarget::from_name(call, arn).await?));
     }
@@ -55,6 +61,9 @@ async fn owner(call: &Call) -> Result<TagOwner> {
 async fn edit_tags(call: &Call, edit: impl Fn(&mut BTreeMap<String, String>) + Sync) -> Result<()> {
     match owner(call).await? {
         TagOwner::Layer(target) => target.update_resource(|layer| edit(&mut layer.tags)).await.map(drop),
+        TagOwner::Mapping(uuid) => {
+            event_sources::edit(&call.admin, &uuid, |mapping| edit(&mut mapping.tags)).await.map(drop)
+        }
         TagOwner::Function(target) => {
             let edit = |function: &mut Function| {
                 edit(&mut function.tags);
@@ -69,6 +78,10 @@ async fn list(call: Call) -> Result<Value> {
     let tags = match owner(&call).await? {
         TagOwner::Function(target) => target.get().await?.tags,
         TagOwner::Layer(target) => target.get_resource().await?.tags,
+        TagOwner::Mapping(uuid) => {
+            let (mut function, index) = event_sources::find(&call.admin, &uuid).await?;
+            function.event_source_mappings.swap_remove(index).tags
+        }
     };
     Ok(json!({"Tags": tags}))
 }

@@ -1,4 +1,6 @@
-//! Functions and layers, with their versions, aliases and permissions.
+//! Functions and layers, with their versions, aliases, permissions and event source mappings.
+
+mod event_source;
 
 use std::io::{Cursor, Write as _};
 
@@ -100,6 +102,7 @@ pub(super) const ROWS: &[Row] = &[
         prepare: |step| step.members["StatementId"] = json!(step.expand("{generated}", &Value::Null)),
         ..ROW
     },
+    event_source::MAPPING,
     Row {
         name: "Lambda::Layer",
         kind: Some(Kind::Layer),

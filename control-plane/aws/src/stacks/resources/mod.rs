@@ -39,10 +39,9 @@ const TABLES: &[&[Row]] = &[
 ];
 
 /// Prefixes of unsupported types, and their remedies.
-const REMEDIES: [(&str, &str); 10] = [
+const REMEDIES: [(&str, &str); 9] = [
     ("Custom:: AWS::CloudFormation::CustomResource", "custom resources do not run; do their work outside the stack"),
     ("AWS::CloudFormation::Stack", "deploy a nested stack by itself, and use exports"),
-    ("AWS::Lambda::EventSourceMapping", "functions are called only by APIs and by Invoke"),
     ("AWS::Events::Rule AWS::Scheduler::", "create it outside the stack; it can call an API, but not a function"),
     ("AWS::Lambda::Url", "use an HTTP API with the function as its Target"),
     (

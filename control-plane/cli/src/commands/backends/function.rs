@@ -1,6 +1,7 @@
 //! `function`: functions that AWS and AWS_PROXY integrations call by name.
 
 mod code;
+mod event_source;
 mod invoke;
 mod logs;
 
@@ -123,6 +124,9 @@ Examples:
         #[arg(long, value_name = "ID")]
         request: Option<String>,
     },
+    /// List, enable and disable the SQS queues that invoke a function (event source mappings)
+    #[command(subcommand)]
+    EventSource(event_source::Command),
     /// List functions
     #[command(after_help = "Example:\n  sluice function list")]
     List(#[command(flatten)] Page),
@@ -173,6 +177,7 @@ impl Command {
             }
             Self::Invoke { function, body } => invoke::run(session, function, body.as_deref()).await,
             Self::Logs { function, request } => logs::show(session, function, request.as_deref()).await,
+            Self::EventSource(command) => command.run(session).await,
             Self::List(page) => FUNCTION.list_with(session, &[], &page, without_archive).await,
             Self::Get { function, freshness } => {
                 let session = &session.reading(freshness);

@@ -1,0 +1,106 @@
+//! `function event-source`: the event source mappings of a function.
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use sluice_model::event_source::{queue_name, with_defaults};
+use sluice_proto::model::{EventSourceMapping, Function, document};
+
+use super::FUNCTION;
+use crate::{
+    client::{
+        resource_kind::put,
+        session::{Session, ShowValue},
+    },
+    error::CliError,
+    output::{
+        Changed,
+        table::{Column, column},
+    },
+};
+
+const COLUMNS: [Column; 7] = [
+    column("QUEUE", "eventSourceArn"),
+    column("QUALIFIER", "qualifier"),
+    column("ENABLED", "enabled"),
+    column("BATCH", "batchSize"),
+    column("WINDOW", "maximumBatchingWindowInSeconds"),
+    column("CONCURRENCY", "maximumConcurrency"),
+    column("UUID", "uuid").secondary(),
+];
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List a function's event source mappings
+    #[command(after_help = "Example:\n  sluice function event-source list worker")]
+    List {
+        /// Name of the function
+        function: String,
+    },
+    /// Start taking messages from a queue
+    #[command(after_help = "Example:\n  sluice function event-source enable worker jobs")]
+    Enable(Selection),
+    /// Stop taking messages from a queue; they stay in the queue
+    #[command(after_help = "Example:\n  sluice function event-source disable worker jobs")]
+    Disable(Selection),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// Name of the function
+    function: String,
+    /// Name or ARN of the queue, or UUID of the mapping [default: all of the function's mappings]
+    queue: Option<String>,
+}
+
+impl Command {
+    pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
+        let (Selection { function: name, queue }, enabled, verb) = match self {
+            Self::List { function } => {
+                let (function, _) = read(session, &function).await?;
+                session.show_list(
+                    &COLUMNS,
+                    &function.event_source_mappings.iter().map(to_json).collect::<Vec<_>>(),
+                    None,
+                );
+                return Ok(());
+            }
+            Self::Enable(selection) => (selection, true, "enabled"),
+            Self::Disable(selection) => (selection, false, "disabled"),
+        };
+        let (mut function, version) = read(session, &name).await?;
+        let (mut items, mut queues) = (Vec::new(), Vec::new());
+        for mapping in &mut function.event_source_mappings {
+            let short_name = queue_name(&mapping.event_source_arn).unwrap_or_default();
+            if queue.as_deref().is_none_or(|queue| {
+                [short_name, mapping.event_source_arn.as_str(), mapping.uuid.as_str()].contains(&queue)
+            }) {
+                mapping.enabled = Some(enabled);
+                queues.push(short_name.to_owned());
+                items.push(to_json(mapping));
+            }
+        }
+        if items.is_empty() {
+            let subject = queue.map_or_else(|| "mappings".to_owned(), |queue| format!("mapping for {queue}"));
+            return Err(CliError::not_found(format!(
+                "function {name} has no event source {subject}; see `sluice function event-source list {name}`"
+            )));
+        }
+        let revision = session.change(vec![put(document::Kind::Function(function), Some(version))]).await?.revision;
+        let what = format!("event source {} of function {name}", queues.join(", "));
+        session.output.changed(Changed { verb, what, document: json!({"items": items}), revision });
+        Ok(())
+    }
+}
+
+/// Returns a function and the version of its row.
+async fn read(session: &Session, name: &str) -> Result<(Function, u64), CliError> {
+    let stored = session.get(&FUNCTION, &[name], ShowValue::No).await?;
+    match stored.document.and_then(|document| document.kind) {
+        Some(document::Kind::Function(function)) => Ok((function, stored.version)),
+        _ => Err(CliError::failed("the response contains no function")),
+    }
+}
+
+fn to_json(mapping: &EventSourceMapping) -> Value {
+    json!(with_defaults(mapping))
+}
