@@ -2,7 +2,7 @@
 //!
 //! Each kind of AWS resource has a module that reads it, compares it with the cluster and adds to the report.
 //! Objects retain their AWS IDs, which is how a later run finds them. Functions, certificates and WAF resources are copied only if a
-//! stage or domain uses them, because an account also has those of other services.
+//! stage, a queue or a domain uses them, because an account also has those of other services.
 //! A stage is not copied if that would serve it with less protection than it has on AWS.
 
 mod aws;
@@ -29,7 +29,10 @@ use clap::{Args, Subcommand};
 
 use self::{
     aws::{AwsClient, SourceFlags},
-    functions::FunctionFlags,
+    functions::{
+        FunctionFlags,
+        event_sources::{self, EventSources},
+    },
     migration::{Migration, Target},
     report::Report,
 };
@@ -50,6 +53,7 @@ pub(crate) enum Command {
 The command only reads from AWS; it needs the IAM permission apigateway:GET, and read access to the functions,
 layers, web ACLs, certificates and trust stores in use. It finds credentials as the AWS CLI does.
 APIs, usage plans and keys retain their IDs, and keys their values. Run it again to copy later changes.
+Event source mappings are copied disabled, so that they take no messages from AWS.
 
 The exit status is 1 if something failed to copy. Everything else is still copied.
 
@@ -95,6 +99,7 @@ impl Command {
             omitted_waf_rules: &omitted_waf_rules,
             function_flags: &functions,
             function_arns: BTreeMap::new(),
+            event_sources: EventSources::default(),
             account: target.account().await?,
             available: BTreeMap::new(),
             report: Report::default(),
@@ -102,6 +107,7 @@ impl Command {
         let (rest, routed) = migration.read_apis().await?;
         let mut stages = rest_apis::copy(&mut migration, rest).await?;
         stages.extend(route_apis::copy(&mut migration, routed).await?);
+        event_sources::copy_workers(&mut migration).await?;
         usage_plans::copy(&mut migration, &stages).await?;
         domains::copy(&mut migration, &stages).await?;
         migration.report.print(session.output, dry_run);

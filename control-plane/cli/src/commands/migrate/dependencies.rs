@@ -23,6 +23,8 @@ pub(super) struct Dependencies<'a> {
     uris: Vec<(&'a str, &'a str)>,
     /// The link ID of each private integration, with the ARN that it names, if any.
     vpc_links: Vec<(&'a str, &'a str)>,
+    /// The settings of SQS integrations that can name a queue.
+    queue_settings: Vec<&'a str>,
     has_service_subtype: bool,
     uses_iam: bool,
 }
@@ -32,7 +34,11 @@ impl<'a> Dependencies<'a> {
         let integrations = api.methods.iter().filter_map(|method| method.method_integration.as_ref());
         let (private, public): (Vec<_>, Vec<_>) = integrations.partition(|one| one.connection_type() == VPC_LINK);
         let authorizers = api.authorizers.iter().map(|one| (one.authorizer_uri(), one.authorizer_credentials()));
+        let queue_settings = public.iter().copied().filter(|one| one.uri().contains(":sqs:")).flat_map(|one| {
+            one.request_parameters.values().chain(one.request_templates.values()).map(String::as_str).chain([one.uri()])
+        });
         Self {
+            queue_settings: queue_settings.collect(),
             settings: &api.rest_api,
             uris: public.into_iter().map(|one| (one.uri(), one.credentials())).chain(authorizers).collect(),
             vpc_links: private.into_iter().map(|one| (one.connection_id(), one.integration_target())).collect(),
@@ -45,7 +51,19 @@ impl<'a> Dependencies<'a> {
         let (private, public): (Vec<_>, Vec<_>) =
             api.integrations.iter().partition(|one| one.connection_type() == VPC_LINK);
         let authorizers = api.authorizers.iter().map(|one| (one.authorizer_uri(), one.authorizer_credentials()));
+        let sqs = public
+            .iter()
+            .copied()
+            .filter(|one| one.integration_subtype().starts_with("SQS-") || one.integration_uri().contains(":sqs:"));
+        let queue_settings = sqs.flat_map(|one| {
+            one.request_parameters
+                .values()
+                .chain(one.request_templates.values())
+                .map(String::as_str)
+                .chain([one.integration_uri()])
+        });
         Self {
+            queue_settings: queue_settings.collect(),
             settings: &api.api,
             uris: public
                 .into_iter()
@@ -77,6 +95,9 @@ impl<'a> Dependencies<'a> {
                 let message = format!("function {name} is not copied; requests that need it fail until it exists here");
                 item.warn("function-missing", message, format!("create it with `sluice function create {name}`"));
             }
+        }
+        for text in &self.queue_settings {
+            migration.event_sources.note_queues_in(&substituted(text, stage));
         }
         self.report_invocation_roles(migration, stage, item).await?;
         let destination =

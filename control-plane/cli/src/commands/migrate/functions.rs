@@ -1,12 +1,14 @@
-//! Copies the functions that stages call, with their aliases, the versions in use, policies and layers.
+//! Copies the functions that stages call, with their aliases, the versions in use, policies, layers and event source mappings.
 //!
 //! A copy has the tag [`SOURCE_TAG`]. A function without it is replaced only on request.
 
 mod code;
+pub(super) mod event_sources;
 mod source;
 
 use clap::Args;
 use sluice_model::{
+    event_source::with_defaults,
     function::{has_policy, version_number},
     level::leveled,
 };
@@ -121,6 +123,7 @@ async fn copy_function(
     if let Some(existing) = &existing {
         retain_local_state(&mut desired, existing);
     }
+    event_sources::merge(&mut desired, existing.as_ref(), item);
     let owner = function.arn.split(':').nth(4).unwrap_or_default();
     if !has_policy(&desired) {
         let message = "the function has no resource policy, so every API of this cluster can invoke it";
@@ -158,5 +161,6 @@ fn retain_local_state(desired: &mut Function, existing: &Function) {
 /// Clears the fields that the cluster maintains.
 fn comparable(mut function: Function) -> Function {
     function.layers.iter_mut().for_each(|layer| layer.code = None);
+    function.event_source_mappings = function.event_source_mappings.iter().map(with_defaults).collect();
     Function { level: 0, last_version: None, last_modified: None, ..function }
 }

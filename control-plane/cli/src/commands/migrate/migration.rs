@@ -15,7 +15,7 @@ use sluice_proto::{
 
 use super::{
     aws::{AwsClient, NOT_FOUND},
-    functions::FunctionFlags,
+    functions::{FunctionFlags, event_sources::EventSources},
     report::{Effect, Item, Report},
 };
 use crate::{
@@ -44,6 +44,7 @@ pub(super) struct Migration<'a> {
     pub(super) function_flags: &'a FunctionFlags,
     /// The ARN on AWS of each function copied so far, by name.
     pub(super) function_arns: BTreeMap<String, String>,
+    pub(super) event_sources: EventSources,
     /// The cluster's account settings.
     pub(super) account: Account,
     /// Whether each dependency processed so far, such as a certificate or web ACL, is available in the cluster. Indexed by kind and key.

@@ -9,7 +9,7 @@ use sluice_model::{
 };
 use sluice_proto::model::{Environment, Function, FunctionAlias, FunctionVersion, LambdaSettings};
 
-use super::{FunctionRef, code};
+use super::{FunctionRef, code, event_sources};
 use crate::{
     commands::migrate::{
         aws::{AwsClient, DENIED, NOT_FOUND},
@@ -20,7 +20,7 @@ use crate::{
     error::{CliError, Exit},
 };
 
-const API_VERSION: &str = "2015-03-31";
+pub(super) const API_VERSION: &str = "2015-03-31";
 /// The settings that a copy lacks, as JSON pointers, with the consequence.
 const UNSUPPORTED: [(&str, &str); 4] = [
     (
@@ -32,7 +32,7 @@ const UNSUPPORTED: [(&str, &str); 4] = [
     ("/DurableConfig", "DurableConfig is not copied: durable executions are not available"),
 ];
 
-/// Reads a function with its aliases, their versions and the version in `reference`. Copies its code and layers.
+/// Reads a function with its aliases and mappings, their versions and the version in `reference`. Copies its code and layers.
 pub(super) async fn read(
     migration: &mut Migration<'_>,
     reference: FunctionRef<'_>,
@@ -50,8 +50,10 @@ pub(super) async fn read(
     };
     let latest = convert(migration, &response, item).await?;
     let aliases = read_aliases(aws, arn).await?;
+    let event_source_mappings = event_sources::read(migration, arn, item).await;
     let targets =
         aliases.values().flat_map(|alias| alias.additional_version_weights.keys().chain([&alias.function_version]));
+    let targets = targets.chain(event_source_mappings.iter().flat_map(|mapping| &mapping.qualifier));
     let numbers: BTreeSet<_> = targets.filter_map(|target| version_number(target)).chain(reference.version).collect();
     let mut versions = BTreeMap::new();
     for number in numbers.iter().map(i32::to_string) {
@@ -69,6 +71,7 @@ pub(super) async fn read(
         policy: read_policy(aws, arn, None).await?,
         aliases,
         versions,
+        event_source_mappings,
         ..at_version(&Function::default(), latest)
     })
 }
@@ -103,6 +106,7 @@ async fn convert(
         layers.push(code::copy_layer(migration, text(layer, "Arn"), text(settings, "FunctionArn")).await?);
     }
     let variables = map(&settings["Environment"]["Variables"], |value| value.as_str().map(str::to_owned));
+    variables.values().for_each(|value| migration.event_sources.note_queues_in(value));
     Ok(FunctionVersion {
         description: optional_text(settings, "Description"),
         timeout: integer(&settings["Timeout"]),
@@ -133,28 +137,35 @@ fn lambda_settings(settings: &Value) -> LambdaSettings {
     }
 }
 
-async fn read_aliases(aws: &AwsClient, arn: &str) -> Result<BTreeMap<String, FunctionAlias>, CliError> {
-    let (mut aliases, mut seen) = (BTreeMap::new(), BTreeSet::new());
+/// Returns the items in `member` from all pages of a Lambda list, in the region of `arn`.
+pub(super) async fn list(aws: &AwsClient, arn: &str, path: &[&str], member: &str) -> Result<Vec<Value>, CliError> {
+    let (mut items, mut seen) = (Vec::new(), BTreeSet::new());
     let mut marker: Option<String> = None;
     while seen.insert(marker.clone()) {
         let query = Vec::from_iter(marker.as_deref().map(|marker| ("Marker", marker)));
-        let page = aws.get_lambda(arn, &[API_VERSION, "functions", arn, "aliases"], &query).await?;
-        for object in page["Aliases"].as_array().into_iter().flatten() {
-            let name = text(object, "Name");
-            let alias = FunctionAlias {
-                function_version: text(object, "FunctionVersion").to_owned(),
-                description: optional_text(object, "Description"),
-                additional_version_weights: map(&object["RoutingConfig"]["AdditionalVersionWeights"], Value::as_f64),
-                policy: read_policy(aws, arn, Some(name)).await?,
-            };
-            aliases.insert(name.to_owned(), alias);
-        }
+        let page = aws.get_lambda(arn, path, &query).await?;
+        items.extend(page[member].as_array().into_iter().flatten().cloned());
         marker = optional_text(&page, "NextMarker");
         if marker.is_none() {
-            return Ok(aliases);
+            return Ok(items);
         }
     }
-    Err(CliError::failed(format!("cannot list the aliases of {arn}: the same page was returned twice")))
+    Err(CliError::failed(format!("cannot list the {member} of {arn}: the same page was returned twice")))
+}
+
+async fn read_aliases(aws: &AwsClient, arn: &str) -> Result<BTreeMap<String, FunctionAlias>, CliError> {
+    let mut aliases = BTreeMap::new();
+    for object in &list(aws, arn, &[API_VERSION, "functions", arn, "aliases"], "Aliases").await? {
+        let name = text(object, "Name");
+        let alias = FunctionAlias {
+            function_version: text(object, "FunctionVersion").to_owned(),
+            description: optional_text(object, "Description"),
+            additional_version_weights: map(&object["RoutingConfig"]["AdditionalVersionWeights"], Value::as_f64),
+            policy: read_policy(aws, arn, Some(name)).await?,
+        };
+        aliases.insert(name.to_owned(), alias);
+    }
+    Ok(aliases)
 }
 
 async fn read_policy(aws: &AwsClient, arn: &str, qualifier: Option<&str>) -> Result<Option<String>, CliError> {
@@ -165,7 +176,7 @@ async fn read_policy(aws: &AwsClient, arn: &str, qualifier: Option<&str>) -> Res
     }
 }
 
-fn integer(value: &Value) -> Option<i32> {
+pub(super) fn integer(value: &Value) -> Option<i32> {
     value.as_i64()?.try_into().ok()
 }
 

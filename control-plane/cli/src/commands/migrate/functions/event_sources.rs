@@ -1,0 +1,163 @@
+//! Copies event source mappings, and the functions that only a queue invokes.
+//!
+//! A new copy is disabled, so that it takes no messages from AWS. Later runs neither enable, disable nor delete a mapping.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use sluice_model::event_source::{FILTER_REMEDY, SOURCE_REMEDY, key, queue_name};
+use sluice_proto::model::{EventSourceMapping, Function};
+
+use super::{
+    FunctionRef,
+    source::{API_VERSION, integer, list},
+};
+use crate::{
+    commands::migrate::{
+        members::{self, optional_text, text},
+        migration::Migration,
+        report::{Effect, Item},
+    },
+    error::CliError,
+};
+
+const KIND: &str = "EventSourceMapping";
+const NOT_COPIED: &str = "mapping-not-copied";
+
+#[derive(Default)]
+pub(in crate::commands::migrate) struct EventSources {
+    /// The mappings on AWS in each region that has been read.
+    by_region: BTreeMap<String, Vec<Value>>,
+    /// The words in the copied SQS integrations and function variables, any of which can be a queue's name.
+    words: BTreeSet<String>,
+}
+
+impl EventSources {
+    /// Records the queues that a setting may name, by name, URL or ARN.
+    pub(in crate::commands::migrate) fn note_queues_in(&mut self, setting: &str) {
+        let is_separator = |character: char| !character.is_ascii_alphanumeric() && !"_-.".contains(character);
+        self.words.extend(setting.replace("%2F", "/").split(is_separator).map(str::to_owned));
+    }
+}
+
+/// Returns all mappings of a region, because a filter by function may omit those of its aliases. Reports an error once, as a warning.
+async fn in_region<'a>(migration: &'a mut Migration<'_>, region: &str) -> &'a [Value] {
+    if !migration.event_sources.by_region.contains_key(region) {
+        let arn = format!("arn:aws:lambda:{region}:*:event-source-mapping:*");
+        let listed = list(migration.aws, &arn, &[API_VERSION, "event-source-mappings"], "EventSourceMappings").await;
+        let mappings = listed.unwrap_or_else(|error| {
+            let mut item = Item::new(KIND, "*", "(all)");
+            item.warn(NOT_COPIED, error.message, "allow lambda:ListEventSourceMappings, or pass --skip-functions");
+            migration.report.add(item, Effect::Skipped);
+            Vec::new()
+        });
+        migration.event_sources.by_region.insert(region.to_owned(), mappings);
+    }
+    &migration.event_sources.by_region[region]
+}
+
+/// Copies the functions that queues invoke. With `--api`, only the queues that the copied stages and functions name count.
+pub(in crate::commands::migrate) async fn copy_workers(migration: &mut Migration<'_>) -> Result<(), CliError> {
+    let (aws, copies_all) = (migration.aws, migration.selected_apis.is_empty());
+    if migration.function_flags.skip_functions || (!copies_all && migration.event_sources.words.is_empty()) {
+        return Ok(());
+    }
+    let mut pending = in_region(migration, &aws.region).await.to_vec();
+    let is_needed = |mapping: &Value, sources: &EventSources| {
+        queue_name(text(mapping, "EventSourceArn")).is_some_and(|name| copies_all || sources.words.contains(name))
+    };
+    // The variables of a worker can name further queues.
+    while let Some(index) = pending.iter().position(|mapping| is_needed(mapping, &migration.event_sources)) {
+        let mapping = pending.remove(index);
+        let Some(function) = FunctionRef::from_uri(text(&mapping, "FunctionArn")) else { continue };
+        let is_copied = |migration: &Migration<'_>| migration.function_arns.values().any(|arn| arn == function.arn);
+        if is_copied(migration) {
+            continue;
+        }
+        let result = super::copy(migration, FunctionRef { version: None, ..function }).await;
+        if !is_copied(migration) {
+            let mut item = Item::new(KIND, text(&mapping, "UUID"), text(&mapping, "EventSourceArn"));
+            let message = format!("function {} is not copied, so neither is its mapping", function.name);
+            item.warn(NOT_COPIED, message, "create it with `aws lambda create-event-source-mapping --no-enabled`");
+            migration.report.record(item, result.map(|_| Effect::Skipped))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns disabled copies of the mappings of the function `arn`, and reports those that cannot be copied.
+pub(super) async fn read(migration: &mut Migration<'_>, arn: &str, item: &mut Item) -> Vec<EventSourceMapping> {
+    let (aws, mut mappings) = (migration.aws, Vec::new());
+    for object in in_region(migration, arn.split(':').nth(3).unwrap_or_default()).await {
+        let suffix = text(object, "FunctionArn").strip_prefix(arn);
+        let Some(suffix) = suffix.filter(|suffix| suffix.is_empty() || suffix.starts_with(':')) else { continue };
+        let Some(mut mapping) = convert(object, item) else { continue };
+        mapping.qualifier = suffix.strip_prefix(':').map(str::to_owned);
+        if let Some(own_arn) = optional_text(object, "EventSourceMappingArn") {
+            match aws.get_lambda(&own_arn, &["2017-03-31", "tags", &own_arn], &[]).await {
+                Ok(response) => mapping.tags = members::tags(&response["Tags"]),
+                Err(error) => item.warn("setting-not-copied", error.message, "allow lambda:ListTags on the mapping"),
+            }
+        }
+        mappings.push(mapping);
+    }
+    mappings
+}
+
+fn convert(object: &Value, item: &mut Item) -> Option<EventSourceMapping> {
+    let (uuid, source) = (text(object, "UUID"), text(object, "EventSourceArn"));
+    if queue_name(source).is_none() {
+        let message =
+            format!("event source mapping {uuid} is not copied, because its source {source:?} is not an SQS queue");
+        item.warn(NOT_COPIED, message, SOURCE_REMEDY);
+        return None;
+    }
+    // Lambda's list omits a filter that a KMS key encrypts.
+    if !object["FilterCriteria"]["Filters"][0].is_null() || !text(object, "KMSKeyArn").is_empty() {
+        item.warn(NOT_COPIED, format!("the mapping of {source} is not copied, because it has a filter"), FILTER_REMEDY);
+        return None;
+    }
+    for (member, value) in [
+        ("MetricsConfig", &object["MetricsConfig"]["Metrics"][0]),
+        ("ProvisionedPollerConfig", &object["ProvisionedPollerConfig"]),
+    ] {
+        if !value.is_null() {
+            item.warn("setting-not-copied", format!("{member} of the mapping of {source} is not copied"), "");
+        }
+    }
+    let response_types = object["FunctionResponseTypes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    Some(EventSourceMapping {
+        uuid: uuid.to_owned(),
+        event_source_arn: source.to_owned(),
+        enabled: Some(false),
+        batch_size: integer(&object["BatchSize"]),
+        maximum_batching_window_in_seconds: integer(&object["MaximumBatchingWindowInSeconds"]),
+        function_response_types: response_types.map(str::to_owned).collect(),
+        maximum_concurrency: integer(&object["ScalingConfig"]["MaximumConcurrency"]),
+        ..EventSourceMapping::default()
+    })
+}
+
+/// Retains the state of the mappings in `existing`, and those that AWS lacks: a cutover may have deleted them there.
+pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &mut Item) {
+    let mut local = existing.map(|existing| existing.event_source_mappings.clone()).unwrap_or_default();
+    let (name, mappings) = (&desired.function_name, &mut desired.event_source_mappings);
+    for mapping in mappings.iter_mut() {
+        if let Some(index) = local.iter().position(|old| old.uuid == mapping.uuid || key(old) == key(mapping)) {
+            let old = local.remove(index);
+            (mapping.uuid, mapping.enabled) = (old.uuid, old.enabled);
+        }
+        if mapping.enabled == Some(false) {
+            let queue = queue_name(&mapping.event_source_arn).unwrap_or_default();
+            let message =
+                format!("the mapping of queue {queue} is disabled here, so that it takes no messages from AWS");
+            let hint = format!(
+                "to switch over, disable it on AWS, then run `sluice function event-source enable {name} {queue}`"
+            );
+            item.warn("mapping-disabled", message, hint);
+        }
+    }
+    mappings.append(&mut local);
+    // The cluster stores them in this order.
+    mappings.sort_by(|left, right| key(left).cmp(&key(right)));
+}
